@@ -54,7 +54,8 @@ impl Gateway {
         id: i64,
         context: &RequestContext,
     ) -> Result<Option<LeaseTime>, RequestError> {
-        if !self.settings().auth.is_unrestricted(&context.caller) {
+        let settings = self.recent_settings(context).await?;
+        if !settings.auth.is_unrestricted(&context.caller) {
             self.lease_keys(id, Access::Write, context).await?;
         }
         match self
@@ -87,7 +88,8 @@ impl Gateway {
         else {
             return Err(mismatched());
         };
-        if !self.settings().auth.is_unrestricted(&context.caller) {
+        let settings = self.recent_settings(context).await?;
+        if !settings.auth.is_unrestricted(&context.caller) {
             let reader = self.linearizable_reader(context).await?;
             let mut visible = Vec::new();
             for id in ids {

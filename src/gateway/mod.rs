@@ -36,7 +36,10 @@ mod whole_range;
 mod write;
 
 use std::{
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
     time::Duration,
 };
 
@@ -72,6 +75,8 @@ pub struct Gateway {
     whole_ranges: WholeRanges,
     /// The greatest revision in any reply. A client that has seen it expects to see it again on this node.
     replied: Arc<AtomicU64>,
+    /// True after the first linearizable read. Until then the state may be of any age, or empty.
+    has_caught_up: Arc<AtomicBool>,
     /// The limit on log messages about callers that are refused.
     refusals: Arc<LogLimit>,
     slow: SlowRequests,
@@ -86,6 +91,7 @@ impl Gateway {
             lease_count: Arc::default(),
             whole_ranges: WholeRanges::default(),
             replied: Arc::default(),
+            has_caught_up: Arc::default(),
             refusals: Arc::new(LogLimit::new(clock.clone())),
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
             clock,

@@ -181,7 +181,11 @@ impl Gateway {
         loop {
             let error = match timeout(self.remaining(context), self.host.fresh(SHARD)).await {
                 Ok(Err(error @ RequestError::Unavailable(_))) => error,
-                Ok(result) => return Ok(result?.for_caller(context.caller.clone())),
+                Ok(result) => {
+                    let reader = result?.for_caller(context.caller.clone());
+                    self.has_caught_up.store(true, Ordering::Release);
+                    return Ok(reader);
+                }
                 Err(_) => RequestError::Unavailable("no leader responded in time".into()),
             };
             if !self.pause(context).await {

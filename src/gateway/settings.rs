@@ -1,6 +1,12 @@
 //! Users, roles and alarms.
+//!
+//! A node that has just started has the state of its last flush, or none. That this state has no users proves nothing. Requests
+//! that the state machine does not check, and that affect other nodes, therefore wait until the node has caught up once.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
 
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
@@ -22,6 +28,28 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<Arc<ClusterSettings>, RequestError> {
         Ok(self.linearizable_reader(context).await?.settings())
+    }
+
+    /// Returns true if this node is known to have had a current state since its start.
+    pub fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Acquire)
+    }
+
+    /// Returns settings that are not older than the start of this node.
+    pub(super) async fn recent_settings(
+        &self,
+        context: &RequestContext,
+    ) -> Result<Arc<ClusterSettings>, RequestError> {
+        match self.has_caught_up() {
+            true => Ok(self.settings()),
+            false => self.latest_settings(context).await,
+        }
+    }
+
+    /// Errors: the caller is not an administrator, or this node has not caught up since its start.
+    pub async fn confirm_root(&self, context: &RequestContext) -> Result<(), RequestError> {
+        self.recent_settings(context).await?;
+        self.check_root(context)
     }
 
     /// Returns the members with an alarm for lack of space; 0 stands for all.

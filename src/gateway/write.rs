@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{Gateway, RequestContext, SHARD, validate};
 use crate::{
     env::{rare, task::timeout},
-    machine::{Command, Reply, Request, Txn},
+    machine::{AuthError, Command, Refusal, Reply, Request, Txn},
     node::{RequestError, WriteResult},
     types::{Revision, Term},
 };
@@ -74,15 +74,15 @@ impl Gateway {
         request: Request,
         context: &RequestContext,
     ) -> Result<WriteReply, RequestError> {
+        let version = self.host.cluster_version(SHARD);
+        let caller = context.caller.clone().at_version(version);
+        let omits_caller = caller != context.caller;
         let command = Command {
             id: context.identity.map(|identity| identity.id),
             session_start: context
                 .identity
                 .map_or(0, |identity| identity.session_start),
-            caller: context
-                .caller
-                .clone()
-                .at_version(self.host.cluster_version(SHARD)),
+            caller,
             request,
         }
         .encode();
@@ -104,6 +104,13 @@ impl Gateway {
                     let reason = "the simulation discarded the reply".to_owned();
                     doubt = Some(reason.clone());
                     RequestError::Unknown(reason)
+                }
+                Ok(WriteResult::Done {
+                    outcome: Err(Refusal::Auth(AuthError::UserEmpty)),
+                    ..
+                }) if omits_caller => {
+                    let reason = "this node did not know the users yet: try again".to_owned();
+                    return Err(with_doubt(RequestError::Unavailable(reason), doubt));
                 }
                 Ok(WriteResult::Done { at, outcome }) => {
                     self.report_slow_write(began_us, attempts);

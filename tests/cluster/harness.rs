@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
-    cluster::Members,
+    cluster::{Member, Members},
     config::{HistoryLimit, Limits},
     env::{Clock, Inbound, Lane, MemDisk, Transport},
     gateway::{Consistency, Gateway},
@@ -91,7 +91,10 @@ impl Cluster {
             cluster: 7,
             node: id,
             name: id.to_string(),
-            founders: Members::nameless(self.disks.keys().copied()),
+            founders: Members::founding(self.disks.keys().map(|id| Member {
+                supported_version: VERSION,
+                ..Member::new(*id)
+            })),
             returns: false,
             history: HistoryLimit::default(),
             supported_version: VERSION,

@@ -4,6 +4,7 @@
 //! * [`corruption`]: repair of damaged logs.
 //! * [`full_disk`]: refused puts, and nodes that wait for space.
 //! * [`failures`]: leadership transfer, diverged replicas, loss of the majority.
+//! * [`users`]: nodes that do not know the users yet.
 
 mod corruption;
 mod damaged_files;
@@ -12,3 +13,4 @@ mod full_disk;
 mod harness;
 mod serving;
 mod stalling_disk;
+mod users;

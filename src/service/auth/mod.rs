@@ -87,7 +87,11 @@ impl Authenticator {
     }
 
     fn identify(&self, auth: &AuthStore, credentials: &Credentials) -> Result<Caller, AuthError> {
-        if !auth.is_enabled() {
+        // The state machine may know users by the time that it executes the request.
+        let may_need_name = credentials.token.is_none()
+            && credentials.common_name.is_some()
+            && !self.gateway.has_caught_up();
+        if !auth.is_enabled() && !may_need_name {
             return Ok(Caller::Anonymous);
         }
         let user = match (&credentials.token, &credentials.common_name) {

@@ -61,7 +61,7 @@ impl ClusterService {
     ) -> Result<Roster, Status> {
         let context = match command {
             AdminCommand::Introduce { .. } => self.frontend.anonymous_context(request.metadata()),
-            _ => self.frontend.admin_context(request).await?,
+            _ => self.frontend.cluster_admin_context(request).await?,
         };
         let roster = self.frontend.gateway.admin(&command, &context).await;
         roster.map_err(errors::of_request)

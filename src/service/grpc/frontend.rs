@@ -102,7 +102,7 @@ impl Frontend {
         self.gateway.context(self.timeout(metadata))
     }
 
-    /// Creates the context of a request that only administrators may make. Errors: the caller is none.
+    /// Creates the context of an administrator's request to this node alone. Errors: the caller is not an administrator.
     pub(super) fn admin_context<'s, T>(
         &'s self,
         request: &Request<T>,
@@ -114,6 +114,17 @@ impl Frontend {
             checked.map_err(errors::of_request)?;
             Ok(context)
         }
+    }
+
+    /// Creates the context of a change of members or leadership. Errors: the caller is not an administrator.
+    pub(super) async fn cluster_admin_context<T: Sync>(
+        &self,
+        request: &Request<T>,
+    ) -> Result<RequestContext, Status> {
+        let context = self.context(request).await?;
+        let confirmed = self.gateway.confirm_root(&context).await;
+        confirmed.map_err(errors::of_request)?;
+        Ok(context)
     }
 
     /// Creates the context of one step of a long request. Each step has the configured timeout.

@@ -110,7 +110,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<MoveLeaderRequest>,
     ) -> Result<Response<MoveLeaderResponse>, Status> {
-        let context = self.frontend.admin_context(&request).await?;
+        let context = self.frontend.cluster_admin_context(&request).await?;
         let target = Some(NodeId(request.get_ref().target_id)).filter(|id| id.0 != 0);
         let command = AdminCommand::Lead(target);
         let moved = self.frontend.gateway.admin(&command, &context).await;
@@ -166,13 +166,16 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        self.frontend.admin_context(&request).await?;
+        let context = self.frontend.admin_context(&request).await?;
         let Ok(permit) = self.backups.clone().try_acquire_owned() else {
             let reason =
                 format!("etcdserver: {BACKUPS_MAX} backups are in progress: wait for them");
             return Err(not_done(Status::resource_exhausted(reason)));
         };
         let backup = backup::send(&self.frontend, permit).await?;
+        // The backup may contain users that this node did not know before.
+        let checked = self.frontend.gateway.check_root(&context);
+        checked.map_err(errors::of_request)?;
         Ok(Response::new(ReceiverStream::new(backup)))
     }
 
