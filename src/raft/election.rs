@@ -15,6 +15,8 @@ pub(super) struct PreCandidate {
     granted: BTreeSet<NodeId>,
     /// A voter knows of a committed entry that this replica lacks.
     is_behind: bool,
+    /// This replica leaves the election to a rival, until its next timeout.
+    has_withdrawn: bool,
 }
 
 impl PreCandidate {
@@ -24,6 +26,7 @@ impl PreCandidate {
         shared.broadcast_in(shared.term + 1, &Body::PreVote { last });
         PreCandidate {
             granted: BTreeSet::from([shared.id()]),
+            has_withdrawn: false,
             is_behind: false,
         }
     }
@@ -40,7 +43,7 @@ impl PreCandidate {
     /// Requests a campaign once a quorum has granted its pre-vote.
     pub fn result(&self, shared: &SharedState) -> Transition {
         let granted = |id| self.granted.contains(&id);
-        if !self.is_behind && shared.membership().has_quorum(granted) {
+        if !self.is_behind && !self.has_withdrawn && shared.membership().has_quorum(granted) {
             Transition::Campaign { transfer: false }
         } else {
             Transition::Stay
@@ -152,6 +155,10 @@ impl Raft {
                 && !is_campaigning
                 && self.shared.recovering.is_none();
             self.report_committed(from, last);
+        } else if let Role::PreCandidate(own) = &mut self.role {
+            // Both would campaign and split the votes, which costs an extended timeout. The lower id goes first.
+            let is_costly = self.shared.election_timeout.is_extended();
+            own.has_withdrawn |= is_costly && from < self.shared.id();
         }
     }
 

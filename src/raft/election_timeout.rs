@@ -19,6 +19,10 @@ const WRITES: u32 = 3;
 /// The largest extension, as a multiple of the configured timeout. It bounds how long a healed cluster waits.
 const EXTENSION_MAX: u32 = 16;
 
+/// Random timeouts are drawn in these parts of a tick, so that an extended one can end at every tick of its range. With whole
+/// ticks, two candidates would collide as often after every doubling as before it.
+pub(super) const TICK_PARTS: u64 = EXTENSION_MAX as u64;
+
 /// The shortest election timeout at present.
 #[derive(Debug)]
 pub(super) struct ElectionTimeout {
@@ -48,10 +52,14 @@ impl ElectionTimeout {
         self.ticks
     }
 
-    /// Extends a time in ticks, which was drawn for the configured timeout, in proportion.
-    pub fn extend(&self, drawn: u32) -> u32 {
-        let extended = u64::from(drawn) * u64::from(self.ticks) / u64::from(self.configured);
-        u32::try_from(extended).unwrap_or(u32::MAX)
+    /// Returns true if the timeout is longer than the configured one.
+    pub fn is_extended(&self) -> bool {
+        self.ticks > self.configured
+    }
+
+    /// Extends a time, which was drawn for the configured timeout, in proportion.
+    pub fn extend(&self, drawn: u64) -> u64 {
+        drawn.saturating_mul(self.ticks.into()) / u64::from(self.configured)
     }
 
     /// Records that an election had no result in time.
@@ -110,6 +118,17 @@ mod tests {
         (0..100).for_each(|_| timeout.election_failed());
         (0..2).for_each(|_| timeout.log_written(u32::MAX));
         assert_eq!(timeout.ticks(), 6 * EXTENSION_MAX);
-        assert_eq!(timeout.extend(u32::MAX), u32::MAX);
+    }
+
+    #[test]
+    fn an_extended_timeout_can_end_at_every_tick_of_its_range() {
+        let mut timeout = ElectionTimeout::new(6);
+        for shortest in [12, 24, 48, 96] {
+            timeout.election_failed();
+            let drawn = 6 * TICK_PARTS..12 * TICK_PARTS;
+            let mut ends: Vec<_> = drawn.map(|at| timeout.extend(at) / TICK_PARTS).collect();
+            ends.dedup();
+            assert_eq!(ends, Vec::from_iter(shortest..2 * shortest));
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The state that a replica has in every role.
 
-use super::election_timeout::ElectionTimeout;
+use super::election_timeout::{ElectionTimeout, TICK_PARTS};
 use super::log::RaftLog;
 use super::persist::PersistedLog;
 use super::role::Transition;
@@ -44,8 +44,8 @@ pub(super) struct SharedState {
     pub implausible_terms: u64,
     /// The shortest election timeout at present.
     pub election_timeout: ElectionTimeout,
-    /// The random election timeout in ticks, as drawn for the configured one.
-    timeout: u32,
+    /// The random election timeout in [`TICK_PARTS`], as drawn for the configured one.
+    timeout: u64,
     /// Another replica asked for a pre-vote and cannot be elected, because its log is older than this one.
     pub is_needed: bool,
     /// The output for the next `ready`.
@@ -205,7 +205,8 @@ impl SharedState {
         let steps_down = u64::from(PRIORITY_MAX - self.config.priority);
         self.elapsed = 0;
         self.is_needed = false;
-        self.timeout = (self.rng.between(ticks, 2 * ticks - 1) + steps_down * ticks / 2) as u32;
+        let shortest = ticks + steps_down * ticks / 2;
+        self.timeout = shortest * TICK_PARTS + self.rng.below(ticks * TICK_PARTS);
     }
 
     /// Returns whether this replica has waited for an election timeout. If it is needed, the configured one counts:
@@ -215,7 +216,7 @@ impl SharedState {
             true => self.timeout,
             false => self.election_timeout.extend(self.timeout),
         };
-        self.elapsed >= timeout
+        u64::from(self.elapsed) >= timeout / TICK_PARTS
     }
 
     /// Sends a message in the present term.
