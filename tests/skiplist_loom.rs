@@ -10,6 +10,8 @@
 
 #[path = "../src/lsm/memtable/arena.rs"]
 mod arena;
+#[path = "../src/lsm/memtable/hash_index.rs"]
+mod hash_index;
 #[path = "../src/lsm/key_version.rs"]
 mod key_version;
 #[path = "../src/lsm/memtable/leaf.rs"]
@@ -18,6 +20,8 @@ mod leaf;
 mod skiplist;
 #[path = "../src/lsm/memtable/towers.rs"]
 mod towers;
+#[path = "../src/lsm/memtable/writer.rs"]
+mod writer;
 
 /// The path under which the skip list imports the type of its entries.
 mod lsm {
@@ -52,13 +56,17 @@ mod sync {
 
 use key_version::KeyVersion;
 use rng::Rng;
-use skiplist::{SkipList, skip_list};
+use skiplist::SkipList;
+use writer::{SkipListWriter, skip_list};
 
 /// The seeds whose first three nodes have the heights 2, 1, 2; 1, 2, 2; and 2, 2, 3. With these heights a
 /// node can be visible in an upper level between two stores.
 const SEEDS: [u64; 3] = [102, 1007, 1475];
 
 const CHUNK_BYTES: usize = 1 << 16;
+
+/// All keys share one bucket of the hash index, so that a reader meets the writer there.
+const BUCKETS: usize = 1;
 
 /// The writes, out of order: the third splits the first leaf, the fourth appends to the list, the fifth fills
 /// a leaf, and the sixth splits that.
@@ -71,7 +79,7 @@ const WRITES: [(&[u8], u64); 6] = [
     (b"d", 6),
 ];
 
-fn write(writer: &mut skiplist::SkipListWriter, (key, seq): (&[u8], u64)) {
+fn write(writer: &mut SkipListWriter, (key, seq): (&[u8], u64)) {
     writer.insert(KeyVersion {
         key,
         seq,
@@ -104,7 +112,7 @@ fn walk(list: &SkipList) -> Vec<(Vec<u8>, u64)> {
 fn a_reader_sees_earlier_writes_and_only_complete_entries() {
     for first in 1..WRITES.len() - 1 {
         every_interleaving(first, |first, seed| {
-            let (mut writer, list) = skip_list(CHUNK_BYTES, Rng::new(seed));
+            let (mut writer, list) = skip_list(CHUNK_BYTES, BUCKETS, Rng::new(seed));
             let (before, meanwhile) = WRITES.split_at(first);
             before.iter().for_each(|one| write(&mut writer, *one));
             let reader = loom::thread::spawn(move || {
@@ -129,7 +137,7 @@ fn a_search_finds_existing_entries_at_any_height() {
     // Before the first split, and before the second.
     for first in [2, 5] {
         every_interleaving(first, |first, seed| {
-            let (mut writer, list) = skip_list(CHUNK_BYTES, Rng::new(seed));
+            let (mut writer, list) = skip_list(CHUNK_BYTES, BUCKETS, Rng::new(seed));
             let (before, meanwhile) = WRITES.split_at(first);
             before.iter().for_each(|one| write(&mut writer, *one));
             let reader = loom::thread::spawn(move || {

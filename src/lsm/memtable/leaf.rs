@@ -291,15 +291,15 @@ pub(crate) unsafe fn rank(leaf: NonNull<Leaf>, order: SlotOrder, target: &SeekTa
         before += usize::from(prefix < target.prefix);
         equal += usize::from(prefix == target.prefix);
     }
-    // Versions with the same prefix are neighbours.
-    let first = before;
-    while before < first + equal {
+    // Versions with the same prefix are neighbours. They are bisected: each comparison reads a record.
+    let mut end = before + equal;
+    while before < end {
+        let middle = before.midpoint(end);
         // SAFETY: as above; records of a leaf live as long as it does.
-        let is_behind = unsafe { target.is_behind(slot_at(leaf, order, before)) };
-        if !is_behind {
-            break;
+        match unsafe { target.is_behind(slot_at(leaf, order, middle)) } {
+            true => before = middle + 1,
+            false => end = middle,
         }
-        before += 1;
     }
     before
 }

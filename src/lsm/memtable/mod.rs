@@ -10,10 +10,12 @@
 //! 2. Memory is freed only with the last reader of the memtable.
 
 mod arena;
+mod hash_index;
 mod leaf;
 mod skiplist;
 mod sync;
 mod towers;
+mod writer;
 
 use std::sync::{
     Arc,
@@ -28,8 +30,9 @@ use super::{
     range_tombstones::MemoryTombstones,
 };
 use crate::rng::Rng;
+use skiplist::SkipList;
 pub(crate) use skiplist::SkipListCursor;
-use skiplist::{SkipList, SkipListWriter, skip_list};
+use writer::{SkipListWriter, skip_list};
 
 /// The number of chunks that a full memtable takes.
 const CHUNKS: usize = 64;
@@ -39,6 +42,9 @@ const CHUNK_BYTES_MIN: usize = 4 << 10;
 
 /// The largest chunk, in bytes.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
+
+/// The hash index has a bucket for so many bytes of a chunk. It takes 1 % of a full memtable.
+const CHUNK_BYTES_PER_BUCKET: usize = 32;
 
 /// A memtable, as its readers share it.
 pub(crate) struct Memtable {
@@ -64,7 +70,8 @@ impl Memtable {
     /// heights of the skip list, so that a run can be repeated exactly.
     pub(crate) fn create(number: u64, full_bytes: usize) -> (MemtableWriter, Arc<Memtable>) {
         let chunk_bytes = (full_bytes / CHUNKS).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
-        let (writer, list) = skip_list(chunk_bytes, Rng::new(number));
+        let buckets = chunk_bytes / CHUNK_BYTES_PER_BUCKET;
+        let (writer, list) = skip_list(chunk_bytes, buckets, Rng::new(number));
         let memtable = Arc::new(Memtable {
             list,
             bytes: AtomicUsize::new(0),
@@ -80,6 +87,9 @@ impl Memtable {
 
     /// Returns the newest version of `key` at or below `at`, regardless of range tombstones.
     pub(crate) fn get(&self, key: &[u8], at: Seq) -> Option<FoundVersion> {
+        if self.bytes.load(Ordering::Relaxed) == 0 {
+            return None;
+        }
         self.list.get(key, at, |entry| {
             (entry.seq, entry.value.map(Bytes::copy_from_slice))
         })
@@ -229,6 +239,19 @@ mod tests {
             values,
             [None, Some(b"second".into()), Some(b"first".into())]
         );
+    }
+
+    #[test]
+    fn keys_with_the_same_hash_are_distinguished() {
+        let keys = [b"plumless", b"buckeroo"];
+        assert_eq!(crc32fast::hash(keys[0]), crc32fast::hash(keys[1]));
+        let (mut writer, memtable) = Memtable::create(1, 1 << 10);
+        for (seq, key) in (1..=40).zip(keys.into_iter().cycle()) {
+            let value = None;
+            writer.insert(KeyVersion { key, seq, value });
+        }
+        let found = keys.map(|key| memtable.get(key, 40));
+        assert_eq!(found, [Some((39, None)), Some((40, None))]);
     }
 
     #[test]

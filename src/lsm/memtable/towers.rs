@@ -13,6 +13,7 @@ use std::{
 
 use super::{
     arena::{Arena, ArenaChunks},
+    hash_index::HashIndex,
     leaf::{self, Leaf, LeafSlot, SeekTarget, SlotOrder, VersionRecord},
     sync::{AtomicPtr, AtomicU64, AtomicUsize, Ordering, Written},
 };
@@ -46,6 +47,8 @@ pub(crate) struct Towers {
     pub(crate) head: NonNull<TowerNode>,
     /// The number of lanes in use. Readers may see an old value, and then only take longer.
     pub(crate) height: AtomicUsize,
+    /// The newest versions of recently written keys.
+    pub(crate) index: HashIndex,
     /// Keeps nodes, leaves and records alive.
     pub(crate) _memory: [Arc<ArenaChunks>; 2],
 }
