@@ -262,7 +262,7 @@ impl Follower {
 
     /// Takes over the leader's commit index, as far as this log is known to match the leader's. The rest
     /// follows when it does.
-    fn update_commit(&mut self, shared: &mut SharedState, commit: Index) {
+    pub fn update_commit(&mut self, shared: &mut SharedState, commit: Index) {
         self.leader_commit = self.leader_commit.max(commit);
         shared.commit_to(self.leader_commit.min(self.verified));
     }

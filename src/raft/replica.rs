@@ -211,6 +211,16 @@ impl Raft {
         }
     }
 
+    /// Records that an entry is committed, as the answer to a forwarded request shows. An entry of another term
+    /// says nothing about the log of this term's leader.
+    pub fn learn_commit(&mut self, at: LogPosition) {
+        if let Role::Follower(follower) = &mut self.role
+            && at.term == self.shared.term
+        {
+            follower.update_commit(&mut self.shared, at.index);
+        }
+    }
+
     /// Records the end of a snapshot transfer to `peer`, which `Ready::snapshots` had named. `ok` if the peer
     /// has installed it.
     pub fn snapshot_ended(&mut self, peer: NodeId, ok: bool) {

@@ -23,11 +23,12 @@ use crate::{
         Event, Failure,
         log_store::writer::WriterJob,
         replica::{
-            applier::ApplierJob, consistency_check::ConsistencyCheck, damage::StateDamage,
-            forwards::Forwards, inbox::InboxReceiver, leases::LeaseTimers, log_clock::LogClock,
-            log_loss::ReportedLosses, membership::last_members, outbox::Outbox, pending::Pending,
-            reads::Reads, requests::LocalRequest, slow_disk::DiskWatch, slow_writes::WriteTimes,
-            space::ClusterSpace, step_down::StepDown, waiter::Waiter,
+            applier::ApplierJob, commit_notice::CommitNotice, consistency_check::ConsistencyCheck,
+            damage::StateDamage, forwards::Forwards, inbox::InboxReceiver, leases::LeaseTimers,
+            log_clock::LogClock, log_loss::ReportedLosses, membership::last_members,
+            outbox::Outbox, pending::Pending, reads::Reads, requests::LocalRequest,
+            slow_disk::DiskWatch, slow_writes::WriteTimes, space::ClusterSpace,
+            step_down::StepDown, waiter::Waiter,
         },
         snapshot::schedule::SnapshotSchedule,
         status::StatusCell,
@@ -40,6 +41,7 @@ use crate::{
 mod admin;
 pub(super) mod applied_log;
 pub(super) mod applier;
+mod commit_notice;
 pub(super) mod consistency_check;
 mod damage;
 mod followers;
@@ -150,9 +152,9 @@ pub(super) struct Replica {
     pub(super) writing: bool,
     /// True while the applier has a batch of this replica.
     pub(super) applying: bool,
-    /// True if followers should learn the commit index with the next output of Raft: at ticks, and when one of them waits
-    /// for an entry.
+    /// True if followers should learn the commit index with the next output of Raft, because of a tick.
     pub(super) ticked: bool,
+    pub(super) commit_notice: CommitNotice,
     pub(super) durable: LogPosition,
     pub(super) pending: Pending,
     pub(super) reads: Reads,
@@ -202,6 +204,7 @@ impl Replica {
                     Some(request) => self.request(request),
                     None => return,
                 },
+                () = self.commit_notice.delayed() => {}
             }
             self.drain(&mut inputs);
             self.advance();
@@ -323,6 +326,9 @@ impl Replica {
             PeerBody::Raft(message) => self.step(message),
             PeerBody::Forward(forward) => self.take_forward(from, forward),
             PeerBody::ForwardReply(reply) => {
+                if let LeaderResult::Applied { at, .. } = reply.result {
+                    self.raft.learn_commit(at);
+                }
                 let (applied, now_us) = (self.applied(), self.clock.now_us());
                 self.forwards.replied(reply, applied, now_us);
             }
@@ -360,6 +366,9 @@ impl Replica {
     /// Executes everything that Raft asks for.
     fn advance(&mut self) {
         self.record_proposed();
+        let (raft, now_us) = (self.raft.brief(), self.clock.now_us());
+        let is_idle = self.is_leader() && raft.commit == raft.last.index;
+        let is_notice_due = self.commit_notice.is_due(is_idle, now_us, &self.clock);
         let room = Capacity {
             persist: !self.writing && !self.spares_disk(),
             apply_bytes: if self.applying || self.damage.cannot_apply() {
@@ -369,7 +378,7 @@ impl Replica {
             } else {
                 self.limits.append_bytes_max
             },
-            announce_commits: std::mem::take(&mut self.ticked) || self.is_log_committed(),
+            announce_commits: std::mem::take(&mut self.ticked) || is_notice_due,
         };
         self.group_lease_requests();
         if let Some(id) = self.reads.group() {
@@ -408,8 +417,6 @@ impl Replica {
             self.applying = true;
             let batch = ready.apply.into_iter().map(|entry| {
                 let waiter = self.pending.take(&self.outbox, entry.at);
-                // The node that forwarded the request will be asked for its effect.
-                self.ticked |= matches!(waiter, Some(Waiter::Remote { .. }));
                 (entry, waiter)
             });
             let batch = batch.collect();
@@ -428,13 +435,6 @@ impl Replica {
             }
             self.send_snapshots();
         }
-    }
-
-    /// Returns true if the whole log is committed. No append is to be expected then that would tell the followers, whose
-    /// watches and reads wait for it.
-    fn is_log_committed(&self) -> bool {
-        let raft = self.raft.brief();
-        raft.commit == raft.last.index
     }
 
     /// Answers that a request did not take effect and never will.

@@ -16,6 +16,7 @@ use crate::{
         replica::{
             Replica,
             applier::{Applier, ApplierJob},
+            commit_notice::CommitNotice,
             consistency_check::ConsistencyCheck,
             damage::StateDamage,
             forwards::Forwards,
@@ -139,6 +140,7 @@ impl ReplicaParts<'_> {
             writing: false,
             applying: false,
             ticked: false,
+            commit_notice: CommitNotice::default(),
             pending: Pending::default(),
             reads: Reads::default(),
             leases: LeaseTimers::new(applier_task.machine.take_lease_changes()),
