@@ -39,6 +39,10 @@ const READ_UNCHECKED_BYTES_MAX: usize = 1 << 20;
 /// takes about as long.
 const FAST_SYNC_US_MAX: u64 = 500;
 
+/// The largest write at an offset, in bytes. Linux caches a larger one in folios of its size, and ext4 then visits
+/// every block of a folio for each small write and sync within it.
+const WRITE_BYTES_MAX: usize = 64 << 10;
+
 /// The files below one directory, which is locked for this process as long as the value exists.
 ///
 /// Reads and writes run on the calling thread: the page cache answers most of them, and a switch to another
@@ -224,12 +228,14 @@ impl OsFile {
     /// that is open twice, and after a write that failed half-way.
     fn write_at_end(&self, bytes: &[u8]) -> io::Result<u64> {
         let offset = self.length()?;
-        self.write(offset, bytes)?;
+        self.file.file.write_all_at(bytes, offset)?;
         Ok(offset)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.file.write_all_at(bytes, offset)
+        let offsets = (offset..=u64::MAX).step_by(WRITE_BYTES_MAX);
+        let mut pieces = bytes.chunks(WRITE_BYTES_MAX).zip(offsets);
+        pieces.try_for_each(|(piece, at)| self.file.file.write_all_at(piece, at))
     }
 
     fn length(&self) -> io::Result<u64> {
