@@ -130,14 +130,7 @@ impl Gateway {
     ) -> Result<Option<Reader>, RequestError> {
         let ticks = u64::from(self.limits.heartbeat_ticks + self.limits.election_ticks);
         let patience = Duration::from_millis(ticks * self.limits.tick_ms);
-        let mut reader = pin!(self.linearizable_reader(context));
-        loop {
-            match timeout(patience, &mut reader).await {
-                Ok(reader) => return reader.map(Some),
-                Err(_) if self.has_stalled_behind_leader() => return Ok(None),
-                Err(_) => {}
-            }
-        }
+        self.fresh_reader(Some(patience), context).await
     }
 
     /// Returns true if this node cannot write to its log, and follows a leader that can help.
@@ -178,18 +171,39 @@ impl Gateway {
         &self,
         context: &RequestContext,
     ) -> Result<Reader, RequestError> {
+        let reader = self.fresh_reader(None, context).await?;
+        Ok(reader.expect("it waits until the deadline"))
+    }
+
+    /// Waits for a linearizable reader. With a `patience`, checks in such intervals whether this node has stalled, and
+    /// returns `None` if so. One timer serves this and the deadline.
+    async fn fresh_reader(
+        &self,
+        patience: Option<Duration>,
+        context: &RequestContext,
+    ) -> Result<Option<Reader>, RequestError> {
+        let mut fresh = pin!(self.host.fresh(SHARD));
         loop {
-            let error = match timeout(self.remaining(context), self.host.fresh(SHARD)).await {
-                Ok(Err(error @ RequestError::Unavailable(_))) => error,
-                Ok(result) => {
-                    let reader = result?.for_caller(context.caller.clone());
+            let remaining = self.remaining(context);
+            let interval = patience.filter(|patience| *patience < remaining);
+            match timeout(interval.unwrap_or(remaining), &mut fresh).await {
+                Ok(Ok(reader)) => {
                     self.has_caught_up.store(true, Ordering::Release);
-                    return Ok(reader);
+                    return Ok(Some(reader.for_caller(context.caller.clone())));
                 }
-                Err(_) => RequestError::Unavailable("no leader responded in time".into()),
-            };
-            if !self.pause(context).await {
-                return Err(error);
+                Ok(Err(RequestError::Unavailable(_))) if self.pause(context).await => {
+                    fresh.set(self.host.fresh(SHARD));
+                }
+                Ok(Err(error)) => return Err(error),
+                Err(_) if interval.is_some() => {}
+                Err(_) => {
+                    return Err(RequestError::Unavailable(
+                        "no leader responded in time".into(),
+                    ));
+                }
+            }
+            if patience.is_some() && self.has_stalled_behind_leader() {
+                return Ok(None);
             }
         }
     }

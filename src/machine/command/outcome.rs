@@ -14,7 +14,9 @@ use crate::{
 
 /// The outcome as a session keeps it.
 pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
-    let mut out = vec![OUTCOME_FORMAT];
+    // Enough for a put.
+    let mut out = Vec::with_capacity(32);
+    out.push(OUTCOME_FORMAT);
     match outcome {
         Ok(reply) => {
             out.push(0);

@@ -89,8 +89,8 @@ pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + 
 
 /// The requests of a port.
 pub(super) trait Handler: Clone + Send + Sync + 'static {
-    /// Executes a request. Its extensions contain a [`Security`], and the [`CommonName`] of the client's certificate if
-    /// there is one.
+    /// Executes a request. Its extensions contain [`Security::Tls`] if it was encrypted, and the [`CommonName`] of the
+    /// client's certificate if there is one.
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
 }
 
@@ -304,7 +304,9 @@ impl<H: Handler> ServerPort<H> {
         let (is_grpc, security) = (is_grpc(&request), connection.security);
         let state = RequestState::begin(connection);
         let (mut parts, body) = request.into_parts();
-        parts.extensions.insert(security);
+        if security == Security::Tls {
+            parts.extensions.insert(security);
+        }
         if let Some(name) = &connection.common_name {
             parts.extensions.insert(name.clone());
         }

@@ -3,7 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tonic::{Request, Status, metadata::MetadataMap};
+use tonic::{
+    Request, Status,
+    codegen::http::{HeaderMap, HeaderValue},
+    metadata::MetadataMap,
+};
 
 use super::errors;
 use crate::{
@@ -143,7 +147,7 @@ impl Frontend {
 
     /// Parses the exactly-once identity in a request's metadata.
     pub(super) fn identity(&self, metadata: &MetadataMap) -> Result<Option<WriteIdentity>, Status> {
-        let text = |key| match metadata.get(key) {
+        let text = |key| match header(metadata, key) {
             // Not a number either: the error names the key.
             Some(value) => Some(value.to_str().unwrap_or("(bytes)")),
             None => None,
@@ -153,9 +157,7 @@ impl Frontend {
     }
 
     fn timeout(&self, metadata: &MetadataMap) -> Duration {
-        match metadata
-            .get("grpc-timeout")
-            .and_then(|value| parse_timeout(value.to_str().ok()?))
+        match header(metadata, "grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?))
         {
             Some(asked) => self
                 .timeout
@@ -165,12 +167,20 @@ impl Frontend {
     }
 }
 
+/// Returns the value of a name in lower case. A request has few headers, and comparing them all costs less than parsing
+/// and hashing the name.
+pub(super) fn header<'a>(metadata: &'a MetadataMap, name: &str) -> Option<&'a HeaderValue> {
+    let headers: &HeaderMap = metadata.as_ref();
+    let found = headers.iter().find(|(key, _)| key.as_str() == name);
+    found.map(|(_, value)| value)
+}
+
 /// Returns the proof of the caller's identity in a request.
 fn credentials<T>(request: &Request<T>) -> Credentials {
     let metadata = request.metadata();
-    let token = TOKENS.iter().find_map(|name| metadata.get(*name));
+    let token = TOKENS.iter().find_map(|name| header(metadata, name));
     let token = token.map(|token| {
-        let token = token.as_encoded_bytes();
+        let token = token.as_bytes();
         Bytes::copy_from_slice(token.strip_prefix(b"Bearer ").unwrap_or(token))
     });
     Credentials {
@@ -181,13 +191,13 @@ fn credentials<T>(request: &Request<T>) -> Credentials {
 
 /// Returns true if a client wants an error at once if there is no leader.
 pub(super) fn requires_leader(metadata: &MetadataMap) -> bool {
-    let value = metadata.get(REQUIRES_LEADER);
+    let value = header(metadata, REQUIRES_LEADER);
     value.is_some_and(|value| value == "true")
 }
 
 /// Parses the minimum revision of a read; `None` if the request has none.
 pub(super) fn min_revision(metadata: &MetadataMap) -> Result<Option<Revision>, Status> {
-    let Some(value) = metadata.get(MIN_REVISION) else {
+    let Some(value) = header(metadata, MIN_REVISION) else {
         return Ok(None);
     };
     let number = value.to_str().ok().and_then(|text| text.parse().ok());

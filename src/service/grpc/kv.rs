@@ -4,7 +4,7 @@ use tonic::{Request, Response, Status, codegen::tokio_stream::wrappers::Receiver
 
 use super::{
     Frontend, errors,
-    frontend::{add_staleness, min_revision},
+    frontend::{add_staleness, header, min_revision},
 };
 use crate::{
     env::task::{Sender, channel, spawn},
@@ -106,7 +106,7 @@ impl Kv for KvService {
         self.frontend.check_leader(request.metadata())?;
         let context = self.frontend.context(&request).await?;
         let least = min_revision(request.metadata())?;
-        let skip_count = request.metadata().contains_key(SKIP_COUNT);
+        let skip_count = header(request.metadata(), SKIP_COUNT).is_some();
         let mut read = etcd::range(request.into_inner()).map_err(errors::of_invalid_request)?;
         read.query.skip_count = skip_count;
         let consistency = match least {

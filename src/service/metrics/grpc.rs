@@ -20,7 +20,7 @@ use prometheus_client::{
 };
 use tonic::{Code, Status, body::Body, codegen::http::HeaderMap};
 
-use super::{Metrics, latencies};
+use super::{Metrics, latencies, requests::RequestMetrics};
 use crate::service::json::{METHODS, grpc_method};
 
 /// The number of gRPC codes.
@@ -60,6 +60,8 @@ struct MethodMetrics {
     duration: Histogram,
     /// The handled calls by code.
     handled: [OnceLock<Counter>; CODES],
+    /// The metrics of successful calls under the names that all protocols share.
+    succeeded: OnceLock<RequestMetrics>,
 }
 
 /// A call in progress. It counts as handled when it is dropped.
@@ -112,6 +114,7 @@ impl GrpcMetrics {
                 started: self.started.get_or_create(&labels).clone(),
                 duration: self.durations.get_or_create(&labels).clone(),
                 handled: [const { OnceLock::new() }; CODES],
+                succeeded: OnceLock::new(),
             }
         })
     }
@@ -157,13 +160,22 @@ impl GrpcCall {
         let seconds = self.metrics.seconds_since(self.began_us);
         let status = grpc_status(response.headers());
         let code = status.unwrap_or(Code::Ok);
-        self.metrics
-            .count("grpc", self.operation(), grpc_result(code), seconds);
+        let metrics = &self.metrics;
+        let look_up = || metrics.of_requests("grpc", self.operation(), grpc_result(code));
+        match self.method.filter(|_| code == Code::Ok) {
+            Some(at) => {
+                let succeeded = &metrics.grpc.method(at).succeeded;
+                succeeded.get_or_init(look_up).record(seconds);
+            }
+            None => look_up().record(seconds),
+        }
         let is_stream = self.method.is_some_and(|at| grpc_type(at) != UNARY);
         if status.is_none() && is_stream {
             return response.map(|inner| Body::new(StreamBody { inner, call: self }));
         }
-        self.code = code;
+        if let Some(method) = self.method.take() {
+            self.metrics.grpc.handled(method, code, seconds);
+        }
         response
     }
 

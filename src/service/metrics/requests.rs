@@ -8,7 +8,10 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::{
+    encoding::EncodeLabelSet,
+    metrics::{counter::Counter, histogram::Histogram},
+};
 
 use super::Metrics;
 
@@ -22,6 +25,13 @@ pub(super) struct RequestLabels {
     /// `ok`; `refused`: the client must change the request; `failed`: the server could not serve it, or
     /// its outcome is unknown.
     result: &'static str,
+}
+
+/// The metrics of the requests with the same labels.
+#[derive(Debug)]
+pub(super) struct RequestMetrics {
+    count: Counter,
+    duration: Histogram,
 }
 
 /// Labels of an HTTP request.
@@ -80,15 +90,33 @@ impl Metrics {
         result: &'static str,
         seconds: f64,
     ) {
+        self.of_requests(protocol, operation, result)
+            .record(seconds);
+    }
+
+    /// Returns the metrics of one kind of requests.
+    pub(super) fn of_requests(
+        &self,
+        protocol: &'static str,
+        operation: &'static str,
+        result: &'static str,
+    ) -> RequestMetrics {
         let labels = RequestLabels {
             protocol,
             operation,
             result,
         };
-        self.requests.get_or_create(&labels).inc();
-        self.request_duration
-            .get_or_create(&labels)
-            .observe(seconds);
+        let count = self.requests.get_or_create(&labels).clone();
+        let duration = self.request_duration.get_or_create(&labels).clone();
+        RequestMetrics { count, duration }
+    }
+}
+
+impl RequestMetrics {
+    /// Counts a request.
+    pub(super) fn record(&self, seconds: f64) {
+        self.count.inc();
+        self.duration.observe(seconds);
     }
 }
 
