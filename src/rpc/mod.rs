@@ -19,6 +19,8 @@ mod envelope;
 pub mod etcd;
 mod forward;
 #[cfg(not(feature = "simulated"))]
+pub mod framing;
+#[cfg(not(feature = "simulated"))]
 pub mod peers;
 pub mod proto;
 #[cfg(not(feature = "simulated"))]

@@ -1,16 +1,20 @@
 //! Dispatch of clients' requests: gRPC calls to their service, everything else to the HTTP API.
 //!
 //! Calls of the KV service, nearly all there are, bypass tonic's router. The router boxes and clones
-//! services for every call, which takes as much CPU time as the KV service itself.
+//! services for every call, which takes as much CPU time as the KV service itself. Reads, puts and
+//! transactions that have arrived in one piece bypass its codec as well, which treats every call as two streams. All
+//! other messages, including the invalid ones, are left to tonic.
 
-use std::{convert::Infallible, sync::Arc};
+use std::{convert::Infallible, pin::Pin, sync::Arc};
 
 use axum::{BoxError, Router};
 use bytes::Bytes;
 use hyper::{Request, Response};
+use prost::Message;
 use tonic::{
     body::Body,
     codegen::{BoxFuture, Service},
+    metadata::MetadataMap,
     server::NamedService,
     service::Routes,
 };
@@ -19,13 +23,26 @@ use super::{
     connections::{Handler, PendingResponse, RequestBody, is_grpc},
     grpc::KvService,
     metrics::{GrpcCall, Metrics},
+    unary::respond,
 };
-use crate::rpc::proto::etcdserverpb::kv_server::KvServer;
+use crate::rpc::{
+    framing,
+    proto::etcdserverpb::kv_server::{Kv, KvServer},
+};
+
+/// A unary method of the KV service.
+type KvMethod<M, R> =
+    fn(
+        &KvService,
+        tonic::Request<M>,
+    ) -> Pin<Box<dyn Future<Output = tonic::Result<tonic::Response<R>>> + Send + '_>>;
 
 /// The gRPC services of a node.
 #[derive(Clone)]
 pub(super) struct GrpcServices {
-    kv: KvServer<KvService>,
+    kv: Arc<KvService>,
+    /// The size of the largest request to the KV service, in bytes.
+    message_bytes: usize,
     /// All other services.
     others: Routes,
     metrics: Arc<Metrics>,
@@ -33,9 +50,10 @@ pub(super) struct GrpcServices {
 
 impl GrpcServices {
     /// Creates the KV service and all `others`.
-    pub fn new(kv: KvServer<KvService>, others: Routes, metrics: Arc<Metrics>) -> Self {
+    pub fn new(kv: KvService, message_bytes: usize, others: Routes, metrics: Arc<Metrics>) -> Self {
         GrpcServices {
-            kv,
+            kv: Arc::new(kv),
+            message_bytes,
             others: others.prepare(),
             metrics,
         }
@@ -54,13 +72,51 @@ impl GrpcServices {
         let measured = GrpcCall::begin(&self.metrics, path);
         let call: BoxFuture<Response<Body>, Infallible> =
             match service_of(path) == KvServer::<KvService>::NAME {
-                true => self.kv.clone().call(request),
+                true => KvServer::from_arc(self.kv.clone())
+                    .max_decoding_message_size(self.message_bytes)
+                    .call(request),
                 false => Box::pin(self.others.clone().call(request.map(Body::new))),
             };
         async move {
             let Ok(response) = call.await;
             measured.answered(response)
         }
+    }
+
+    /// Executes a call from a connection.
+    fn dispatch(&self, request: Request<RequestBody>) -> PendingResponse {
+        match request.uri().path() {
+            "/etcdserverpb.KV/Range" => self.call_unary(request, |kv, call| kv.range(call)),
+            "/etcdserverpb.KV/Put" => self.call_unary(request, |kv, call| kv.put(call)),
+            "/etcdserverpb.KV/Txn" => self.call_unary(request, |kv, call| kv.txn(call)),
+            _ => Box::pin(self.call(request)),
+        }
+    }
+
+    /// Calls a method directly, if its message has arrived.
+    fn call_unary<M, R>(
+        &self,
+        mut request: Request<RequestBody>,
+        method: KvMethod<M, R>,
+    ) -> PendingResponse
+    where
+        M: Message + Default + 'static,
+        R: Message + 'static,
+    {
+        let data = request.body_mut().peek();
+        let data = data.filter(|data| data.len() <= self.message_bytes);
+        let Some(message) = data.and_then(|data| framing::decode(data)) else {
+            return Box::pin(self.call(request));
+        };
+        let measured = GrpcCall::begin(&self.metrics, request.uri().path());
+        let (parts, _) = request.into_parts();
+        let metadata = MetadataMap::from_headers(parts.headers);
+        let request = tonic::Request::from_parts(metadata, parts.extensions, message);
+        let kv = self.kv.clone();
+        Box::pin(async move {
+            let result = method(&kv, request).await;
+            measured.answered(respond(result))
+        })
     }
 }
 
@@ -80,7 +136,7 @@ pub(super) struct ServiceHandler<S>(pub S);
 impl Handler for ClientHandler {
     fn call(&self, request: Request<RequestBody>) -> PendingResponse {
         match is_grpc(&request) {
-            true => Box::pin(self.grpc.call(request)),
+            true => self.grpc.dispatch(request),
             false => self.http.call(request),
         }
     }

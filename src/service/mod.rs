@@ -12,7 +12,7 @@
 //! | `json` | etcd's protocol as JSON over HTTP | no |
 //! | `metrics` | Prometheus metrics | no |
 //! | `console` | a page for operators | no |
-//! | `dispatch`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
+//! | `dispatch`, `unary`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
 //! | `server`, `listen` | start and stop of a node with its peers and front ends; its sockets | no |
 //! | `stateful_set` | leaving the cluster when Kubernetes scales it down | no |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | no |
@@ -60,6 +60,8 @@ mod server;
 mod start_error;
 #[cfg(not(feature = "simulated"))]
 mod stateful_set;
+#[cfg(not(feature = "simulated"))]
+mod unary;
 
 pub use bootstrap::{Dialer, LocalMember, bootstrap, founding_member};
 #[cfg(not(feature = "simulated"))]

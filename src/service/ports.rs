@@ -35,9 +35,8 @@ use crate::{
         peers::{KEEP_ALIVE, PeerService, PeerTraffic},
         proto::{
             etcdserverpb::{
-                auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
-                lease_server::LeaseServer, maintenance_server::MaintenanceServer,
-                watch_server::WatchServer,
+                auth_server::AuthServer, cluster_server::ClusterServer, lease_server::LeaseServer,
+                maintenance_server::MaintenanceServer, watch_server::WatchServer,
             },
             peer::peer_server::PeerServer,
             v3electionpb::election_server::ElectionServer,
@@ -183,7 +182,7 @@ impl Ports<'_> {
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
         let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
         let message_bytes = 2 * limits.value_bytes_max + MESSAGE_OVERHEAD;
-        let kv = KvServer::new(KvService::new(frontend.clone()));
+        let kv = KvService::new(frontend.clone());
         let others = Routes::new(ClusterServer::new(ClusterService::new(
             frontend.clone(),
             self.directory.clone(),
@@ -198,8 +197,7 @@ impl Ports<'_> {
         .add_service(ElectionServer::new(queues))
         .add_service(health);
         let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
-        let kv = kv.max_decoding_message_size(message_bytes);
-        let grpc = GrpcServices::new(kv, others, self.metrics.clone());
+        let grpc = GrpcServices::new(kv, message_bytes, others, self.metrics.clone());
         let others = json::routes(grpc.clone()).merge(console::routes());
         ClientHandler {
             http: ServiceHandler(app.router(others)),

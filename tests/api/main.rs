@@ -5,6 +5,7 @@ mod client;
 mod client_package;
 mod console;
 mod deployed;
+mod framing;
 mod grpc;
 mod http;
 mod json;

@@ -5,11 +5,12 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 27] = [
+const PRODUCTION_ONLY: [&str; 28] = [
     "axum",
     "bcrypt",
     "clap",
     "clap_complete",
+    "h2",
     "hdrhistogram",
     "http-body-util",
     "humantime",

@@ -4,7 +4,7 @@ use std::{
     io,
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
@@ -70,6 +70,8 @@ pub(in crate::service) struct RequestBody {
     is_admitted: bool,
     /// A received frame that waits for memory.
     waiting: Option<(Frame<Bytes>, MemoryRequest)>,
+    /// A frame that [`RequestBody::peek`] has received.
+    peeked: Option<io::Result<Frame<Bytes>>>,
     /// Ends when the body takes too long. Created only if it does not arrive at once.
     late: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
@@ -90,8 +92,23 @@ impl RequestBody {
             request,
             is_admitted: false,
             waiting: None,
+            peeked: None,
             late: None,
         }
+    }
+
+    /// Returns the next data, if it has arrived, and leaves it in the body.
+    pub(in crate::service) fn peek(&mut self) -> Option<&Bytes> {
+        let mut cx = Context::from_waker(Waker::noop());
+        if let Poll::Ready(next) = Pin::new(&mut *self).poll_frame(&mut cx) {
+            self.peeked = next;
+        }
+        self.peeked.as_ref()?.as_ref().ok()?.data_ref()
+    }
+
+    /// Returns true if a received frame has not been passed on.
+    fn holds_frame(&self) -> bool {
+        self.waiting.is_some() || self.peeked.is_some()
     }
 
     /// Returns the length of the message, as far as the client has announced it.
@@ -179,6 +196,9 @@ impl Body for RequestBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let this = self.get_mut();
+        if let Some(frame) = this.peeked.take() {
+            return Poll::Ready(Some(frame));
+        }
         if let Some((frame, mut memory)) = this.waiting.take() {
             match memory.as_mut().poll(cx) {
                 Poll::Ready(used) => {
@@ -221,13 +241,13 @@ impl Body for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.waiting.is_none() && self.inner.is_end_stream()
+        !self.holds_frame() && self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        match self.waiting {
-            None => self.inner.size_hint(),
-            Some(_) => SizeHint::default(),
+        match self.holds_frame() {
+            false => self.inner.size_hint(),
+            true => SizeHint::default(),
         }
     }
 }

@@ -1,0 +1,46 @@
+//! The framing of a gRPC message in a body: a flag for compression, the length as a u32, and the message.
+
+use bytes::Bytes;
+use prost::Message;
+
+/// The length of the flag and the length.
+const PREFIX_BYTES: usize = 5;
+
+/// Encodes a message without compression. `None` if it has 4 GiB or more.
+pub fn encode(message: &impl Message) -> Option<Bytes> {
+    let length = u32::try_from(message.encoded_len()).ok()?;
+    let mut data = Vec::with_capacity(PREFIX_BYTES + length as usize);
+    data.push(0);
+    data.extend_from_slice(&length.to_be_bytes());
+    message.encode_raw(&mut data);
+    Some(data.into())
+}
+
+/// Decodes a message. `None` unless `data` is exactly one valid message without compression.
+pub fn decode<M: Message + Default>(data: &[u8]) -> Option<M> {
+    let ([flag, length @ ..], message) = data.split_first_chunk::<PREFIX_BYTES>()?;
+    let is_whole = *flag == 0 && u32::from_be_bytes(*length) as usize == message.len();
+    is_whole.then(|| M::decode(message).ok())?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::proto::etcdserverpb::PutRequest;
+
+    #[test]
+    fn only_one_whole_message_is_decoded() {
+        let put = PutRequest {
+            key: "key".into(),
+            value: "value".into(),
+            ..PutRequest::default()
+        };
+        let data = encode(&put).unwrap();
+        assert_eq!(decode(&data), Some(put));
+        let parts = (0..data.len()).map(|end| data[..end].to_vec());
+        let compressed = [&[1], &data[1..]].concat();
+        for other in parts.chain([compressed, data.repeat(2)]) {
+            assert_eq!(decode::<PutRequest>(&other), None, "{other:?}");
+        }
+    }
+}

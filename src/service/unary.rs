@@ -1,0 +1,68 @@
+//! The response to a unary gRPC call, without tonic's machinery for streams.
+
+use std::{
+    pin::Pin,
+    task::{Context, Poll},
+};
+
+use bytes::Bytes;
+use hyper::{
+    HeaderMap, Response,
+    body::Frame,
+    header::{CONTENT_TYPE, HeaderValue},
+};
+use prost::Message;
+use tonic::{Status, body::Body, metadata::GRPC_CONTENT_TYPE};
+
+use crate::rpc::framing;
+
+/// A message, followed by the trailers of a successful call.
+struct UnaryBody {
+    message: Option<Bytes>,
+    has_ended: bool,
+}
+
+/// Encodes the result of a call.
+pub(super) fn respond(result: Result<tonic::Response<impl Message>, Status>) -> Response<Body> {
+    let (metadata, message, _) = match result {
+        Ok(response) => response.into_parts(),
+        Err(status) => return status.into_http(),
+    };
+    let Some(message) = framing::encode(&message) else {
+        return Status::resource_exhausted("the response exceeds 4 GiB: set a limit").into_http();
+    };
+    let mut response = Response::new(Body::new(UnaryBody {
+        message: Some(message),
+        has_ended: false,
+    }));
+    let headers = response.headers_mut();
+    *headers = metadata.into_headers();
+    headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+    response
+}
+
+impl hyper::body::Body for UnaryBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = match self.message.take() {
+            Some(message) => Frame::data(message),
+            None if self.has_ended => return Poll::Ready(None),
+            None => {
+                self.has_ended = true;
+                let mut trailers = HeaderMap::with_capacity(1);
+                trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
+                Frame::trailers(trailers)
+            }
+        };
+        Poll::Ready(Some(Ok(frame)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.has_ended
+    }
+}
