@@ -30,6 +30,7 @@ BASE_PORT=${BASE_PORT:-24100}  # six ports for each node from here on
 DIR=${DIR:-target}             # data directories are created here; its disk is measured
 TLS=${TLS:-}                   # not empty: TLS
 USERS=${USERS:-}               # not empty: users
+SESSIONS=${SESSIONS:-}         # not empty: the complete client, whose writes to sisyphus are applied exactly once
 BIN=${BIN:-}                   # folder of sisyphus and sicli; empty: build them
 BEFORE=${BEFORE:-}
 
@@ -106,8 +107,9 @@ ticks() { # store
 
 # Runs one round. Prints operations/s, p50_us, p99_us, the servers' cpu_us per operation, and the generator's percentage.
 round() { # store load clients at
-    local store=$1 load=$2 clients=$3 at=$4 api=sisyphus endpoints=${addresses[$1]} mix before TIMEFORMAT='%U %S'
-    [ "$store" != etcd ] || api=etcd
+    local store=$1 load=$2 clients=$3 at=$4 api=bare endpoints=${addresses[$1]} mix before TIMEFORMAT='%U %S'
+    [ -z "$TLS$USERS$SESSIONS" ] && [ "$load" != creates ] || api=etcd
+    [ -z "$SESSIONS" ] || [ "$store" = etcd ] || api=sisyphus
     [ "$at" = all ] || endpoints=$(address_of "$store" "$at")
     # With the same prefix in every round, reads find the keys.
     mix=(--prefix load- --keys "$KEYS" --reads)

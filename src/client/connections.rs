@@ -115,6 +115,12 @@ impl Connections {
         self.security.tls.is_some()
     }
 
+    /// Returns true if there is no user, and no endpoint is encrypted.
+    pub fn is_anonymous_and_plain(&self) -> bool {
+        let is_plain = |to: &ClientEndpoint| to.endpoint.scheme == Scheme::Http;
+        self.login().is_none() && self.endpoints.iter().all(is_plain)
+    }
+
     /// Number of endpoints; at least one.
     #[expect(clippy::len_without_is_empty, reason = "it is never empty")]
     pub fn len(&self) -> usize {

@@ -101,3 +101,20 @@ async fn an_error_says_that_a_node_runs_an_incompatible_release() {
     assert!(error.contains(&format!("runs release {other}")), "{error}");
     assert!(error.contains(&format!("sicli is {own}")), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_bare_load_generator_names_what_it_cannot_do() {
+    let cluster = Cluster::start("sicli-bare", 1);
+    cluster.leader().await;
+    let load = |more: &[&str]| {
+        let args = ["workload", "--api", "bare", "--duration", "1s"];
+        let endpoints = ["--endpoints", cluster.address(0)];
+        output(sicli(&[&endpoints[..], &args, more].concat()))
+    };
+    let (code, _, error) = load(&["--deletes", "0.1"]);
+    assert!(code == Some(2) && error.contains("--api etcd"), "{error}");
+    for reads in ["0", "1"] {
+        let (code, _, error) = load(&["--reads", reads]);
+        assert_eq!(code, Some(0), "{error}");
+    }
+}

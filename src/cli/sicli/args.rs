@@ -307,6 +307,8 @@ pub(super) enum Api {
     Sisyphus,
     /// etcd: writes of unknown outcome are not retried
     Etcd,
+    /// SisyphusDB or etcd with the least CPU time: puts and gets, without retries, encryption and users
+    Bare,
     /// Redis, without encryption and passwords: writes of unknown outcome are not retried
     Redis,
 }

@@ -7,10 +7,11 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{Load, redis::RedisClient};
+use super::{Load, bare::BareClient, redis::RedisClient};
 use crate::{
     client::{Client, ClientError},
     rng::Rng,
+    rpc::proto::mvccpb::KeyValue,
 };
 use sisyphus_checker::history::{Call, Outcome, Seen};
 
@@ -18,6 +19,8 @@ use sisyphus_checker::history::{Call, Outcome, Seen};
 pub(super) enum StoreClient {
     /// SisyphusDB or etcd.
     Etcd(Box<Client>),
+    /// The same, for benchmarks.
+    Bare(Box<BareClient>),
     /// Redis.
     Redis(RedisClient),
 }
@@ -125,10 +128,14 @@ impl LoadClient {
     }
 
     async fn send(&mut self, call: &Call) -> Result<Outcome, ClientError> {
-        let client = match &mut self.client {
-            StoreClient::Etcd(client) => client,
-            StoreClient::Redis(client) => return client.execute(call).await,
-        };
+        match &mut self.client {
+            StoreClient::Etcd(client) => Box::pin(Self::send_with(client, call)).await,
+            StoreClient::Bare(client) => client.execute(call).await,
+            StoreClient::Redis(client) => client.execute(call).await,
+        }
+    }
+
+    async fn send_with(client: &mut Client, call: &Call) -> Result<Outcome, ClientError> {
         Ok(match call.clone() {
             Call::Put { key, value } => Outcome::Put {
                 revision: Some(client.put(key, value).await?.revision),
@@ -136,10 +143,7 @@ impl LoadClient {
             Call::Get { key } => {
                 let got = client.get(key, false).await?;
                 Outcome::Get {
-                    seen: got.kv.map(|kv| Seen {
-                        mod_revision: u64::try_from(kv.mod_revision).ok(),
-                        value: kv.value,
-                    }),
+                    seen: got.kv.map(seen),
                     revision: Some(got.revision),
                 }
             }
@@ -181,5 +185,13 @@ impl LoadClient {
             Some(value) => self.known.insert(key, value.clone()),
             None => self.known.remove(&key),
         };
+    }
+}
+
+/// Converts the result of a read for the history.
+pub(super) fn seen(kv: KeyValue) -> Seen {
+    Seen {
+        mod_revision: u64::try_from(kv.mod_revision).ok(),
+        value: kv.value,
     }
 }

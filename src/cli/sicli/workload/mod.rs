@@ -11,6 +11,7 @@
 //! * An open loop (a fixed arrival rate). In a closed loop a stalled cluster also stalls the load, so
 //!   the highest percentiles are too optimistic.
 
+mod bare;
 mod client;
 mod redis;
 mod report;
@@ -27,6 +28,7 @@ use std::{
 use parking_lot::Mutex;
 
 use self::{
+    bare::BareClient,
     client::{LoadClient, StoreClient},
     redis::RedisClient,
     report::LoadStats,
@@ -97,6 +99,10 @@ pub(super) async fn run_recorded(
     (recorder, clock): (Option<Recorder>, Clock),
     output: &Output,
 ) -> CommandResult {
+    let bare = match args.api {
+        Api::Bare => connect_bare(&connections, call_timeout, &args).await?,
+        _ => Vec::new(),
+    };
     let mut rng = machine_rng();
     let prefix = args.prefix.clone();
     let load = Arc::new(Load {
@@ -121,6 +127,7 @@ pub(super) async fn run_recorded(
         let client = match load.args.api {
             Api::Sisyphus => StoreClient::Etcd(Box::new(client)),
             Api::Etcd => StoreClient::Etcd(Box::new(client.without_identity())),
+            Api::Bare => StoreClient::Bare(Box::new(bare[number as usize % bare.len()].clone())),
             Api::Redis => {
                 let address = connections.address(number as usize % connections.len());
                 StoreClient::Redis(RedisClient::new(address.to_owned(), call_timeout))
@@ -135,6 +142,24 @@ pub(super) async fn run_recorded(
     join(clients).await?;
     let took = Duration::from_micros(load.clock.now_us());
     finish(&load, took, output)
+}
+
+/// Opens one connection to each endpoint.
+async fn connect_bare(
+    connections: &Connections,
+    within: Duration,
+    args: &WorkloadArgs,
+) -> Result<Vec<BareClient>, CommandError> {
+    if args.deletes + args.compares > 0.0 || !connections.is_anonymous_and_plain() {
+        let problem = "--api bare has no TLS, --user, --deletes or --compares: use --api etcd";
+        return Err(CommandError::usage(problem));
+    }
+    let mut clients = Vec::new();
+    for address in (0..connections.len()).map(|at| connections.address(at)) {
+        let client = BareClient::connect(address, within).await;
+        clients.push(client.map_err(|error| CommandError::unknown(format!("{address}: {error}")))?);
+    }
+    Ok(clients)
 }
 
 fn record_to(path: &Path, initial: InitialState) -> Result<Recorder, CommandError> {
