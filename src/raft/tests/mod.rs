@@ -172,3 +172,13 @@ fn a_membership_is_in_force_as_long_as_its_entry_is_in_the_log() {
     raft.step(append(3, empty), 0);
     assert_eq!(raft.status().last.term, 2);
 }
+
+#[test]
+fn a_commit_of_another_term_does_not_commit_this_leaders_entry() {
+    let mut raft = Raft::new(config(), founded(3), Rng::new(1), 0);
+    raft.step(append(1, Payload::Noop), 0);
+    raft.learn_commit(LogPosition { term: 2, index: 1 });
+    assert_eq!(raft.commit(), 0);
+    raft.learn_commit(LogPosition { term: 1, index: 2 });
+    assert_eq!(raft.commit(), 1, "as far as the log reaches");
+}

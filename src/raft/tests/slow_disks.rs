@@ -173,3 +173,16 @@ fn the_only_replica_that_can_be_elected_does_not_wait_for_slow_disks() {
     group.tick(6 * ticks);
     assert_eq!(group.leader(), Some(1));
 }
+
+#[test]
+fn simultaneous_pre_candidates_split_their_votes_at_most_once() {
+    let mut group = SlowGroup::new(0, 2, &[1, 1]);
+    for (id, machine) in &mut group.machines {
+        let mut config = config();
+        (config.id, config.election_ticks) = (*id, ELECTION);
+        // Both draw the same timeouts.
+        machine.raft = Raft::new(config, founded(2), Rng::new(0), 0);
+    }
+    (0..100).for_each(|_| group.tick());
+    assert_eq!(group.leader(), Some((NodeId(1), 2)));
+}
