@@ -81,6 +81,7 @@ mod recovery;
 mod salvage;
 mod segment;
 mod segment_pool;
+mod unsynced_files;
 mod writer;
 
 pub use error::WalError;

@@ -13,6 +13,7 @@ use super::{
     SegmentId,
     record::{HEADER_BYTES, SegmentHeader},
     segment::{ActiveSegment, growth},
+    unsynced_files::UnsyncedFiles,
 };
 use crate::env::{
     Disk, DiskError, DiskResult, File, rare,
@@ -49,6 +50,7 @@ pub(super) struct SegmentPool {
     retired: RetiredFiles,
     /// Removed segments whose files wait for reuse, the oldest first.
     spares: Arc<Mutex<VecDeque<SegmentId>>>,
+    pub(super) unsynced: Arc<UnsyncedFiles>,
 }
 
 /// A segment with a name and a header, and without records.
@@ -81,6 +83,7 @@ impl SegmentPool {
             epoch,
             retired,
             spares: Arc::default(),
+            unsynced: Arc::default(),
         }
     }
 
@@ -157,6 +160,7 @@ impl SegmentPool {
 
     /// Removes a segment durably. Its file may be kept for reuse, if the disk has space for that.
     pub(super) async fn retire(&self, segment: SegmentId) -> DiskResult<()> {
+        self.unsynced.close_before(segment.next());
         let path = self.path(segment);
         let has_room = self.spares.lock().len() < SPARES_MAX;
         let is_kept =

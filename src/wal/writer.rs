@@ -10,7 +10,7 @@ use super::{
     segment_pool::{RetiredFiles, SegmentPool, SegmentPreparer, SegmentRemover, create_log_dir},
 };
 use crate::{
-    env::{Disk, DiskError, DiskResult, File},
+    env::{Disk, DiskError, DiskResult},
     types::ShardId,
 };
 
@@ -32,8 +32,6 @@ pub struct Wal {
     /// The segments before the current one with the length of their valid parts.
     closed: VecDeque<(SegmentId, u64)>,
     current: ActiveSegment,
-    /// Closed segments that are not entirely durable yet, ascending.
-    unsynced: VecDeque<(SegmentId, Arc<dyn File>)>,
     /// The position up to which the log is written.
     written: u64,
     /// The position up to which the log is durable.
@@ -129,7 +127,6 @@ impl Wal {
             segment_bytes: (segment_bytes as u64).min(SEGMENT_BYTES_MAX / 2),
             closed: segments.into(),
             current,
-            unsynced: VecDeque::new(),
             written: last.position(end),
             durable: last.position(end),
             written_bytes: 0,
@@ -191,7 +188,7 @@ impl Wal {
     /// Does the same as [`Self::commit`] on the calling thread. `None` if the disk does not support it now,
     /// or if older segments must be synced as well; the appended records are then discarded.
     pub fn commit_now(&mut self) -> Option<Result<(), WalError>> {
-        match self.unsynced.is_empty() {
+        match self.pool.unsynced.oldest().is_none() {
             true => self.write_synchronously(true),
             false => {
                 self.buffer.clear();
@@ -230,9 +227,9 @@ impl Wal {
         if self.durable == self.written {
             return Ok(());
         }
-        while let Some((_, file)) = self.unsynced.front() {
+        while let Some((segment, file)) = self.pool.unsynced.oldest() {
             file.sync().await?;
-            self.unsynced.pop_front();
+            self.pool.unsynced.close_before(segment.next());
         }
         self.current.file.sync().await?;
         self.durable = self.written;
@@ -299,7 +296,7 @@ impl Wal {
             let before = std::mem::replace(&mut self.current, prepared.begin(end));
             self.closed.push_back((full, end));
             if self.durable < self.written {
-                self.unsynced.push_back((full, before.file));
+                self.pool.unsynced.add(full, before.file);
             }
         });
         self.end(result)
@@ -342,7 +339,7 @@ impl Wal {
         {
             self.closed.pop_front();
         }
-        self.unsynced.retain(|(segment, _)| !is_gone(*segment));
+        self.pool.unsynced.close_before(first_kept);
     }
 
     /// Checks and updates the state before a disk operation.

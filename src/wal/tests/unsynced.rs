@@ -197,3 +197,19 @@ fn a_failed_synchronous_commit_ends_all_writing() {
         assert!(open(&disk.restart()).await.unwrap().1.is_empty());
     });
 }
+
+#[test]
+fn a_removed_segment_is_closed_and_the_others_are_still_synced() {
+    block_on(async {
+        let (disk, mut wal) = three_segments(false).await;
+        wal.close().await;
+        wal.remover()
+            .remove(SegmentId(1), SegmentId(2))
+            .await
+            .unwrap();
+        let before = disk.syncs();
+        wal.commit().await.unwrap();
+        assert_eq!(disk.syncs() - before, 2);
+        assert_eq!(open(&disk.restart()).await.unwrap().1, all()[3..]);
+    });
+}
