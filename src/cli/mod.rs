@@ -12,6 +12,11 @@ use std::{io, num::NonZero, thread::available_parallelism};
 
 use tokio::runtime::{Builder, Runtime};
 
+use crate::env::start_background_threads;
+
+/// The most threads for flushes and compactions.
+const BACKGROUND_THREADS_MAX: usize = 4;
+
 /// Creates the async runtime, with one worker thread fewer than there are cores. The spare core is left
 /// to the kernel and to the threads that block on the disk. With two cores there is a single thread, so
 /// that passing work between tasks wakes no other thread; a write then costs a fifth less CPU time.
@@ -34,6 +39,13 @@ fn runtime() -> io::Result<Runtime> {
             .enable_all()
             .build(),
     }
+}
+
+/// Creates the same runtime, and up to as many threads for flushes and compactions.
+fn server_runtime() -> io::Result<Runtime> {
+    let runtime = runtime()?;
+    start_background_threads(runtime.metrics().num_workers().min(BACKGROUND_THREADS_MAX))?;
+    Ok(runtime)
 }
 
 /// Creates an async runtime that uses all cores, for work that no client waits for.

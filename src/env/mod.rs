@@ -18,6 +18,11 @@
 //! and `tests/tidy` enforce it.
 
 #[cfg(not(feature = "simulated"))]
+mod background;
+#[cfg(feature = "simulated")]
+#[path = "background_simulated.rs"]
+mod background;
+#[cfg(not(feature = "simulated"))]
 mod blocking;
 mod clock;
 mod disk;
@@ -44,6 +49,8 @@ mod rate;
 pub mod task;
 pub mod watch;
 
+#[cfg(not(feature = "simulated"))]
+pub use background::start_background_threads;
 #[cfg(not(feature = "simulated"))]
 pub use blocking::run_blocking;
 pub use clock::{Clock, Timer};

@@ -2,8 +2,8 @@
 //!
 //! Flushes and compactions are ordinary tasks. Merging and compressing keep a thread busy, and the
 //! page cache answers most reads at once, so they would hold the thread until they are done. They
-//! yield after some tens of kilobytes, which take a fraction of a millisecond. Threads of their own
-//! would be invisible to the simulation, and would need a limit on their number as well.
+//! yield after some tens of kilobytes, which take a fraction of a millisecond. The server runs
+//! them on its background threads, where a compaction must not delay a flush.
 
 use crate::env::{RateLimiter, task::yield_now};
 

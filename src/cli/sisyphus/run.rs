@@ -14,7 +14,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::ProgramError;
 use crate::{
-    cli::{parallel_runtime, runtime},
+    cli::{parallel_runtime, server_runtime},
     config::ConfigError,
     env::{
         log_output,
@@ -48,7 +48,7 @@ pub(super) fn say(line: impl Display) {
 pub(super) fn block_on(
     program: impl Future<Output = Result<(), ProgramError>>,
 ) -> Result<(), ProgramError> {
-    block_on_runtime(runtime(), program)
+    block_on_runtime(server_runtime(), program)
 }
 
 /// Runs a command without clients to completion, on all cores.

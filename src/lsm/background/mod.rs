@@ -68,13 +68,13 @@ pub(crate) fn start(
     let mut tasks = Tasks::default();
     let clone = || Arc::clone(&db);
     tasks.spawn(guarded(clone(), commit::run(clone(), manifest, receiver)));
-    tasks.spawn(guarded(clone(), flush::run(clone())));
+    tasks.spawn_background(guarded(clone(), flush::run(clone())));
     for _ in 0..options.compactions_max.max(1) {
-        tasks.spawn(guarded(clone(), compact::run(clone())));
+        tasks.spawn_background(guarded(clone(), compact::run(clone())));
     }
     if options.scrub_bytes_per_second > 0 {
         let rate = options.scrub_bytes_per_second;
-        tasks.spawn(guarded(clone(), scrub::run(clone(), rate)));
+        tasks.spawn_background(guarded(clone(), scrub::run(clone(), rate)));
     }
     (db, tasks)
 }
