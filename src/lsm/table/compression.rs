@@ -32,12 +32,18 @@ const ZSTD_LEVEL: i32 = 3;
 /// The number of idle contexts that are kept for reading; each takes about a hundred kilobytes.
 const IDLE_MAX: usize = 4;
 
+/// After so many incompressible blocks in a row, only one of so many is tried. Encrypted values would
+/// otherwise cost the time of a compression for nothing.
+const SAMPLE_BLOCKS: u64 = 8;
+
 /// A compressor for the blocks of one table.
 pub(crate) struct Compressor {
     kind: Compression,
     /// The context, created at the first block and for Zstandard only.
     zstd: Option<bulk::Compressor<'static>>,
     buffer: Vec<u8>,
+    /// The number of blocks since the last compressed one.
+    uncompressed: u64,
 }
 
 /// A decompressor, shared by all readers of a database.
@@ -72,19 +78,24 @@ impl Compressor {
             kind,
             zstd: None,
             buffer: Vec::new(),
+            uncompressed: 0,
         }
     }
 
     /// Compresses a payload in place if that saves enough. Returns the algorithm that was used.
     pub(crate) fn compress(&mut self, payload: &mut Vec<u8>) -> Compression {
+        self.uncompressed += 1;
+        let is_tried =
+            self.uncompressed < SAMPLE_BLOCKS || self.uncompressed.is_multiple_of(SAMPLE_BLOCKS);
         let stored = match self.kind {
-            _ if payload.len() > EXPANDED_BYTES_MAX => None,
+            _ if !is_tried || payload.len() > EXPANDED_BYTES_MAX => None,
             Compression::None => None,
             Compression::Lz4 => self.lz4(payload),
             Compression::Zstd => self.zstd(payload),
         };
         match stored {
             Some(length) if length <= payload.len() - payload.len() / 8 => {
+                self.uncompressed = 0;
                 self.buffer.truncate(length);
                 std::mem::swap(payload, &mut self.buffer);
                 self.kind
@@ -233,6 +244,15 @@ mod tests {
             let mut repeated = [before.clone(), before].concat();
             assert_eq!(Compressor::new(kind).compress(&mut repeated), kind);
         }
+    }
+
+    #[test]
+    fn compression_pauses_for_incompressible_blocks_and_resumes() {
+        let mut compressor = Compressor::new(Compression::Lz4);
+        let mut shrinks = |mut payload| compressor.compress(&mut payload) == Compression::Lz4;
+        assert!(!(0..SAMPLE_BLOCKS).any(|_| shrinks((0..=255).collect())));
+        assert!(!(1..SAMPLE_BLOCKS).any(|_| shrinks(vec![7; 256])));
+        assert!((0..3 * SAMPLE_BLOCKS).all(|_| shrinks(vec![7; 256])));
     }
 
     #[test]
