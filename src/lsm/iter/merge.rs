@@ -68,7 +68,7 @@ impl MergeIter {
         if !source.step()? {
             Box::pin(source.cross()).await?;
         }
-        if source.entry().is_none() {
+        if source.version().is_none() {
             self.heap.swap_remove(0);
         }
         self.sift_down(0);
@@ -95,11 +95,7 @@ impl MergeIter {
     /// Compares two places of the heap.
     fn compare(&self, a: usize, b: usize) -> Ordering {
         let (a, b) = (self.heap[a], self.heap[b]);
-        let version = |source: usize| {
-            let entry = self.sources[source].entry();
-            entry.map(|entry| (entry.key, entry.seq))
-        };
-        match (version(a), version(b)) {
+        match (self.sources[a].version(), self.sources[b].version()) {
             (Some(first), Some(second)) => {
                 let forwards = order(first, second).then(a.cmp(&b));
                 if self.is_back {

@@ -49,6 +49,15 @@ impl MergeSource {
         }
     }
 
+    /// The key and the number of that version. A merge needs them several times for each step.
+    #[inline]
+    pub(crate) fn version(&self) -> Option<(&[u8], Seq)> {
+        match self {
+            MergeSource::Run(run) => run.cursor.as_ref()?.version(),
+            _ => self.entry().map(|entry| (entry.key, entry.seq)),
+        }
+    }
+
     /// The value under the cursor, to keep: shared with a block, or copied from a memtable.
     pub(crate) fn value(&self) -> Option<Bytes> {
         match self {

@@ -61,6 +61,11 @@ impl TableCursor {
         self.block.as_ref()?.1.entry()
     }
 
+    /// The key and the number of that version.
+    pub(crate) fn version(&self) -> Option<(&[u8], Seq)> {
+        self.block.as_ref()?.1.version()
+    }
+
     /// The value under the cursor, which shares the block's memory; `None` for a tombstone.
     pub(crate) fn value(&self) -> Option<Bytes> {
         self.block.as_ref()?.1.value()
@@ -75,7 +80,7 @@ impl TableCursor {
         block
             .advance()
             .map_err(|error| table.block_error(*handle, error))?;
-        Ok(block.entry().is_some())
+        Ok(block.version().is_some())
     }
 
     /// Moves to the first version of the next block, or behind the last version of all.

@@ -96,6 +96,9 @@ impl BlockIndex {
         }
         let wanted = head(key, self.common);
         let mut low = self.heads.partition_point(|head| *head < wanted);
+        if self.heads.get(low) != Some(&wanted) {
+            return Ok(low);
+        }
         let mut high = low + self.heads[low..].partition_point(|head| *head == wanted);
         while low < high {
             let middle = low + (high - low) / 2;

@@ -52,6 +52,11 @@ impl BlockCursor {
         })
     }
 
+    /// The key and the number of that entry.
+    pub(crate) fn version(&self) -> Option<(&[u8], Seq)> {
+        self.on_entry.then_some((&self.key, self.seq))
+    }
+
     /// The value under the cursor, which shares the block's memory; `None` for a tombstone, or if
     /// there is no entry.
     pub(crate) fn value(&self) -> Option<Bytes> {
