@@ -41,7 +41,7 @@ const FAST_SYNC_US_MAX: u64 = 500;
 
 /// The largest write at an offset, in bytes. Linux caches a larger one in folios of its size, and ext4 then visits
 /// every block of a folio for each small write and sync within it.
-const WRITE_BYTES_MAX: usize = 64 << 10;
+const WRITE_BYTES_MAX: usize = 16 << 10;
 
 /// The files below one directory, which is locked for this process as long as the value exists.
 ///
