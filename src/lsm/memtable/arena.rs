@@ -17,7 +17,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rustix::mm::{MapFlags, ProtFlags, mmap_anonymous, munmap};
+use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 
 /// The alignment of a chunk, so that no usual alignment wastes its first bytes.
 const CHUNK_ALIGN: usize = 64;
@@ -143,14 +143,20 @@ impl ArenaChunk {
 
     fn map(layout: Layout) -> ArenaChunk {
         let access = ProtFlags::READ | ProtFlags::WRITE;
-        // All of it will be written, and faulting in page by page costs more.
-        let flags = MapFlags::PRIVATE | MapFlags::POPULATE;
+        let (length, flags) = (layout.size(), MapFlags::PRIVATE);
         // SAFETY: the kernel chooses an unused address.
-        let mapped = unsafe { mmap_anonymous(ptr::null_mut(), layout.size(), access, flags) };
-        match mapped.ok().and_then(|memory| NonNull::new(memory.cast())) {
-            Some(memory) => ArenaChunk { memory, layout },
-            None => handle_alloc_error(layout),
+        let mapped = unsafe { mmap_anonymous(ptr::null_mut(), length, access, flags) };
+        let Some(memory) = mapped.ok().and_then(NonNull::new) else {
+            handle_alloc_error(layout)
+        };
+        // Huge pages are faster to search and to free; the next mapping waits while a memtable is
+        // freed. All of it will be written, and faulting in page by page costs more.
+        for advice in [Advice::LinuxHugepage, Advice::LinuxPopulateWrite] {
+            // SAFETY: the range is the new mapping, and its contents stay. A kernel may decline.
+            let _ = unsafe { madvise(memory.as_ptr(), length, advice) };
         }
+        let memory = memory.cast();
+        ArenaChunk { memory, layout }
     }
 }
 

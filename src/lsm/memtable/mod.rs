@@ -35,16 +35,16 @@ pub(crate) use skiplist::SkipListCursor;
 use writer::{SkipListWriter, skip_list};
 
 /// The number of chunks that a full memtable takes.
-const CHUNKS: usize = 64;
+const CHUNKS: usize = 32;
 
 /// The smallest chunk, in bytes.
 const CHUNK_BYTES_MIN: usize = 4 << 10;
 
-/// The largest chunk, in bytes.
-const CHUNK_BYTES_MAX: usize = 1 << 20;
+/// The largest chunk, in bytes: a huge page.
+const CHUNK_BYTES_MAX: usize = 2 << 20;
 
 /// The hash index has a bucket for so many bytes of a chunk. It takes 1 % of a full memtable.
-const CHUNK_BYTES_PER_BUCKET: usize = 32;
+const CHUNK_BYTES_PER_BUCKET: usize = 64;
 
 /// A memtable, as its readers share it.
 pub(crate) struct Memtable {

@@ -92,7 +92,7 @@ impl SkipListWriter {
         if let Some(place) = self.place_at_end(&target) {
             // The key is new, so no bucket has it. Ascending keys would only displace others.
             assert_is_newest(place, &target, entry.key);
-            return self.insert_at(self.last, place, entry).1;
+            return self.insert_at(self.last, place, entry, &target).1;
         }
         let list = Arc::clone(&self.list);
         let bucket = list.index.bucket(entry.key);
@@ -107,7 +107,7 @@ impl SkipListWriter {
                 assert_is_newest(place, &target, entry.key);
                 (node, place)
             });
-        let ((record, node), bytes) = self.insert_at(node, place, entry);
+        let ((record, node), bytes) = self.insert_at(node, place, entry, &target);
         self.finger = node;
         // SAFETY: the record is part of the list, which owns the index.
         unsafe { bucket.set(record, node) };
@@ -158,13 +158,13 @@ impl SkipListWriter {
         node: NonNull<TowerNode>,
         place: LeafPlace,
         entry: KeyVersion<'_>,
+        target: &SeekTarget<'_>,
     ) -> ((NonNull<VersionRecord>, NonNull<TowerNode>), usize) {
         let (record, bytes) = leaf::new_record(&mut self.arena, entry);
-        let target = SeekTarget::new(entry.key, entry.seq);
         let prefix = target.prefix();
         let slot = LeafSlot { prefix, record };
         if place.order.count() == LEAF_SLOTS {
-            let (node, split_bytes) = self.split(node, place, slot, &target);
+            let (node, split_bytes) = self.split(node, place, slot, target);
             return ((record, node), bytes + split_bytes);
         }
         // SAFETY: the leaf belongs to the list and has a free slot, and this is its writer.
