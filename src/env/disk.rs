@@ -126,6 +126,9 @@ pub trait Disk: Send + Sync + 'static {
 pub trait File: Send + Sync + 'static {
     /// Reads up to `length` bytes from `offset`; fewer only at the end of the file.
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes>;
+    /// Announces a read, so that the device can work on several at once. Does not wait for it, and may do
+    /// nothing.
+    fn prefetch(&self, _offset: u64, _length: u64) {}
     /// Writes at the end and returns the offset of the first byte. There may be one writer at a time.
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64>;
     /// Writes in place. The file grows if the bytes reach beyond its end.

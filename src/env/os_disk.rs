@@ -9,6 +9,7 @@
 use std::{
     fs,
     io::{self, ErrorKind},
+    num::NonZero,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::{
@@ -20,7 +21,11 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rustix::{buffer::spare_capacity, fs::FlockOperation, io::Errno};
+use rustix::{
+    buffer::spare_capacity,
+    fs::{Advice, FlockOperation, fadvise},
+    io::Errno,
+};
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -262,6 +267,13 @@ impl TimedFile {
 impl File for OsFile {
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
         self.named("read", self.read(offset, length))
+    }
+
+    fn prefetch(&self, offset: u64, length: u64) {
+        // No length would mean the whole file. Errors are left to the read.
+        if let length @ Some(_) = NonZero::new(length) {
+            let _ = fadvise(&self.file.file, offset, length, Advice::WillNeed);
+        }
     }
 
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {

@@ -47,6 +47,10 @@ impl Gateway {
     ) -> Result<ReadReply, RequestError> {
         validate::query(&query, &self.limits)?;
         let began_us = self.clock.now_us();
+        if consistency == Consistency::Linearizable {
+            // The disk works while the quorum is asked.
+            self.host.prefetch(SHARD, &query.keys.start);
+        }
         let (reader, behind) = match consistency {
             Consistency::Stale(least) => {
                 let replied = self.replied.load(Ordering::Relaxed);

@@ -142,6 +142,19 @@ impl Db {
         self.get_at(key, || at).await
     }
 
+    /// Announces a [`Self::get`] of the newest version of a key, so that the disk can work on several
+    /// at once. Does nothing unless [`Self::wants_prefetch`].
+    pub fn prefetch(&self, key: &[u8]) {
+        if self.state.files.access().prefetches.take() {
+            self.state.versions.load().prefetch(key);
+        }
+    }
+
+    /// True if a recent read has missed the cache.
+    pub fn wants_prefetch(&self) -> bool {
+        !self.state.files.access().prefetches.is_empty()
+    }
+
     /// As [`Self::get`], with a number that is determined after the super-version is pinned. So a
     /// GC watermark that was raised before cannot hide anything that a reader of this number should
     /// see.

@@ -118,6 +118,7 @@ mod leases;
 mod metadata;
 mod mvcc;
 mod page;
+mod prefetch;
 mod reader;
 mod reclaim;
 mod restore;

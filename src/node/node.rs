@@ -197,6 +197,13 @@ impl Node {
         Ok(self.shard(shard)?.reader.clone())
     }
 
+    /// Prefetches a key that is about to be read.
+    pub fn prefetch(&self, shard: ShardId, key: &[u8]) {
+        if let Ok(shard) = self.shard(shard) {
+            shard.reader.prefetch(key);
+        }
+    }
+
     /// Returns a snapshot of this node's state machine, which may be behind.
     pub async fn snapshot(&self, shard: ShardId) -> Result<machine::Snapshot, RequestError> {
         let (waiter, snapshot) = oneshot::channel();

@@ -95,6 +95,11 @@ impl Memtable {
         })
     }
 
+    /// True if there is a version of `key`.
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        self.list.get(key, Seq::MAX, |_| ()).is_some()
+    }
+
     /// Returns a cursor on the first version at or behind `(key, seq)`.
     pub(crate) fn seek(&self, key: &[u8], seq: Seq) -> SkipListCursor {
         self.list.seek(key, seq)

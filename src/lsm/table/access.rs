@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use super::{cache::BlockCache, compression::Expander, handles::Handles};
+use super::{cache::BlockCache, compression::Expander, handles::Handles, prefetch::PrefetchBudget};
 use crate::{
     env::{Disk, File},
     lsm::{error::Result, options::Options},
@@ -21,7 +21,10 @@ pub(crate) struct TableAccess {
     pub(super) expander: Expander,
     /// The results of filter lookups.
     pub(super) filters: FilterCounters,
-    handles: Handles,
+    /// The number of keys that may be prefetched.
+    pub(crate) prefetches: PrefetchBudget,
+    /// The open files.
+    pub(super) handles: Handles,
 }
 
 /// Counters of the results of filter lookups.
@@ -62,6 +65,7 @@ impl TableAccess {
             cache: BlockCache::new(options.cache_bytes, options.block_bytes),
             expander: Expander::default(),
             filters: FilterCounters::default(),
+            prefetches: PrefetchBudget::default(),
             handles: Handles::new(disk, options.open_files_max),
         }
     }

@@ -49,6 +49,12 @@ impl Handles {
         Ok(file)
     }
 
+    /// Returns the file of table `id` if it is open. That does not count as a use.
+    pub(super) fn peek(&self, id: u64) -> Option<Arc<dyn File>> {
+        let open = self.open.lock();
+        open.files.get(&id).map(|(file, _)| Arc::clone(file))
+    }
+
     /// Closes the file of an obsolete table.
     pub(super) fn close(&self, id: u64) {
         let closed = self.open.lock().remove(id);

@@ -41,6 +41,7 @@ mod format;
 mod fragments;
 mod handles;
 mod index;
+mod prefetch;
 mod reader;
 mod reverse;
 

@@ -45,9 +45,10 @@ pub(crate) struct Table {
     info: TableInfo,
     /// The path of the file.
     pub(super) path: String,
-    access: Arc<TableAccess>,
+    /// The resources that it shares with other tables.
+    pub(super) access: Arc<TableAccess>,
     /// The index, filter and range tombstones; empty before the first read.
-    tail: OnceLock<TableTail>,
+    pub(super) tail: OnceLock<TableTail>,
 }
 
 /// The parts of an open table that stay in memory.
@@ -75,12 +76,6 @@ impl Table {
     /// The description of the table.
     pub(crate) fn info(&self) -> &TableInfo {
         &self.info
-    }
-
-    /// The resources that it shares with other tables.
-    #[cfg(test)]
-    pub(super) fn access(&self) -> &TableAccess {
-        &self.access
     }
 
     /// Its range tombstones.
@@ -210,6 +205,7 @@ impl Table {
         let block = Box::pin(self.read_block(handle)).await?;
         if caching == Caching::Fill {
             cache.insert(id, handle.offset, &block);
+            self.access.prefetches.refill();
         }
         Ok(block)
     }

@@ -121,6 +121,9 @@ impl File for ScriptedFile {
         self.ask("read").await?;
         self.file.read_at(offset, length).await
     }
+    fn prefetch(&self, _offset: u64, _length: u64) {
+        (self.scripted_disk.judge)("prefetch", &self.path);
+    }
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {
         self.ask("append").await?;
         self.file.append(bytes).await

@@ -95,13 +95,8 @@ impl Version {
         at: Seq,
         mut hidden_below: Seq,
     ) -> Result<Option<FoundVersion>> {
-        let level0 = self.levels[0].iter().filter(|table| covers(table, key));
-        let below = self.levels[1..].iter().filter_map(|tables| {
-            let place = tables.partition_point(|table| ends_before(table, key));
-            tables.get(place).filter(|table| covers(table, key))
-        });
         // From new to old: the first table that has a version at or below `at` has the newest one.
-        for table in level0.chain(below) {
+        for table in self.covering(key) {
             let properties = &table.info().properties;
             if properties.seq_max < hidden_below {
                 continue;
@@ -115,6 +110,16 @@ impl Version {
             }
         }
         Ok(None)
+    }
+
+    /// Returns the tables whose range contains `key`, from new to old.
+    fn covering(&self, key: &[u8]) -> impl Iterator<Item = &Arc<LiveTable>> {
+        let level0 = self.levels[0].iter().filter(|table| covers(table, key));
+        let below = self.levels[1..].iter().filter_map(|tables| {
+            let place = tables.partition_point(|table| ends_before(table, key));
+            tables.get(place).filter(|table| covers(table, key))
+        });
+        level0.chain(below)
     }
 
     /// Returns the tables of a run without those that end before `key`.

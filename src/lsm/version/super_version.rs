@@ -39,9 +39,8 @@ impl SuperVersion {
     pub(crate) async fn get(&self, key: &[u8], at: Seq) -> Result<Option<FoundVersion>> {
         // Versions of a key are written in their order. So the first source from new to old that
         // has one has the newest, and no older source has a range tombstone that hides it.
-        let frozen = self.frozen.iter().rev().map(|frozen| &frozen.memtable);
         let mut hidden_below = 0;
-        for memtable in std::iter::once(&self.active).chain(frozen) {
+        for memtable in self.memtables() {
             let covering = memtable.tombstones().newest(key, at);
             hidden_below = hidden_below.max(covering.unwrap_or(0));
             if let Some(hit) = memtable.get(key, at) {
@@ -49,5 +48,18 @@ impl SuperVersion {
             }
         }
         self.version.get(key, at, hidden_below).await
+    }
+
+    /// Announces the read of the newest version of `key`, if that is in a table.
+    pub(crate) fn prefetch(&self, key: &[u8]) {
+        if !self.memtables().any(|memtable| memtable.contains(key)) {
+            self.version.covering(key).any(|table| table.prefetch(key));
+        }
+    }
+
+    /// Returns the memtables from new to old.
+    fn memtables(&self) -> impl Iterator<Item = &Arc<Memtable>> {
+        let frozen = self.frozen.iter().rev().map(|frozen| &frozen.memtable);
+        std::iter::once(&self.active).chain(frozen)
     }
 }

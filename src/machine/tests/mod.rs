@@ -16,6 +16,7 @@ mod leases;
 mod members;
 mod model;
 mod power;
+mod prefetch;
 mod random;
 mod readers;
 mod resuming;

@@ -148,6 +148,13 @@ impl Applier {
     ) -> Result<StageCompletion, MachineError> {
         let mut states = Vec::new();
         let stalled_us = self.machine.stalled_us();
+        let commands = entries
+            .iter()
+            .filter_map(|(entry, _)| match &entry.payload {
+                Payload::Command { data, .. } => Some(data),
+                Payload::Noop | Payload::Membership(_) => None,
+            });
+        self.machine.prefetch(commands);
         for (entry, waiter) in entries {
             let index = entry.at.index;
             // A snapshot contains the entry already: after a restart, or because it was installed after the

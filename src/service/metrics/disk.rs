@@ -116,6 +116,9 @@ impl File for MeasuredFile {
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
         self.inner.read_at(offset, length).await
     }
+    fn prefetch(&self, offset: u64, length: u64) {
+        self.inner.prefetch(offset, length);
+    }
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {
         self.inner.append(bytes).await
     }

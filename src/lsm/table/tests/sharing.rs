@@ -46,19 +46,19 @@ fn cached_blocks_need_no_disk() {
         let (disk, tables) = copies(1, &options).await;
         let table = &tables[0];
         assert_eq!(
-            table.access().counts(),
+            table.access.counts(),
             ReadCounts::default(),
             "nothing is read yet"
         );
         for number in 0..50 {
             assert!(table.get(&key(number), 1).await.expect("a read").is_some());
         }
-        let before = table.access().counts();
+        let before = table.access.counts();
         stop(&disk).await;
         for number in 0..50 {
             assert!(table.get(&key(number), 1).await.expect("no read").is_some());
         }
-        let after = table.access().counts();
+        let after = table.access.counts();
         assert_eq!(after.cache_misses, before.cache_misses);
         assert_eq!(after.cache_hits, before.cache_hits + 50);
         assert_eq!(
@@ -77,7 +77,7 @@ fn without_a_cache_every_block_is_read() {
         };
         let (disk, tables) = copies(1, &options).await;
         assert!(tables[0].get(&key(3), 1).await.expect("a read").is_some());
-        let counts = tables[0].access().counts();
+        let counts = tables[0].access.counts();
         assert_eq!((counts.cache_misses, counts.cache_bytes), (1, 0));
         stop(&disk).await;
         assert!(tables[0].get(&key(3), 1).await.is_err());
@@ -96,7 +96,7 @@ fn the_number_of_open_files_is_bounded_and_the_latest_stay_open() {
         for round in 0..3 {
             for table in &tables {
                 assert!(table.get(&key(round), 1).await.expect("a read").is_some());
-                assert!(table.access().counts().open_files <= 3);
+                assert!(table.access.counts().open_files <= 3);
             }
         }
         // The last three are open; the first of them is used again, so the second makes room.
@@ -113,7 +113,7 @@ fn the_number_of_open_files_is_bounded_and_the_latest_stay_open() {
         }
         let error = tables[3].get(&key(1), 1).await.expect_err("no file");
         assert!(error.to_string().contains("000000000004.table"), "{error}");
-        tables[4].access().forget(vec![5]);
+        tables[4].access.forget(vec![5]);
         assert!(tables[4].get(&key(1), 1).await.is_err());
     });
 }
