@@ -4,7 +4,13 @@ use bytes::Bytes;
 use prost::Message;
 
 /// The length of the flag and the length.
-const PREFIX_BYTES: usize = 5;
+pub const PREFIX_BYTES: usize = 5;
+
+/// Returns the length of the message that `data` begins with, without its prefix. `None` if the prefix is incomplete.
+pub fn announced_length(data: &[u8]) -> Option<usize> {
+    let [_, length @ ..] = data.first_chunk::<PREFIX_BYTES>()?;
+    Some(u32::from_be_bytes(*length) as usize)
+}
 
 /// Encodes a message without compression. `None` if it has 4 GiB or more.
 pub fn encode(message: &impl Message) -> Option<Bytes> {

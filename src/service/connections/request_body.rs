@@ -15,13 +15,13 @@ use super::{
     RequestState,
     budget::{UNCOUNTED_BYTES, UsedMemory},
 };
-use crate::env::task::{select, sleep, watch};
+use crate::{
+    env::task::{select, sleep, watch},
+    rpc::framing::{self, PREFIX_BYTES},
+};
 
 /// The time that incomplete bodies have once the server stops. Their requests have not begun.
 const STOP_GRACE: Duration = Duration::from_millis(500);
-
-/// The length of the prefix of a gRPC message: a flag, and the length of the message as a u32.
-const PREFIX_BYTES: usize = 5;
 
 /// The rules for the bodies of a port.
 #[derive(Clone, Copy, Debug)]
@@ -123,8 +123,7 @@ impl RequestBody {
         let missing = PREFIX_BYTES - self.prefix.len();
         self.prefix
             .extend_from_slice(&data[..missing.min(data.len())]);
-        let length = self.prefix.get(1..PREFIX_BYTES)?.try_into().ok()?;
-        Some(u32::from_be_bytes(length) as usize)
+        framing::announced_length(&self.prefix)
     }
 
     /// Checks a received frame. Returns the memory that the message needs, if it counts.

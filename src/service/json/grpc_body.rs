@@ -9,8 +9,7 @@ use http_body_util::BodyExt;
 use hyper::Response;
 use tonic::{Code, Status, body::Body};
 
-/// The length of the prefix in bytes.
-const PREFIX_BYTES: usize = 5;
+use crate::rpc::framing::{PREFIX_BYTES, announced_length};
 
 /// Encodes messages as a body.
 pub(super) fn encode_messages(messages: &[Bytes]) -> Bytes {
@@ -65,8 +64,7 @@ impl GrpcMessages {
 
     /// Takes a complete message out of the received data.
     fn take(&mut self) -> Option<Bytes> {
-        let length = self.received.get(1..PREFIX_BYTES)?.try_into().ok()?;
-        let length = u32::from_be_bytes(length) as usize;
+        let length = announced_length(&self.received)?;
         if self.received.len() < PREFIX_BYTES + length {
             return None;
         }

@@ -1,23 +1,22 @@
 //! The requests of etcd's KV service that the checker understands.
 
 use bytes::Bytes;
-use prost::Message;
 use sisyphus_checker::history::{Call, Outcome, Revision, Seen};
 
-use crate::rpc::proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    compare::{CompareResult, CompareTarget, TargetUnion},
-    request_op::Request,
+use crate::rpc::{
+    framing::decode,
+    proto::etcdserverpb::{
+        Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
+        RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+        compare::{CompareResult, CompareTarget, TargetUnion},
+        request_op::Request,
+    },
 };
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
 const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
 const TXN: &str = "/etcdserverpb.KV/Txn";
-
-/// The length of the header before a gRPC message: a flag for compression, and the length.
-const PREFIX_BYTES: usize = 5;
 
 /// The status codes of requests that a server rejects before it executes them: invalid argument, not found, already exists,
 /// permission denied, resource exhausted, failed precondition, out of range, unimplemented, unauthenticated.
@@ -36,12 +35,6 @@ pub(super) fn writes(path: &str) -> bool {
 /// Returns whether a request that ended with this status certainly had no effect.
 pub(super) fn had_no_effect(status: &str) -> bool {
     NO_EFFECT.contains(&status)
-}
-
-/// Decodes a gRPC message; `None` if it is compressed or invalid.
-fn decode<M: Message + Default>(frame: &Bytes) -> Option<M> {
-    let is_plain = frame.len() >= PREFIX_BYTES && frame[0] == 0;
-    is_plain.then(|| M::decode(frame.slice(PREFIX_BYTES..)).ok())?
 }
 
 /// Interprets a request; `None` if it concerns several keys, or an old revision.
@@ -149,12 +142,13 @@ fn expected(compare: &Compare) -> Option<Option<Bytes>> {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message;
+
     use super::*;
+    use crate::rpc::framing::encode;
 
     fn frame(message: &impl Message) -> Bytes {
-        let mut frame = vec![0; PREFIX_BYTES];
-        frame.extend(message.encode_to_vec());
-        frame.into()
+        encode(message).unwrap()
     }
 
     fn compare_and_set(target_union: Option<TargetUnion>, key: &'static str) -> TxnRequest {
