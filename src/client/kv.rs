@@ -201,6 +201,16 @@ impl Client {
         })
     }
 
+    /// Writes different keys with their values, in one transaction.
+    pub async fn put_all(&mut self, entries: Vec<(Bytes, Bytes)>) -> Result<(), ClientError> {
+        let puts = entries.into_iter().map(|(key, value)| put_op(key, value));
+        let message = TxnRequest {
+            success: puts.collect(),
+            ..TxnRequest::default()
+        };
+        self.txn(message).await.map(drop)
+    }
+
     /// Executes a transaction.
     pub async fn txn(&mut self, message: TxnRequest) -> Result<TxnResponse, ClientError> {
         let send = |channel, metadata: AttemptMetadata| {

@@ -118,3 +118,16 @@ async fn the_bare_load_generator_names_what_it_cannot_do() {
         assert_eq!(code, Some(0), "{error}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fill_needs_a_prefix_and_writes_exactly_the_keys_of_the_load() {
+    let cluster = Cluster::start("sicli-fill", 1);
+    cluster.leader().await;
+    let run = |line: &str| output(cluster.sicli().args(line.split(' ')).output().unwrap());
+    let fill = "workload --fill --keys 300 --reads 1 --duration 1s";
+    let (code, _, error) = run(fill);
+    assert!(code == Some(2) && error.contains("--prefix"), "{error}");
+    assert_eq!(run(&format!("{fill} --prefix k")).0, Some(0));
+    let lengths = [0, 127, 128, 299, 300].map(|number| run(&format!("get k{number}")).1.len());
+    assert_eq!(lengths, [100, 100, 100, 100, 0]);
+}

@@ -342,6 +342,9 @@ pub(super) struct WorkloadArgs {
     /// Key prefix; unique per run if omitted
     #[arg(long)]
     pub prefix: Option<String>,
+    /// Write every key once before the test begins
+    #[arg(long, requires = "prefix", conflicts_with = "record")]
+    pub fill: bool,
     /// API of the endpoints
     #[arg(long, value_enum, default_value_t = Api::Sisyphus)]
     pub api: Api,

@@ -168,6 +168,7 @@ fn load(args: &ChaosArgs) -> WorkloadArgs {
         compares: 0.1,
         record: None,
         prefix: None,
+        fill: false,
         api: Api::Sisyphus,
     }
 }

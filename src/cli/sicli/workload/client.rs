@@ -91,8 +91,7 @@ impl LoadClient {
 
     fn draw(&mut self) -> Call {
         let args = &self.load.args;
-        let key = self.rng.below(args.keys);
-        let key = Bytes::from(format!("{}{key}", self.load.prefix));
+        let key = key(&self.load.prefix, self.rng.below(args.keys));
         if self.rng.chance(args.reads) {
             return Call::Get { key };
         }
@@ -115,16 +114,8 @@ impl LoadClient {
     /// Generates a value that is unique within this load test.
     fn value(&mut self) -> Bytes {
         self.written += 1;
-        let mut value = format!("{}.{}.", self.number, self.written).into_bytes();
-        let length = (self.load.args.value_bytes as usize).max(value.len());
-        // Random letters: repetitive values would favour a store that compresses.
-        value.reserve(length);
-        while value.len() < length {
-            let random = self.rng.next_u64().to_le_bytes();
-            value.extend(random.map(|byte| b'a' + byte % 26));
-        }
-        value.truncate(length);
-        value.into()
+        let value = format!("{}.{}.", self.number, self.written).into_bytes();
+        pad(value, self.load.args.value_bytes, &mut self.rng)
     }
 
     async fn send(&mut self, call: &Call) -> Result<Outcome, ClientError> {
@@ -186,6 +177,24 @@ impl LoadClient {
             None => self.known.remove(&key),
         };
     }
+}
+
+/// Returns the key with this number.
+pub(super) fn key(prefix: &str, number: u64) -> Bytes {
+    format!("{prefix}{number}").into()
+}
+
+/// Extends a value to at least so many bytes.
+pub(super) fn pad(mut value: Vec<u8>, bytes: u64, rng: &mut Rng) -> Bytes {
+    let length = (bytes as usize).max(value.len());
+    // Random letters: repetitive values would favour a store that compresses.
+    value.reserve(length);
+    while value.len() < length {
+        let random = rng.next_u64().to_le_bytes();
+        value.extend(random.map(|byte| b'a' + byte % 26));
+    }
+    value.truncate(length);
+    value.into()
 }
 
 /// Converts the result of a read for the history.

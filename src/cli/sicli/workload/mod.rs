@@ -13,6 +13,7 @@
 
 mod bare;
 mod client;
+mod fill;
 mod redis;
 mod report;
 
@@ -73,6 +74,9 @@ pub(super) async fn run(
     args: WorkloadArgs,
     output: &Output,
 ) -> CommandResult {
+    if args.fill {
+        fill::run(connections.clone(), call_timeout, &args).await?;
+    }
     let prefix = args.prefix.clone();
     // A random prefix is new. Keys with a given one may exist, for example from a previous test.
     let initial = match prefix {
