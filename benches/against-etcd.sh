@@ -59,7 +59,7 @@ fi
 stores=()
 declare -A addresses processes
 
-# Starts the nodes of a store on the next free ports, with default settings.
+# Starts the nodes of a store on the next free ports, with default settings, except for etcd's limit of 2 GiB.
 start() { # store program
     local store=$1 program=$2 first=$((2 * NODES * ${#stores[@]})) n peers=() clients=() members="" cluster=""
     stores+=("$store")
@@ -72,6 +72,7 @@ start() { # store program
     for n in $(seq "$NODES"); do
         local own=(serve --node "$n" --member "$members") peer=$scheme://${peers[n]} url=$scheme://${clients[n]}
         [ "$store" != etcd ] || own=(--name "e$n" --initial-cluster "$cluster" --listen-peer-urls "$peer"
+            --quota-backend-bytes 8000000000
             --initial-advertise-peer-urls "$peer" --listen-client-urls "$url" --advertise-client-urls "$url")
         "$program" "${own[@]}" "${flags[@]}" --data-dir "$work/$store-$n" >"$work/$store-$n.log" 2>&1 &
         pids+=($!)
@@ -105,6 +106,17 @@ ticks() { # store
     echo "$sum"
 }
 
+# Waits until a store uses less than a quarter of a core, for at most two minutes. So its compactions count
+# towards its own CPU time, and do not slow down the next store.
+wait_until_idle() { # store
+    local before
+    for _ in $(seq 600); do
+        before=$(ticks "$1")
+        sleep 0.2
+        [ $((($(ticks "$1") - before) * 20)) -ge "$(getconf CLK_TCK)" ] || return 0
+    done
+}
+
 # Runs one round. Prints operations/s, p50_us, p99_us, the servers' cpu_us per operation, and the generator's percentage.
 round() { # store load clients at
     local store=$1 load=$2 clients=$3 at=$4 api=bare endpoints=${addresses[$1]} mix before TIMEFORMAT='%U %S'
@@ -124,6 +136,7 @@ round() { # store load clients at
     { time timeout $((SECONDS_EACH + 60)) "$BIN/sicli" "${client[@]}" "${user[@]}" --endpoints "$endpoints" --output json workload \
         --api "$api" --duration "${SECONDS_EACH}s" --clients "$clients" --value-bytes "$VALUE_BYTES" "${mix[@]}" \
         >"$work/round" 2>&3; } 3>&2 2>"$work/time"
+    wait_until_idle "$store"
     # Rates of reads and writes are added; of their latencies the higher ones count.
     grep -oE '"(reads|writes)":\{[^}]*' "$work/round" | tr ',{' '\n' | tr -d '"' |
         awk -F: -v ticks=$(($(ticks "$store") - before)) -v hz="$(getconf CLK_TCK)" -v seconds="$SECONDS_EACH" \
@@ -187,11 +200,11 @@ fi
 echo "machine: $(nproc) cores, $(uname -sr), one synced 4 KiB write takes $(sync_ms) ms in $DIR"
 echo "load: $NODES nodes, $VALUE_BYTES-byte values, $KEYS keys; median of $ROUNDS rounds of $SECONDS_EACH s; ratios to etcd ${etcd_version:-(absent)}"
 echo "load    clients at        store       op/s  p50 ms  p99 ms  cpu us gen %  |  op/s   p50   p99   cpu"
-# Three random writes for each key reach 95 % of the keys, and warm up the clusters.
+# Writes every key, and warms up the clusters.
 for store in "${stores[@]}"; do
-    for ((written = 0; written < 3 * KEYS; written += ${result%% *} * SECONDS_EACH)); do
-        result=$(round "$store" writes 256 all)
-    done
+    "$BIN/sicli" "${client[@]}" "${user[@]}" --endpoints "${addresses[$store]}" --timeout 60s workload --api etcd \
+        --fill --prefix load- --keys "$KEYS" --value-bytes "$VALUE_BYTES" --clients 256 --duration 2s >/dev/null
+    wait_until_idle "$store"
 done
 for load in $LOADS; do
     for clients in $CLIENTS; do

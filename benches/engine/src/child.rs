@@ -23,8 +23,10 @@ const READS_MAX: u64 = 500_000;
 /// Rate of overwrites during "read while writing". It is the same for every engine, because a faster writer
 /// would cause more background work and need more memory.
 const OVERWRITES_PER_SECOND: u64 = 100_000;
+/// Time for an engine to remove the files that its background work has replaced. None reports the end of that.
+const REMOVAL_TIME: Duration = Duration::from_secs(2);
 /// Numbers of writers and of synced writes per writer.
-const SYNCED: [(u64, u64); 2] = [(1, 1_500), (64, 400)];
+const SYNCED: [(u64, u64); 2] = [(1, 10_000), (64, 400)];
 
 /// Runs a workload by its name.
 pub fn run(engine: &str, work: &str, options: &Options) -> Result<(), Failure> {
@@ -69,6 +71,7 @@ impl Child {
         tell_rate("fill random", self.entries, time);
         tell("fill random, longest write", worst.as_secs_f64() * 1e3);
         engine.settle()?;
+        std::thread::sleep(REMOVAL_TIME);
         let user_bytes = self.entries * (KEY_BYTES + VALUE_BYTES) as u64;
         let written = machine::bytes_written() - before;
         tell(
