@@ -1,5 +1,5 @@
-//! Compiles the .proto files without an installed protoc. The packages that share `src/`
-//! share this script too: paths are resolved from whichever manifest runs it.
+//! Compiles the .proto files without an installed protoc. The twin `sim/product` runs this script too, for madsim's
+//! services.
 
 #![expect(
     clippy::disallowed_methods,
@@ -20,11 +20,10 @@ const FILES: [&str; 6] = [
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let manifest = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?);
-    let proto = manifest
-        .ancestors()
-        .map(|dir| dir.join("proto"))
-        .find(|dir| dir.join(FILES[0]).exists())
-        .ok_or("no proto/ directory beside the manifest or above it")?;
+    let proto = match cfg!(feature = "simulated") {
+        true => manifest.join("../../proto"),
+        false => manifest,
+    };
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     let descriptors = out.join("descriptors.bin");
     let mut set = protox::compile(FILES, [&proto])?;
@@ -38,13 +37,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let names = protox::prost::Message::encode_to_vec(&set);
     std::fs::write(out.join("json_descriptors.bin"), names)?;
-    println!("cargo:rerun-if-changed={}", proto.display());
+    for file in FILES {
+        println!("cargo:rerun-if-changed={}", proto.join(file).display());
+    }
     #[cfg(feature = "simulated")]
     madsim_tonic_build::configure()
         .file_descriptor_set_path(&descriptors)
         .skip_protoc_run()
         // It would name the files relative to the manifest, where they are not, and cargo would
-        // build everything anew every time. The directory is named above.
+        // build everything anew every time. The files are named above.
         .emit_rerun_if_changed(false)
         .bytes(["."])
         .compile_protos(&FILES, &[proto.to_string_lossy().as_ref()])?;
@@ -54,7 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .skip_protoc_run()
         .emit_rerun_if_changed(false)
         .bytes(".")
-        .codec_path("crate::rpc::Buffered")
+        .codec_path("crate::Buffered")
         .compile_protos(&FILES, &[proto.to_string_lossy().as_ref()])?;
     Ok(())
 }

@@ -117,21 +117,19 @@
 pub mod backup;
 #[cfg(not(feature = "simulated"))]
 pub mod cli;
-pub mod client;
-pub mod cluster;
-pub mod codec;
-pub mod config;
-pub mod env;
-pub mod gateway;
-pub mod lsm;
-pub mod machine;
+mod facade;
 #[cfg(not(feature = "simulated"))]
 pub mod migration;
-pub mod node;
-pub mod raft;
-pub mod rng;
 pub mod rpc;
 pub mod service;
-pub mod store;
-pub mod types;
-pub mod wal;
+
+pub use facade::{client, env, lsm};
+pub use sisyphus_base::{codec, rng, types};
+pub use sisyphus_cluster as cluster;
+pub use sisyphus_config as config;
+pub use sisyphus_gateway as gateway;
+pub use sisyphus_machine as machine;
+pub use sisyphus_node as node;
+pub use sisyphus_raft as raft;
+pub use sisyphus_store as store;
+pub use sisyphus_wal as wal;

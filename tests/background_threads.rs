@@ -1,7 +1,7 @@
 //! The threads for background work. They belong to the whole process, so this test is a program of its own.
 
 use rustix::process::getpriority_process;
-use sisyphus::env::{
+use sisyphus_env::{
     start_background_threads,
     task::{Tasks, oneshot, spawn},
 };

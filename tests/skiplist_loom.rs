@@ -30,7 +30,7 @@ mod lsm {
 
 /// The module from which the skip list takes its random numbers.
 mod rng {
-    pub use sisyphus::rng::Rng;
+    pub use sisyphus_base::rng::Rng;
 }
 
 /// Loom's twin of the product's `lsm/memtable/sync.rs`.

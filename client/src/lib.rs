@@ -9,68 +9,36 @@
 //!
 //! # Design
 //!
-//! The package compiles `src/client/` of the repository and the few files that it uses, as `sim/product` compiles the whole
-//! server. Applications therefore run the code that `sicli` runs and the simulation tests. A package on which the server
-//! depended would need a simulated twin of its own.
+//! `client/mod.rs` documents the retries. Applications run the code that `sicli` runs and the simulation tests: the server
+//! depends on this package, and its twin `sim/product` compiles that folder against madsim's tonic.
 //!
 //! # Left out
 //! * Watches, locks and elections. Use the services in [`proto`] with a channel from [`Connections::connect`].
 
-#[path = "../../src"]
-#[allow(
-    dead_code,
-    unused_imports,
-    reason = "the server uses the rest of these files"
-)]
-mod shared {
-    pub mod client;
-    pub mod rng;
-    pub mod types;
+mod client;
 
-    pub mod config {
-        mod error;
-        mod tls;
+/// The parts of the server's module of this name that a client needs.
+mod rpc {
+    pub use sisyphus_proto::generated as proto;
+    pub use sisyphus_tls as tls;
 
-        pub use self::{error::ConfigError, tls::TlsFiles};
-    }
-
-    pub mod env {
-        mod clock;
-        mod entropy;
-        mod os_resources;
-        pub mod task;
-        pub mod watch;
-
-        pub use self::{clock::Clock, entropy::machine_rng, os_resources::read_file};
-    }
-
-    pub mod rpc {
-        mod buffers;
-        pub mod proto;
-        pub mod tls;
-
-        pub mod etcd {
-            mod fields;
-            mod metadata;
-
-            pub use self::{fields::*, metadata::*};
-        }
-
-        pub use buffers::Buffered;
+    pub mod etcd {
+        pub use sisyphus_proto::{fields::*, metadata::*};
     }
 }
 
 use std::time::Duration;
 
 pub use bytes::Bytes;
+use sisyphus_base::{rng, types};
+pub use sisyphus_config::{ConfigError, TlsFiles};
+use sisyphus_env as env;
 
-pub use self::shared::{
+pub use self::{
     client::*,
-    config::{ConfigError, TlsFiles},
     rpc::{proto, tls::TlsContext},
     types::{NodeId, Revision},
 };
-use self::shared::{config, env, rng, rpc, types};
 
 /// Begins a session whose calls end after `timeout`, retries included. A session has one call in progress at a time; any
 /// number of sessions can share the connections.

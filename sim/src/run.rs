@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use madsim::{Config, runtime::Runtime};
+use madsim::Config;
 use rustix::time::ClockId;
 
 use sisyphus_sim_core::scenario;
@@ -209,7 +209,7 @@ fn simulate(plan: &Plan, notes: Notes) -> RunOutcome {
     // The latency between clients and servers. The plan defines the links between servers.
     config.net.send_latency = Duration::from_micros(200)..Duration::from_micros(1_500);
     let order = plan.order.unwrap_or(plan.seed);
-    let runtime = Runtime::with_seed_and_config(order, config);
+    let runtime = sisyphus_sim_core::runtime::new(order, config);
     let oracles = Box::new(OracleSet::new(plan));
     runtime.block_on(scenario::run(plan, notes, oracles))
 }

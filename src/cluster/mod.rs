@@ -57,6 +57,12 @@ mod plan;
 mod roster;
 mod view;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_base::{codec, types};
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_raft as raft;
+
 pub use admin::{AdminCommand, AdminError, AdminErrorKind};
 pub use admission::{Hello, PeerRejected};
 pub use announcements::Announcements;

@@ -34,6 +34,9 @@ mod small_disk;
 mod tests;
 mod tls;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_base::{rng, types};
+
 pub use address::{ADDRESS_BYTES_MAX, NAME_BYTES_MAX};
 pub use auth::{Auth, JwtOptions};
 pub use backup::BackupSchedule;

@@ -214,7 +214,7 @@ impl File for OverlayFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::task::block_on;
+    use crate::task::block_on;
 
     async fn content(disk: &dyn Disk, path: &str) -> Bytes {
         let file = disk.open(path).await.unwrap();

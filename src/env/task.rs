@@ -1,9 +1,11 @@
 //! Tasks, channels and timers: the part of tokio that higher layers may use. All channels are bounded;
 //! `select!` must be `biased`.
 
-use std::future::Future;
+use std::{
+    pin::Pin,
+    task::{Context, Poll},
+};
 
-pub use super::watch;
 pub use tokio::{
     select,
     sync::{
@@ -11,12 +13,14 @@ pub use tokio::{
         mpsc::{Receiver, Sender, channel, error::TrySendError},
         oneshot,
     },
-    task::{JoinHandle, yield_now},
-    time::{Instant, Sleep, sleep, sleep_until, timeout},
+    task::yield_now,
 };
 
-#[cfg(not(feature = "simulated"))]
-pub use tokio::task::JoinSet;
+use super::simulator::{self, SimulatedTask};
+pub use super::{
+    time::{Elapsed, Instant, Sleep, Timeout, now, sleep, timeout},
+    watch,
+};
 
 /// Starts a detached task. It ends by itself or with the process.
 #[allow(
@@ -28,20 +32,81 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    tokio::spawn(future)
+    // As a `dyn`, the task's code is generated once for both runtimes, and tokio's once for all tasks.
+    let future: Pin<Box<dyn Future<Output = F::Output> + Send>> = Box::pin(future);
+    JoinHandle(match simulator::installed() {
+        None => Spawned::Tokio(tokio::spawn(future)),
+        Some(simulator) => {
+            let (sender, output) = oneshot::channel();
+            let task = (simulator.spawn)(Box::pin(async move { _ = sender.send(future.await) }));
+            Spawned::Simulated { task, output }
+        }
+    })
 }
 
-/// Returns the present time, to measure a duration. It stands still in a simulation, where work takes no time.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "env is the access to the environment"
-)]
-pub fn now() -> Instant {
-    Instant::now()
+/// A running task, and the future of its output. Dropping it detaches the task.
+#[derive(Debug)]
+pub struct JoinHandle<T>(Spawned<T>);
+
+#[derive(Debug)]
+enum Spawned<T> {
+    Tokio(tokio::task::JoinHandle<T>),
+    Simulated {
+        task: Box<dyn SimulatedTask>,
+        output: oneshot::Receiver<T>,
+    },
+}
+
+/// The end of a task without an output.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JoinError {
+    /// It was aborted, or its runtime or node has stopped.
+    #[error("the task was cancelled")]
+    Cancelled,
+    /// It panicked. In a simulation that ends the run instead.
+    #[error("the task panicked")]
+    Panicked,
+}
+
+impl<T> JoinHandle<T> {
+    /// Ends the task at its next await.
+    pub fn abort(&self) {
+        match &self.0 {
+            Spawned::Tokio(task) => task.abort(),
+            Spawned::Simulated { task, .. } => task.abort(),
+        }
+    }
+
+    /// Returns true if the task has ended.
+    pub fn is_finished(&self) -> bool {
+        match &self.0 {
+            Spawned::Tokio(task) => task.is_finished(),
+            Spawned::Simulated { task, .. } => task.is_finished(),
+        }
+    }
+}
+
+impl<T> Future for JoinHandle<T> {
+    type Output = Result<T, JoinError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        match &mut self.0 {
+            Spawned::Tokio(task) => {
+                Pin::new(task)
+                    .poll(cx)
+                    .map_err(|error| match error.is_panic() {
+                        true => JoinError::Panicked,
+                        false => JoinError::Cancelled,
+                    })
+            }
+            Spawned::Simulated { output, .. } => {
+                Pin::new(output).poll(cx).map_err(|_| JoinError::Cancelled)
+            }
+        }
+    }
 }
 
 /// Runs a future to completion on this thread, for tests that are not async.
-#[cfg(test)]
 pub fn block_on<F: Future>(future: F) -> F::Output {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_all().build().expect("a runtime");

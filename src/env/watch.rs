@@ -208,7 +208,7 @@ mod tests {
     use parking_lot::Mutex;
 
     use super::*;
-    use crate::env::task::spawn;
+    use crate::task::spawn;
 
     #[tokio::test]
     async fn each_receiver_sees_a_change_once_and_the_latest_value() {

@@ -35,6 +35,16 @@ mod validate;
 mod whole_range;
 mod write;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_base::types;
+use sisyphus_cluster as cluster;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_machine as machine;
+use sisyphus_node as node;
+use sisyphus_raft as raft;
+use sisyphus_wire as rpc;
+
 use std::{
     sync::{
         Arc,

@@ -27,7 +27,7 @@ pub struct RangeDelete<'a> {
 
 /// One write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mutation<'a> {
+pub enum Mutation<'a> {
     /// A version of a key.
     Version(KeyVersion<'a>),
     /// The deletion of a range that is not empty.

@@ -69,7 +69,8 @@ impl Db {
     }
 
     /// Applies writes one by one, as [`Self::write`] does. True if the memtable is then full.
-    pub(crate) fn apply<'a>(&self, mutations: impl Iterator<Item = Mutation<'a>>) -> bool {
+    #[doc(hidden)]
+    pub fn apply<'a>(&self, mutations: impl Iterator<Item = Mutation<'a>>) -> bool {
         let mut writer = self.state.versions.writer();
         let bytes: usize = mutations.map(|mutation| writer.apply(mutation)).sum();
         let counter = &self.state.work.counters.user_bytes;
@@ -91,7 +92,8 @@ impl Db {
     }
 
     /// Waits until [`Self::freeze`] would not wait. False if that takes longer than `patience`.
-    pub(crate) async fn make_room(&self, patience: Duration) -> Result<bool> {
+    #[doc(hidden)]
+    pub async fn make_room(&self, patience: Duration) -> Result<bool> {
         self.state.make_room(patience).await
     }
 
@@ -102,7 +104,8 @@ impl Db {
     }
 
     /// True if [`Self::delay_writes`] may wait.
-    pub(crate) fn delays_writes(&self) -> bool {
+    #[doc(hidden)]
+    pub fn delays_writes(&self) -> bool {
         self.state.write_stall.is_on()
     }
 
@@ -158,7 +161,8 @@ impl Db {
     /// As [`Self::get`], with a number that is determined after the super-version is pinned. So a
     /// GC watermark that was raised before cannot hide anything that a reader of this number should
     /// see.
-    pub(crate) async fn get_at(
+    #[doc(hidden)]
+    pub async fn get_at(
         &self,
         key: &[u8],
         at: impl FnOnce() -> Seq,
@@ -177,7 +181,8 @@ impl Db {
     }
 
     /// As [`Self::range`], with a number as in [`Self::get_at`].
-    pub(crate) fn range_at(
+    #[doc(hidden)]
+    pub fn range_at(
         &self,
         bounds: (Bound<&[u8]>, Bound<&[u8]>),
         at: impl FnOnce() -> Seq,

@@ -82,7 +82,8 @@ impl LsmError {
     }
 
     /// A corruption at `offset` of `file`, where `what` was expected.
-    pub(crate) fn corrupt(file: &str, offset: u64, what: &'static str) -> Self {
+    #[doc(hidden)]
+    pub fn corrupt(file: &str, offset: u64, what: &'static str) -> Self {
         LsmError::Corrupt {
             file: file.to_owned(),
             offset,

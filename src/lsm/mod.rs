@@ -72,7 +72,7 @@ mod iter;
 mod key_version;
 mod manifest;
 mod memtable;
-pub(crate) mod names;
+pub mod names;
 mod open;
 mod options;
 mod range_tombstones;
@@ -83,8 +83,13 @@ mod verify;
 mod version;
 mod yielding;
 
+// The names by which the files of this crate import other layers.
+use crate as lsm;
+use sisyphus_base::{codec, rng, types};
+use sisyphus_env as env;
+
 pub use background::StallCounts;
-pub use batch::{Batch, RangeDelete};
+pub use batch::{Batch, Mutation, RangeDelete};
 pub use db::Db;
 pub use error::LsmError;
 pub use iter::{DbSnapshot, Entries, OwnedEntry, Range, VersionedValue, prefix_bounds};
@@ -95,7 +100,5 @@ pub use stats::Stats;
 pub use table::{Compression, Finding, VerifyReport};
 pub use verify::verify;
 
-pub(crate) use batch::Mutation;
-
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

@@ -1,7 +1,7 @@
 //! The names of the engine's files. Files with other names do not belong to it.
 
 /// The manifest, which lists the tables of the database.
-pub(crate) const MANIFEST: &str = "manifest";
+pub const MANIFEST: &str = "manifest";
 
 /// A new manifest before it is renamed to [`MANIFEST`].
 pub(crate) const MANIFEST_NEW: &str = "manifest.new";
@@ -47,7 +47,7 @@ pub(crate) fn parse(name: &str) -> Option<Name> {
 }
 
 /// The path of a file in a directory. The empty directory is the disk's root.
-pub(crate) fn path(dir: &str, name: &str) -> String {
+pub fn path(dir: &str, name: &str) -> String {
     match dir {
         "" => name.to_owned(),
         _ => format!("{dir}/{name}"),

@@ -1,6 +1,6 @@
 //! The bounds that affect the outcome of a request.
 
-use super::{TEST_VERSION, session_limit::SESSIONS_MAX};
+use super::{TEST_VERSION, session_limit::sessions_max};
 
 /// Sizes that every replica must agree on, because refusals and evictions depend on them. The cluster
 /// version selects them; they are never configuration. Tests use tiny ones, to make rare paths common.
@@ -24,9 +24,9 @@ pub(super) struct Bounds {
 
 impl Bounds {
     /// Returns the bounds of the first cluster version.
-    pub const fn new() -> Self {
+    pub fn new() -> Self {
         Bounds {
-            sessions_max: SESSIONS_MAX,
+            sessions_max: sessions_max(),
             // With the line above: all outcomes together take 32 MiB at most, next to a memtable
             // of 64 MiB with which they are written.
             session_outcome_bytes_max: 256,

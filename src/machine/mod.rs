@@ -126,10 +126,6 @@ mod resume_point;
 mod revision_times;
 mod scan_turns;
 mod session;
-#[cfg(not(feature = "simulated"))]
-mod session_limit;
-#[cfg(feature = "simulated")]
-#[path = "session_limit_simulated.rs"]
 mod session_limit;
 mod settings;
 mod snapshot;
@@ -141,6 +137,15 @@ mod txn;
 mod version;
 mod write_batch;
 mod written_once;
+
+// The names by which the files of this crate import other layers.
+use crate as machine;
+use sisyphus_base::{codec, types};
+use sisyphus_cluster as cluster;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_lsm as lsm;
+use sisyphus_raft as raft;
 
 pub use apply::Machine;
 pub use audit::{SnapshotAudit, SnapshotSummary};

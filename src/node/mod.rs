@@ -68,18 +68,26 @@ mod data_dir;
 mod disk_space;
 mod error;
 mod failure;
+mod host;
 mod log_store;
-#[expect(
-    clippy::module_inception,
-    reason = "the folder is named after the type in this file"
-)]
-mod node;
 mod observe;
 mod replica;
 mod result;
 mod snapshot;
 mod start;
 mod status;
+
+// The names by which the files of this crate import other layers.
+use crate as node;
+use sisyphus_base::{codec, rng, types};
+use sisyphus_cluster as cluster;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_lsm as lsm;
+use sisyphus_machine as machine;
+use sisyphus_raft as raft;
+use sisyphus_wal as wal;
+use sisyphus_wire as rpc;
 
 pub use data_dir::{
     LOG_DIR,
@@ -93,8 +101,8 @@ pub use data_dir::{
 pub use disk_space::SpaceStatus;
 pub use error::{RequestError, StartError};
 pub use failure::Failure;
+pub use host::{Environment, Node, NodeConfig};
 pub use log_store::{LogStore, LogStoreError};
-pub use node::{Environment, Node, NodeConfig};
 pub use observe::{Event, Observer};
 pub use replica::applied_log::AppliedEntries;
 pub use result::{AdminResult, LeaseResult, WriteResult};

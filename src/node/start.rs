@@ -12,11 +12,11 @@ use crate::{
     node::{
         Environment, Failure, LogStore, Node, NodeConfig, StartError, data_dir,
         disk_space::SpaceMonitor,
+        host::{NodeShared, SHARDS, Shard},
         log_store::{
             reopen::LogReopener,
             writer::{Writer, WriterJob},
         },
-        node::{NodeShared, SHARDS, Shard},
         replica::{
             Inputs, Replica, StageCompletion,
             applier::Applier,

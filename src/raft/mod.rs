@@ -225,6 +225,9 @@ mod status;
 mod step;
 mod transfer;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_base::{codec, rng, types};
+
 pub use change::MembershipChange;
 pub use config::{
     MembershipError, NotLeader, PRIORITY_MAX, ProposeError, RaftConfig, TransferError,

@@ -12,24 +12,17 @@
 //! * No more memory is allocated than the input has bytes.
 //! * A field that is not understood is rejected, never ignored.
 
-#[cfg(not(feature = "simulated"))]
-mod buffers;
-mod convert;
-mod envelope;
 pub mod etcd;
-mod forward;
 #[cfg(not(feature = "simulated"))]
 pub mod framing;
 #[cfg(not(feature = "simulated"))]
 pub mod peers;
+#[cfg(feature = "simulated")]
+#[path = "../../proto/generated.rs"]
 pub mod proto;
-#[cfg(not(feature = "simulated"))]
-pub mod tls;
-mod transfer;
 
 #[cfg(not(feature = "simulated"))]
-pub use buffers::Buffered;
-pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};
-pub use envelope::{Envelope, PeerBody, StateHash};
-pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};
-pub use transfer::{SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord};
+pub use sisyphus_proto::{Buffered, generated as proto};
+#[cfg(not(feature = "simulated"))]
+pub use sisyphus_tls as tls;
+pub use sisyphus_wire::*;

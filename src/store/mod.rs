@@ -75,6 +75,14 @@ mod segments;
 mod snapshot;
 mod stats;
 
+// The names by which the files of this crate import other layers.
+#[cfg(test)]
+use sisyphus_base::rng;
+use sisyphus_base::{codec, types};
+use sisyphus_env as env;
+use sisyphus_lsm as lsm;
+use sisyphus_wal as wal;
+
 pub use batch::WriteBatch;
 pub use error::StoreError;
 pub use handle::Store;

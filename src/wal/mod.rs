@@ -84,6 +84,10 @@ mod segment_pool;
 mod unsynced_files;
 mod writer;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_base::{codec, types};
+use sisyphus_env as env;
+
 pub use error::WalError;
 pub use record::{PAYLOAD_BYTES_MAX, Record, SegmentId};
 pub use recovery::{LocatedRecord, Recovered};

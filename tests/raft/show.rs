@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use sisyphus::raft::{
+use sisyphus_base::types::{Index, NodeId};
+use sisyphus_raft::{
     Aim, Body, Entry, Membership, Message, Payload, PeerStatus, Raft, ReplicaStatus, RoleName,
 };
-use sisyphus::types::{Index, NodeId};
 
 /// Formats a message: sender, receiver, term and content.
 pub fn message(message: &Message) -> String {

@@ -2,38 +2,43 @@
 
 use std::collections::BTreeSet;
 
-use crate::{code, none, root, sources};
+use crate::{code, none, root, sources, workspace::shipped};
 
-/// The layer of every module in `src/`. A module imports modules of lower layers, and itself.
-const LAYERS: [(&str, u32); 20] = [
+/// The layer of every crate of the server, and of every module in `src/`. A module imports modules of lower layers, and itself.
+const LAYERS: [(&str, u32); 25] = [
+    ("base", 0),
     ("codec", 0),
     ("config", 0),
     ("rng", 0),
     ("types", 0),
     ("env", 1),
+    ("proto", 1),
     ("raft", 1),
+    ("tls", 2),
     ("wal", 2),
     ("cluster", 3),
     ("lsm", 3),
     ("machine", 4),
     ("store", 4),
-    ("rpc", 5),
-    ("node", 6),
-    ("backup", 7),
-    ("client", 7),
-    ("gateway", 7),
-    ("migration", 7),
-    ("service", 8),
-    ("cli", 9),
-    ("bin", 10),
+    ("wire", 5),
+    ("rpc", 6),
+    ("node", 7),
+    ("backup", 8),
+    ("client", 8),
+    ("gateway", 8),
+    ("migration", 8),
+    ("service", 9),
+    ("cli", 10),
+    ("bin", 11),
+    ("facade", 11),
 ];
 
 /// Imports within layer 0: a configuration consists of basic types, and a configuration has a seed.
-const WITHIN_LAYER_0: [(&str, &str); 2] = [("config", "rng"), ("config", "types")];
+const WITHIN_LAYER_0: [(&str, &str); 1] = [("config", "base")];
 
 /// Modules that may import less than their layer allows, with everything that they may import. The
 /// protocol stays pure.
-const RESTRICTED: [(&str, &[&str]); 1] = [("raft", &["codec", "rng", "types"])];
+const RESTRICTED: [(&str, &[&str]); 1] = [("raft", &["base"])];
 
 /// The layer of every module in `checker/src/`.
 const CHECKER_LAYERS: [(&str, u32); 9] = [
@@ -130,7 +135,8 @@ fn breaches(folder: &str, may_import: impl Fn(&str, &str) -> bool) -> Vec<String
     let mut breaches = Vec::new();
     for (file, text) in sources(&[folder]) {
         let module = module(file[folder.len()..].trim_start_matches('/'));
-        if module == "lib" {
+        // The compiler confines a crate to its dependencies.
+        if module == "lib" || root().join(folder).join(module).join("Cargo.toml").exists() {
             continue;
         }
         // A program imports its library by name; `cli::sisyphus` is a module inside a module.
@@ -165,6 +171,24 @@ fn a_module_imports_lower_layers_only() {
             is_above(&SIM_LAYERS, module, other)
         }),
         "a module imports lower layers only (SIM_LAYERS in tests/tidy/layers.rs)",
+    );
+}
+
+#[test]
+fn a_crate_depends_on_lower_layers_only() {
+    let mut breaches = Vec::new();
+    for (name, manifest) in shipped() {
+        let Some(name) = name.strip_prefix("sisyphus-") else {
+            continue;
+        };
+        let dependencies = manifest["dependencies"].as_table().unwrap().keys();
+        let own = dependencies.filter_map(|other| other.strip_prefix("sisyphus-"));
+        let higher = own.filter(|other| !may_import(name, other));
+        breaches.extend(higher.map(|other| format!("{name} depends on {other}")));
+    }
+    none(
+        &breaches,
+        "a crate depends on lower layers only (LAYERS, RESTRICTED in tests/tidy/layers.rs)",
     );
 }
 

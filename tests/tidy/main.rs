@@ -8,6 +8,7 @@ mod links;
 mod manifests;
 mod routes;
 mod wording;
+mod workspace;
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -15,8 +16,9 @@ use std::{collections::BTreeMap, path::PathBuf};
 const LINES_MAX: usize = 450;
 
 /// Files that may use tokio directly: the environment interfaces, and what is compiled for production only.
-const TOKIO: [&str; 7] = [
+const TOKIO: [&str; 8] = [
     "src/env/",
+    "src/facade/env.rs",
     "src/rpc/peers/",
     "src/rpc/tls/",
     "src/service/connections/",
@@ -26,7 +28,7 @@ const TOKIO: [&str; 7] = [
 ];
 
 /// The only unsafe code: the arena and the skip list, and the allocator that tests their allocations.
-const UNSAFE: [&str; 2] = ["src/lsm/memtable/", "src/lsm/tests/allocator.rs"];
+const UNSAFE: [&str; 2] = ["src/lsm/memtable/", "tests/fixtures/allocator.rs"];
 
 /// Words that no source file may contain, with the remedy.
 const BANNED: [(&str, &str); 7] = [
@@ -107,7 +109,7 @@ fn every_path_in_the_overview_exists() {
 
 #[test]
 fn files_have_few_lines() {
-    let long = sources(&["src", "checker", "sim", "tests"])
+    let long = sources(&["src", "checker", "client", "proto", "sim", "tests"])
         .into_iter()
         .map(|(file, text)| (file, text.lines().count()))
         .filter(|(_, lines)| *lines > LINES_MAX)
@@ -120,7 +122,7 @@ fn files_have_few_lines() {
 
 #[test]
 fn every_folder_documents_its_design() {
-    let undocumented = sources(&["src", "checker", "sim"])
+    let undocumented = sources(&["src", "checker", "client", "proto", "sim"])
         .into_iter()
         .filter(|(file, _)| file.ends_with("/mod.rs") && !file.ends_with("/tests/mod.rs"))
         .filter(|(_, text)| {
@@ -138,7 +140,7 @@ fn every_folder_documents_its_design() {
 
 #[test]
 fn every_file_begins_with_a_summary() {
-    let undocumented = sources(&["src", "checker", "sim", "tests"])
+    let undocumented = sources(&["src", "checker", "client", "proto", "sim", "tests"])
         .into_iter()
         .filter(|(file, text)| !text.starts_with("//!") && !file.ends_with("/tests.rs"))
         .map(|(file, _)| file);
@@ -151,7 +153,7 @@ fn every_file_begins_with_a_summary() {
 #[test]
 fn no_file_contains_a_banned_word() {
     let mut breaches = Vec::new();
-    for (file, text) in sources(&["src", "checker", "sim", "tests"]) {
+    for (file, text) in sources(&["src", "checker", "client", "proto", "sim", "tests"]) {
         if file.starts_with("tests/tidy/") {
             continue;
         }
@@ -171,7 +173,7 @@ fn no_file_contains_a_banned_word() {
 #[test]
 fn the_simulation_feature_selects_whole_modules_only() {
     let mut breaches = Vec::new();
-    for (file, text) in sources(&["src"]) {
+    for (file, text) in sources(&["src", "client/src"]) {
         let lines: Vec<&str> = text.lines().collect();
         for (at, line) in lines.iter().enumerate() {
             let place = format!("{file}:{}", at + 1);
@@ -206,7 +208,7 @@ fn select_a_module(lines: &[&str]) -> bool {
 #[test]
 fn tokio_is_used_through_env_only() {
     let mut breaches = Vec::new();
-    for (file, text) in sources(&["src"]) {
+    for (file, text) in sources(&["src", "client/src"]) {
         let free = TOKIO.iter().any(|place| file.starts_with(place)) || file.ends_with("tests.rs");
         let code = code(&text).replace("#[tokio::test]", "");
         if !free && code.contains("tokio::") {
@@ -231,7 +233,7 @@ fn tokio_is_used_through_env_only() {
 
 #[test]
 fn only_the_memtable_has_unsafe_code() {
-    let files: Vec<String> = sources(&["src", "checker", "sim", "tests"])
+    let files: Vec<String> = sources(&["src", "checker", "client", "proto", "sim", "tests"])
         .into_iter()
         .filter(|(file, text)| !file.starts_with("tests/tidy/") && code(text).contains("unsafe "))
         .map(|(file, _)| file)

@@ -5,7 +5,8 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 28] = [
+const PRODUCTION_ONLY: [&str; 35] = [
+    "async-trait",
     "axum",
     "bcrypt",
     "clap",
@@ -23,17 +24,23 @@ const PRODUCTION_ONLY: [&str; 28] = [
     "object_store",
     "prometheus-client",
     "prost-reflect",
+    "quick_cache",
+    "rand",
     "rcgen",
     "redis-protocol",
     "ring",
+    "rustix",
     "rustyline",
     "sisyphus-checker",
+    "sisyphus-client",
+    "sisyphus-tls",
     "tokio-rustls",
     "tokio-stream",
+    "toml",
     "tonic-health",
-    "tracing-appender",
     "tracing-subscriber",
     "x509-parser",
+    "zstd",
 ];
 
 /// Dependencies that the twin takes from madsim under the same name.
@@ -49,7 +56,7 @@ const VERSIONED: [(&str, &str); 6] = [
     ("docs/openapi.json", "\"version\": \"{}\""),
 ];
 
-fn manifest(path: &str) -> Table {
+pub fn manifest(path: &str) -> Table {
     std::fs::read_to_string(root().join(path))
         .unwrap()
         .parse()
@@ -102,7 +109,8 @@ fn differences(product: &Table, twin: &Table) -> Vec<String> {
 
 #[test]
 fn the_product_and_its_twin_have_the_same_dependencies() {
-    let (product, twin) = (manifest("Cargo.toml"), manifest("sim/product/Cargo.toml"));
+    let (mut product, twin) = (manifest("Cargo.toml"), manifest("sim/product/Cargo.toml"));
+    product["dependencies"]["tokio"] = product["workspace"]["dependencies"]["tokio"].clone();
     let list = |manifest: &Table, name: &str| manifest[name].as_table().unwrap().clone();
     let found = differences(
         &list(&product, "dependencies"),
@@ -126,7 +134,10 @@ fn the_product_and_its_twin_have_the_same_dependencies() {
     }
     let mut generators = list(&twin, "build-dependencies");
     generators.remove("madsim-tonic-build");
-    assert_eq!(list(&product, "build-dependencies"), generators);
+    assert_eq!(
+        list(&manifest("proto/Cargo.toml"), "build-dependencies"),
+        generators
+    );
     assert_eq!(product["package"]["edition"], twin["package"]["edition"]);
 }
 
@@ -144,7 +155,9 @@ fn all_files_name_the_same_release() {
 #[test]
 fn rand_brings_no_generator_that_is_not_seeded() {
     let product = manifest("Cargo.toml");
-    let rand = product["dependencies"]["rand"].as_table().unwrap();
+    let rand = product["workspace"]["dependencies"]["rand"]
+        .as_table()
+        .unwrap();
     assert_eq!(rand.get("default-features"), Some(&Value::Boolean(false)));
     assert_eq!(rand.get("features"), None, "`rng::Rng` is the generator");
 }

@@ -1,4 +1,4 @@
-//! The rule that `docs/openapi.json` has all routes of the HTTP API. `tests/api` compares the rest of it with a real node.
+//! The rule that `docs/openapi.json` has all routes of the HTTP API. `tests/it/api` compares the rest of it with a real node.
 
 use std::collections::BTreeSet;
 

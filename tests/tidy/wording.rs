@@ -62,7 +62,7 @@ fn defined_type(line: &str) -> Option<&str> {
 #[test]
 fn few_doc_comments_open_with_a_question_word() {
     let (mut comments, mut questions) = (0, Vec::new());
-    for (file, text) in sources(&["src", "checker", "sim"]) {
+    for (file, text) in sources(&["src", "checker", "client", "proto", "sim"]) {
         for (line, comment) in doc_comments(&text) {
             comments += 1;
             if opens_with_a_question_word(comment) {
@@ -85,7 +85,7 @@ fn few_type_names_are_defined_twice() {
     let mut files: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     // A module for the simulation has the names of the one that it replaces.
     let is_twin = |file: &str| file.ends_with("_simulated.rs");
-    for (file, text) in sources(&["src", "checker", "sim"]) {
+    for (file, text) in sources(&["src", "checker", "client", "proto", "sim"]) {
         for name in text
             .lines()
             .filter_map(defined_type)

@@ -5,6 +5,7 @@
 //!
 //! * [`plan`]: a run as plain data; how a seed becomes a plan.
 //! * [`draw`]: random numbers that depend on a name, not on the order of draws.
+//! * [`runtime`], [`rare`]: madsim and the hooks for rare paths, as the server's crates see them.
 //! * [`disk`], [`net`]: a disk and a network that fail in every way their interfaces allow.
 //! * [`trace`]: the hash of all events, and the events as JSON lines.
 //! * [`coverage`]: the rare events that a run reached.
@@ -21,6 +22,9 @@ pub mod draw;
 pub mod net;
 pub mod oracle;
 pub mod plan;
+pub mod rare;
+#[cfg(madsim)]
+pub mod runtime;
 #[cfg(madsim)]
 pub mod scenario;
 pub mod trace;

@@ -27,7 +27,7 @@ pub mod shrink;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use madsim::{Config, runtime::Runtime};
+use madsim::Config;
 use sisyphus::{
     lsm::verify,
     rng::Rng,
@@ -81,7 +81,7 @@ pub struct EngineStats {
 
 /// Runs a plan. Panics if the store violates a guarantee.
 pub fn run(plan: &EnginePlan) -> EngineStats {
-    let runtime = Runtime::with_seed_and_config(plan.seed, Config::default());
+    let runtime = sisyphus_sim_core::runtime::new(plan.seed, Config::default());
     runtime.block_on(EngineRun::new(plan).run(&plan.openings))
 }
 

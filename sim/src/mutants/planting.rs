@@ -14,8 +14,8 @@ pub(super) const VARIABLE: &str = "SISYPHUS_MUTANT";
 /// The file name of the combined program.
 pub(super) const COMBINED_PROGRAM: &str = "combined";
 
-/// The file to which [`SWITCH_MODULE`] is appended.
-const LIB: &str = "src/lib.rs";
+/// The file to which [`SWITCH_MODULE`] is appended. Every crate with a mutant depends on its crate.
+const LIB: &str = "src/base/mod.rs";
 
 /// The module of the combined program that reports whether a mutant is active.
 const SWITCH_MODULE: &str = r#"
@@ -180,9 +180,9 @@ impl SwitchPoint {
 
 /// Replaces all switch points in the text of a file.
 fn insert_switches(file: &Path, mut text: String, points: &[SwitchPoint]) -> String {
-    let crate_name = match file.starts_with("src") {
+    let crate_name = match file.starts_with("src/base") {
         true => "crate",
-        false => "sisyphus",
+        false => "sisyphus_base",
     };
     let mut order: Vec<&SwitchPoint> = points.iter().collect();
     // From the end, so that earlier offsets stay valid.

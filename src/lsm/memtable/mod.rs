@@ -167,7 +167,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::lsm::tests::allocator;
+    use sisyphus_fixtures::allocator;
 
     fn listed(memtable: &Memtable) -> Vec<(Vec<u8>, Seq, Option<Vec<u8>>)> {
         let mut cursor = memtable.first();

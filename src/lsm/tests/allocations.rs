@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{allocator, model::metadata};
+use sisyphus_fixtures::allocator;
+
+use super::model::metadata;
 use crate::{
     env::{MemDisk, task::block_on},
     lsm::*,

@@ -1,11 +1,9 @@
 //! Checkpoints.
 
+use sisyphus_fixtures::{ScriptedDisk, ScriptedResult};
 use std::sync::Arc;
 
-use super::{
-    model::{Model, assert_agrees, metadata, number},
-    scripted_disk::{ScriptedDisk, ScriptedResult},
-};
+use super::model::{Model, assert_agrees, metadata, number};
 use crate::{
     env::{
         Disk, MemDisk,

@@ -9,11 +9,9 @@ use std::{
 };
 
 use proptest::{collection::vec, prelude::*};
+use sisyphus_fixtures::{ScriptedDisk, ScriptedResult};
 
-use super::{
-    model::{Listed, Model, all_of, metadata, noise, number, seen_all},
-    scripted_disk::{ScriptedDisk, ScriptedResult},
-};
+use super::model::{Listed, Model, all_of, metadata, noise, number, seen_all};
 use crate::{
     env::{Disk, MemDisk, task::block_on},
     lsm::{compaction::ExpiringKeyspace, manifest, *},

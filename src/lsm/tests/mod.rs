@@ -1,7 +1,6 @@
 //! The engine as a whole, on a disk in memory.
 
 mod allocations;
-pub(crate) mod allocator;
 mod any_sequence;
 mod behaviour;
 mod caching;
@@ -14,6 +13,5 @@ mod faults;
 mod model;
 mod ranges;
 mod readers;
-pub(crate) mod scripted_disk;
 mod stops;
 mod verify;

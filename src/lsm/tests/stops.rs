@@ -1,5 +1,6 @@
 //! Failures that stop the engine for good, after which nobody waits for it.
 
+use sisyphus_fixtures::{ScriptedDisk, ScriptedResult};
 use std::{
     io::ErrorKind,
     sync::{
@@ -9,10 +10,7 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    model::{Model, assert_agrees, metadata, number},
-    scripted_disk::{ScriptedDisk, ScriptedResult},
-};
+use super::model::{Model, assert_agrees, metadata, number};
 use crate::{
     env::{
         MemDisk,

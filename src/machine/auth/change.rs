@@ -138,7 +138,7 @@ impl fmt::Display for AuthChange {
 
 impl AuthStore {
     /// Applies a change. Errors: it is refused, and nothing has changed.
-    pub(in crate::machine) fn apply(&mut self, change: &AuthChange) -> Result<(), AuthError> {
+    pub(crate) fn apply(&mut self, change: &AuthChange) -> Result<(), AuthError> {
         let mut changed = self.clone();
         if changed.try_apply(change)? {
             changed.changes += 1;

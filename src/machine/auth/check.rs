@@ -21,7 +21,7 @@ use crate::{
 
 impl Machine {
     /// Errors: the caller of a command may not do this, by the users and roles as of this place in the log.
-    pub(in crate::machine) async fn authorise(&self, command: &Command) -> Result<(), Stop> {
+    pub(crate) async fn authorise(&self, command: &Command) -> Result<(), Stop> {
         if !self.state.settings.auth.is_enabled() {
             return Ok(());
         }
@@ -57,7 +57,7 @@ impl Machine {
 
     /// Returns the outcome of a request that was applied before. A caller that may not do it any more, or never might, does
     /// not see the keys in it.
-    pub(in crate::machine) async fn known_outcome(
+    pub(crate) async fn known_outcome(
         &self,
         outcome: Outcome,
         command: &Command,
@@ -74,7 +74,7 @@ impl Machine {
 }
 
 /// Checks the keys of a transaction, and those of the leases that it uses.
-pub(in crate::machine) async fn check_txn(
+pub(crate) async fn check_txn(
     db: &Db,
     view: &View,
     caller: &Caller,
@@ -92,7 +92,7 @@ pub(in crate::machine) async fn check_txn(
 }
 
 /// Checks that the caller has access to all keys of a lease.
-pub(in crate::machine) async fn check_lease(
+pub(crate) async fn check_lease(
     db: &Db,
     view: &View,
     caller: &Caller,

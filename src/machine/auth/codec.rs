@@ -24,7 +24,7 @@ const FLAG: u8 = 1;
 
 impl AuthStore {
     /// Appends the users and roles to `out`.
-    pub(in crate::machine) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.push(u8::from(self.is_enabled) * FLAG);
         put_varint(out, self.changes);
         put_bytes(out, &self.secret);
@@ -50,7 +50,7 @@ impl AuthStore {
     }
 
     /// Decodes users and roles. Errors: they are not as [`encode`](Self::encode) writes them.
-    pub(in crate::machine) fn decode(input: &mut Decoder) -> Result<AuthStore, DecodeError> {
+    pub(crate) fn decode(input: &mut Decoder) -> Result<AuthStore, DecodeError> {
         let mut store = AuthStore {
             is_enabled: flag(input)?,
             changes: input.varint("a number of changes")?,
@@ -124,7 +124,7 @@ fn role(input: &mut Decoder) -> Result<RolePermissions, DecodeError> {
 }
 
 /// Appends a change to `out`.
-pub(in crate::machine) fn put_auth_change(out: &mut Vec<u8>, change: &AuthChange) {
+pub(crate) fn put_auth_change(out: &mut Vec<u8>, change: &AuthChange) {
     match change {
         AuthChange::Enable { secret } => put_texts(out, 1, &[secret]),
         AuthChange::Disable => put_texts(out, 2, &[]),
@@ -161,7 +161,7 @@ pub(in crate::machine) fn put_auth_change(out: &mut Vec<u8>, change: &AuthChange
 }
 
 /// Decodes a change.
-pub(in crate::machine) fn auth_change(input: &mut Decoder) -> Result<AuthChange, DecodeError> {
+pub(crate) fn auth_change(input: &mut Decoder) -> Result<AuthChange, DecodeError> {
     Ok(match input.u8("the kind of a change of users")? {
         1 => AuthChange::Enable {
             secret: input.bytes("a secret")?,
@@ -251,7 +251,7 @@ fn flag(input: &mut Decoder) -> Result<bool, DecodeError> {
 }
 
 /// Decodes a name.
-pub(in crate::machine) fn text(input: &mut Decoder) -> Result<String, DecodeError> {
+pub(crate) fn text(input: &mut Decoder) -> Result<String, DecodeError> {
     let bytes = input.bytes("a name")?;
     let text = String::from_utf8(bytes.into());
     text.map_err(|_| input.error("a name that is not UTF-8"))

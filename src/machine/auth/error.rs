@@ -85,12 +85,12 @@ const ALL: [AuthError; 18] = [
 
 impl AuthError {
     /// Returns the number under which outcomes contain the error.
-    pub(in crate::machine) fn number(self) -> u8 {
+    pub(crate) fn number(self) -> u8 {
         ALL.iter().position(|error| *error == self).unwrap_or(0) as u8
     }
 
     /// Returns the error with this number, or `None`.
-    pub(in crate::machine) fn of_number(number: u8) -> Option<AuthError> {
+    pub(crate) fn of_number(number: u8) -> Option<AuthError> {
         ALL.get(usize::from(number)).copied()
     }
 }

@@ -3,10 +3,9 @@
 use parking_lot::Mutex;
 
 use super::*;
-use crate::{
-    env::task::block_on,
-    lsm::tests::scripted_disk::{ScriptedDisk, ScriptedResult},
-};
+use sisyphus_fixtures::{ScriptedDisk, ScriptedResult};
+
+use crate::env::task::block_on;
 
 #[test]
 fn keys_are_prefetched_if_they_are_on_disk_and_reads_miss_the_cache() {

@@ -22,7 +22,7 @@ use crate::{
     node::{
         LogStore, StartError,
         data_dir::{LOG_DIR, look, quarantine, removal, replacement, shard_dir},
-        node::SHARDS,
+        host::SHARDS,
         replica::{membership::last_members, open::reconcile},
     },
     raft::{Entry, HardState, Membership, Payload, Persist, Restored},
@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// The file in the data directory with a line for each forced cluster.
-pub(in crate::node) const RECORD: &str = "RECOVERED";
+pub(crate) const RECORD: &str = "RECOVERED";
 
 /// The effect on one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]

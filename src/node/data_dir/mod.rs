@@ -23,7 +23,7 @@ use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
 use self::identity::Claim;
 use crate::{
     env::{Disk, DiskError},
-    node::{Identity, LogStore, NodeConfig, StartError, node::SHARDS},
+    node::{Identity, LogStore, NodeConfig, StartError, host::SHARDS},
     raft::Restored,
     types::ShardId,
 };

@@ -17,7 +17,7 @@ use crate::{
     config::Limits,
     env::Disk,
     machine::MachineError,
-    node::{LogStore, NodeConfig, StartError, node::SHARDS},
+    node::{LogStore, NodeConfig, StartError, host::SHARDS},
     raft::{Base, HardState, Persist},
     types::ShardId,
 };

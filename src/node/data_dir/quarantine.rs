@@ -21,24 +21,24 @@ use crate::{
 };
 
 /// The file that marks a quarantined data directory.
-pub(in crate::node) const FILE: &str = "FENCED";
+pub(crate) const FILE: &str = "FENCED";
 
 /// The directory for the files of the quarantined state.
-pub(in crate::node) const EVIDENCE: &str = "evidence";
+pub(crate) const EVIDENCE: &str = "evidence";
 
 /// Marks the data directory as quarantined, durably.
-pub(in crate::node) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
+pub(crate) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
     create_mark(disk, FILE, reason).await
 }
 
 /// Returns the reason for the quarantine, or `None` if there is none.
-pub(in crate::node) async fn reason(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
+pub(crate) async fn reason(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
     read_mark(disk, FILE).await
 }
 
 /// Links all files in `dirs` to the evidence if the data directory is quarantined. Returns true if it is.
 /// Errors: there is evidence of an earlier quarantine.
-pub(in crate::node) async fn keep_evidence(
+pub(crate) async fn keep_evidence(
     disk: &Arc<dyn Disk>,
     dirs: &[String],
 ) -> Result<bool, StartError> {
@@ -64,7 +64,7 @@ pub(in crate::node) async fn keep_evidence(
 
 /// Discards the entries of the logs, the state machines in `machines`, and then the mark. Replaces the logs in
 /// `logs` by what is left of them.
-pub(in crate::node) async fn begin_anew(
+pub(crate) async fn begin_anew(
     disk: &Arc<dyn Disk>,
     store: &mut LogStore,
     logs: &mut BTreeMap<ShardId, Restored>,

@@ -25,20 +25,20 @@ use crate::{
 };
 
 /// The file that marks the directory of a node that is not a member any more. It contains the reason.
-pub(in crate::node) const MARK: &str = "REMOVED";
+pub(crate) const MARK: &str = "REMOVED";
 
 /// Marks the data directory, durably.
-pub(in crate::node) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
+pub(crate) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
     create_mark(disk, MARK, reason).await
 }
 
 /// Returns the reason why the owner of the data directory is not a member any more, or `None`.
-pub(in crate::node) async fn reason(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
+pub(crate) async fn reason(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
     read_mark(disk, MARK).await
 }
 
 /// Ends the service of a node that is not a member any more. If it `returns`, it starts again at once.
-pub(in crate::node) async fn end_service(
+pub(crate) async fn end_service(
     disk: &Arc<dyn Disk>,
     failure: &Failure,
     returns: bool,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use super::files::{create_mark, files, is_absent, link, read_mark, remove_files};
 use crate::{
     env::{Disk, DiskResult},
-    node::{data_dir::shard_dir, node::SHARDS},
+    node::{data_dir::shard_dir, host::SHARDS},
 };
 
 /// The file that marks a damaged state machine. It contains the reason.
@@ -22,17 +22,17 @@ pub(super) const MARK: &str = "DAMAGED";
 pub(super) const OLD_FILES: &str = "damaged";
 
 /// Marks the state machine as damaged, durably.
-pub(in crate::node) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
+pub(crate) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
     create_mark(disk, MARK, reason).await
 }
 
 /// Returns the damage that awaits a snapshot, or `None`.
-pub(in crate::node) async fn reason(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
+pub(crate) async fn reason(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
     read_mark(disk, MARK).await
 }
 
 /// Moves the files of a marked state machine aside. Returns the reason, or `None` if there is no mark.
-pub(in crate::node) async fn set_aside(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
+pub(crate) async fn set_aside(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
     let Some(reason) = reason(disk).await? else {
         remove_old_files(disk).await?;
         return Ok(None);
@@ -55,7 +55,7 @@ pub(in crate::node) async fn set_aside(disk: &Arc<dyn Disk>) -> DiskResult<Optio
 
 /// Removes the mark, and then the damaged files. To be called when a snapshot has replaced them, or when the log
 /// contains everything.
-pub(in crate::node) async fn complete(disk: &Arc<dyn Disk>) -> DiskResult<()> {
+pub(crate) async fn complete(disk: &Arc<dyn Disk>) -> DiskResult<()> {
     match disk.remove(MARK).await {
         Err(error) if is_absent(&error) => {}
         removed => removed?,

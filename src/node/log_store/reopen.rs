@@ -23,12 +23,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const SEGMENT_SHARE: u64 = 8;
 
 /// The means to open the logs again.
-pub(in crate::node) struct LogReopener {
-    pub(in crate::node) disk: Arc<dyn Disk>,
-    pub(in crate::node) clock: Clock,
+pub(crate) struct LogReopener {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) clock: Clock,
     /// The directory of the logs.
-    pub(in crate::node) dir: &'static str,
-    pub(in crate::node) segment_bytes: usize,
+    pub(crate) dir: &'static str,
+    pub(crate) segment_bytes: usize,
 }
 
 impl LogReopener {

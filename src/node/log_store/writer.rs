@@ -22,7 +22,7 @@ use crate::{
 
 /// A job for the log writer.
 #[derive(Debug)]
-pub(in crate::node) enum WriterJob {
+pub(crate) enum WriterJob {
     /// Makes a batch durable, then notifies its replica.
     Persist(ShardId, Persist),
     /// Removes the entries up to this base.
@@ -30,19 +30,19 @@ pub(in crate::node) enum WriterJob {
 }
 
 /// The log writer. It owns the log store, whose file is the only one that is synced on the path of a write.
-pub(in crate::node) struct Writer {
-    pub(in crate::node) store: LogStore,
-    pub(in crate::node) jobs: Receiver<WriterJob>,
+pub(crate) struct Writer {
+    pub(crate) store: LogStore,
+    pub(crate) jobs: Receiver<WriterJob>,
     /// The replicas to notify. Each has at most one batch in progress, so there is always room in its queue.
-    pub(in crate::node) shards: BTreeMap<ShardId, (Outbox, Sender<StageCompletion>)>,
-    pub(in crate::node) failure: Failure,
-    pub(in crate::node) reopener: LogReopener,
+    pub(crate) shards: BTreeMap<ShardId, (Outbox, Sender<StageCompletion>)>,
+    pub(crate) failure: Failure,
+    pub(crate) reopener: LogReopener,
 }
 
 impl Writer {
     /// Runs until the replicas have ended or the disk fails. After a failed write or sync nothing is acknowledged
     /// any more, and the node fails, unless the disk was only full.
-    pub(in crate::node) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         while let Some(job) = self.jobs.recv().await {
             let mut batch = vec![job];
             while !rare::buggify("write a batch alone")

@@ -40,7 +40,7 @@ const ENTRY_OVERHEAD: usize = 64;
 
 /// A job for the applier.
 #[derive(Debug)]
-pub(in crate::node) enum ApplierJob {
+pub(crate) enum ApplierJob {
     /// Applies committed entries in order, and sends each result to its waiter.
     Apply(Vec<(Entry, Option<Waiter>)>),
     /// Determines the history that can be compacted at this log time.
@@ -65,32 +65,32 @@ pub(in crate::node) enum ApplierJob {
 }
 
 /// The applier of one shard.
-pub(in crate::node) struct Applier {
-    pub(in crate::node) machine: Machine,
-    pub(in crate::node) outbox: Outbox,
-    pub(in crate::node) disk: Arc<dyn Disk>,
-    pub(in crate::node) jobs: Receiver<ApplierJob>,
-    pub(in crate::node) failure: Failure,
+pub(crate) struct Applier {
+    pub(crate) machine: Machine,
+    pub(crate) outbox: Outbox,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) jobs: Receiver<ApplierJob>,
+    pub(crate) failure: Failure,
     /// True if the node starts again as a new member when it was removed.
-    pub(in crate::node) returns: bool,
-    pub(in crate::node) memtable_bytes: usize,
-    pub(in crate::node) history: HistoryLimit,
-    pub(in crate::node) incoming: Option<IncomingSnapshot>,
+    pub(crate) returns: bool,
+    pub(crate) memtable_bytes: usize,
+    pub(crate) history: HistoryLimit,
+    pub(crate) incoming: Option<IncomingSnapshot>,
     /// The log begins after this index. A snapshot that ends before it cannot be used.
-    pub(in crate::node) log_base: Index,
+    pub(crate) log_base: Index,
     /// The size of the log entries since the last checkpoint, in bytes.
-    pub(in crate::node) log_bytes: usize,
+    pub(crate) log_bytes: usize,
     /// The tasks that send snapshots.
-    pub(in crate::node) senders: Tasks,
+    pub(crate) senders: Tasks,
     /// The resources that they share.
-    pub(in crate::node) resources: TransferResources,
+    pub(crate) resources: TransferResources,
     /// Publishes the applied membership.
-    pub(in crate::node) roster: watch::Sender<Roster>,
+    pub(crate) roster: watch::Sender<Roster>,
 }
 
 impl Applier {
     /// Runs until the replica has ended or the state machine fails.
-    pub(in crate::node) async fn run(mut self, done: Sender<StageCompletion>) {
+    pub(crate) async fn run(mut self, done: Sender<StageCompletion>) {
         while let Some(job) = self.jobs.recv().await {
             let result = match job {
                 ApplierJob::Apply(entries) => self.apply_all(entries).await.map(Some),

@@ -19,7 +19,7 @@ const DELAY: Duration = Duration::from_millis(2);
 
 /// Decides when followers are sent the commit index.
 #[derive(Debug, Default)]
-pub(in crate::node) struct CommitNotice {
+pub(crate) struct CommitNotice {
     /// The time since which the whole log is committed, in microseconds.
     idle_since_us: Option<u64>,
     /// The number of consecutive writes without a pause.

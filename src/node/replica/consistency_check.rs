@@ -20,7 +20,7 @@ use crate::{
 
 /// Hashes are compared at the multiples of this index. It limits the number of entries that are applied to a
 /// corrupt state, at a negligible cost.
-pub(in crate::node) const EVERY: Index = 64;
+pub(crate) const EVERY: Index = 64;
 
 /// The number of hashes that are kept per replica, for the comparison with slower replicas.
 const KEPT: usize = 8;
@@ -30,13 +30,13 @@ const REPLICAS_MAX: usize = 64;
 
 /// The hashes of all replicas.
 #[derive(Debug, Default)]
-pub(in crate::node) struct ConsistencyCheck {
+pub(crate) struct ConsistencyCheck {
     told: BTreeMap<NodeId, BTreeMap<Index, u64>>,
 }
 
 /// A difference between replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::node) enum Difference {
+pub(crate) enum Difference {
     /// A quorum has another hash than this replica.
     Wrong {
         /// The hash of the quorum.
@@ -50,7 +50,7 @@ pub(in crate::node) enum Difference {
 
 impl ConsistencyCheck {
     /// Stores a hash. If there is no room, it is dropped, and a later one is compared.
-    pub(in crate::node) fn note(&mut self, replica: NodeId, state: StateHash) {
+    pub(crate) fn note(&mut self, replica: NodeId, state: StateHash) {
         if self.told.len() >= REPLICAS_MAX && !self.told.contains_key(&replica) {
             return;
         }
@@ -63,7 +63,7 @@ impl ConsistencyCheck {
     }
 
     /// Returns the last hashes of a replica, in the order of the log.
-    pub(in crate::node) fn known(&self, replica: NodeId) -> impl Iterator<Item = StateHash> {
+    pub(crate) fn known(&self, replica: NodeId) -> impl Iterator<Item = StateHash> {
         let told = self.told.get(&replica).into_iter().flatten();
         told.map(|(index, hash)| StateHash {
             index: *index,
@@ -73,7 +73,7 @@ impl ConsistencyCheck {
 
     /// Compares the known hashes at an index with the hash of `own`. `None` if there is no difference, or not
     /// yet enough hashes.
-    pub(in crate::node) fn judge(
+    pub(crate) fn judge(
         &self,
         own: NodeId,
         index: Index,
@@ -109,7 +109,7 @@ impl ConsistencyCheck {
 
 impl Replica {
     /// Sends a hash of this replica to all members, and compares it.
-    pub(in crate::node) fn publish_state(&mut self, state: StateHash) {
+    pub(crate) fn publish_state(&mut self, state: StateHash) {
         let own = self.outbox.node;
         self.consistency.note(own, state);
         for member in self.raft.membership().members() {
@@ -121,7 +121,7 @@ impl Replica {
     }
 
     /// Processes the hash of another replica.
-    pub(in crate::node) fn take_state(&mut self, from: NodeId, state: StateHash) {
+    pub(crate) fn take_state(&mut self, from: NodeId, state: StateHash) {
         if self.raft.membership().contains(from) {
             self.consistency.note(from, state);
             self.compare(state.index);

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The damage of a replica's state machine.
-pub(in crate::node) struct StateDamage {
+pub(crate) struct StateDamage {
     /// Reports the damage that the storage engine finds by itself.
     reader: Reader,
     /// The reason why the replica is not ready; `None` while there is no damage.
@@ -46,7 +46,7 @@ impl StateDamage {
     }
 
     /// Returns a receiver of the reason why the replica is not ready.
-    pub(in crate::node) fn reason(&self) -> watch::Receiver<Option<String>> {
+    pub(crate) fn reason(&self) -> watch::Receiver<Option<String>> {
         self.reason.subscribe()
     }
 

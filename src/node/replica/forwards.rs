@@ -33,7 +33,7 @@ const HELD_US_MAX: u64 = 100_000;
 
 /// Both sides of forwarding.
 #[derive(Debug)]
-pub(in crate::node) struct Forwards {
+pub(crate) struct Forwards {
     /// Distinguishes this process from all earlier ones of the node.
     incarnation: u64,
     next: u64,
@@ -81,7 +81,7 @@ struct Window {
 
 impl Forwards {
     /// Creates the state of the process `incarnation`, which started in `term`.
-    pub(in crate::node) fn new(incarnation: u64, term: Term) -> Self {
+    pub(crate) fn new(incarnation: u64, term: Term) -> Self {
         Forwards {
             incarnation,
             next: 0,
@@ -96,7 +96,7 @@ impl Forwards {
 
     /// Registers a request for the leader of `term`, and returns the message to it. Errors: too many requests are without
     /// an answer; returns the waiter.
-    pub(in crate::node) fn register(
+    pub(crate) fn register(
         &mut self,
         leader: NodeId,
         term: Term,
@@ -122,7 +122,7 @@ impl Forwards {
     }
 
     /// Returns the requests to the leader of `term` that are due to be repeated. The leader executes each once.
-    pub(in crate::node) fn repeat(&mut self, term: Term, now_us: u64) -> Vec<(NodeId, Forward)> {
+    pub(crate) fn repeat(&mut self, term: Term, now_us: u64) -> Vec<(NodeId, Forward)> {
         let mut bytes = 0;
         let mut messages = Vec::new();
         for (number, sent) in &mut self.sent {
@@ -144,7 +144,7 @@ impl Forwards {
 
     /// Completes a forwarded request, as soon as this node has applied its entry. `applied` is the last one so far.
     /// Duplicate replies and replies to an earlier process are ignored.
-    pub(in crate::node) fn replied(&mut self, reply: ForwardReply, applied: Index, now_us: u64) {
+    pub(crate) fn replied(&mut self, reply: ForwardReply, applied: Index, now_us: u64) {
         let ForwardReply {
             number,
             origin,
@@ -172,7 +172,7 @@ impl Forwards {
     }
 
     /// Passes on the results whose entries are applied up to `index`.
-    pub(in crate::node) fn applied(&mut self, index: Index) {
+    pub(crate) fn applied(&mut self, index: Index) {
         while let Some(first) = self.held.first_entry()
             && first.key().0 <= index
         {
@@ -181,7 +181,7 @@ impl Forwards {
     }
 
     /// Queues a request until there is a leader. Returns it if the queue is full.
-    pub(in crate::node) fn park(&mut self, request: LocalRequest) -> Option<LocalRequest> {
+    pub(crate) fn park(&mut self, request: LocalRequest) -> Option<LocalRequest> {
         if self.parked.len() >= PARKED_MAX {
             return Some(request);
         }
@@ -190,22 +190,22 @@ impl Forwards {
     }
 
     /// Removes and returns all queued requests.
-    pub(in crate::node) fn unpark(&mut self) -> VecDeque<LocalRequest> {
+    pub(crate) fn unpark(&mut self) -> VecDeque<LocalRequest> {
         std::mem::take(&mut self.parked)
     }
 
     /// Returns the number of requests that wait for a leader or for its answer.
-    pub(in crate::node) fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.parked.len() + self.sent.len()
     }
 
     /// Returns true if the term or the leader has changed since the last call.
-    pub(in crate::node) fn route_changed(&mut self, route: (Term, Option<NodeId>)) -> bool {
+    pub(crate) fn route_changed(&mut self, route: (Term, Option<NodeId>)) -> bool {
         std::mem::replace(&mut self.route, route) != route
     }
 
     /// Removes and returns the waiters of requests to leaders of earlier terms, whose replies may be lost.
-    pub(in crate::node) fn orphans(&mut self, term: Term) -> Vec<Waiter> {
+    pub(crate) fn orphans(&mut self, term: Term) -> Vec<Waiter> {
         let old: Vec<u64> = self
             .sent
             .iter()
@@ -217,18 +217,12 @@ impl Forwards {
     }
 
     /// The last term in which this process may not know all requests that its node received.
-    pub(in crate::node) fn ignorant_up_to(&self) -> Term {
+    pub(crate) fn ignorant_up_to(&self) -> Term {
         self.ignorant_up_to
     }
 
     /// Returns true if this request is received for the first time, and remembers it.
-    pub(in crate::node) fn is_first(
-        &mut self,
-        from: NodeId,
-        origin: u64,
-        number: u64,
-        now: Term,
-    ) -> bool {
+    pub(crate) fn is_first(&mut self, from: NodeId, origin: u64, number: u64, now: Term) -> bool {
         if self.taken.len() >= ORIGINS_MAX && !self.taken.contains_key(&(from, origin)) {
             // Safe, because requests of these terms are answered as unknown from now on.
             self.taken.clear();
@@ -239,7 +233,7 @@ impl Forwards {
 
     /// Removes the requests whose callers have stopped waiting. Returns the waiters of queued requests that have
     /// expired: these were certainly not executed.
-    pub(in crate::node) fn sweep(&mut self, now_us: u64) -> Vec<oneshot::Sender<LeaderResult>> {
+    pub(crate) fn sweep(&mut self, now_us: u64) -> Vec<oneshot::Sender<LeaderResult>> {
         self.sent.retain(|_, sent| !sent.waiter.is_closed());
         // This node lags behind. The request was executed all the same.
         let late = self.held.iter().filter(|(_, held)| held.until_us <= now_us);

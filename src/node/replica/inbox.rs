@@ -26,19 +26,19 @@ struct QueuedMessage {
 }
 
 /// The input of the queue.
-pub(in crate::node) struct Inbox {
+pub(crate) struct Inbox {
     messages: Sender<QueuedMessage>,
     /// The size of all queued messages.
     bytes: Arc<AtomicUsize>,
 }
 
 /// The output of the queue.
-pub(in crate::node) struct InboxReceiver {
+pub(crate) struct InboxReceiver {
     messages: Receiver<QueuedMessage>,
     bytes: Arc<AtomicUsize>,
 }
 
-pub(in crate::node) fn inbox() -> (Inbox, InboxReceiver) {
+pub(crate) fn inbox() -> (Inbox, InboxReceiver) {
     let (sender, receiver) = channel(FRAMES_MAX);
     let bytes = Arc::new(AtomicUsize::new(0));
     let inbox = Inbox {
@@ -55,7 +55,7 @@ pub(in crate::node) fn inbox() -> (Inbox, InboxReceiver) {
 impl Inbox {
     /// Queues a message that arrived in a frame of `frame_bytes`. The message may keep the whole frame in
     /// memory.
-    pub(in crate::node) fn put(&self, from: NodeId, body: PeerBody, frame_bytes: usize) {
+    pub(crate) fn put(&self, from: NodeId, body: PeerBody, frame_bytes: usize) {
         let waiting = self.bytes.fetch_add(frame_bytes, Ordering::Relaxed);
         let message = QueuedMessage {
             from,
@@ -72,13 +72,13 @@ impl Inbox {
 
 impl InboxReceiver {
     /// Returns the oldest message, or waits for one. `None` if the node has ended.
-    pub(in crate::node) async fn recv(&mut self) -> Option<(NodeId, PeerBody)> {
+    pub(crate) async fn recv(&mut self) -> Option<(NodeId, PeerBody)> {
         let message = self.messages.recv().await?;
         Some(self.open(message))
     }
 
     /// Returns the oldest message, if there is one.
-    pub(in crate::node) fn try_recv(&mut self) -> Option<(NodeId, PeerBody)> {
+    pub(crate) fn try_recv(&mut self) -> Option<(NodeId, PeerBody)> {
         let message = self.messages.try_recv().ok()?;
         Some(self.open(message))
     }

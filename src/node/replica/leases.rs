@@ -41,7 +41,7 @@ type RequestGroup = Vec<(LeaseRequest, Waiter)>;
 
 /// The leases and their deadlines.
 #[derive(Debug, Default)]
-pub(in crate::node) struct LeaseTimers {
+pub(crate) struct LeaseTimers {
     leases: BTreeMap<i64, LeaseTimer>,
     /// The deadlines of leases that this node has not tried to end.
     due: BTreeSet<(u64, i64)>,

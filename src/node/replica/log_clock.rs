@@ -7,7 +7,7 @@
 
 /// One node's estimate of log time.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct LogClock {
+pub(crate) struct LogClock {
     /// The log time at `since_us`.
     base_ms: u64,
     /// A moment of this node's monotonic clock, in microseconds.
@@ -16,7 +16,7 @@ pub(in crate::node) struct LogClock {
 
 impl LogClock {
     /// Continues from `applied_ms`, the log time of the last applied entry.
-    pub(in crate::node) fn new(applied_ms: u64, now_us: u64) -> Self {
+    pub(crate) fn new(applied_ms: u64, now_us: u64) -> Self {
         LogClock {
             base_ms: applied_ms,
             since_us: now_us,
@@ -24,13 +24,13 @@ impl LogClock {
     }
 
     /// Returns the log time at `now_us`.
-    pub(in crate::node) fn now_ms(&self, now_us: u64) -> u64 {
+    pub(crate) fn now_ms(&self, now_us: u64) -> u64 {
         self.base_ms + now_us.saturating_sub(self.since_us) / 1_000
     }
 
     /// Takes over the log time of an applied entry. A leader ignores its own stamps, which are older than
     /// its clock by the time that the commit took.
-    pub(in crate::node) fn applied(&mut self, applied_ms: u64, now_us: u64, is_leader: bool) {
+    pub(crate) fn applied(&mut self, applied_ms: u64, now_us: u64, is_leader: bool) {
         if !is_leader || applied_ms > self.now_ms(now_us) {
             *self = LogClock::new(applied_ms, now_us);
         }

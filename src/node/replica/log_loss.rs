@@ -11,7 +11,7 @@ use crate::{
 
 /// The losses that were reported last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::node) struct ReportedLosses {
+pub(crate) struct ReportedLosses {
     recovering: bool,
     conflict: Option<LogConflict>,
 }

@@ -27,18 +27,18 @@ const CUT_ENTRIES_MAX: u64 = 16_384;
 
 /// The limits of a truncation. Each is the last index that may be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::node) struct Retention {
+pub(crate) struct Retention {
     /// The state machine is durable up to here.
-    pub(in crate::node) durable: Index,
+    pub(crate) durable: Index,
     /// Followers that lag a little do not need the entries up to here.
-    pub(in crate::node) kept: Index,
+    pub(crate) kept: Index,
     /// The entries up to here are not kept for any snapshot.
-    pub(in crate::node) bound: Index,
+    pub(crate) bound: Index,
 }
 
 impl Retention {
     /// Determines the limits for a log whose state machine is durable up to `durable`.
-    pub(in crate::node) fn of(raft: &Raft, limits: &Limits, durable: Index) -> Self {
+    pub(crate) fn of(raft: &Raft, limits: &Limits, durable: Index) -> Self {
         let applied = raft.brief().applied;
         let by_entries = applied.saturating_sub(limits.log_entries_kept);
         let by_bytes = |bytes| raft.reach_back(applied, bytes);
@@ -50,7 +50,7 @@ impl Retention {
     }
 
     /// Returns the last index to remove. Followers that receive a snapshot need the entries after `held`.
-    pub(in crate::node) fn cut(&self, held: Option<Index>) -> Index {
+    pub(crate) fn cut(&self, held: Option<Index>) -> Index {
         if held.is_some() {
             rare::probe("log truncation waited for a snapshot");
         }
@@ -60,7 +60,7 @@ impl Retention {
 }
 
 /// Returns true if truncating the log up to `index` is worthwhile. Every truncation costs a record in the log.
-pub(in crate::node) fn is_due(raft: &Raft, limits: &Limits, index: Index) -> bool {
+pub(crate) fn is_due(raft: &Raft, limits: &Limits, index: Index) -> bool {
     let first = raft.brief().first;
     let entries = (index + 1).saturating_sub(first);
     let bytes = raft.bytes_between(first - 1, index);
@@ -68,7 +68,7 @@ pub(in crate::node) fn is_due(raft: &Raft, limits: &Limits, index: Index) -> boo
 }
 
 /// Returns the last index to remove now, if a log that begins at `first` is to be truncated up to `index`.
-pub(in crate::node) fn step(first: Index, index: Index) -> Index {
+pub(crate) fn step(first: Index, index: Index) -> Index {
     index.min(first - 1 + CUT_ENTRIES_MAX)
 }
 

@@ -10,7 +10,7 @@ use crate::{
 /// Returns the last list of members in `entries` with the position of its entry, or `None` if no entry contains
 /// one. A node connects to these members before the entry is applied: one of them may lead, and be the only one
 /// that can report what is committed. Raft uses the last membership in the log in the same way (thesis §4.1).
-pub(in crate::node) fn last_members(entries: &[Entry]) -> Option<(LogPosition, Members)> {
+pub(crate) fn last_members(entries: &[Entry]) -> Option<(LogPosition, Members)> {
     let lists = entries.iter().rev().filter_map(|entry| {
         let list = match &entry.payload {
             Payload::Command { data, .. } => members_of_command(data)?,
@@ -26,7 +26,7 @@ pub(in crate::node) fn last_members(entries: &[Entry]) -> Option<(LogPosition, M
 }
 
 /// Returns the membership that `machine` has applied. The entry at `since` was the last to change it.
-pub(in crate::node) fn applied_roster(machine: &Machine, since: LogPosition) -> Roster {
+pub(crate) fn applied_roster(machine: &Machine, since: LogPosition) -> Roster {
     Roster {
         since,
         membership: machine.membership().clone(),

@@ -43,31 +43,31 @@ use crate::{
 };
 
 /// Maximum number of queued jobs for the log writer per shard: one batch and some truncations.
-pub(in crate::node) const WRITER_JOBS: usize = 4;
+pub(crate) const WRITER_JOBS: usize = 4;
 
 /// Maximum number of queued jobs for the applier: one batch of entries, a window of snapshot chunks, and some
 /// smaller jobs.
 const APPLIER_JOBS: usize = WINDOW_CHUNKS + 8;
 
 /// Maximum number of queued completions for a replica, which is more than all stages can produce at a time.
-pub(in crate::node) const COMPLETIONS: usize = 64;
+pub(crate) const COMPLETIONS: usize = 64;
 
 /// Maximum number of unacknowledged append messages per follower.
 const INFLIGHT_MAX: usize = 64;
 
 /// The parts from which a replica is made.
-pub(in crate::node) struct ReplicaParts<'a> {
-    pub(in crate::node) outbox: Outbox,
-    pub(in crate::node) config: &'a NodeConfig,
-    pub(in crate::node) environment: &'a Environment,
-    pub(in crate::node) writer: Sender<WriterJob>,
-    pub(in crate::node) failure: Failure,
-    pub(in crate::node) space: watch::Receiver<SpaceStatus>,
+pub(crate) struct ReplicaParts<'a> {
+    pub(crate) outbox: Outbox,
+    pub(crate) config: &'a NodeConfig,
+    pub(crate) environment: &'a Environment,
+    pub(crate) writer: Sender<WriterJob>,
+    pub(crate) failure: Failure,
+    pub(crate) space: watch::Receiver<SpaceStatus>,
 }
 
 impl ReplicaParts<'_> {
     /// Opens the state machine, makes the log consistent with it, and creates the replica and its applier.
-    pub(in crate::node) async fn open(
+    pub(crate) async fn open(
         self,
         restored: Restored,
         store: &mut LogStore,
@@ -286,7 +286,7 @@ fn has_other_voters(log: &Restored) -> bool {
 /// truncation of the log. The log is kept if it contains the last applied entry. Otherwise it is discarded: it
 /// is the log of a deposed leader or ends before the snapshot, and none of its entries that the state machine
 /// lacks was committed.
-pub(in crate::node) fn reconcile(
+pub(crate) fn reconcile(
     shard: ShardId,
     restored: Restored,
     machine: &Machine,

@@ -17,31 +17,31 @@ use crate::{
 
 /// The identity of a replica and its transport, which all its stages use.
 #[derive(Clone)]
-pub(in crate::node) struct Outbox {
-    pub(in crate::node) cluster: u64,
-    pub(in crate::node) node: NodeId,
-    pub(in crate::node) shard: ShardId,
-    pub(in crate::node) transport: Arc<dyn Transport>,
-    pub(in crate::node) observer: Option<Arc<dyn Observer>>,
-    pub(in crate::node) answers: SentAnswers,
+pub(crate) struct Outbox {
+    pub(crate) cluster: u64,
+    pub(crate) node: NodeId,
+    pub(crate) shard: ShardId,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) observer: Option<Arc<dyn Observer>>,
+    pub(crate) answers: SentAnswers,
 }
 
 impl Outbox {
     /// Reports an event to the observer, if there is one.
-    pub(in crate::node) fn observe(&self, event: Event<'_>) {
+    pub(crate) fn observe(&self, event: Event<'_>) {
         if let Some(observer) = &self.observer {
             observer.event(self.node, self.shard, event);
         }
     }
 
     /// Sends a Raft message.
-    pub(in crate::node) fn send_raft(&self, message: Message) {
+    pub(crate) fn send_raft(&self, message: Message) {
         self.observe(Event::Sent { message: &message });
         self.send(message.to, PeerBody::Raft(message));
     }
 
     /// Sends a message.
-    pub(in crate::node) fn send(&self, to: NodeId, body: PeerBody) {
+    pub(crate) fn send(&self, to: NodeId, body: PeerBody) {
         let lane = body.lane();
         self.transport.send(to, lane, self.frame(to, body));
     }
@@ -57,7 +57,7 @@ impl Outbox {
     }
 
     /// Sends the result of a request to its caller.
-    pub(in crate::node) fn answer(&self, waiter: Waiter, result: LeaderResult) {
+    pub(crate) fn answer(&self, waiter: Waiter, result: LeaderResult) {
         if let LeaderResult::Applied { at, .. } = &result {
             self.acknowledged(*at);
         }

@@ -13,14 +13,14 @@ use crate::{
 /// The waiters of proposals that have not been passed to the applier. Raft limits their number, because it
 /// rejects proposals beyond its limit of uncommitted bytes.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Pending {
+pub(crate) struct Pending {
     waiters: BTreeMap<Index, (Term, Waiter)>,
 }
 
 impl Pending {
     /// Registers a waiter. An older waiter at the same index is answered with an unknown outcome: its entry is
     /// no longer in this log, but another node that has it may still be elected and commit it.
-    pub(in crate::node) fn insert(&mut self, outbox: &Outbox, at: LogPosition, waiter: Waiter) {
+    pub(crate) fn insert(&mut self, outbox: &Outbox, at: LogPosition, waiter: Waiter) {
         if let Some((term, old)) = self.waiters.insert(at.index, (at.term, waiter)) {
             assert!(term < at.term, "two proposals at {at}");
             outbox.answer(
@@ -32,7 +32,7 @@ impl Pending {
 
     /// Removes and returns the waiter of the committed entry at `at`. A waiter of another term at this index is
     /// answered that its request was not done, because another entry is committed in its place.
-    pub(in crate::node) fn take(&mut self, outbox: &Outbox, at: LogPosition) -> Option<Waiter> {
+    pub(crate) fn take(&mut self, outbox: &Outbox, at: LogPosition) -> Option<Waiter> {
         let (term, waiter) = self.waiters.remove(&at.index)?;
         if term == at.term {
             return Some(waiter);
@@ -45,7 +45,7 @@ impl Pending {
     }
 
     /// Removes and returns the waiters of all entries up to `index`.
-    pub(in crate::node) fn up_to(&mut self, index: Index) -> Vec<Waiter> {
+    pub(crate) fn up_to(&mut self, index: Index) -> Vec<Waiter> {
         let later = self.waiters.split_off(&(index + 1));
         std::mem::replace(&mut self.waiters, later)
             .into_values()
@@ -54,12 +54,12 @@ impl Pending {
     }
 
     /// Returns the number of waiters.
-    pub(in crate::node) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.waiters.len()
     }
 
     /// Removes the callers that have stopped waiting.
-    pub(in crate::node) fn sweep(&mut self) {
+    pub(crate) fn sweep(&mut self) {
         self.waiters.retain(|_, (_, waiter)| !waiter.is_gone());
     }
 }

@@ -13,11 +13,11 @@ use crate::{
 const READS_MAX: usize = 16_384;
 
 /// Notified when the state machine is fresh enough for the read. Dropped if that will not be known.
-pub(in crate::node) type ReadWaiter = oneshot::Sender<()>;
+pub(crate) type ReadWaiter = oneshot::Sender<()>;
 
 /// The reads of one replica.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Reads {
+pub(crate) struct Reads {
     next_id: u64,
     ticks: u64,
     /// The reads since the last group was formed.
@@ -31,7 +31,7 @@ pub(in crate::node) struct Reads {
 
 impl Reads {
     /// Adds a read. Beyond the limit its waiter is dropped, which tells the caller to retry.
-    pub(in crate::node) fn arrive(&mut self, reader: ReadWaiter) {
+    pub(crate) fn arrive(&mut self, reader: ReadWaiter) {
         if self.count < READS_MAX && !rare::buggify("turn a read away") {
             self.count += 1;
             self.arrived.push(reader);
@@ -39,7 +39,7 @@ impl Reads {
     }
 
     /// Forms a group of the new reads and returns its id. `None` if there are none.
-    pub(in crate::node) fn group(&mut self) -> Option<u64> {
+    pub(crate) fn group(&mut self) -> Option<u64> {
         if self.arrived.is_empty() {
             return None;
         }
@@ -52,7 +52,7 @@ impl Reads {
     }
 
     /// Sets the index of a group. Repeated calls have no effect.
-    pub(in crate::node) fn confirmed(&mut self, id: u64, index: Index, applied: Index) {
+    pub(crate) fn confirmed(&mut self, id: u64, index: Index, applied: Index) {
         if let Some((_, readers)) = self.asked.remove(&id) {
             self.confirmed.entry(index).or_default().extend(readers);
             self.applied(applied);
@@ -60,7 +60,7 @@ impl Reads {
     }
 
     /// Notifies the reads that waited for an index up to `index`.
-    pub(in crate::node) fn applied(&mut self, index: Index) {
+    pub(crate) fn applied(&mut self, index: Index) {
         while let Some(entry) = self.confirmed.first_entry() {
             if *entry.key() > index {
                 return;
@@ -74,12 +74,12 @@ impl Reads {
     }
 
     /// Returns true if the group has no index yet.
-    pub(in crate::node) fn waits(&self, id: u64) -> bool {
+    pub(crate) fn waits(&self, id: u64) -> bool {
         self.asked.contains_key(&id)
     }
 
     /// Returns all groups without an index. They must ask again after a change of leader.
-    pub(in crate::node) fn waiting(&mut self) -> Vec<u64> {
+    pub(crate) fn waiting(&mut self) -> Vec<u64> {
         let now = self.ticks;
         self.asked.values_mut().for_each(|(asked, _)| *asked = now);
         self.asked.keys().copied().collect()
@@ -87,7 +87,7 @@ impl Reads {
 
     /// Counts a tick. Returns the groups without an index after `patience` ticks, whose request or reply was
     /// probably lost. Removes reads whose callers have stopped waiting.
-    pub(in crate::node) fn tick(&mut self, patience: u32) -> Vec<u64> {
+    pub(crate) fn tick(&mut self, patience: u32) -> Vec<u64> {
         self.ticks += 1;
         for (_, readers) in self.asked.values_mut() {
             let before = readers.len();

@@ -11,7 +11,7 @@ use crate::{
 
 /// A request of a caller on this node.
 #[derive(Debug)]
-pub(in crate::node) enum LocalRequest {
+pub(crate) enum LocalRequest {
     /// Has the leader execute a request.
     Leader {
         /// The request.
@@ -67,7 +67,7 @@ pub(super) enum RequestStep {
 
 impl LocalRequest {
     /// Returns true if the caller has stopped waiting.
-    pub(in crate::node) fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         match self {
             LocalRequest::Leader { waiter, .. } => waiter.is_closed(),
             LocalRequest::Damaged(_) | LocalRequest::ReclaimSpace => false,
@@ -80,7 +80,7 @@ impl LocalRequest {
 
 impl Replica {
     /// Processes a request of a caller on this node.
-    pub(in crate::node) fn request(&mut self, request: LocalRequest) {
+    pub(crate) fn request(&mut self, request: LocalRequest) {
         match request {
             _ if request.is_gone() => {}
             LocalRequest::Read { waiter } => self.reads.arrive(waiter),
@@ -170,7 +170,7 @@ impl Replica {
 
     /// Executes a request that another node forwarded to this one as the leader of a term. The message may be a
     /// duplicate, and older than this process. So "not done" is answered only where it is certain.
-    pub(in crate::node) fn take_forward(&mut self, from: NodeId, forward: Forward) {
+    pub(crate) fn take_forward(&mut self, from: NodeId, forward: Forward) {
         let Forward {
             number,
             origin,
@@ -215,7 +215,7 @@ impl Replica {
 
     /// Asks Raft for the read index of a group of reads. Without a leader, `publish` asks again once there is
     /// one.
-    pub(in crate::node) fn ask(&mut self, id: u64) {
+    pub(crate) fn ask(&mut self, id: u64) {
         if self.reads.waits(id) {
             let _ = self.raft.read(id);
         }

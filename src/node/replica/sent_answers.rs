@@ -19,7 +19,7 @@ pub(super) type RequestKey = (NodeId, u64, u64);
 
 /// The last answers of a replica as encoded frames. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(in crate::node) struct SentAnswers(Arc<Mutex<Answers>>);
+pub(crate) struct SentAnswers(Arc<Mutex<Answers>>);
 
 #[derive(Debug, Default)]
 struct Answers {

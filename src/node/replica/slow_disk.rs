@@ -33,7 +33,7 @@ const WARNING_INTERVAL_US: u64 = 60_000_000;
 
 /// The observation of this node's disk, and of the others during a write.
 #[derive(Debug)]
-pub(in crate::node) struct DiskWatch {
+pub(crate) struct DiskWatch {
     /// The configured election timeout in ticks.
     election_ticks: u32,
     /// The log writer has a batch.
@@ -60,7 +60,7 @@ pub(in crate::node) struct DiskWatch {
 
 impl DiskWatch {
     /// Creates the observation for an election timeout in ticks.
-    pub(in crate::node) fn new(election_ticks: u32) -> Self {
+    pub(crate) fn new(election_ticks: u32) -> Self {
         DiskWatch {
             election_ticks,
             is_writing: false,
@@ -77,7 +77,7 @@ impl DiskWatch {
     }
 
     /// Records that the log writer has received a batch.
-    pub(in crate::node) fn write_began(&mut self, now_us: u64) {
+    pub(crate) fn write_began(&mut self, now_us: u64) {
         self.is_writing = true;
         self.queued_ticks = std::mem::take(&mut self.writing_ticks);
         self.others.clear();
@@ -85,25 +85,25 @@ impl DiskWatch {
     }
 
     /// Records that the batch is durable.
-    pub(in crate::node) fn write_ended(&mut self, now_us: u64) {
+    pub(crate) fn write_ended(&mut self, now_us: u64) {
         self.is_writing = false;
         self.took_us = now_us.saturating_sub(self.began_us);
     }
 
     /// Returns true if the disk has not completed a write for an election timeout.
-    pub(in crate::node) fn has_stalled(&self) -> bool {
+    pub(crate) fn has_stalled(&self) -> bool {
         self.is_writing && self.writing_ticks >= self.election_ticks
     }
 
     /// Returns true if the disk has been stalled for so long that the successor of this leader has committed what it
     /// could.
-    pub(in crate::node) fn has_stalled_after_transfer(&self) -> bool {
+    pub(crate) fn has_stalled_after_transfer(&self) -> bool {
         let ticks = self.election_ticks.saturating_mul(3 * STALL_TIMEOUTS);
         self.is_writing && self.writing_ticks >= ticks
     }
 
     /// Begins a pause, because leadership is transferred from or to this node.
-    pub(in crate::node) fn transferred(&mut self) {
+    pub(crate) fn transferred(&mut self) {
         let least = self.election_ticks.saturating_mul(PAUSE_TIMEOUTS);
         self.pause_left = self.pause;
         self.pause = self
@@ -166,7 +166,7 @@ impl DiskWatch {
 impl Replica {
     /// Counts a tick. Transfers leadership if this node's disk stalls and another one does not, and warns if disks
     /// are too slow for the configured timeouts.
-    pub(in crate::node) fn watch_disk(&mut self) {
+    pub(crate) fn watch_disk(&mut self) {
         let shard = self.outbox.shard;
         let (brief, now_us) = (self.raft.brief(), self.clock.now_us());
         self.disk.tick();

@@ -23,7 +23,7 @@ const BATCHES_MAX: usize = 256;
 
 /// The times of the writes that are not applied yet.
 #[derive(Debug)]
-pub(in crate::node) struct WriteTimes {
+pub(crate) struct WriteTimes {
     /// Batches by their last entry.
     batches: VecDeque<BatchTimes>,
     /// The earliest arrival of a request since the last batch, in microseconds.
@@ -69,7 +69,7 @@ struct SlowWrite {
 
 impl WriteTimes {
     /// Creates the times of a node that reports writes of `slow_ms` or more.
-    pub(in crate::node) fn new(slow_ms: u64, clock: Clock) -> Self {
+    pub(crate) fn new(slow_ms: u64, clock: Clock) -> Self {
         WriteTimes {
             batches: VecDeque::new(),
             arrived_us: None,
@@ -81,7 +81,7 @@ impl WriteTimes {
     }
 
     /// Records a request that was proposed in this turn.
-    pub(in crate::node) fn arrived(&mut self, arrived_us: u64) {
+    pub(crate) fn arrived(&mut self, arrived_us: u64) {
         let earliest_us = self.arrived_us.unwrap_or(arrived_us);
         self.arrived_us = Some(earliest_us.min(arrived_us));
     }

@@ -30,7 +30,7 @@ const REPORT_INTERVAL_US: u64 = 500_000;
 const SILENCE_US: u64 = 4 * REPORT_INTERVAL_US;
 
 /// The space on the disks of the members, as one of them knows it.
-pub(in crate::node) struct ClusterSpace {
+pub(crate) struct ClusterSpace {
     node: NodeId,
     /// The space on this node's disk.
     own: watch::Receiver<SpaceStatus>,
@@ -74,7 +74,7 @@ impl ClusterSpace {
     }
 
     /// Returns a receiver of the members whose reserve is in use.
-    pub(in crate::node) fn low_members(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+    pub(crate) fn low_members(&self) -> watch::Receiver<BTreeSet<NodeId>> {
         self.low.subscribe()
     }
 

@@ -8,7 +8,7 @@ const TIMEOUTS_MAX: u32 = 2;
 
 /// The progress of stepping down.
 #[derive(Debug, Default)]
-pub(in crate::node) struct StepDown {
+pub(crate) struct StepDown {
     /// Notified when another node leads, or after a timeout.
     waiters: Vec<oneshot::Sender<()>>,
     /// The number of ticks that they have waited.
@@ -25,7 +25,7 @@ impl StepDown {
 
 impl Replica {
     /// Transfers leadership, if this replica leads, and notifies `done` at the end.
-    pub(in crate::node) fn step_down(&mut self, done: oneshot::Sender<()>) {
+    pub(crate) fn step_down(&mut self, done: oneshot::Sender<()>) {
         let is_alone = self.raft.membership().voters.len() == 1;
         if is_alone || !self.is_leader() {
             let _ = done.send(());
@@ -38,7 +38,7 @@ impl Replica {
     }
 
     /// Counts a tick.
-    pub(in crate::node) fn tick_step_down(&mut self) {
+    pub(crate) fn tick_step_down(&mut self) {
         if self.disk.has_stalled_after_transfer() && !self.is_leader() {
             self.release_callers();
         }
@@ -66,7 +66,7 @@ impl Replica {
     }
 
     /// Notifies the callers that wait for another leader, if there is one.
-    pub(in crate::node) fn notify_stepped_down(&mut self) {
+    pub(crate) fn notify_stepped_down(&mut self) {
         if self.raft.leader().is_some() && !self.is_leader() {
             self.step_down.tell_all();
         }

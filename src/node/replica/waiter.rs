@@ -4,7 +4,7 @@ use crate::{env::task::oneshot, rpc::LeaderResult, types::NodeId};
 
 /// The receiver of a request's result.
 #[derive(Debug)]
-pub(in crate::node) enum Waiter {
+pub(crate) enum Waiter {
     /// A caller on this node.
     Local(oneshot::Sender<LeaderResult>),
     /// A node that forwarded the request.
@@ -20,7 +20,7 @@ pub(in crate::node) enum Waiter {
 
 impl Waiter {
     /// Returns true if the caller has stopped waiting. False for other nodes, about which it is unknown.
-    pub(in crate::node) fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         matches!(self, Waiter::Local(sender) if sender.is_closed())
     }
 }

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A snapshot that is being received. A replica receives one at a time: the one that was offered last.
-pub(in crate::node) struct IncomingSnapshot {
+pub(crate) struct IncomingSnapshot {
     from: NodeId,
     /// The leader's term and the number of the transfer.
     transfer: (Term, u64),
@@ -36,7 +36,7 @@ enum ChunkStep {
 
 impl Applier {
     /// Processes an offer. Replies with the end of the partial snapshot that is present.
-    pub(in crate::node) fn take_offer(&mut self, from: NodeId, offer: SnapshotOffer) {
+    pub(crate) fn take_offer(&mut self, from: NodeId, offer: SnapshotOffer) {
         if offer.at.index <= self.machine.applied().index {
             return self.say(from, offer.transfer, SnapshotWord::Installed);
         }
@@ -68,7 +68,7 @@ impl Applier {
     }
 
     /// Processes a chunk and acknowledges it. The last chunk installs the snapshot; then returns its position.
-    pub(in crate::node) async fn take_chunk(
+    pub(crate) async fn take_chunk(
         &mut self,
         from: NodeId,
         chunk: SnapshotChunk,
@@ -93,7 +93,7 @@ impl Applier {
     }
 
     /// Discards a partial snapshot once the state machine has applied its last entry without it.
-    pub(in crate::node) fn forget_overtaken(&mut self) {
+    pub(crate) fn forget_overtaken(&mut self) {
         let applied = self.machine.applied().index;
         let resume_point = self
             .incoming

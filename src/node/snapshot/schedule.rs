@@ -29,7 +29,7 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
 /// The transfers of a leader.
 #[derive(Debug)]
-pub(in crate::node) struct SnapshotSchedule {
+pub(crate) struct SnapshotSchedule {
     next: u64,
     peers: BTreeMap<NodeId, Peer>,
 }
@@ -63,7 +63,7 @@ enum Phase {
 impl SnapshotSchedule {
     /// Creates an empty schedule. Transfer numbers count up from `start`, which differs between processes, so
     /// that a late message of an earlier process is not mistaken for one of this process.
-    pub(in crate::node) fn new(start: u64) -> Self {
+    pub(crate) fn new(start: u64) -> Self {
         SnapshotSchedule {
             // Halved, so that the numbers cannot overflow: receivers compare them.
             next: start >> 1,
@@ -73,7 +73,7 @@ impl SnapshotSchedule {
 
     /// Schedules a snapshot that Raft requested for `peer`, unless a transfer is in progress. The log begins after
     /// `base`.
-    pub(in crate::node) fn want(&mut self, peer: NodeId, base: Index, now_us: u64) {
+    pub(crate) fn want(&mut self, peer: NodeId, base: Index, now_us: u64) {
         let peer = self.peer(peer, base, now_us);
         if !matches!(peer.phase, Phase::Running { .. }) {
             peer.phase = Phase::Wanted;
@@ -83,7 +83,7 @@ impl SnapshotSchedule {
     }
 
     /// Schedules a snapshot that `peer` itself has requested. Does nothing if one is scheduled or in progress.
-    pub(in crate::node) fn ask(&mut self, peer: NodeId, base: Index, now_us: u64) {
+    pub(crate) fn ask(&mut self, peer: NodeId, base: Index, now_us: u64) {
         let peer = self.peer(peer, base, now_us);
         if matches!(peer.phase, Phase::Idle) {
             peer.phase = Phase::Asked;
@@ -92,7 +92,7 @@ impl SnapshotSchedule {
     }
 
     /// Returns true if `peer` has requested the snapshot itself.
-    pub(in crate::node) fn is_asked(&self, peer: NodeId) -> bool {
+    pub(crate) fn is_asked(&self, peer: NodeId) -> bool {
         let peer = self.peers.get(&peer);
         peer.is_some_and(|peer| matches!(peer.phase, Phase::Asked))
     }
@@ -108,7 +108,7 @@ impl SnapshotSchedule {
     }
 
     /// Returns the followers whose transfer may begin now.
-    pub(in crate::node) fn due(&self, now_us: u64) -> Vec<NodeId> {
+    pub(crate) fn due(&self, now_us: u64) -> Vec<NodeId> {
         let is_due = |peer: &Peer| {
             matches!(peer.phase, Phase::Wanted | Phase::Asked) && peer.not_before_us <= now_us
         };
@@ -117,12 +117,7 @@ impl SnapshotSchedule {
     }
 
     /// Begins a transfer to a follower that needs one. Its snapshot contains the entry at `applied`.
-    pub(in crate::node) fn begin(
-        &mut self,
-        peer: NodeId,
-        term: Term,
-        applied: Index,
-    ) -> OutgoingSnapshot {
+    pub(crate) fn begin(&mut self, peer: NodeId, term: Term, applied: Index) -> OutgoingSnapshot {
         self.next += 1;
         let (sender, acks) = channel(ACKS);
         let place = self.peers.get_mut(&peer);
@@ -141,7 +136,7 @@ impl SnapshotSchedule {
     }
 
     /// Cancels the snapshot for `peer`, which no longer needs it.
-    pub(in crate::node) fn unwant(&mut self, peer: NodeId) {
+    pub(crate) fn unwant(&mut self, peer: NodeId) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.phase = Phase::Idle;
         }
@@ -149,7 +144,7 @@ impl SnapshotSchedule {
 
     /// Passes an acknowledgement to the sending task. The receiver's partial snapshot can be continued only if
     /// `follows` returns true: this node has applied the last entry in it.
-    pub(in crate::node) fn acknowledged(
+    pub(crate) fn acknowledged(
         &mut self,
         from: NodeId,
         mut ack: SnapshotAck,
@@ -183,7 +178,7 @@ impl SnapshotSchedule {
     }
 
     /// Ends a transfer. False if it was cancelled before.
-    pub(in crate::node) fn end(&mut self, peer: NodeId, id: u64, ok: bool, now_us: u64) -> bool {
+    pub(crate) fn end(&mut self, peer: NodeId, id: u64, ok: bool, now_us: u64) -> bool {
         let Some(peer) = self.peers.get_mut(&peer) else {
             return false;
         };
@@ -200,19 +195,19 @@ impl SnapshotSchedule {
     }
 
     /// Returns true if no follower needs a snapshot or needed one recently.
-    pub(in crate::node) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.peers.is_empty()
     }
 
     /// Cancels all transfers, because this replica no longer leads.
-    pub(in crate::node) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.peers.clear();
     }
 
     /// Returns the index after which the log must be kept for followers that receive a snapshot, or have
     /// received one and not caught up to `kept` yet. `matched` returns the last index that a follower's log
     /// shares with this one.
-    pub(in crate::node) fn held(
+    pub(crate) fn held(
         &mut self,
         kept: Index,
         matched: impl Fn(NodeId) -> Index,

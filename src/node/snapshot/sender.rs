@@ -36,7 +36,7 @@ use crate::{
 
 /// Maximum number of unacknowledged chunks. It hides the round trip, and does not exceed the receiver's queue
 /// (`replica/open`).
-pub(in crate::node) const WINDOW_CHUNKS: usize = 16;
+pub(crate) const WINDOW_CHUNKS: usize = 16;
 
 /// Maximum size of the unacknowledged chunks in bytes. A single larger chunk is allowed.
 const WINDOW_BYTES: usize = 4 << 20;
@@ -65,25 +65,25 @@ const GIVE_UP: Duration = Duration::from_secs(30);
 
 /// A transfer that is about to begin.
 #[derive(Debug)]
-pub(in crate::node) struct OutgoingSnapshot {
+pub(crate) struct OutgoingSnapshot {
     /// The receiver.
-    pub(in crate::node) peer: NodeId,
+    pub(crate) peer: NodeId,
     /// The number of the transfer, which counts up within the process.
-    pub(in crate::node) id: u64,
+    pub(crate) id: u64,
     /// The leader's term.
-    pub(in crate::node) term: Term,
+    pub(crate) term: Term,
     /// The receiver's acknowledgements.
-    pub(in crate::node) acks: Receiver<SnapshotAck>,
+    pub(crate) acks: Receiver<SnapshotAck>,
 }
 
 /// The resources that all transfers of a replica share.
 #[derive(Clone)]
-pub(in crate::node) struct TransferResources {
-    pub(in crate::node) outbox: Outbox,
-    pub(in crate::node) clock: Clock,
+pub(crate) struct TransferResources {
+    pub(crate) outbox: Outbox,
+    pub(crate) clock: Clock,
     /// The rate limit of all transfers together.
-    pub(in crate::node) rate: Arc<RateLimiter>,
-    pub(in crate::node) chunk_bytes: usize,
+    pub(crate) rate: Arc<RateLimiter>,
+    pub(crate) chunk_bytes: usize,
 }
 
 /// A transfer in progress.
@@ -109,7 +109,7 @@ struct ActiveTransfer {
 struct Ended(bool);
 
 /// Sends `snapshot`, then reports the end of the transfer.
-pub(in crate::node) async fn send(
+pub(crate) async fn send(
     outgoing: OutgoingSnapshot,
     mut snapshot: Snapshot,
     resources: TransferResources,

@@ -18,8 +18,6 @@
 //!   reused an exactly-once identity for a different request. That is the client's error
 //!   ([`InvalidRequest::ReusedIdentity`]), not a panic.
 
-mod fields;
-mod metadata;
 mod overlap;
 mod post_process;
 mod request;
@@ -28,17 +26,17 @@ mod response;
 mod tests;
 mod watch;
 
-pub use fields::{is_alarm, signed, space_alarm};
-pub use metadata::{
-    BEHIND_ENTRIES, CLIENT_ID, LEADER_HEARD_MS, MIN_REVISION, SEQUENCE, SESSION_START, SKIP_COUNT,
-    WALL_MS, is_not_done, not_done, reason_of, with_reason,
-};
 pub use post_process::PostProcessing;
 pub use request::{
     BranchSteps, RangeRead, ResultStep, Transaction, delete_range, or_zero, put, range, txn,
 };
 pub use response::{
     HeaderFields, delete_range_response, key_value, put_response, range_response, txn_response,
+};
+pub use sisyphus_proto::fields::{is_alarm, signed, space_alarm};
+pub use sisyphus_proto::metadata::{
+    BEHIND_ENTRIES, CLIENT_ID, LEADER_HEARD_MS, MIN_REVISION, SEQUENCE, SESSION_START, SKIP_COUNT,
+    WALL_MS, is_not_done, not_done, reason_of, with_reason,
 };
 pub use watch::{WatchRange, event, watch};
 

@@ -20,6 +20,11 @@ mod files;
 #[cfg(test)]
 mod tests;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_base::types;
+use sisyphus_config as config;
+use sisyphus_env as env;
+
 use std::{io, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;

@@ -6,10 +6,9 @@ use std::{
 };
 
 use super::*;
-use crate::{
-    env::task::block_on,
-    lsm::tests::scripted_disk::{ScriptedDisk, ScriptedResult},
-};
+use sisyphus_fixtures::{ScriptedDisk, ScriptedResult};
+
+use crate::env::task::block_on;
 
 /// The part of the disk that is full.
 const TABLES: &str = "db/tables/";

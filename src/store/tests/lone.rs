@@ -9,10 +9,9 @@ use std::{
 };
 
 use super::*;
-use crate::{
-    env::task::{block_on, spawn, timeout, yield_now},
-    lsm::tests::scripted_disk::{ScriptedDisk, ScriptedResult},
-};
+use sisyphus_fixtures::{ScriptedDisk, ScriptedResult};
+
+use crate::env::task::{block_on, spawn, timeout, yield_now};
 
 /// Longer than anything here takes that ends.
 const LONG: Duration = Duration::from_secs(20);

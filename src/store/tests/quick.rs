@@ -3,10 +3,9 @@
 #![allow(clippy::disallowed_methods, reason = "a real directory is needed")]
 
 use super::*;
-use crate::{
-    env::{OsDisk, task::block_on},
-    lsm::tests::allocator,
-};
+use sisyphus_fixtures::allocator;
+
+use crate::env::{OsDisk, task::block_on};
 
 #[test]
 fn a_write_that_waits_for_nobody_asks_for_no_memory() {

@@ -1,7 +1,7 @@
 //! The log of a replica on disk.
 
-use sisyphus::raft::{Base, Entry, HardState, Persist, Restored};
-use sisyphus::types::{Index, LogPosition};
+use sisyphus_base::types::{Index, LogPosition};
+use sisyphus_raft::{Base, Entry, HardState, Persist, Restored};
 
 /// The log file, which survives a power failure. It may be behind the state machine, which is durable
 /// separately.

@@ -6,12 +6,12 @@ mod image;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use sisyphus::raft::{
+use sisyphus_base::rng::Rng;
+use sisyphus_base::types::{Index, LogPosition, NodeId};
+use sisyphus_raft::{
     Base, Body, Capacity, Membership, MembershipChange, MembershipError, Message, NotLeader,
     PRIORITY_MAX, Persist, ProposeError, Raft, RaftConfig, Ready, RoleName, TransferError,
 };
-use sisyphus::rng::Rng;
-use sisyphus::types::{Index, LogPosition, NodeId};
 
 use crate::oracle::Oracle;
 use crate::show;

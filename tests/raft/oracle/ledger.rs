@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sisyphus::raft::{Entry, Membership, NewMembership, Payload, Raft};
-use sisyphus::types::{Index, LogPosition, NodeId, Term};
+use sisyphus_base::types::{Index, LogPosition, NodeId, Term};
+use sisyphus_raft::{Entry, Membership, NewMembership, Payload, Raft};
 
 use super::members;
 

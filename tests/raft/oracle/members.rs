@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use sisyphus::raft::Membership;
-use sisyphus::types::NodeId;
+use sisyphus_base::types::NodeId;
+use sisyphus_raft::Membership;
 
 /// Returns whether the replicas for which `yes` holds are a majority of the voters, and of the outgoing ones
 /// if there are any.

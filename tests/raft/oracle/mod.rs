@@ -15,8 +15,8 @@ mod tally;
 
 use std::collections::BTreeMap;
 
-use sisyphus::raft::{Entry, HardState, Membership, Message, Raft, ReplicaStatus, RoleName};
-use sisyphus::types::{Index, LogPosition, NodeId, Term};
+use sisyphus_base::types::{Index, LogPosition, NodeId, Term};
+use sisyphus_raft::{Entry, HardState, Membership, Message, Raft, ReplicaStatus, RoleName};
 
 use crate::cluster::Replica;
 use ledger::Ledger;

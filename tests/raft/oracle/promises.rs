@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sisyphus::raft::{Body, Message};
-use sisyphus::types::{Index, NodeId, Term};
+use sisyphus_base::types::{Index, NodeId, Term};
+use sisyphus_raft::{Body, Message};
 
 use super::ledger::Ledger;
 use crate::cluster::Replica;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use sisyphus::rng::Rng;
-use sisyphus::types::NodeId;
+use sisyphus_base::rng::Rng;
+use sisyphus_base::types::NodeId;
 
 use crate::cluster::TICK_US;
 

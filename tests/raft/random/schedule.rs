@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use sisyphus::raft::{
+use sisyphus_base::rng::Rng;
+use sisyphus_base::types::NodeId;
+use sisyphus_raft::{
     Aim, Body, Membership, MembershipChange, Message, PRIORITY_MAX, Raft, RoleName,
 };
-use sisyphus::rng::Rng;
-use sisyphus::types::NodeId;
 
 use super::faults::Faults;
 use crate::cluster::{Cluster, TICK_US};

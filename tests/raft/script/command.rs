@@ -1,8 +1,8 @@
 //! The commands of the scripts.
 
 use goldenscript::Command;
-use sisyphus::raft::{Aim, MembershipChange};
-use sisyphus::types::NodeId;
+use sisyphus_base::types::NodeId;
+use sisyphus_raft::{Aim, MembershipChange};
 
 /// A command of a script. Replicas are named by their numbers.
 #[derive(Command)]

@@ -16,8 +16,8 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use goldenscript::{Context, Runner};
-use sisyphus::raft::Message;
-use sisyphus::types::NodeId;
+use sisyphus_base::types::NodeId;
+use sisyphus_raft::Message;
 
 use crate::cluster::{Cluster, SnapshotTransfer, TICK_US};
 use crate::show;
@@ -329,7 +329,7 @@ impl ScriptRunner {
 
 #[test]
 fn every_script_has_its_recorded_output() {
-    let scripts = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/raft/scripts");
+    let scripts = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/raft/scripts");
     let mut paths: Vec<_> = scripts
         .read_dir()
         .expect("the folder of scripts exists")

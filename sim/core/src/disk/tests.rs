@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, future::Future, sync::Arc, time::Duration};
 
-use madsim::runtime::Runtime;
 use parking_lot::Mutex;
 use proptest::prelude::*;
 use sisyphus::{
@@ -25,7 +24,7 @@ pub(super) fn drive(seed: u64) -> Drive {
 }
 
 pub(super) fn run<F: Future>(future: F) -> F::Output {
-    Runtime::with_seed_and_config(1, madsim::Config::default()).block_on(future)
+    crate::runtime::new(1, madsim::Config::default()).block_on(future)
 }
 
 pub(super) async fn contents(disk: &Arc<dyn Disk>, path: &str) -> Option<Vec<u8>> {

@@ -1,7 +1,6 @@
 use std::{collections::BTreeMap, future::Future, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use madsim::runtime::Runtime;
 use parking_lot::Mutex;
 use sisyphus::{
     env::{Inbound, Lane, Transport},
@@ -43,7 +42,7 @@ impl Mailbox {
 }
 
 fn run<F: Future>(future: F) -> F::Output {
-    Runtime::with_seed_and_config(1, madsim::Config::default()).block_on(future)
+    crate::runtime::new(1, madsim::Config::default()).block_on(future)
 }
 
 fn network(seed: u64, base: LinkModel) -> SimNet {

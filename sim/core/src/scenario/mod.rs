@@ -11,8 +11,8 @@ mod partial_heal;
 
 use std::{sync::Arc, time::Duration};
 
+use crate::rare;
 use serde_json::json;
-use sisyphus::env::rare;
 
 use crate::{
     client::{LIBRARY_CLIENT, SimClient, run_library_client},

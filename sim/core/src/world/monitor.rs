@@ -8,7 +8,6 @@ use std::{
 
 use serde_json::json;
 use sisyphus::{
-    env::rare,
     gateway::SHARD,
     machine::Txn,
     node::{Event, Observer},
@@ -29,6 +28,7 @@ use crate::{
         exchange::{Exchange, NodeProgress},
     },
     plan::Plan,
+    rare,
     trace::{EventSource, Journal, Lines, ReplicaEvent},
 };
 

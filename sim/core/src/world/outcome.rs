@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use sisyphus::{env::rare, types::Certainty};
+use sisyphus::types::Certainty;
 use sisyphus_checker::history;
 
 use super::World;
-use crate::{coverage::Coverage, oracle::Violation, trace::Lines};
+use crate::{coverage::Coverage, oracle::Violation, rare, trace::Lines};
 
 /// The outcome of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

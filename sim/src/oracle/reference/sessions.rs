@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sisyphus::{
-    machine::SESSIONS_MAX,
-    types::{Index, RequestId},
-};
+use sisyphus::types::{Index, RequestId};
+use sisyphus_sim_core::runtime::SESSIONS_MAX;
 
 /// The clients that the store remembers. The one whose last request is the oldest is forgotten first.
 #[derive(Clone, Debug, Default)]

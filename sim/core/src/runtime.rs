@@ -1,0 +1,62 @@
+//! The runtime of a run: madsim, installed as the simulator of the server's crates.
+
+use std::{
+    pin::Pin,
+    task::{Context, Poll},
+};
+
+use sisyphus_env::simulator::{self, SimulatedSleep, SimulatedTask, Simulator};
+
+use crate::rare;
+
+/// So few that some clients exceed it: then evictions are common. All nodes of a simulation are of one build.
+pub const SESSIONS_MAX: usize = 32;
+
+/// Creates the runtime of a run. Code of the server must not run on any other, where it would look for tokio.
+pub fn new(seed: u64, config: madsim::Config) -> madsim::runtime::Runtime {
+    install();
+    madsim::runtime::Runtime::with_seed_and_config(seed, config)
+}
+
+/// Makes the server's crates use madsim and the limits of a simulation, in the whole process.
+#[expect(clippy::disallowed_methods, reason = "this is env::task::spawn")]
+fn install() {
+    simulator::install(Simulator {
+        spawn: |work| Box::new(Task(tokio::spawn(work))),
+        sleep: |duration| Box::pin(Sleep(tokio::time::sleep(duration))),
+        probe: rare::probe,
+        buggify: rare::buggify,
+        limit: rare::limit,
+        sessions_max: SESSIONS_MAX,
+    });
+}
+
+#[derive(Debug)]
+struct Task(tokio::task::JoinHandle<()>);
+
+impl SimulatedTask for Task {
+    fn abort(&self) {
+        self.0.abort();
+    }
+
+    fn is_finished(&self) -> bool {
+        self.0.is_finished()
+    }
+}
+
+#[derive(Debug)]
+struct Sleep(tokio::time::Sleep);
+
+impl Future for Sleep {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        Pin::new(&mut self.0).poll(cx)
+    }
+}
+
+impl SimulatedSleep for Sleep {
+    fn is_elapsed(&self) -> bool {
+        self.0.is_elapsed()
+    }
+}

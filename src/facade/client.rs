@@ -1,0 +1,6 @@
+//! A client of the cluster: that of the package [`sisyphus_client`]. It uses etcd's protocol, so it works with etcd as well.
+
+pub use sisyphus_client::{
+    Client, ClientError, ClientSecurity, Compared, Connections, Deleted, Got, Login, ScanPage,
+    ScanRequest, Stored,
+};

@@ -1,0 +1,24 @@
+//! The messages between nodes: an [`Envelope`] in a frame with a checksum ([`encode`], [`decode`]).
+//!
+//! The streams of `rpc::peers` transport the frames in production, and the simulated network in the simulation.
+//! Received messages are converted to the types of the domain and validated, once. The module `rpc` of the server
+//! re-exports this crate, and states the invariants of all conversions.
+
+mod convert;
+mod envelope;
+mod forward;
+mod transfer;
+
+// The names by which the files of this crate import other layers.
+use crate as rpc;
+use sisyphus_base::{codec, types};
+use sisyphus_cluster as cluster;
+use sisyphus_env as env;
+use sisyphus_machine as machine;
+use sisyphus_proto::generated as proto;
+use sisyphus_raft as raft;
+
+pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};
+pub use envelope::{Envelope, PeerBody, StateHash};
+pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};
+pub use transfer::{SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord};

@@ -1,0 +1,169 @@
+//! Tests of the console in a real browser, and of the reports of other members that it needs.
+
+use std::net::SocketAddr;
+
+use crate::api::{
+    browser::Page,
+    client::send,
+    node::{SingleNode, TempDir, three_nodes},
+    users::with_users,
+};
+
+async fn put(to: SocketAddr, key: &str, value: &str) {
+    let line = format!("PUT /v1/kv/{key}");
+    let put = send(to, &line, &[], value.as_bytes()).await;
+    assert_eq!(put.status, 200, "{put:?}");
+}
+
+/// Returns the number of elements that a selector finds.
+async fn count(page: &mut Page, selector: &str) -> u64 {
+    let found = format!("document.querySelectorAll({selector:?}).length");
+    page.evaluate(&found).await.as_u64().expect("a number")
+}
+
+/// Panics if the page has reported an error.
+async fn assert_no_error(page: &mut Page) {
+    let error = page
+        .evaluate("document.documentElement.dataset.error ?? ''")
+        .await;
+    assert_eq!(error, "");
+}
+
+#[tokio::test]
+async fn a_node_returns_the_reports_of_all_members() {
+    let dir = TempDir::new();
+    let mut servers = three_nodes(&dir).await;
+    let to = servers[0].addresses().client;
+    put(to, "k", "v").await;
+    let report = async |path: &str| send(to, &format!("GET /v1/members/{path}"), &[], b"").await;
+    for id in 1..=3 {
+        let status = report(&format!("{id}/status")).await;
+        assert_eq!(status.json()["status"]["node"], id, "{status:?}");
+        let metrics = report(&format!("{id}/metrics")).await;
+        assert!(metrics.text().contains("\nraft_leader "), "{metrics:?}");
+        assert!(metrics.header("content-type").contains("openmetrics"));
+    }
+    assert_eq!(report("9/status").await.status, 404);
+    assert_eq!(report("node-1/status").await.status, 400);
+    servers.pop().unwrap().stop().await;
+    let status = report("3/status").await;
+    assert_eq!(status.status, 502, "{status:?}");
+    assert_eq!(report("2/status").await.status, 200);
+}
+
+#[tokio::test]
+async fn the_console_shows_nodes_and_keys() {
+    let dir = TempDir::new();
+    let servers = three_nodes(&dir).await;
+    let to = servers[0].addresses().client;
+    put(to, "config%2Fapp", "{\"id\":12345678901234567890}").await;
+    put(to, "other", "<b>bold</b>").await;
+    let Some(mut page) = Page::open(&format!("http://{to}/ui")).await else {
+        return;
+    };
+    page.wait_for("3 of 3 voters").await;
+    page.wait_for("leader").await;
+    assert_eq!(count(&mut page, ".nodes .role.leader").await, 1);
+    assert_eq!(count(&mut page, ".nodes .role.good").await, 2);
+
+    page.click("Keys").await;
+    page.wait_for("config/app").await;
+    page.click("other").await;
+    page.wait_for("<b>bold</b>").await;
+    page.click("config/app").await;
+    // Indented, with all digits of the number.
+    page.wait_for("\n  \"id\": 12345678901234567890\n").await;
+    page.wait_for("live").await;
+    put(to, "config%2Fapp", "written meanwhile").await;
+    page.wait_for("written meanwhile").await;
+    assert_no_error(&mut page).await;
+}
+
+#[tokio::test]
+async fn the_console_never_overwrites_an_unseen_version() {
+    let node = SingleNode::start().await;
+    let to = node.addresses.client;
+    put(to, "k", "first").await;
+    let Some(mut page) = Page::open(&format!("http://{to}/ui#keys?key=k")).await else {
+        return;
+    };
+    page.wait_for("first").await;
+    page.click("Edit…").await;
+    put(to, "k", "second").await;
+    page.enter("dialog textarea", "third").await;
+    page.click("Save").await;
+    page.wait_for("The key has changed meanwhile").await;
+    let value = async || send(to, "GET /v1/kv/k", &[], b"").await.text().to_owned();
+    assert_eq!(value().await, "second");
+    page.click("Save").await;
+    page.wait_for("version 3").await;
+    assert_eq!(value().await, "third");
+    assert_no_error(&mut page).await;
+}
+
+#[tokio::test]
+async fn the_console_has_the_permissions_of_its_user() {
+    let node = with_users().await;
+    let url = format!("http://{}/ui#keys", node.addresses.client);
+    let Some(mut page) = Page::open(&url).await else {
+        return;
+    };
+    page.wait_for("This cluster has users.").await;
+    for (password, response) in [
+        ("wrong", "authentication failed"),
+        ("pw", "Your user may not read all these keys"),
+    ] {
+        page.enter("dialog input", "joe").await;
+        page.enter("dialog input[type=password]", password).await;
+        page.evaluate("document.querySelector('dialog form').requestSubmit()")
+            .await;
+        page.wait_for(response).await;
+    }
+    page.enter("#prefix", "a").await;
+    page.wait_for("No key has this prefix").await;
+    assert_no_error(&mut page).await;
+}
+
+#[tokio::test]
+async fn the_console_follows_the_list_of_keys_and_shows_what_changed() {
+    let node = SingleNode::start().await;
+    let to = node.addresses.client;
+    put(to, "a", "{\"state\":\"new\",\"id\":1}").await;
+    let Some(mut page) = Page::open(&format!("http://{to}/ui#keys?key=a")).await else {
+        return;
+    };
+    page.wait_for("\"state\": \"new\"").await;
+    put(to, "b", "").await;
+    page.wait_for("1 – 2").await;
+    put(to, "a", "{\"state\":\"done\",\"id\":1}").await;
+    page.wait_for("version 2").await;
+    page.click("Changes").await;
+    page.wait_for("-   \"state\": \"new\",\n+   \"state\": \"done\",\n    \"id\": 1")
+        .await;
+    assert_no_error(&mut page).await;
+}
+
+#[tokio::test]
+async fn the_console_shows_what_is_left_without_a_majority() {
+    let dir = TempDir::new();
+    let mut servers = three_nodes(&dir).await;
+    let to = servers[0].addresses().client;
+    put(to, "orders", "value").await;
+    let url = format!("http://{to}/ui");
+    let Some(mut page) = Page::open(&url).await else {
+        return;
+    };
+    // A node needs a majority to record that it has started.
+    page.wait_for("3 of 3 voters").await;
+    for _ in 0..2 {
+        servers.pop().unwrap().stop().await;
+    }
+    page = Page::open(&url).await.expect("a browser");
+    page.wait_for("There is no leader").await;
+    page.wait_for("1 of 3 voters").await;
+    page.click("Keys").await;
+    page.wait_for("orders").await;
+    page.click("orders").await;
+    page.wait_for("value").await;
+    assert_no_error(&mut page).await;
+}

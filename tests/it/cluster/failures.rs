@@ -1,0 +1,278 @@
+//! Leadership transfer, diverged replicas, and loss of the majority.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use sisyphus::{
+    config::Limits,
+    env::{Clock, Disk, Inbound, MemDisk, task::spawn},
+    gateway::Consistency,
+    node::{self, Node, RequestError, StartError},
+    rpc::{self, Envelope, PeerBody, StateHash},
+    types::{NodeId, ShardId},
+};
+
+use crate::cluster::harness::*;
+
+/// Limits with an election timeout of seconds, so that elections happen only through a transfer.
+fn long_election_timeout() -> Limits {
+    Limits {
+        tick_ms: 10,
+        heartbeat_ticks: 5,
+        election_ticks: 250,
+        ..Limits::test_min()
+    }
+}
+
+/// Waits for a leader other than `old`. Without a transfer there is none, because `old` still sends heartbeats.
+async fn new_leader(cluster: &Cluster, old: NodeId) -> NodeId {
+    let other = async {
+        loop {
+            let leader = cluster.leader().await;
+            if leader != old {
+                return leader;
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let leader = tokio::time::timeout(PATIENCE, other).await;
+    leader.expect("leadership is transferred")
+}
+
+#[tokio::test]
+async fn a_leader_that_steps_down_is_replaced_without_an_election_timeout() {
+    let mut cluster = Cluster::new(3, long_election_timeout()).await;
+    for round in 0..3 {
+        let leader = cluster.leader().await;
+        write(&cluster.gateways[&leader], "k", &round.to_string()).await;
+        let host = cluster.net.nodes.lock()[&leader].clone();
+        tokio::time::timeout(PATIENCE, host.step_down())
+            .await
+            .unwrap();
+        // A no-op on a node that does not lead.
+        tokio::time::timeout(PATIENCE, host.step_down())
+            .await
+            .unwrap();
+        let next = new_leader(&cluster, leader).await;
+        write(&cluster.gateways[&leader], "k", "through the old leader").await;
+        assert_ne!(next, leader);
+    }
+    let leader = cluster.leader().await;
+    cluster.power_loss(leader);
+}
+
+#[tokio::test]
+async fn a_leader_with_a_stalled_disk_transfers_leadership() {
+    let cluster = Cluster::new(3, long_election_timeout()).await;
+    let leader = cluster.leader().await;
+    write(&cluster.gateways[&leader], "k", "1").await;
+    cluster.stalled.lock().insert(leader);
+    let gateway = cluster.gateways[&leader].clone();
+    let stuck = spawn(async move {
+        let context = gateway.context(3 * PATIENCE);
+        gateway.write(put("k", "2"), &context).await
+    });
+    // The leader waits for its disk for an election timeout, then transfers leadership.
+    let next = new_leader(&cluster, leader).await;
+    write(&cluster.gateways[&next], "j", "3").await;
+    cluster.stalled.lock().clear();
+    let done = stuck.await.unwrap();
+    assert!(done.is_ok(), "the followers commit the write: {done:?}");
+}
+
+#[tokio::test]
+async fn a_leader_is_elected_and_stays_while_all_disks_are_slow() {
+    let mut cluster = Cluster::new(3, Limits::default()).await;
+    let first = cluster.leader().await;
+    write(&cluster.gateways[&first], "k", "0").await;
+    cluster.sync_ms.store(130, Ordering::Relaxed);
+    cluster.power_loss(first);
+    let survivor = (1..=3).find(|id| NodeId(*id) != first).unwrap();
+    write_with_retries(cluster.at(survivor), "k", "1").await;
+    let term = |cluster: &Cluster| cluster.at(survivor).status().shards[0].raft.term;
+    let elected = term(&cluster);
+    for round in 0..12 {
+        write(cluster.at(survivor), "k", &round.to_string()).await;
+    }
+    assert_eq!(term(&cluster), elected, "leadership is not transferred");
+}
+
+/// Sends `host` the state hash of node `from` after entry `index`.
+fn send_state_hash(host: &Node, from: u64, index: u64, hash: u64) {
+    let envelope = Envelope {
+        cluster: 7,
+        shard: ShardId(0),
+        from: NodeId(from),
+        to: host.status().node,
+        body: PeerBody::StateHash(StateHash { index, hash }),
+    };
+    host.deliver(NodeId(from), rpc::encode(&envelope));
+}
+
+/// Makes node 3 detect that its state after entry `index` differs from that of a majority.
+async fn make_diverge(cluster: &Cluster, index: u64) -> String {
+    let host = cluster.net.nodes.lock()[&NodeId(3)].clone();
+    send_state_hash(&host, 1, index, 1);
+    send_state_hash(&host, 2, index, 1);
+    for number in 0..130 {
+        // If node 3 leads, one of the writes has an unknown outcome.
+        let gateway = cluster.at(1);
+        let context = gateway.context(PATIENCE);
+        let _ = gateway
+            .write(put(&format!("k{number}"), "x"), &context)
+            .await;
+    }
+    let failed = tokio::time::timeout(PATIENCE, host.failure().wait()).await;
+    failed.expect("the node detects the divergence")
+}
+
+#[tokio::test]
+async fn a_diverged_replica_rebuilds_its_state_once() {
+    let mut cluster = Cluster::new(3, Limits::test_min()).await;
+    let host = cluster.net.nodes.lock()[&NodeId(3)].clone();
+    // The states are equal at several indexes: no node stops.
+    for number in 0..150 {
+        write(cluster.at(1), &format!("k{number}"), "v").await;
+    }
+    assert_eq!(host.failure().reason(), None);
+    // A single different hash proves nothing; two equal ones are a majority.
+    let next = 64 * 4;
+    send_state_hash(&host, 1, next, 1);
+    for number in 0..110 {
+        write(cluster.at(1), &format!("k{number}"), "w").await;
+    }
+    let own = host.status().shards[0].raft.applied;
+    assert!(own >= next, "{own}");
+    assert_eq!(host.failure().reason(), None);
+    let reason = make_diverge(&cluster, 64 * 6).await;
+    assert!(reason.contains("after entry 384"), "{reason}");
+    let gateway = cluster.at(3);
+    let context = gateway.context(PATIENCE);
+    let read = gateway.read(get("k"), Consistency::Linearizable, &context);
+    assert!(matches!(read.await, Err(RequestError::Failed(_))));
+    // At its next start the node keeps its state as evidence and receives that of the others.
+    cluster.power_loss(NodeId(3));
+    cluster.start(NodeId(3)).await;
+    let disk = cluster.disks[&NodeId(3)].clone();
+    let kept = String::from_utf8(disk.contents("evidence/FENCED")).unwrap();
+    assert!(kept.contains("after entry 384"), "{kept}");
+    for dir in ["evidence/shard-0", "evidence/log"] {
+        assert!(!disk.list(dir).await.unwrap().is_empty(), "{dir}");
+    }
+    assert!(disk.open("FENCED").await.is_err());
+    wait_for_recovery(&cluster, NodeId(3)).await;
+    write_with_retries(cluster.at(1), "k", "the others go on").await;
+    let read = value(cluster.at(3), "k").await;
+    assert_eq!(read.as_deref(), Some("the others go on"));
+    // It counts in a majority again.
+    cluster.power_loss(NodeId(1));
+    write_with_retries(cluster.at(2), "k", "with it").await;
+    cluster.start(NodeId(1)).await;
+    // After a second divergence the node no longer starts.
+    let applied = cluster.at(3).status().shards[0].raft.applied;
+    make_diverge(&cluster, (applied / 64 + 1) * 64).await;
+    cluster.power_loss(NodeId(3));
+    let error = cluster.try_start(NodeId(3)).await.expect_err("a refusal");
+    let told = error.to_string();
+    assert!(
+        told.contains("after entry") && told.contains("replace"),
+        "{told}"
+    );
+    write(cluster.at(1), "k", "the others go on").await;
+}
+
+/// Returns the contents of all files of a node.
+async fn all_files(disk: &MemDisk) -> Vec<(String, Vec<u8>)> {
+    let mut files = Vec::new();
+    for dir in ["", "log/", "shard-0/"] {
+        for name in disk.list(dir.trim_end_matches('/')).await.unwrap() {
+            if !name.ends_with('/') {
+                let path = format!("{dir}{name}");
+                files.push((path.clone(), disk.contents(&path)));
+            }
+        }
+    }
+    files
+}
+
+#[tokio::test]
+async fn an_unsuitable_survivor_is_rejected_and_not_changed() {
+    let mut cluster = Cluster::new(3, Limits::test_min()).await;
+    for number in 0..20 {
+        write(cluster.at(3), &format!("k{number}"), "the content of it").await;
+    }
+    cluster.power_loss(NodeId(3));
+    let (limits, clock) = (Limits::test_min(), Clock::system());
+    // A damaged log, which a regular start would repair.
+    let damaged = cluster.disks[&NodeId(3)].restart();
+    let log = format!("log/{}", damaged.list("log").await.unwrap()[0]);
+    damaged.flip_bit(&log, 300);
+    let before = all_files(&damaged).await;
+    let refused = node::force_new_cluster(Arc::new(damaged.clone()), &limits, &clock, false).await;
+    assert!(
+        matches!(refused, Err(StartError::CannotRecover { .. })),
+        "{refused:?}"
+    );
+    assert_eq!(all_files(&damaged).await, before);
+    // A diverged state.
+    let fenced = cluster.disks[&NodeId(3)].restart();
+    let mark = fenced.create("FENCED").await.unwrap();
+    mark.append(b"it is wrong").await.unwrap();
+    for confirmed in [false, true] {
+        let before = all_files(&fenced).await;
+        let refused =
+            node::force_new_cluster(Arc::new(fenced.clone()), &limits, &clock, confirmed).await;
+        let told = refused.expect_err("a refusal").to_string();
+        assert!(
+            told.starts_with("it is wrong") && told.contains("another"),
+            "{told}"
+        );
+        assert_eq!(all_files(&fenced).await, before);
+    }
+}
+
+#[tokio::test]
+async fn a_survivor_becomes_the_only_voter_if_an_operator_forces_it() {
+    let mut cluster = Cluster::new(3, Limits::test_min()).await;
+    for number in 0..50 {
+        write(cluster.at(1), &format!("k{number}"), "v").await;
+    }
+    // All nodes have all writes; then the majority is lost.
+    assert_eq!(value(cluster.at(3), "k49").await.as_deref(), Some("v"));
+    (1..=3).for_each(|id| cluster.power_loss(NodeId(id)));
+    let disk = || Arc::new(cluster.disks[&NodeId(3)].clone());
+    let (limits, clock) = (Limits::test_min(), Clock::system());
+    let before = all_files(&disk()).await;
+    let dry = node::force_new_cluster(disk(), &limits, &clock, false)
+        .await
+        .unwrap();
+    assert_eq!(dry[0].others, [NodeId(1), NodeId(2)]);
+    assert!(dry[0].last.index >= 50, "{dry:?}");
+    assert_eq!(
+        all_files(&disk()).await,
+        before,
+        "a dry run changes nothing"
+    );
+    let done = node::force_new_cluster(disk(), &limits, &clock, true)
+        .await
+        .unwrap();
+    assert_eq!(dry, done);
+    cluster.power_loss(NodeId(3));
+    cluster.start(NodeId(3)).await;
+    for number in 0..50 {
+        let found = value(cluster.at(3), &format!("k{number}")).await;
+        assert_eq!(found.as_deref(), Some("v"), "k{number}");
+    }
+    write(cluster.at(3), "alone", "v").await;
+    let record = cluster.disks[&NodeId(3)].contents("RECOVERED");
+    let record = String::from_utf8(record).unwrap();
+    assert!(
+        record.contains("only voter") && record.ends_with('\n'),
+        "{record}"
+    );
+    // An empty data directory is rejected.
+    let nobody = node::force_new_cluster(Arc::new(MemDisk::new()), &limits, &clock, true).await;
+    assert!(matches!(nobody, Err(StartError::NothingToRecover)));
+}

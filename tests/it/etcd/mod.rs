@@ -1,0 +1,16 @@
+//! Compares a server with the `etcd` and `etcdctl` on the PATH (Debian: `etcd-server` and `etcd-client`). Without them
+//! the tests pass with a message.
+//!
+//! * `random_requests`: random requests of every kind are answered alike;
+//! * `command_lines`: `etcdctl` prints the same and exits with the same code.
+//!
+//! * `migration`: its data can be moved to this server, and back.
+//!
+//! Differences that are intended stand where the requests are generated, or beside the tests, each with its reason.
+
+mod command_lines;
+mod generate;
+mod migration;
+mod process;
+mod random_requests;
+mod store;

@@ -1,0 +1,76 @@
+//! A real etcd process.
+
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "starts a process and writes files"
+)]
+
+use std::{
+    fs::{self, File},
+    io::ErrorKind,
+    path::Path,
+    process::{Child, Command},
+};
+
+use crate::{etcd::store::Store, support::free_addresses};
+
+/// A running etcd with an empty store, killed when dropped.
+pub struct Etcd {
+    process: Child,
+    pub address: String,
+}
+
+impl Etcd {
+    /// Starts etcd, or returns `None` if it is not installed.
+    pub fn start(name: &str) -> Option<Etcd> {
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        let _ = fs::remove_dir_all(&dir);
+        fs::create_dir_all(&dir).unwrap();
+        let [address, peer] = free_addresses(2).try_into().unwrap();
+        let log = File::create(dir.join("log")).unwrap();
+        let [client_url, peer_url] = [&address, &peer].map(|address| format!("http://{address}"));
+        let process = Command::new("etcd")
+            .arg("--data-dir")
+            .arg(dir.join("data"))
+            .args(["--listen-client-urls", &client_url])
+            .args(["--advertise-client-urls", &client_url])
+            .args(["--listen-peer-urls", &peer_url])
+            .args(["--initial-advertise-peer-urls", &peer_url])
+            .args(["--initial-cluster", &format!("default={peer_url}")])
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn();
+        match process {
+            Ok(process) => Some(Etcd { process, address }),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                println!("skipped: etcd is not installed");
+                None
+            }
+            Err(error) => panic!("cannot start etcd: {error}"),
+        }
+    }
+
+    /// Connects as soon as it listens.
+    pub async fn connect(&self) -> Store {
+        let mut store = Store::connect(&self.address).await;
+        store.has_early_progress = Etcd::is_outdated();
+        store
+    }
+
+    /// Returns true if the installed release has bugs that etcd has fixed since, as Debian's 3.4.23 does.
+    pub fn is_outdated() -> bool {
+        let output = Command::new("etcd").arg("--version").output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        let numbers = text.split([' ', '.', '\n']).flat_map(str::parse);
+        let version: Vec<u32> = numbers.take(3).collect();
+        matches!(version[..], [3, 4, ..31] | [3, 5, ..13])
+    }
+}
+
+impl Drop for Etcd {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}

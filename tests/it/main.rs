@@ -1,0 +1,16 @@
+//! The integration tests: everything that needs whole nodes, sockets or processes. They are one program, because each
+//! program compiles and links much of the server again. `cargo test --test it api::` runs one group.
+
+mod api;
+mod backups;
+mod cluster;
+mod end_to_end;
+mod etcd;
+mod full_disk;
+mod kube;
+mod peers;
+mod program;
+mod record;
+mod robustness;
+mod sicli;
+mod support;

@@ -1,0 +1,170 @@
+//! The files of earlier releases: each release starts on the data directories of all earlier ones, beginning with
+//! 0.2.0, and restores their backups.
+//!
+//! # Adding a release
+//!
+//! Check out its tag, and run `cargo build && tests/data/keep`. It writes `tests/data/VERSION`, which this test finds by
+//! itself. Commit it. The folders of earlier releases never change. If the test fails for one of them, the program must
+//! learn to read the old format again.
+
+use std::{
+    fs,
+    io::{Read, Write},
+    net::TcpStream,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use serde_json::Value;
+
+use crate::{
+    robustness::run,
+    support::{Cluster, PATIENCE},
+};
+
+/// The oldest release whose files every later one reads.
+const OLDEST: &str = "0.2.0";
+
+/// Parts of a response that belong to the node that gives it: the term of its leader, its id, the time that is left.
+const CHANGING: [&str; 3] = ["raft_term", "member_id", "TTL"];
+
+/// The kept files of a release.
+struct Kept {
+    version: String,
+    dir: PathBuf,
+}
+
+impl Kept {
+    /// Unpacks the files of all releases for a test.
+    fn all(test: &str) -> Vec<Kept> {
+        let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
+        let entries = fs::read_dir(data).unwrap().map(|entry| entry.unwrap());
+        let releases = entries.filter(|entry| entry.path().is_dir());
+        let releases = releases.map(|entry| {
+            let version = entry.file_name().into_string().unwrap();
+            let dir =
+                Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{test}-files-of-{version}"));
+            let _ = fs::remove_dir_all(&dir);
+            fs::create_dir_all(&dir).unwrap();
+            let archive = entry.path().join("files.tar.gz");
+            run(Command::new("tar")
+                .arg("-xzf")
+                .arg(archive)
+                .arg("-C")
+                .arg(&dir));
+            Kept { version, dir }
+        });
+        releases.collect()
+    }
+
+    /// Sends the kept requests to a node. Its responses must be those that the release gave, apart from the fields in
+    /// `except`.
+    fn compare(&self, address: &str, except: &[&str]) {
+        let answers = fs::read_to_string(self.dir.join("answers.jsonl")).unwrap();
+        assert!(
+            answers.lines().count() > 10,
+            "the release answered requests"
+        );
+        for line in answers.lines() {
+            let mut kept: Value = serde_json::from_str(line).unwrap();
+            let mut expected = kept["response"].take();
+            let (path, request) = (kept["path"].as_str().unwrap(), kept["request"].to_string());
+            let mut found = ask(address, path, &request);
+            remove(&mut found, except);
+            remove(&mut expected, except);
+            assert!(
+                found == expected,
+                "{path} {request} of {}:\n{}\nand not\n{}",
+                self.version,
+                beginning(&found),
+                beginning(&expected)
+            );
+        }
+    }
+}
+
+/// Returns the beginning of a response, which may have hundreds of keys.
+fn beginning(response: &Value) -> String {
+    response.to_string().chars().take(1_000).collect()
+}
+
+/// Sends a request to etcd's JSON API of a node.
+fn ask(address: &str, path: &str, request: &str) -> Value {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let length = request.len();
+    write!(
+        stream,
+        "POST /v3/{path} HTTP/1.0\r\ncontent-length: {length}\r\n\r\n{request}"
+    )
+    .unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    let (_, body) = response
+        .split_once("\r\n\r\n")
+        .expect("a complete response");
+    serde_json::from_str(body).unwrap_or_else(|error| panic!("{path}: {error}: {response}"))
+}
+
+/// Removes fields everywhere in a value.
+fn remove(value: &mut Value, fields: &[&str]) {
+    match value {
+        Value::Object(object) => {
+            object.retain(|name, _| !fields.contains(&&name[..]));
+            object.values_mut().for_each(|value| remove(value, fields));
+        }
+        Value::Array(values) => values.iter_mut().for_each(|value| remove(value, fields)),
+        _ => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_on_the_files_of_every_earlier_release() {
+    let releases = Kept::all("upgrade");
+    assert!(releases.iter().any(|kept| kept.version == OLDEST));
+    for kept in releases {
+        let name = format!("upgraded-from-{}", kept.version);
+        let data = kept.dir.join("data");
+        let mut cluster = Cluster::start_on(&name, 1, |dir| fs::rename(&data, dir).unwrap());
+        cluster.leader().await;
+        kept.compare(cluster.address(0), &CHANGING);
+
+        // The old files and those of this release belong together from now on.
+        let mut client = cluster.client(0);
+        client.put("new".into(), "v".into()).await.unwrap();
+        client.delete("new".into()).await.unwrap();
+        cluster.kill(0);
+        cluster.restart(0);
+        cluster.leader().await;
+        kept.compare(cluster.address(0), &[&CHANGING[..], &["header"]].concat());
+
+        // The passwords still hold.
+        run(cluster.sicli().args(["auth", "enable"]));
+        let put = |user: &str| {
+            let put = ["--user", user, "put", "orders/1", "book"];
+            cluster.sicli().args(put).output().unwrap().status.code()
+        };
+        assert_eq!(put("shop:password of shop"), Some(0));
+        assert_ne!(put("shop:another password"), Some(0));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backups_and_histories_of_every_earlier_release_are_read() {
+    for kept in Kept::all("restore") {
+        let name = format!("restored-from-{}", kept.version);
+        let mut cluster = Cluster::reserve(&name, 1);
+        let (backup, history) = (kept.dir.join("backup"), kept.dir.join("history.jsonl"));
+        run(cluster.sicli().arg("check").arg(history));
+        run(cluster.sicli().args(["backup", "verify"]).arg(&backup));
+        let restore = ["backup", "restore", "--bump-revision", "0"];
+        run(cluster
+            .sicli()
+            .args(restore)
+            .arg(&backup)
+            .args(cluster.arguments(0)));
+        cluster.restart(0);
+        cluster.leader().await;
+        kept.compare(cluster.address(0), &[&CHANGING[..], &["header"]].concat());
+    }
+}

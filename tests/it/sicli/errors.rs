@@ -1,0 +1,136 @@
+//! Tests of errors whose cause is an endpoint that is not a node, or one of another release.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "other servers have threads of their own"
+)]
+
+use std::{
+    io::{Read, Write},
+    net::{TcpListener, TcpStream},
+    thread,
+};
+
+use crate::{
+    sicli::{output, sicli},
+    support::Cluster,
+};
+
+/// Accepts connections on an unused port, and handles each on a thread of its own. Returns the address.
+fn listen(handle: impl Fn(TcpStream) + Clone + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || {
+        for connection in listener.incoming().flatten() {
+            let handle = handle.clone();
+            thread::spawn(move || handle(connection));
+        }
+    });
+    address
+}
+
+/// A server that gives the same answer to everything.
+fn answer(with: &'static str) -> String {
+    listen(move |mut connection| {
+        let _ = connection.read(&mut [0; 1024]);
+        let _ = connection.write_all(with.as_bytes());
+    })
+}
+
+/// Copies a connection until its end, with a text replaced by another one of the same length.
+fn copy(mut from: TcpStream, mut to: TcpStream, [old, new]: [&str; 2]) {
+    let mut buffer = [0; 1 << 16];
+    while let Ok(length @ 1..) = from.read(&mut buffer) {
+        let part = &mut buffer[..length];
+        for at in 0..length.saturating_sub(old.len() - 1) {
+            if part[at..].starts_with(old.as_bytes()) {
+                part[at..at + new.len()].copy_from_slice(new.as_bytes());
+            }
+        }
+        if to.write_all(part).is_err() {
+            return;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_error_says_that_an_endpoint_is_no_client_port() {
+    let cluster = Cluster::start("sicli-strangers", 1);
+    cluster.leader().await;
+    let redis = answer("-ERR unknown command 'PRI'\r\n");
+    let web = answer("HTTP/1.1 400 Bad Request\r\nserver: nginx\r\n\r\n");
+    for (endpoint, expected) in [
+        (cluster.peer(0), "2379"),
+        (&redis[..], "this is a Redis server"),
+        (&web[..], "does not pass gRPC"),
+    ] {
+        let args = ["--endpoints", endpoint, "--timeout", "2s", "get", "k"];
+        let (code, _, error) = output(sicli(&args));
+        assert_eq!(code, Some(3), "{error}");
+        assert!(
+            error.contains(endpoint) && error.contains(expected),
+            "{error}"
+        );
+        assert_eq!(error.lines().count(), 1, "{error}");
+    }
+    let args = ["--endpoints", cluster.peer(0), "stats"];
+    let (code, out, _) = output(sicli(&args));
+    assert!(code == Some(3) && out.contains("2379"), "{out}");
+    // A command for files does not mention endpoints.
+    let args = ["--endpoints", &redis, "backup", "verify", "/nonexistent"];
+    let (code, _, error) = output(sicli(&args));
+    assert!(code > Some(0) && !error.contains("Redis"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_error_says_that_a_node_runs_an_incompatible_release() {
+    let cluster = Cluster::start("sicli-release", 1);
+    cluster.leader().await;
+    let address = cluster.address(0).to_owned();
+    let own = env!("CARGO_PKG_VERSION");
+    let other: &'static str = format!("9{}", &own[1..]).leak();
+    let proxy = listen(move |client| {
+        let server = TcpStream::connect(&address).unwrap();
+        let requests = [client.try_clone().unwrap(), server.try_clone().unwrap()];
+        let [from, to] = requests;
+        thread::spawn(move || copy(from, to, [own, own]));
+        copy(server, client, [own, other]);
+    });
+    let failing = ["compact", "99"];
+    let (code, _, error) = output(cluster.sicli().args(failing).output().unwrap());
+    assert!(code == Some(2) && !error.contains("release"), "{error}");
+    let (code, _, error) = output(sicli(&["--endpoints", &proxy, "compact", "99"]));
+    assert_eq!(code, Some(2), "{error}");
+    assert!(error.contains(&format!("runs release {other}")), "{error}");
+    assert!(error.contains(&format!("sicli is {own}")), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_bare_load_generator_names_what_it_cannot_do() {
+    let cluster = Cluster::start("sicli-bare", 1);
+    cluster.leader().await;
+    let load = |more: &[&str]| {
+        let args = ["workload", "--api", "bare", "--duration", "1s"];
+        let endpoints = ["--endpoints", cluster.address(0)];
+        output(sicli(&[&endpoints[..], &args, more].concat()))
+    };
+    let (code, _, error) = load(&["--deletes", "0.1"]);
+    assert!(code == Some(2) && error.contains("--api etcd"), "{error}");
+    for reads in ["0", "1"] {
+        let (code, _, error) = load(&["--reads", reads]);
+        assert_eq!(code, Some(0), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fill_needs_a_prefix_and_writes_exactly_the_keys_of_the_load() {
+    let cluster = Cluster::start("sicli-fill", 1);
+    cluster.leader().await;
+    let run = |line: &str| output(cluster.sicli().args(line.split(' ')).output().unwrap());
+    let fill = "workload --fill --keys 300 --reads 1 --duration 1s";
+    let (code, _, error) = run(fill);
+    assert!(code == Some(2) && error.contains("--prefix"), "{error}");
+    assert_eq!(run(&format!("{fill} --prefix k")).0, Some(0));
+    let lengths = [0, 127, 128, 299, 300].map(|number| run(&format!("get k{number}")).1.len());
+    assert_eq!(lengths, [100, 100, 100, 100, 0]);
+}
