@@ -54,8 +54,10 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 10] = [
+const SIM_LAYERS: [(&str, u32); 12] = [
     ("draw", 0),
+    ("rare", 0),
+    ("runtime", 1),
     ("plan", 1),
     ("trace", 1),
     ("disk", 2),

@@ -22,8 +22,8 @@ pub fn new(seed: u64, config: madsim::Config) -> madsim::runtime::Runtime {
 #[expect(clippy::disallowed_methods, reason = "this is env::task::spawn")]
 fn install() {
     simulator::install(Simulator {
-        spawn: |work| Box::new(Task(tokio::spawn(work))),
-        sleep: |duration| Box::pin(Sleep(tokio::time::sleep(duration))),
+        spawn: |work| Box::new(MadsimTask(tokio::spawn(work))),
+        sleep: |duration| Box::pin(MadsimSleep(tokio::time::sleep(duration))),
         probe: rare::probe,
         buggify: rare::buggify,
         limit: rare::limit,
@@ -32,9 +32,9 @@ fn install() {
 }
 
 #[derive(Debug)]
-struct Task(tokio::task::JoinHandle<()>);
+struct MadsimTask(tokio::task::JoinHandle<()>);
 
-impl SimulatedTask for Task {
+impl SimulatedTask for MadsimTask {
     fn abort(&self) {
         self.0.abort();
     }
@@ -45,9 +45,9 @@ impl SimulatedTask for Task {
 }
 
 #[derive(Debug)]
-struct Sleep(tokio::time::Sleep);
+struct MadsimSleep(tokio::time::Sleep);
 
-impl Future for Sleep {
+impl Future for MadsimSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -55,7 +55,7 @@ impl Future for Sleep {
     }
 }
 
-impl SimulatedSleep for Sleep {
+impl SimulatedSleep for MadsimSleep {
     fn is_elapsed(&self) -> bool {
         self.0.is_elapsed()
     }
