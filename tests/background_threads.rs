@@ -17,6 +17,11 @@ fn background_tasks_and_their_children_alone_have_a_lower_priority() {
         let child = spawn(async move { nice() }).await.unwrap();
         sender.send([nice(), child]).unwrap();
     });
-    assert_eq!(receiver.blocking_recv(), Ok([(before + 5).min(19); 2]));
+    let has_thread_priorities = cfg!(all(target_os = "linux", not(feature = "portable")));
+    let increase = if has_thread_priorities { 5 } else { 0 };
+    assert_eq!(
+        receiver.blocking_recv(),
+        Ok([(before + increase).min(19); 2])
+    );
     assert_eq!(nice(), before);
 }

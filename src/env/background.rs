@@ -5,10 +5,10 @@
 
 use std::{io, sync::OnceLock};
 
-use rustix::process::{getpriority_process, setpriority_process};
+use rustix::process::getpriority_process;
 use tokio::runtime::{Builder, Runtime};
 
-use super::task::Tasks;
+use super::{platform, task::Tasks};
 
 /// The increase of the threads' nice value. Beside a busy thread they still get a quarter of a core.
 const NICENESS: i32 = 5;
@@ -19,8 +19,7 @@ static THREADS: OnceLock<Runtime> = OnceLock::new();
 /// Starts so many threads for [`Tasks::spawn_background`]. To be called once, outside of a runtime.
 pub fn start_background_threads(threads: usize) -> io::Result<()> {
     let nice = getpriority_process(None).unwrap_or(0) + NICENESS;
-    // On Linux this applies to the calling thread alone. If it is not permitted, the priority stays.
-    let lower_priority = move || _ = setpriority_process(None, nice);
+    let lower_priority = move || platform::lower_thread_priority(nice);
     let runtime = Builder::new_multi_thread()
         .worker_threads(threads)
         .thread_name("background")

@@ -9,15 +9,14 @@
 use std::{
     fs::{self, File},
     io,
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, OpenOptionsExt},
     path::Path,
     time::{Duration, Instant},
 };
 
-use rustix::{
-    fs::{Mode, OFlags},
-    process::{Resource, getrlimit},
-};
+use rustix::process::{Resource, getrlimit};
+
+use super::{machine_rng, platform};
 
 /// The size of a write whose sync is measured, in bytes: that of a small batch of the log.
 const WRITE_BYTES: usize = 4 << 10;
@@ -31,18 +30,27 @@ const MEMORY_LIMITS: [&str; 2] = [
 /// Measures `count` syncs of small writes on the file system of `dir`, shortest first. The file has no name, so
 /// nothing is left behind.
 pub fn measure_syncs(dir: &Path, count: usize) -> io::Result<Vec<Duration>> {
-    let flags = OFlags::TMPFILE | OFlags::RDWR;
-    let file = File::from(rustix::fs::open(dir, flags, Mode::RUSR | Mode::WUSR)?);
+    let file = unnamed_file(dir)?;
     let bytes = [0x5a; WRITE_BYTES];
     let mut times = Vec::with_capacity(count);
     for number in 0..count {
         let begin = Instant::now();
         file.write_all_at(&bytes, (number * WRITE_BYTES) as u64)?;
-        file.sync_data()?;
+        platform::sync(&file)?;
         times.push(begin.elapsed());
     }
     times.sort();
     Ok(times)
+}
+
+/// Creates a file on the file system of `dir`, and removes its name. Not every file system has `O_TMPFILE`.
+fn unnamed_file(dir: &Path) -> io::Result<File> {
+    let path = dir.join(format!(".probe-{:016x}", machine_rng().below(u64::MAX)));
+    let mut options = fs::OpenOptions::new();
+    options.read(true).write(true).create_new(true).mode(0o600);
+    let file = options.open(&path)?;
+    fs::remove_file(path)?;
+    Ok(file)
 }
 
 /// Returns the free bytes on the file system of `dir`.
@@ -74,10 +82,8 @@ mod tests {
     fn syncs_are_measured_without_leaving_a_file() {
         let dir = std::env::temp_dir().join(format!("sisyphus-probe-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
-        match measure_syncs(&dir, 3) {
-            Ok(times) => assert!(times.len() == 3 && times.is_sorted()),
-            Err(error) => println!("skipped: this file system has no unnamed files: {error}"),
-        }
+        let times = measure_syncs(&dir, 3).unwrap();
+        assert!(times.len() == 3 && times.is_sorted());
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
         assert!(free_bytes(&dir).unwrap() > 0);
         fs::remove_dir(&dir).unwrap();

@@ -35,6 +35,7 @@ mod net;
 mod os_disk;
 mod os_resources;
 mod overlay;
+pub mod platform;
 mod process_usage;
 pub mod rare;
 mod rate;

@@ -9,7 +9,6 @@
 use std::{
     fs,
     io::{self, ErrorKind},
-    num::NonZero,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::{
@@ -21,17 +20,14 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rustix::{
-    buffer::spare_capacity,
-    fs::{Advice, FlockOperation, fadvise},
-    io::Errno,
-};
+use rustix::{buffer::spare_capacity, fs::FlockOperation, io::Errno};
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::{
     Disk, DiskError, DiskResult, DiskSpace, File,
     disk::{check_dir, check_path},
+    platform,
 };
 
 /// The file in the root whose lock marks the directory as in use. Hidden from `list`.
@@ -179,7 +175,10 @@ impl Disk for OsDisk {
 
     async fn sync_dir(&self, dir: &str) -> DiskResult<()> {
         let place = self.dir_path("sync_dir", dir)?;
-        blocking("sync_dir", dir, move || fs::File::open(place)?.sync_all()).await
+        blocking("sync_dir", dir, move || {
+            platform::sync_dir(&fs::File::open(place)?)
+        })
+        .await
     }
 
     async fn space(&self) -> Option<DiskSpace> {
@@ -249,10 +248,10 @@ impl OsFile {
 }
 
 impl TimedFile {
-    /// Syncs the data and length but not the timestamps (`fdatasync`).
+    /// Syncs the data and length.
     fn sync(&self) -> io::Result<()> {
         let begin = Instant::now();
-        let synced = self.file.sync_data();
+        let synced = platform::sync(&self.file);
         let took_us = begin.elapsed().as_micros() as u64;
         self.sync_us.store(took_us, Ordering::Relaxed);
         synced
@@ -270,10 +269,7 @@ impl File for OsFile {
     }
 
     fn prefetch(&self, offset: u64, length: u64) {
-        // No length would mean the whole file. Errors are left to the read.
-        if let length @ Some(_) = NonZero::new(length) {
-            let _ = fadvise(&self.file.file, offset, length, Advice::WillNeed);
-        }
+        platform::prefetch(&self.file.file, offset, length);
     }
 
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {

@@ -13,17 +13,22 @@ use tokio::io::AsyncReadExt;
 /// Maximum size of a file that [`read_file`] reads.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
+/// The limit of open files that macOS always grants. It reports no maximum, but may refuse a higher one.
+const OPEN_MAX: u64 = 10_240;
+
 /// Raises the number of files that this process may open to the highest permitted one, and returns it.
 pub fn raise_open_files() -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: maximum,
-        maximum,
+    let raises = |wanted: &Option<u64>| {
+        let raised = Rlimit {
+            current: *wanted,
+            maximum,
+        };
+        wanted.unwrap_or(u64::MAX) > current.unwrap_or(u64::MAX)
+            && setrlimit(Resource::Nofile, raised).is_ok()
     };
-    let limit = match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => maximum,
-        Err(_) => current,
-    };
+    let mut candidates = [maximum, Some(OPEN_MAX)].into_iter();
+    let limit = candidates.find(raises).unwrap_or(current);
     limit.unwrap_or(u64::MAX)
 }
 

@@ -30,6 +30,18 @@ const TOKIO: [&str; 8] = [
 /// The only unsafe code: the arena and the skip list, and the allocator that tests their allocations.
 const UNSAFE: [&str; 2] = ["src/lsm/memtable/", "tests/fixtures/allocator.rs"];
 
+/// Calls and paths that macOS lacks, or that mean something else there.
+const LINUX_ONLY: [&str; 8] = [
+    "\"/proc/",
+    "Advice::Linux",
+    "TMPFILE",
+    "fadvise",
+    "fallocate",
+    "setpriority",
+    "sysinfo",
+    "target_os",
+];
+
 /// Words that no source file may contain, with the remedy.
 const BANNED: [(&str, &str); 7] = [
     ("todo!(", "finish it, or list it in mod.rs as left out"),
@@ -229,6 +241,19 @@ fn tokio_is_used_through_env_only() {
         &breaches,
         "env/ is the only access to what the simulation must control",
     );
+}
+
+#[test]
+fn calls_that_only_linux_has_are_in_one_module() {
+    let mut breaches = Vec::new();
+    for (file, text) in sources(&["src", "checker/src", "client/src"]) {
+        if !file.starts_with("src/env/platform/") {
+            let code = code(&text);
+            let used = LINUX_ONLY.iter().filter(|call| code.contains(**call));
+            breaches.extend(used.map(|call| format!("{file}: {call}")));
+        }
+    }
+    none(&breaches, "add the call to both variants of env::platform");
 }
 
 #[test]

@@ -17,7 +17,8 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
+use rustix::mm::{MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
+use sisyphus_env::platform::MAPPING_ADVICE;
 
 /// The alignment of a chunk, so that no usual alignment wastes its first bytes.
 const CHUNK_ALIGN: usize = 64;
@@ -151,7 +152,7 @@ impl ArenaChunk {
         };
         // Huge pages are faster to search and to free; the next mapping waits while a memtable is
         // freed. All of it will be written, and faulting in page by page costs more.
-        for advice in [Advice::LinuxHugepage, Advice::LinuxPopulateWrite] {
+        for &advice in MAPPING_ADVICE {
             // SAFETY: the range is the new mapping, and its contents stay. A kernel may decline.
             let _ = unsafe { madvise(memory.as_ptr(), length, advice) };
         }

@@ -1,0 +1,39 @@
+//! The variant for Linux.
+
+mod proc;
+
+use std::{fs::File, io, num::NonZero};
+
+use rustix::{
+    fs::{self, fadvise},
+    mm::Advice,
+    process::setpriority_process,
+};
+
+pub use self::proc::process_usage;
+
+/// The advice for mapped memory that will be written completely, and then searched.
+pub const MAPPING_ADVICE: &[Advice] = &[Advice::LinuxHugepage, Advice::LinuxPopulateWrite];
+
+/// Makes the data and the length of a file durable, but not its timestamps.
+pub fn sync(file: &File) -> io::Result<()> {
+    file.sync_data()
+}
+
+/// Makes the entries of a directory durable.
+pub fn sync_dir(dir: &File) -> io::Result<()> {
+    dir.sync_all()
+}
+
+/// Asks the system to begin reading a part of a file.
+pub fn prefetch(file: &File, offset: u64, length: u64) {
+    // No length would mean the whole file. Errors are left to the read.
+    if let length @ Some(_) = NonZero::new(length) {
+        let _ = fadvise(file, offset, length, fs::Advice::WillNeed);
+    }
+}
+
+/// Sets the nice value of the calling thread alone. If it is not permitted, the priority stays.
+pub fn lower_thread_priority(nice: i32) {
+    let _ = setpriority_process(None, nice);
+}

@@ -1,0 +1,54 @@
+//! The variant for macOS and other kinds of Unix.
+
+use std::{fs::File, io};
+
+use rustix::mm::Advice;
+use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
+
+use crate::ProcessUsage;
+
+/// The advice for mapped memory that will be written completely, and then searched.
+pub const MAPPING_ADVICE: &[Advice] = &[];
+
+/// Makes a file durable. A file system that cannot flush the drive's cache gives an error, never a weaker sync.
+#[cfg(target_vendor = "apple")]
+pub fn sync(file: &File) -> io::Result<()> {
+    Ok(rustix::io::retry_on_intr(|| {
+        rustix::fs::fcntl_fullfsync(file)
+    })?)
+}
+
+/// Makes a file durable.
+#[cfg(not(target_vendor = "apple"))]
+pub fn sync(file: &File) -> io::Result<()> {
+    file.sync_all()
+}
+
+/// Makes the entries of a directory durable.
+pub fn sync_dir(dir: &File) -> io::Result<()> {
+    sync(dir)
+}
+
+/// Does nothing: the read itself will wait for the device.
+pub fn prefetch(_: &File, _offset: u64, _length: u64) {}
+
+/// Does nothing: by POSIX a nice value belongs to the whole process, so clients would be served later too.
+pub fn lower_thread_priority(_nice: i32) {}
+
+/// Measures this process, without its limits. Returns it with the memory of the machine; `None` on an unknown system.
+pub fn process_usage() -> Option<(ProcessUsage, u64)> {
+    let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new());
+    let wanted = ProcessRefreshKind::nothing().with_cpu().with_memory();
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), false, wanted);
+    system.refresh_memory();
+    let process = system.process(id)?;
+    let usage = ProcessUsage {
+        cpu_seconds: process.accumulated_cpu_time() as f64 / 1e3,
+        resident_bytes: process.memory(),
+        virtual_bytes: process.virtual_memory(),
+        started_seconds: process.start_time() as f64,
+        open_files: process.open_files()? as u64,
+        ..ProcessUsage::default()
+    };
+    Some((usage, system.total_memory()))
+}
