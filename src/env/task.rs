@@ -33,7 +33,7 @@ where
     F::Output: Send + 'static,
 {
     // As a `dyn`, the task's code is generated once for both runtimes, and tokio's once for all tasks.
-    let future: Pin<Box<dyn Future<Output = F::Output> + Send>> = Box::pin(future);
+    let future = boxed(future);
     JoinHandle(match simulator::installed() {
         None => Spawned::Tokio(tokio::spawn(future)),
         Some(simulator) => {
@@ -42,6 +42,14 @@ where
             Spawned::Simulated { task, output }
         }
     })
+}
+
+/// Hides the type of a future. The code of an `async fn` is generated wherever it is awaited, with all that it awaits and
+/// spawns; that of a plain function that returns this box is generated once. For entry points that are not hot.
+pub fn boxed<'a, T>(
+    future: impl Future<Output = T> + Send + 'a,
+) -> Pin<Box<dyn Future<Output = T> + Send + 'a>> {
+    Box::pin(future)
 }
 
 /// A running task, and the future of its output. Dropping it detaches the task.

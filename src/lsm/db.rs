@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use sisyphus_env::task::boxed;
 
 use super::{
     background::DbState,
@@ -39,11 +40,17 @@ pub struct Db {
 
 impl Db {
     /// Opens the database in a directory, or creates an empty one, and starts its background work.
-    pub async fn open(disk: Arc<dyn Disk>, dir: &str, options: Options) -> Result<Db> {
-        let (state, tasks) = open(disk, dir, options).await?;
-        Ok(Db {
-            state,
-            _tasks: Arc::new(tasks),
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        options: Options,
+    ) -> impl Future<Output = Result<Db>> + Send {
+        boxed(async move {
+            let (state, tasks) = open(disk, dir, options).await?;
+            Ok(Db {
+                state,
+                _tasks: Arc::new(tasks),
+            })
         })
     }
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
+use sisyphus_env::task::boxed;
 
 use crate::{
     env::{
@@ -61,34 +62,36 @@ struct Pipeline {
 
 impl Node {
     /// Starts a node on its data directory, which may be empty.
-    pub async fn start(
+    pub fn start(
         mut config: NodeConfig,
         environment: Environment,
-    ) -> Result<Node, StartError> {
-        if let Some(space) = environment.disk.space().await {
-            config.limits = config.limits.for_disk(space.total_bytes);
-        }
-        let (mut store, mut logs) = data_dir::open(&config, &environment.disk).await?;
-        let (writer, jobs) = channel(WRITER_JOBS * SHARDS.len());
-        let (disk, clock) = (environment.disk.clone(), environment.clock.clone());
-        let reserve_bytes = config.limits.disk_reserve_bytes;
-        let mut builder = NodeBuilder {
-            config: &config,
-            environment: &environment,
-            failure: Failure::default(),
-            space: SpaceMonitor::new(disk, clock, reserve_bytes).await,
-            writer,
-            shards: BTreeMap::new(),
-            pipelines: Vec::new(),
-            written: BTreeMap::new(),
-        };
-        for shard in SHARDS {
-            let log = logs.remove(&shard).unwrap_or_default();
-            builder.open_shard(shard, log, &mut store).await?;
-        }
-        // Opening may have changed the logs. The changes are durable before the node sends a message.
-        store.commit().await?;
-        Ok(builder.start_tasks(store, jobs))
+    ) -> impl Future<Output = Result<Node, StartError>> + Send {
+        boxed(async move {
+            if let Some(space) = environment.disk.space().await {
+                config.limits = config.limits.for_disk(space.total_bytes);
+            }
+            let (mut store, mut logs) = data_dir::open(&config, &environment.disk).await?;
+            let (writer, jobs) = channel(WRITER_JOBS * SHARDS.len());
+            let (disk, clock) = (environment.disk.clone(), environment.clock.clone());
+            let reserve_bytes = config.limits.disk_reserve_bytes;
+            let mut builder = NodeBuilder {
+                config: &config,
+                environment: &environment,
+                failure: Failure::default(),
+                space: SpaceMonitor::new(disk, clock, reserve_bytes).await,
+                writer,
+                shards: BTreeMap::new(),
+                pipelines: Vec::new(),
+                written: BTreeMap::new(),
+            };
+            for shard in SHARDS {
+                let log = logs.remove(&shard).unwrap_or_default();
+                builder.open_shard(shard, log, &mut store).await?;
+            }
+            // Opening may have changed the logs. The changes are durable before the node sends a message.
+            store.commit().await?;
+            Ok(builder.start_tasks(store, jobs))
+        })
     }
 }
 

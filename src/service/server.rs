@@ -71,9 +71,11 @@ impl Server {
     }
 
     /// Recovers the data directory and starts serving on `listeners`.
-    pub async fn start_on(config: Config, listeners: Listeners) -> Result<Server, StartError> {
-        // In a box, because the state of all steps together is large.
-        Box::pin(Server::assemble(config, listeners)).await
+    pub fn start_on(
+        config: Config,
+        listeners: Listeners,
+    ) -> impl Future<Output = Result<Server, StartError>> + Send {
+        sisyphus_env::task::boxed(Server::assemble(config, listeners))
     }
 
     async fn assemble(config: Config, listeners: Listeners) -> Result<Server, StartError> {

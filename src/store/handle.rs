@@ -3,6 +3,7 @@
 use std::{ops::Bound, sync::Arc};
 
 use bytes::Bytes;
+use sisyphus_env::task::boxed;
 
 use super::{
     batch::{BATCH_BYTES_MAX, SingleWrite, WriteBatch, Writes},
@@ -40,10 +41,16 @@ pub(super) struct StoreInner {
 impl Store {
     /// Opens the store in a directory, or creates an empty one. It has all acknowledged writes. No
     /// other process may use the directory.
-    pub async fn open(disk: Arc<dyn Disk>, dir: &str, options: StoreOptions) -> Result<Store> {
-        let inner = open::open(disk, dir, options).await?;
-        Ok(Store {
-            inner: Arc::new(inner),
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        options: StoreOptions,
+    ) -> impl Future<Output = Result<Store>> + Send {
+        boxed(async move {
+            let inner = open::open(disk, dir, options).await?;
+            Ok(Store {
+                inner: Arc::new(inner),
+            })
         })
     }
 

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use sisyphus_env::task::boxed;
 use tonic::transport::{self, Channel};
 
 use super::{
@@ -133,16 +134,22 @@ impl Connections {
     }
 
     /// Returns the connection to an endpoint and its number. Connects first if necessary, within `within`.
-    pub async fn connect(&self, at: usize, within: Duration) -> Result<(u64, Channel), String> {
-        let mut connecting = match self.connected_or_connecting(at) {
-            Ok(connected) => return Ok(connected),
-            Err(connecting) => connecting,
-        };
-        match timeout(within, connecting.wait_for(Option::is_some)).await {
-            Ok(Ok(result)) => result.clone().expect("the attempt has completed"),
-            Ok(Err(closed)) => Err(closed.to_string()),
-            Err(_) => Err(format!("not connected within {within:?}")),
-        }
+    pub fn connect(
+        &self,
+        at: usize,
+        within: Duration,
+    ) -> impl Future<Output = Result<(u64, Channel), String>> + Send {
+        boxed(async move {
+            let mut connecting = match self.connected_or_connecting(at) {
+                Ok(connected) => return Ok(connected),
+                Err(connecting) => connecting,
+            };
+            match timeout(within, connecting.wait_for(Option::is_some)).await {
+                Ok(Ok(result)) => result.clone().expect("the attempt has completed"),
+                Ok(Err(closed)) => Err(closed.to_string()),
+                Err(_) => Err(format!("not connected within {within:?}")),
+            }
+        })
     }
 
     /// Returns the connection, or the attempt to establish it.

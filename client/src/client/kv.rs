@@ -1,6 +1,7 @@
 //! Reads, writes and status requests.
 
 use bytes::Bytes;
+use sisyphus_env::task::boxed;
 use tonic::{Status, transport::Channel};
 
 use super::{Client, ClientError, call::AttemptMetadata, error::reason};
@@ -98,25 +99,27 @@ impl Client {
     }
 
     /// Writes a key and attaches it to a lease; 0 for none.
-    pub async fn put_leased(
+    pub fn put_leased(
         &mut self,
         key: Bytes,
         value: Bytes,
         lease: i64,
-    ) -> Result<Stored, ClientError> {
-        let message = PutRequest {
-            key,
-            value,
-            lease,
-            ..PutRequest::default()
-        };
-        let send = |channel, metadata: AttemptMetadata| {
-            let request = metadata.request(message.clone());
-            async move { kv(channel).put(request).await }
-        };
-        let answer = self.write(send).await?;
-        Ok(Stored {
-            revision: revision(answer.header),
+    ) -> impl Future<Output = Result<Stored, ClientError>> + Send {
+        boxed(async move {
+            let message = PutRequest {
+                key,
+                value,
+                lease,
+                ..PutRequest::default()
+            };
+            let send = |channel, metadata: AttemptMetadata| {
+                let request = metadata.request(message.clone());
+                async move { kv(channel).put(request).await }
+            };
+            let answer = self.write(send).await?;
+            Ok(Stored {
+                revision: revision(answer.header),
+            })
         })
     }
 
@@ -141,20 +144,25 @@ impl Client {
     }
 
     /// Returns the last committed index that a healthy node knows. That node answers without the others.
-    pub(super) async fn commit_index(&mut self, deadline_us: u64) -> Result<Index, ClientError> {
-        let send = |channel, metadata: AttemptMetadata| {
-            let request = metadata.request(StatusRequest {});
-            async move {
-                let status = MaintenanceClient::new(channel).status(request).await?;
-                // A node that has failed or has no leader may have missed many entries.
-                let mut errors = status.get_ref().errors.iter();
-                match errors.find(|error| !is_alarm(error)) {
-                    Some(error) => Err(not_done(Status::unavailable(error.clone()))),
-                    None => Ok(status),
+    pub(super) fn commit_index(
+        &mut self,
+        deadline_us: u64,
+    ) -> impl Future<Output = Result<Index, ClientError>> + Send {
+        boxed(async move {
+            let send = |channel, metadata: AttemptMetadata| {
+                let request = metadata.request(StatusRequest {});
+                async move {
+                    let status = MaintenanceClient::new(channel).status(request).await?;
+                    // A node that has failed or has no leader may have missed many entries.
+                    let mut errors = status.get_ref().errors.iter();
+                    match errors.find(|error| !is_alarm(error)) {
+                        Some(error) => Err(not_done(Status::unavailable(error.clone()))),
+                        None => Ok(status),
+                    }
                 }
-            }
-        };
-        Ok(self.read_until(deadline_us, send).await?.raft_index)
+            };
+            Ok(self.read_until(deadline_us, send).await?.raft_index)
+        })
     }
 
     async fn get_one(&mut self, scan: &ScanRequest) -> Result<Got, ClientError> {
@@ -166,19 +174,24 @@ impl Client {
     }
 
     /// Deletes a key.
-    pub async fn delete(&mut self, key: Bytes) -> Result<Deleted, ClientError> {
-        let message = DeleteRangeRequest {
-            key,
-            ..DeleteRangeRequest::default()
-        };
-        let send = |channel, metadata: AttemptMetadata| {
-            let request = metadata.request(message.clone());
-            async move { kv(channel).delete_range(request).await }
-        };
-        let answer = self.write(send).await?;
-        Ok(Deleted {
-            deleted: answer.deleted.unsigned_abs(),
-            revision: revision(answer.header),
+    pub fn delete(
+        &mut self,
+        key: Bytes,
+    ) -> impl Future<Output = Result<Deleted, ClientError>> + Send {
+        boxed(async move {
+            let message = DeleteRangeRequest {
+                key,
+                ..DeleteRangeRequest::default()
+            };
+            let send = |channel, metadata: AttemptMetadata| {
+                let request = metadata.request(message.clone());
+                async move { kv(channel).delete_range(request).await }
+            };
+            let answer = self.write(send).await?;
+            Ok(Deleted {
+                deleted: answer.deleted.unsigned_abs(),
+                revision: revision(answer.header),
+            })
         })
     }
 
@@ -212,12 +225,17 @@ impl Client {
     }
 
     /// Executes a transaction.
-    pub async fn txn(&mut self, message: TxnRequest) -> Result<TxnResponse, ClientError> {
-        let send = |channel, metadata: AttemptMetadata| {
-            let request = metadata.request(message.clone());
-            async move { kv(channel).txn(request).await }
-        };
-        self.write(send).await
+    pub fn txn(
+        &mut self,
+        message: TxnRequest,
+    ) -> impl Future<Output = Result<TxnResponse, ClientError>> + Send {
+        boxed(async move {
+            let send = |channel, metadata: AttemptMetadata| {
+                let request = metadata.request(message.clone());
+                async move { kv(channel).txn(request).await }
+            };
+            self.write(send).await
+        })
     }
 
     /// Compacts the history before `revision`, which stays readable. With `is_physical` the node removes the older
@@ -239,34 +257,39 @@ impl Client {
     }
 
     /// Reads a range of keys.
-    pub async fn scan(&mut self, scan: &ScanRequest) -> Result<ScanPage, ClientError> {
-        let message = RangeRequest {
-            key: scan.start.clone(),
-            range_end: scan.end.clone(),
-            limit: signed(scan.limit),
-            revision: signed(scan.revision),
-            serializable: scan.stale,
-            keys_only: scan.keys_only,
-            ..RangeRequest::default()
-        };
-        let send = |channel, metadata: AttemptMetadata| {
-            let mut request = metadata.request(message.clone());
-            if scan.min_revision > 0 {
-                request
-                    .metadata_mut()
-                    .insert(MIN_REVISION, scan.min_revision.into());
-            }
-            if scan.skip_count {
-                request.metadata_mut().insert(SKIP_COUNT, 1.into());
-            }
-            async move { kv(channel).range(request).await }
-        };
-        let answer = self.read(send).await?;
-        Ok(ScanPage {
-            kvs: answer.kvs,
-            more: answer.more,
-            count: answer.count.unsigned_abs(),
-            revision: revision(answer.header),
+    pub fn scan<'a>(
+        &'a mut self,
+        scan: &'a ScanRequest,
+    ) -> impl Future<Output = Result<ScanPage, ClientError>> + Send {
+        boxed(async move {
+            let message = RangeRequest {
+                key: scan.start.clone(),
+                range_end: scan.end.clone(),
+                limit: signed(scan.limit),
+                revision: signed(scan.revision),
+                serializable: scan.stale,
+                keys_only: scan.keys_only,
+                ..RangeRequest::default()
+            };
+            let send = |channel, metadata: AttemptMetadata| {
+                let mut request = metadata.request(message.clone());
+                if scan.min_revision > 0 {
+                    request
+                        .metadata_mut()
+                        .insert(MIN_REVISION, scan.min_revision.into());
+                }
+                if scan.skip_count {
+                    request.metadata_mut().insert(SKIP_COUNT, 1.into());
+                }
+                async move { kv(channel).range(request).await }
+            };
+            let answer = self.read(send).await?;
+            Ok(ScanPage {
+                kvs: answer.kvs,
+                more: answer.more,
+                count: answer.count.unsigned_abs(),
+                revision: revision(answer.header),
+            })
         })
     }
 }
@@ -282,27 +305,29 @@ impl super::Connections {
     }
 
     /// Returns the status of the endpoint at index `at`, and the time by its clock in milliseconds since 1970.
-    pub async fn dated_status(
+    pub fn dated_status(
         &self,
         at: usize,
         within: std::time::Duration,
-    ) -> Result<(StatusResponse, Option<u64>), String> {
-        let (number, channel) = self.connect(at, within).await?;
-        let mut request = tonic::Request::new(StatusRequest {});
-        request.set_timeout(within);
-        let mut client = MaintenanceClient::new(channel);
-        let answer = crate::env::task::timeout(within, client.status(request)).await;
-        let failure = match answer {
-            Ok(Ok(status)) => {
-                let wall_ms = status.metadata().get(WALL_MS);
-                let wall_ms = wall_ms.and_then(|text| text.to_str().ok()?.parse().ok());
-                return Ok((status.into_inner(), wall_ms));
-            }
-            Ok(Err(status)) => reason(&status),
-            Err(_) => format!("no response within {within:?}"),
-        };
-        self.discard(at, number);
-        Err(failure)
+    ) -> impl Future<Output = Result<(StatusResponse, Option<u64>), String>> + Send {
+        boxed(async move {
+            let (number, channel) = self.connect(at, within).await?;
+            let mut request = tonic::Request::new(StatusRequest {});
+            request.set_timeout(within);
+            let mut client = MaintenanceClient::new(channel);
+            let answer = crate::env::task::timeout(within, client.status(request)).await;
+            let failure = match answer {
+                Ok(Ok(status)) => {
+                    let wall_ms = status.metadata().get(WALL_MS);
+                    let wall_ms = wall_ms.and_then(|text| text.to_str().ok()?.parse().ok());
+                    return Ok((status.into_inner(), wall_ms));
+                }
+                Ok(Err(status)) => reason(&status),
+                Err(_) => format!("no response within {within:?}"),
+            };
+            self.discard(at, number);
+            Err(failure)
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::{str::FromStr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use sisyphus_env::task::boxed;
 use tonic::{Code, Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
 use super::Connections;
@@ -71,39 +72,41 @@ impl Connections {
     }
 
     /// Returns the user's token; `None` if there is no user.
-    pub(super) async fn token(
-        &self,
-        channel: &Channel,
+    pub(super) fn token<'a>(
+        &'a self,
+        channel: &'a Channel,
         within: Duration,
-    ) -> Result<Option<AsciiMetadataValue>, Status> {
-        let Some(login) = self.login() else {
-            return Ok(None);
-        };
-        let state = self.shared_token().0.lock().clone();
-        match state {
-            TokenState::Valid(token) => return Ok(Some(token)),
-            TokenState::Unneeded => return Ok(None),
-            TokenState::Missing => {}
-        }
-        let Login { name, password } = login.clone();
-        let mut request = Request::new(AuthenticateRequest { name, password });
-        request.set_timeout(within);
-        let answer = AuthClient::new(channel.clone()).authenticate(request).await;
-        let state = match answer {
-            Ok(response) => {
-                let token = response.into_inner().token.parse();
-                let token = token.map_err(|_| Status::internal("the token is not text"))?;
-                TokenState::Valid(token)
+    ) -> impl Future<Output = Result<Option<AsciiMetadataValue>, Status>> + Send {
+        boxed(async move {
+            let Some(login) = self.login() else {
+                return Ok(None);
+            };
+            let state = self.shared_token().0.lock().clone();
+            match state {
+                TokenState::Valid(token) => return Ok(Some(token)),
+                TokenState::Unneeded => return Ok(None),
+                TokenState::Missing => {}
             }
-            // The cluster has no users, or does not require them.
-            Err(status) if status.code() == Code::FailedPrecondition => TokenState::Unneeded,
-            Err(status) => return Err(status),
-        };
-        *self.shared_token().0.lock() = state.clone();
-        match state {
-            TokenState::Valid(token) => Ok(Some(token)),
-            _ => Ok(None),
-        }
+            let Login { name, password } = login.clone();
+            let mut request = Request::new(AuthenticateRequest { name, password });
+            request.set_timeout(within);
+            let answer = AuthClient::new(channel.clone()).authenticate(request).await;
+            let state = match answer {
+                Ok(response) => {
+                    let token = response.into_inner().token.parse();
+                    let token = token.map_err(|_| Status::internal("the token is not text"))?;
+                    TokenState::Valid(token)
+                }
+                // The cluster has no users, or does not require them.
+                Err(status) if status.code() == Code::FailedPrecondition => TokenState::Unneeded,
+                Err(status) => return Err(status),
+            };
+            *self.shared_token().0.lock() = state.clone();
+            match state {
+                TokenState::Valid(token) => Ok(Some(token)),
+                _ => Ok(None),
+            }
+        })
     }
 
     /// Discards the token if the error shows that another one is needed. Returns true in that case.

@@ -6,6 +6,7 @@ use std::{future::poll_fn, time::Duration};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use serde_json::Value;
+use sisyphus_env::task::boxed;
 use tonic::{
     Status,
     body::Body,
@@ -30,26 +31,28 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 
 impl Connections {
     /// Returns a page of the endpoint at index `at`, for example `/metrics`.
-    pub async fn page(
-        &self,
+    pub fn page<'a>(
+        &'a self,
         at: usize,
         path: &'static str,
         within: Duration,
-    ) -> Result<Bytes, ClientError> {
-        let endpoint = self.address(at);
-        let unavailable = |reason| ClientError::Unavailable {
-            failures: format!("{endpoint}: {reason}"),
-        };
-        match timeout(within, self.request_page(at, path, within)).await {
-            Ok(Ok((status, body))) if status.is_success() => Ok(body),
-            Ok(Ok((status, body))) if status.is_client_error() => Err(ClientError::Refused {
-                endpoint: endpoint.to_owned(),
-                reason: explain(path, status, &body),
-            }),
-            Ok(Ok((status, body))) => Err(unavailable(explain(path, status, &body))),
-            Ok(Err(reason)) => Err(unavailable(reason)),
-            Err(_) => Err(unavailable(format!("no response within {within:?}"))),
-        }
+    ) -> impl Future<Output = Result<Bytes, ClientError>> + Send {
+        boxed(async move {
+            let endpoint = self.address(at);
+            let unavailable = |reason| ClientError::Unavailable {
+                failures: format!("{endpoint}: {reason}"),
+            };
+            match timeout(within, self.request_page(at, path, within)).await {
+                Ok(Ok((status, body))) if status.is_success() => Ok(body),
+                Ok(Ok((status, body))) if status.is_client_error() => Err(ClientError::Refused {
+                    endpoint: endpoint.to_owned(),
+                    reason: explain(path, status, &body),
+                }),
+                Ok(Ok((status, body))) => Err(unavailable(explain(path, status, &body))),
+                Ok(Err(reason)) => Err(unavailable(reason)),
+                Err(_) => Err(unavailable(format!("no response within {within:?}"))),
+            }
+        })
     }
 
     async fn request_page(

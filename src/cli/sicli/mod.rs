@@ -52,7 +52,7 @@ mod users;
 mod watch;
 mod workload;
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{path::PathBuf, pin::Pin, process::ExitCode, time::Duration};
 
 use clap::Parser;
 
@@ -204,20 +204,24 @@ fn is_local(command: &ClientCommand) -> bool {
     )
 }
 
-async fn execute_locally(
+fn execute_locally(
     command: ClientCommand,
     timeout: Duration,
     output: &Output,
-) -> CommandResult {
-    match command {
-        ClientCommand::Check(args) => check::run(&args, output),
-        ClientCommand::Cert(args) => cert::run(&args, output),
-        ClientCommand::Completions(args) => completions::run(&args),
-        ClientCommand::Record(args) => record::run(&args, output).await,
-        ClientCommand::Test(TestCommand::Chaos(args)) => chaos::run(&args, timeout, output).await,
-        ClientCommand::Repl => Err(CommandError::usage("this is the shell already")),
-        _ => unreachable!("the command needs a cluster"),
-    }
+) -> Pin<Box<dyn Future<Output = CommandResult> + '_>> {
+    Box::pin(async move {
+        match command {
+            ClientCommand::Check(args) => check::run(&args, output),
+            ClientCommand::Cert(args) => cert::run(&args, output),
+            ClientCommand::Completions(args) => completions::run(&args),
+            ClientCommand::Record(args) => record::run(&args, output).await,
+            ClientCommand::Test(TestCommand::Chaos(args)) => {
+                chaos::run(&args, timeout, output).await
+            }
+            ClientCommand::Repl => Err(CommandError::usage("this is the shell already")),
+            _ => unreachable!("the command needs a cluster"),
+        }
+    })
 }
 
 /// Returns true if the endpoints can be the cause of a command's error. Only `backup save` needs them among the commands for
@@ -233,16 +237,21 @@ fn uses_endpoints(command: &ClientCommand) -> bool {
 }
 
 /// Executes a command. An error says so if an endpoint is not a node, or one of another release.
-async fn execute(
+fn execute<'a>(
     command: ClientCommand,
-    session: &ClusterSession,
-    output: &Output,
-) -> CommandResult {
-    let uses_endpoints = uses_endpoints(&command);
-    match execute_remotely(command, session, output).await {
-        Err(error) if uses_endpoints => Err(identify::explain(error, &session.connections).await),
-        ended => ended,
-    }
+    session: &'a ClusterSession,
+    output: &'a Output,
+) -> Pin<Box<dyn Future<Output = CommandResult> + 'a>> {
+    // As a `dyn`, the code of all commands is generated once, not for each caller.
+    Box::pin(async move {
+        let uses_endpoints = uses_endpoints(&command);
+        match execute_remotely(command, session, output).await {
+            Err(error) if uses_endpoints => {
+                Err(identify::explain(error, &session.connections).await)
+            }
+            ended => ended,
+        }
+    })
 }
 
 async fn execute_remotely(

@@ -100,7 +100,7 @@ async fn execute_one(
             | ClientCommand::Test(_)
             | ClientCommand::Workload(_)
     );
-    let executed = Box::pin(execute(command, session, output));
+    let executed = execute(command, session, output);
     if handles_interrupts || !is_terminal {
         return executed.await;
     }

@@ -27,6 +27,7 @@ use std::{
     sync::Arc,
 };
 
+use sisyphus_env::task::boxed;
 use thiserror::Error;
 
 use crate::{
@@ -128,22 +129,25 @@ impl LogStore {
     /// store does not know which entries are applied beyond the base. Segments are closed when they have
     /// `segment_bytes`. If a log is corrupt in its middle, the part before the corruption is kept and returned
     /// ([`Restored::damaged`]). Errors: a term or vote may be lost.
-    pub async fn open(
+    pub fn open(
         disk: Arc<dyn Disk>,
         dir: &str,
         segment_bytes: usize,
-    ) -> Result<(LogStore, BTreeMap<ShardId, Restored>), LogStoreError> {
-        loop {
-            match Wal::open(disk.clone(), dir, segment_bytes).await {
-                Ok((wal, recovered)) => return LogStore::replayed(wal, recovered, dir).await,
-                Err(WalError::Corrupt { .. }) => {}
-                Err(error) => return Err(error.into()),
+    ) -> impl Future<Output = Result<(LogStore, BTreeMap<ShardId, Restored>), LogStoreError>> + Send
+    {
+        boxed(async move {
+            loop {
+                match Wal::open(disk.clone(), dir, segment_bytes).await {
+                    Ok((wal, recovered)) => return LogStore::replayed(wal, recovered, dir).await,
+                    Err(WalError::Corrupt { .. }) => {}
+                    Err(error) => return Err(error.into()),
+                }
+                // Terminates, because every iteration removes segments.
+                if let Found::Damage(salvage) = find(disk.as_ref(), dir).await? {
+                    return begin_anew(disk, dir, segment_bytes, salvage).await;
+                }
             }
-            // Terminates, because every iteration removes segments.
-            if let Found::Damage(salvage) = find(disk.as_ref(), dir).await? {
-                return begin_anew(disk, dir, segment_bytes, salvage).await;
-            }
-        }
+        })
     }
 
     async fn replayed(
