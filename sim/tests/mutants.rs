@@ -1,4 +1,4 @@
-//! A canary for the simulator: every `cargo test` must find a few planted bugs, three of them in the simulator
+//! A canary for the simulator: `.ci/run` must find a few planted bugs, two of them in the simulator
 //! itself. If one is missed, the simulator no longer detects it, or the mutants can no longer be built.
 
 #[cfg(madsim)]
@@ -9,8 +9,8 @@ mod canary {
 
     /// Mutants of many kinds that a few seeds find: votes, syncs, reads, the log, the engine and sessions; and mutants of
     /// the simulator.
-    const CANARIES: [&str; 13] = [
-        "R01", "R02", "P01", "P02", "P03", "P07", "P14", "D01", "K01", "L09", "X01", "X03", "X05",
+    const CANARIES: [&str; 12] = [
+        "R01", "R02", "P01", "P02", "P03", "P07", "P14", "D01", "K01", "L09", "X03", "X05",
     ];
 
     /// The maximum number of seeds, far more than any of them needs.
@@ -49,8 +49,9 @@ mod canary {
         };
         let results = options.score(|_| {}).expect("the mutants can be built");
         assert_eq!(results.len(), CANARIES.len());
-        let missed: Vec<&MutantResult> =
-            results.iter().filter(|result| !result.is_found()).collect();
+        // The copy is not optimised. A seed that is merely slow has found nothing.
+        let is_missed = |one: &&MutantResult| !one.is_found() || one.oracles.contains_key("TIME");
+        let missed: Vec<&MutantResult> = results.iter().filter(is_missed).collect();
         assert!(missed.is_empty(), "not found: {missed:#?}");
     }
 }

@@ -12,44 +12,18 @@ use crate::commit;
 /// The way in which the copy is built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Build {
-    /// With the profile `fast`, which compiles quickly.
+    /// Like `cargo sim`, whose compiled libraries are reused.
     Fast,
-    /// Like the programs that `cargo test` has built in this directory (`target/debug`), so that their compiled libraries
-    /// can be reused.
+    /// With the libraries that `cargo test` has built in this directory (`target/debug`), and our own packages without
+    /// optimisation: for a few seeds, the build takes longer than they do.
     LikeTests(PathBuf),
 }
 
 impl Build {
-    /// The arguments of cargo.
-    fn cargo_args(&self) -> &'static [&'static str] {
-        match self {
-            Build::Fast => &[
-                "build",
-                "-p",
-                "sisyphus-sim",
-                "--bin",
-                "sim",
-                "--profile",
-                "fast",
-            ],
-            // A test of the same package: cargo then selects the same features of libraries, and also builds the
-            // program.
-            Build::LikeTests(_) => &["test", "--no-run", "--test", "mutants"],
-        }
-    }
-
-    /// The directory of the profile within the target directory.
-    fn profile_dir(&self) -> &'static str {
-        match self {
-            Build::Fast => "fast",
-            Build::LikeTests(_) => "debug",
-        }
-    }
-
     /// The directory in which the same libraries may already be compiled.
     fn library_source(&self, root: &Path) -> PathBuf {
         match self {
-            Build::Fast => root.join("target/fast"),
+            Build::Fast => root.join("target").join(PROFILE_DIR),
             Build::LikeTests(folder) => folder.clone(),
         }
     }
@@ -89,7 +63,7 @@ impl ScratchTree {
                 files::remove(&tree.copy.join(file))?;
             }
         }
-        let profile = tree.target.join(build.profile_dir());
+        let profile = tree.target.join(PROFILE_DIR);
         compiled_libraries::reuse(&build.library_source(root), &profile)?;
         Ok(tree)
     }
@@ -111,7 +85,7 @@ impl ScratchTree {
     pub fn build(&self, program: &Path) -> Result<(), String> {
         let mut cargo = Command::new("cargo");
         cargo
-            .args(self.build.cargo_args())
+            .args(["build", "--bin", "sim"])
             .args(["--quiet", "--offline", "--locked"])
             .current_dir(&self.copy)
             .env("CARGO_TARGET_DIR", &self.target)
@@ -123,18 +97,21 @@ impl ScratchTree {
             let text = String::from_utf8_lossy(&output.stderr).into_owned();
             return Err(format!("compilation failed:\n{text}"));
         }
-        let built = self.target.join(self.build.profile_dir()).join("sim");
+        let built = self.target.join(PROFILE_DIR).join("sim");
         files::copy(&built, program)
     }
 
-    /// Copies a file from the repository, with warnings allowed in the manifest.
+    /// Copies a file from the repository, with the settings of the copy in the manifest.
     fn restore(&self, file: &Path) -> Result<(), String> {
         let from = self.root.join(file);
         let bytes =
             files::bytes(&from).ok_or_else(|| format!("{}: file not found", from.display()))?;
         match file == Path::new(MANIFEST) {
             true => {
-                let text = String::from_utf8_lossy(&bytes).replace(DENIED, ALLOWED);
+                let mut text = String::from_utf8_lossy(&bytes).replace(DENIED, ALLOWED);
+                if self.build != Build::Fast {
+                    text = text.replace(OPTIMISED, UNOPTIMISED);
+                }
                 files::write(&self.copy.join(file), text.as_bytes())
             }
             false => files::write(&self.copy.join(file), &bytes),
@@ -149,6 +126,13 @@ const FLAGS: &str = "--cfg\u{1f}madsim";
 const MANIFEST: &str = "Cargo.toml";
 const DENIED: &str = "warnings = \"deny\"";
 const ALLOWED: &str = "warnings = \"allow\"";
+
+/// The level of our own packages in the manifest. Libraries have level 2 or none.
+const OPTIMISED: &str = ".opt-level = 1";
+const UNOPTIMISED: &str = ".opt-level = 0";
+
+/// The directory of the profile within a target directory.
+const PROFILE_DIR: &str = "debug";
 
 /// The files that git tracks or would track.
 fn sources(root: &Path) -> Result<BTreeSet<PathBuf>, String> {
@@ -180,6 +164,7 @@ pub(super) fn commit(root: &Path) -> String {
         "--porcelain",
         "--",
         "src",
+        "client",
         "sim/src",
         "sim/core",
         "sim/mutants",
