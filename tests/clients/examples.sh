@@ -5,7 +5,7 @@
 #   BIN=target/release/sisyphus tests/clients/examples.sh [bash|python|javascript|rust|go]...
 #
 # Requires curl and jq, python3, npm, cargo and protoc, go. The libraries are downloaded from PyPI, npm and crates.io to WORK,
-# which later runs reuse. Go's library is expected in GOCODE, where Debian's golang-etcd-server-dev (3.5 or newer) has it.
+# which later runs reuse. Go's library is expected in GOCODE, where Debian's golang-etcd-server-dev has it.
 # shellcheck disable=SC2317 # the functions run_… are called by name
 set -u
 
@@ -57,6 +57,8 @@ run_rust() {
 
 run_go() {
     example go >"$WORK/go/src/example/main.go"
+    # Before 3.5 the library had another path.
+    [[ -d $GOCODE/src/go.etcd.io/etcd/client/v3 ]] || sed -i 's|etcd/client/v3|etcd/clientv3|' "$WORK/go/src/example/main.go"
     CGO_ENABLED=0 GO111MODULE=off GOPATH=$WORK/go:$GOCODE nice go build -p "${JOBS:-1}" -o "$WORK/go/example" example \
         && timeout 60 "$WORK/go/example"
 }

@@ -5,9 +5,10 @@
 #   BIN=target/release/sisyphus tests/clients/run.sh [etcd3|aetcd|etcd-client]...
 #   BIN=/usr/bin/etcd tests/clients/run.sh             # the same on etcd
 #
-# Requires cargo, python3, curl and etcdctl (on PATH, or ETCDCTL). The suites and what they need are downloaded from
+# Requires cargo, python3, jq and etcdctl (on PATH, or ETCDCTL). The suites and what they need are downloaded from
 # PyPI and crates.io to WORK, which later runs reuse. Each suite has a cluster of its own, on 20 ports from PORT on.
 # Don't run it twice at a time: two suites pause nodes, which they find by name.
+# Exit code: 0 if every suite ran and exactly the expected tests failed, otherwise 1.
 set -u
 
 BIN=$(realpath "${BIN:?set it to the program to test}")
@@ -90,10 +91,12 @@ lead() {
         move-leader "$(printf %x "$id")" >"$RUN/lead.log" 2>&1 || cat "$RUN/lead.log" >&2
 }
 
-# report NAME PASSED FAILED, with the names of the failed tests on stdin. A failure that is not expected ends the script
-# with an error at the end; so does an expected one that has not happened, which must be removed from the list.
+# report NAME PASSED FAILED SKIPPED, with the names of the failed tests on stdin. A failure that is not expected ends the script
+# with an error at the end; so does an expected one that has not happened, which must be removed from the list. So does a
+# suite in which no test has passed: it could not be built, or has crashed.
 report() {
-    echo "$1: $2 passed, $3 failed"
+    echo "$1: ${2:-0} passed, ${3:-0} failed, ${4:-0} skipped by the suite"
+    [[ ${2:-0} -gt 0 ]] || echo "    no test has passed: see $RUN/$1.log" | tee -a "$RUN/unexpected"
     [[ $(basename "$BIN") != etcd ]] || { sed 's/^/    /'; return; }
     sort >"$RUN/failed"
     sed -n "s/^$1: \([^ ]*\).*/\1/p" "$EXPECTED" | sort >"$RUN/expected"
@@ -105,6 +108,15 @@ report() {
 source_archive() {
     "$WORK/$1/env/bin/pip" download -q --no-deps --no-binary :all: -d "$WORK/$1" "$1==$2" \
         && tar xzf "$WORK/$1/$1-$2.tar.gz" -C "$WORK/$1"
+}
+
+# crate_source NAME VERSION: copies the source of a crate, which cargo downloads as the dependency of an empty package
+crate_source() {
+    local manifest
+    cargo new -q --vcs none "$RUN/empty" && echo "$1 = \"=$2\"" >>"$RUN/empty/Cargo.toml" || return
+    manifest=$(cargo metadata -q --format-version 1 --manifest-path "$RUN/empty/Cargo.toml" \
+        | jq -er --arg name "$1" '.packages[] | select(.name == $name) | .manifest_path') || return
+    cp -r "$(dirname "$manifest")" "$WORK/$1"
 }
 
 # run_pytest NAME [argument...]: runs pytest in the current directory
@@ -131,17 +143,19 @@ sys.exit(pytest.main(sys.argv[1:]))
 PYTHON
     "$WORK/$name/env/bin/python" - "$RUN/$name.xml" >"$RUN/$name.txt" <<'PYTHON'
 import sys, xml.etree.ElementTree as tree
-results = {}
+results, skipped = {}, set()
 for case in tree.parse(sys.argv[1]).iter("testcase"):
     name = case.get("classname").removeprefix("tests.") + "." + case.get("name")
     failed = case.find("failure") is not None or case.find("error") is not None
     results[name] = results.get(name, False) or failed
+    if case.find("skipped") is not None and not failed:
+        skipped.add(name)
 failed = [name for name, failed in results.items() if failed]
-print(len(results) - len(failed), len(failed))
+print(len(results) - len(skipped.union(failed)), len(failed), len(skipped))
 for name in failed:
     print(name)
 PYTHON
-    { read -r passed failed; report "$name" "$passed" "$failed"; } <"$RUN/$name.txt"
+    { read -r passed failed skipped; report "$name" "$passed" "$failed" "$skipped"; } <"$RUN/$name.txt"
 }
 
 suite_etcd3() {
@@ -181,10 +195,9 @@ suite_etcd-client() {
         python3 -m venv "$dir/env" && "$dir/env/bin/pip" install -q grpcio-tools || return
         printf '#!/bin/sh\nexec "%s" -W ignore -m grpc_tools.protoc "$@"\n' "$dir/env/bin/python" >"$dir/protoc"
         chmod +x "$dir/protoc"
-        curl -sSfL "https://static.crates.io/crates/etcd-client/etcd-client-$ETCD_CLIENT.crate" \
-            | tar xz -C "$dir" || return
+        crate_source etcd-client "$ETCD_CLIENT" || return
         sed -i 's/"localhost:2379"/env!("ETCD_ADDRESS")/' "$dir/etcd-client-$ETCD_CLIENT/tests/testing.rs" \
-            && touch "$dir/ready"
+            && touch "$dir/ready" || return
     fi
     start_cluster etcd-client
     # The suite expects to talk to the leader, and that its user exists.
@@ -196,8 +209,10 @@ suite_etcd-client() {
         export PROTOC=$dir/protoc CARGO_TARGET_DIR=${CLIENT_TARGET:-$dir/target} ETCD_ADDRESS=$ADDRESS
         # One test at a time: some enable authentication for the whole cluster.
         nice cargo test -j "${JOBS:-1}" --tests --no-fail-fast -- --test-threads 1 >"$RUN/etcd-client.log" 2>&1
-        sums=$(awk '/^test result/ { passed += $4; failed += $6 } END { print passed + 0, failed + 0 }' \
-            "$RUN/etcd-client.log")
+        # A test program that crashes prints no result.
+        [[ $(grep -c '^running ' "$RUN/etcd-client.log") == $(grep -c '^test result' "$RUN/etcd-client.log") ]] || exit
+        sums=$(awk '/^test result/ { passed += $4; failed += $6; skipped += $8 }
+            END { print passed + 0, failed + 0, skipped + 0 }' "$RUN/etcd-client.log")
         # shellcheck disable=SC2086
         sed -n '/^failures:$/,/^test result/s/^    \([a-z0-9_:]*\)$/\1/p' "$RUN/etcd-client.log" | sort -u \
             | report etcd-client $sums
@@ -207,7 +222,7 @@ suite_etcd-client() {
 # shellcheck disable=SC2046
 [[ $# -gt 0 ]] || set -- $(compgen -A function suite_ | sed s/suite_//)
 for suite; do
-    "suite_$suite" || echo "$suite: not run"
+    "suite_$suite" || echo "$suite: not run to its end" | tee -a "$RUN/unexpected"
     stop_cluster
 done
 echo "logs: $RUN"
