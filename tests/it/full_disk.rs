@@ -1,5 +1,4 @@
-//! Tests with real processes on small file systems. They need the permission to mount one, and are skipped
-//! without it.
+//! Tests with real processes on small file systems. They need Linux, and the permission to mount one.
 
 #![expect(
     clippy::disallowed_methods,
@@ -13,8 +12,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{Cluster, PATIENCE, needs};
 use bytes::Bytes;
+use rustix::process::geteuid;
 use sisyphus::{
     client::ClientError,
     env::Clock,
@@ -36,19 +36,24 @@ const VALUE_BYTES: usize = 16 << 10;
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// Mounts a file system at `path`. `None` without the permission.
+    /// Mounts a file system at `path`. `None` if the test is skipped, because that is impossible.
     fn mount(path: &Path) -> Option<SmallDisk> {
+        if !needs::linux("tmpfs") {
+            return None;
+        }
         // An earlier run may have been killed.
         unmount(path);
         fs::create_dir_all(path).unwrap();
-        let options = format!("size={DISK_BYTES},mode=0700");
-        let mut command = Command::new("mount");
+        let user = geteuid().as_raw();
+        let options = format!("size={DISK_BYTES},mode=0700,uid={user}");
+        let mut command = privileged("mount");
         command.args(["-t", "tmpfs", "-o", &options, "tmpfs"]);
         let mounted = command.arg(path).output();
         match mounted.is_ok_and(|output| output.status.success()) {
             true => Some(SmallDisk(path.to_owned())),
             false => {
-                println!("skipped: this user may not mount a file system");
+                let remedy = "run the test as root, with the capability SYS_ADMIN in a container; in CI, sudo without a password is enough";
+                needs::missing("this user may not mount a file system", remedy);
                 None
             }
         }
@@ -61,8 +66,18 @@ impl Drop for SmallDisk {
     }
 }
 
+/// Returns a command that needs the rights of root. In CI alone, another user gets them from sudo.
+fn privileged(program: &str) -> Command {
+    if geteuid().is_root() || !needs::is_ci() {
+        return Command::new(program);
+    }
+    let mut sudo = Command::new("sudo");
+    sudo.args(["--non-interactive", program]);
+    sudo
+}
+
 fn unmount(path: &Path) {
-    let _ = Command::new("umount").arg("--lazy").arg(path).output();
+    let _ = privileged("umount").arg("--lazy").arg(path).output();
 }
 
 fn key(number: usize) -> Bytes {
@@ -153,9 +168,14 @@ async fn wait_until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_cluster_refuses_puts_and_recovers_by_deletions() {
-    let mut disks = Vec::new();
-    let cluster = Cluster::start_on("full_cluster", 3, |dir| disks.extend(SmallDisk::mount(dir)));
-    if disks.len() < 3 {
+    let mut disks = Some(Vec::new());
+    let cluster = Cluster::start_on("full_cluster", 3, |dir| {
+        disks = disks.take().and_then(|mut disks| {
+            disks.push(SmallDisk::mount(dir)?);
+            Some(disks)
+        });
+    });
+    if disks.is_none() {
         return;
     }
     cluster.leader().await;

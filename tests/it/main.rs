@@ -13,4 +13,5 @@ mod program;
 mod record;
 mod robustness;
 mod sicli;
+mod skipping;
 mod support;

@@ -91,10 +91,7 @@ impl RunningServer {
     }
 
     fn signal(&self, name: &str) {
-        let killed = Command::new("kill")
-            .args([name, &self.child.id().to_string()])
-            .status();
-        assert!(killed.unwrap().success());
+        crate::support::signal(self.child.id(), name);
     }
 
     /// Waits until the process exits by itself. Returns its exit code.

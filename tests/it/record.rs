@@ -2,7 +2,7 @@
 
 use std::process::{Child, Command, Stdio};
 
-use crate::support::{Cluster, free_addresses};
+use crate::support::{Cluster, free_addresses, signal};
 
 fn sicli(endpoint: &str, arguments: &[&str]) -> Option<i32> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sicli"));
@@ -13,14 +13,7 @@ fn sicli(endpoint: &str, arguments: &[&str]) -> Option<i32> {
 }
 
 fn stop(mut proxy: Child) {
-    let pid = proxy.id().to_string();
-    assert!(
-        Command::new("kill")
-            .args(["-INT", &pid])
-            .status()
-            .unwrap()
-            .success()
-    );
+    signal(proxy.id(), "-INT");
     assert!(proxy.wait().unwrap().success());
 }
 

@@ -10,9 +10,7 @@ use tokio::{
 };
 
 use crate::api::node::{TIMEOUT, TempDir};
-
-/// Names of browsers with the same protocol.
-const BROWSERS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
+use crate::support::needs;
 
 /// Starts the browser, which expects the pipes of its protocol as files 3 and 4.
 const LAUNCH: &str = "exec \"$0\" \"$@\" 3<&0 4>&1 </dev/null >/dev/null 2>&1";
@@ -28,14 +26,9 @@ pub struct Page {
 }
 
 impl Page {
-    /// Opens a page. `None` if no browser is installed; the test then says so and passes.
+    /// Opens a page. `None` if the test is skipped for lack of a browser.
     pub async fn open(url: &str) -> Option<Page> {
-        let Some(browser) = installed().await else {
-            // Written directly, because the output of `eprintln!` is hidden for passing tests.
-            let note = "SKIPPED: no browser is installed, the console was not tested (apt-get install chromium)\n";
-            let _ = std::io::Write::write_all(&mut std::io::stderr(), note.as_bytes());
-            return None;
-        };
+        let browser = needs::tool(&needs::CHROMIUM)?;
         let profile = TempDir::new();
         let mut process = Command::new("bash")
             .args(["-c", LAUNCH, browser, "--headless=new", "--no-sandbox"])
@@ -136,18 +129,4 @@ impl Page {
         ))
         .await;
     }
-}
-
-async fn installed() -> Option<&'static str> {
-    for browser in BROWSERS {
-        let mut version = Command::new(browser);
-        version
-            .arg("--version")
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        if version.status().await.is_ok_and(|status| status.success()) {
-            return Some(browser);
-        }
-    }
-    None
 }

@@ -1,11 +1,17 @@
 //! Command lines of `etcdctl`, executed with etcd and with this server.
 
+#![expect(clippy::disallowed_methods, reason = "real processes take real time")]
+
 use std::{
-    io::{ErrorKind, Write},
+    io::Write,
     process::{Command, Output, Stdio},
+    time::Duration,
 };
 
-use crate::{etcd::process::Etcd, support::Cluster};
+use crate::{
+    etcd::process::Etcd,
+    support::{Cluster, needs, signal},
+};
 
 /// The command lines in their order. What follows `<` is the standard input, with `;` for the end of a line. `~` before a
 /// command stops it after a second, and `DIR` is a directory.
@@ -184,11 +190,7 @@ fn run(address: &str, command: &str) -> std::io::Result<String> {
     let arguments = arguments.trim_start_matches('~').split_whitespace();
     let arguments = arguments.map(|argument| argument.trim_matches('"'));
     let arguments = arguments.map(|argument| argument.replace("DIR", env!("CARGO_TARGET_TMPDIR")));
-    let mut program = Command::new(if is_stopped { "timeout" } else { "etcdctl" });
-    if is_stopped {
-        program.args(["--signal=INT", "1", "etcdctl"]);
-    }
-    let mut process = program
+    let mut process = Command::new("etcdctl")
         .env("ETCDCTL_API", "3")
         .args(["--endpoints", address])
         .args(arguments)
@@ -200,6 +202,10 @@ fn run(address: &str, command: &str) -> std::io::Result<String> {
     // The program may not read it.
     let _ = stdin.write_all(input.trim_start().replace(';', "\n").as_bytes());
     drop(stdin);
+    if is_stopped {
+        std::thread::sleep(Duration::from_secs(1));
+        signal(process.id(), "-TERM");
+    }
     let Output {
         status,
         stdout,
@@ -257,7 +263,7 @@ fn without_lease(line: String) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn etcdctl_prints_the_same_as_with_etcd() {
-    let Some(etcd) = Etcd::start("etcd-commands") else {
+    let Some(etcd) = needs::tool(&needs::ETCDCTL).and_then(|_| Etcd::start("etcd-commands")) else {
         return;
     };
     let cluster = Cluster::start("etcd-commands-ours", 1);
@@ -269,13 +275,7 @@ async fn etcdctl_prints_the_same_as_with_etcd() {
         if command == "role grant-permission r read z a" && Etcd::is_outdated() {
             continue;
         }
-        let expected = match run(&etcd.address, command) {
-            Ok(expected) => expected,
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return println!("skipped: etcdctl is not installed");
-            }
-            Err(error) => panic!("cannot run etcdctl: {error}"),
-        };
+        let expected = run(&etcd.address, command).unwrap();
         let output = run(cluster.address(0), command).unwrap();
         if output != expected && intended(command).is_none() {
             differences.push(format!(

@@ -17,7 +17,7 @@ use crate::{
         process::Etcd,
         store::Store,
     },
-    support::Cluster,
+    support::{Cluster, needs},
 };
 
 /// The number of random requests before the move, and after it.
@@ -103,7 +103,7 @@ fn leases(address: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_continues_with_the_data_of_an_etcd_and_returns_it() {
-    let Some(etcd) = Etcd::start("etcd-moved") else {
+    let Some(etcd) = needs::tool(&needs::ETCDCTL).and_then(|_| Etcd::start("etcd-moved")) else {
         return;
     };
     let mut theirs = etcd.connect().await;

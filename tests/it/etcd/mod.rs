@@ -1,5 +1,5 @@
 //! Compares a server with the `etcd` and `etcdctl` on the PATH (Debian: `etcd-server` and `etcd-client`). Without them
-//! the tests pass with a message.
+//! the tests are skipped, or fail in CI.
 //!
 //! * `random_requests`: random requests of every kind are answered alike;
 //! * `command_lines`: `etcdctl` prints the same and exits with the same code.

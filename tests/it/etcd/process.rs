@@ -8,12 +8,14 @@
 
 use std::{
     fs::{self, File},
-    io::ErrorKind,
     path::Path,
     process::{Child, Command},
 };
 
-use crate::{etcd::store::Store, support::free_addresses};
+use crate::{
+    etcd::store::Store,
+    support::{free_addresses, needs},
+};
 
 /// A running etcd with an empty store, killed when dropped.
 pub struct Etcd {
@@ -22,15 +24,16 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// Starts etcd, or returns `None` if it is not installed.
+    /// Starts etcd. `None` if the test is skipped for lack of it.
     pub fn start(name: &str) -> Option<Etcd> {
+        let program = needs::tool(&needs::ETCD)?;
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         let _ = fs::remove_dir_all(&dir);
         fs::create_dir_all(&dir).unwrap();
         let [address, peer] = free_addresses(2).try_into().unwrap();
         let log = File::create(dir.join("log")).unwrap();
         let [client_url, peer_url] = [&address, &peer].map(|address| format!("http://{address}"));
-        let process = Command::new("etcd")
+        let process = Command::new(program)
             .arg("--data-dir")
             .arg(dir.join("data"))
             .args(["--listen-client-urls", &client_url])
@@ -41,14 +44,8 @@ impl Etcd {
             .stdout(log.try_clone().unwrap())
             .stderr(log)
             .spawn();
-        match process {
-            Ok(process) => Some(Etcd { process, address }),
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                println!("skipped: etcd is not installed");
-                None
-            }
-            Err(error) => panic!("cannot start etcd: {error}"),
-        }
+        let process = process.expect("etcd can be started");
+        Some(Etcd { process, address })
     }
 
     /// Connects as soon as it listens.

@@ -10,7 +10,7 @@ use sisyphus::env::{Clock, raise_open_files};
 
 use crate::{
     robustness::write_through_all,
-    support::{Cluster, Launch},
+    support::{Cluster, Launch, needs},
 };
 
 /// The beginning of an HTTP/2 connection: the preface and empty settings (RFC 9113, section 3.4).
@@ -31,7 +31,10 @@ fn begin(address: &str, bytes: &[u8]) -> TcpStream {
 async fn idle_connections_never_take_the_files_that_a_node_needs() {
     const CONNECTIONS: usize = 1_000;
     if raise_open_files() < 3 * CONNECTIONS as u64 + 500 {
-        return eprintln!("skipped: this process may open too few files");
+        return needs::missing(
+            "this process may open too few files",
+            "raise the hard limit to 4096 or more (ulimit -Hn)",
+        );
     }
     let launch = Launch {
         prepare: "ulimit -n 1024".into(),

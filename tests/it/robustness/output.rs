@@ -9,7 +9,7 @@ use std::{
 
 use crate::{
     robustness::write_through_all,
-    support::{Cluster, Launch},
+    support::{Cluster, Launch, needs},
 };
 
 /// Maximum time of a graceful stop without requests that are executed.
@@ -17,6 +17,9 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_log_output_stops_nobody() {
+    if !needs::linux("/dev/full") {
+        return;
+    }
     let launch = Launch {
         arguments: vec!["--log".into(), "debug".into()],
         output: Some(PathBuf::from("/dev/full")),

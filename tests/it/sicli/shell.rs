@@ -11,7 +11,7 @@ use std::{
 
 use crate::{
     sicli::{output, with_input},
-    support::Cluster,
+    support::{Cluster, needs},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,6 +40,11 @@ async fn the_shell_executes_the_commands_of_a_pipe() {
     assert!(code == Some(0) && out.contains("--lease"), "{out}");
 }
 
+/// Returns true if [`on_terminal`] works here. Otherwise the test is skipped.
+fn has_terminal() -> bool {
+    needs::linux("the `script` of util-linux") && needs::tool(&needs::SCRIPT).is_some()
+}
+
 /// Returns a command line that executes a script on a terminal of its own, for a minute at most.
 fn on_terminal(script: &str, state: &Path) -> Command {
     let mut command = Command::new("timeout");
@@ -62,6 +67,9 @@ fn await_text(output: &mut impl Read, text: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shell_completes_commands_and_keeps_a_history_without_passwords() {
+    if !has_terminal() {
+        return;
+    }
     let cluster = Cluster::start("sicli-terminal", 1);
     cluster.leader().await;
     let (sicli, state) = (env!("CARGO_BIN_EXE_sicli"), cluster.dir().join("state"));
@@ -95,6 +103,9 @@ async fn the_shell_completes_commands_and_keeps_a_history_without_passwords() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_progress_bar_is_drawn_in_the_foreground_only() {
+    if !has_terminal() {
+        return;
+    }
     let cluster = Cluster::start("sicli-progress", 1);
     cluster.leader().await;
     let (sicli, address) = (env!("CARGO_BIN_EXE_sicli"), cluster.address(0));
@@ -130,19 +141,22 @@ async fn a_value_is_changed_in_an_editor_unless_another_client_was_faster() {
             .collect::<Vec<_>>()
     };
     assert_eq!(run(&["put", "greeting", "hello"]).0, Some(0));
-    // sed ends the last line, and the value had no newline.
-    let (code, out, error) = edit("sed -i -e s/hello/world/ -e '$a\\'");
+    let script = cluster.dir().join("editor");
+    let editor = format!("sh {}", script.display());
+    // The editor ends the last line, and the value had no newline.
+    let text = "text=$(sed s/hello/world/ \"$1\")\necho \"$text\" >\"$1\"\n";
+    fs::write(&script, text).unwrap();
+    let (code, out, error) = edit(&editor);
     assert_eq!(code, Some(0), "{error}");
     assert!(out.starts_with("stored at revision "), "{out}");
     assert_eq!(run(&["get", "greeting"]).1, "world");
     assert_eq!(edit("true").1, "not changed\n");
     assert_eq!(texts(), Vec::<String>::new());
 
-    let script = cluster.dir().join("editor");
     let (sicli, address) = (env!("CARGO_BIN_EXE_sicli"), cluster.address(0));
     let text = format!("{sicli} --endpoints {address} put greeting theirs\nprintf mine >\"$1\"\n");
     fs::write(&script, text).unwrap();
-    let (code, _, error) = edit(&format!("sh {}", script.display()));
+    let (code, _, error) = edit(&editor);
     assert_eq!(code, Some(1), "{error}");
     assert!(error.contains("another client") && error.contains("your text is in"));
     assert_eq!(run(&["get", "greeting"]).1, "theirs");
@@ -209,7 +223,8 @@ async fn nodes_report_their_figures_and_their_configuration() {
 
 #[test]
 fn a_shell_loads_the_completions() {
-    let script = "source <(\"$0\" completions bash) && complete -p sicli";
+    // The old bash of macOS cannot `source` a pipe.
+    let script = "eval \"$(\"$0\" completions bash)\" && complete -p sicli";
     let mut bash = Command::new("bash");
     let bash = bash.args(["-c", script, env!("CARGO_BIN_EXE_sicli")]);
     let (code, out, error) = output(bash.output().unwrap());

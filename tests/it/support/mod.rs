@@ -7,6 +7,8 @@
     reason = "the tests start processes and write files; not every test uses every function"
 )]
 
+pub mod needs;
+
 use std::{
     fs::{self, File},
     net::TcpListener,
@@ -166,17 +168,27 @@ impl Cluster {
 
     /// Memory of a running node in MiB.
     pub fn memory_mib(&self, at: usize) -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.process(at))).unwrap();
-        let line = status.lines().find(|line| line.starts_with("VmRSS:"));
-        let kib = line.unwrap().split_whitespace().nth(1).unwrap();
+        let process = self.process(at).to_string();
+        let text = match cfg!(target_os = "linux") {
+            // A small installation has no `ps`.
+            true => {
+                let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+                status.split_once("VmRSS:").unwrap().1.to_owned()
+            }
+            false => {
+                let ps = Command::new("ps")
+                    .args(["-o", "rss=", "-p", &process])
+                    .output();
+                String::from_utf8(ps.unwrap().stdout).unwrap()
+            }
+        };
+        let kib = text.split_whitespace().next().unwrap();
         kib.parse::<u64>().unwrap() >> 10
     }
 
     /// Sends a signal to a running node.
     pub fn signal(&self, at: usize, name: &str) {
-        let process = self.process(at).to_string();
-        let sent = Command::new("kill").args([name, &process]).status();
-        assert!(sent.unwrap().success());
+        signal(self.process(at), name);
     }
 
     /// Panics if a node has exited by itself.
@@ -405,6 +417,14 @@ impl Drop for Cluster {
             }
         }
     }
+}
+
+/// Sends a signal, such as `-TERM`, to a child process.
+pub fn signal(process: u32, name: &str) {
+    // The command of the shell, because a small installation has no program `kill`.
+    let script = format!("kill {name} {process}");
+    let sent = Command::new("sh").args(["-c", &script]).status();
+    assert!(sent.unwrap().success());
 }
 
 fn log_file(dir: &Path, id: usize) -> PathBuf {
