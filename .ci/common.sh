@@ -97,6 +97,13 @@ need_rust() {
   done
 }
 
+# need_test_tools: installs all that `cargo test` looks for, which tests/it/support/needs.rs lists.
+need_test_tools() {
+  need_rust
+  need_debian etcd=etcd-server etcdctl=etcd-client chromium,chromium-browser,google-chrome,chrome=chromium \
+    script=bsdutils mount tar gzip
+}
+
 # await COMMAND...: repeats a command until it succeeds, for a minute at most.
 await() {
   local deadline=$((SECONDS + 60))

@@ -18,7 +18,7 @@ pub struct Tool {
     names: &'static [&'static str],
     /// An argument with which a working installation exits successfully at once.
     probe: &'static str,
-    /// The package of Debian that contains it. `.ci/run` must install it.
+    /// The package of Debian that contains it. `.ci/common.sh` must install it.
     package: &'static str,
 }
 
