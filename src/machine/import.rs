@@ -12,8 +12,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 
 use super::{
-    AuthStore, ChangeEvent, GrantedLease, ImportedUsers, Machine, MachineError, Members, Refusal,
-    VERSION,
+    AuthStore, CarriedState, ChangeEvent, GrantedLease, ImportedUsers, Machine, MachineError,
+    Members, Refusal, VERSION,
     cursor::{Change, Cursor, TxnOverlay},
     state::FIRST_REVISION,
     write_batch::{put_change, put_place},
@@ -21,7 +21,7 @@ use super::{
 use crate::{
     config::Limits,
     env::Disk,
-    lsm::Batch,
+    lsm::{Batch, Db},
     machine::KeyRange,
     raft::{Base, Membership},
     types::{LogPosition, Revision},
@@ -135,6 +135,23 @@ impl StateImport {
             membership,
         };
         Ok((base, keys, revision))
+    }
+
+    /// Completes the state, durably, as that of a node of release 0.1. Returns the number of keys.
+    #[doc(hidden)]
+    pub async fn finish_carried_over(mut self, state: &CarriedState) -> Result<u64, MachineError> {
+        self.write().await?;
+        let machine = &mut self.machine;
+        machine.state = state.to_state();
+        machine.freeze().await?;
+        machine.db.flush().await?;
+        machine.count_keys().await
+    }
+
+    /// Returns the storage engine, so that its background work can be observed.
+    #[doc(hidden)]
+    pub fn engine(&self) -> Db {
+        self.machine.db.clone()
     }
 
     async fn write(&mut self) -> Result<(), MachineError> {

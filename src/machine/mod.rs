@@ -103,6 +103,7 @@ mod apply;
 mod audit;
 mod auth;
 mod bounds;
+mod carried_over;
 mod chunk;
 mod command;
 mod compact;
@@ -153,12 +154,16 @@ pub use auth::{
     Access, AuthChange, AuthError, AuthStore, AuthenticatedUser, Caller, ImportedUsers, Permission,
     ROOT, User,
 };
+#[doc(hidden)]
+pub use carried_over::{CarriedSession, CarriedState};
 pub use chunk::ChunkReader;
 pub use command::{
     Command, Compare, KeyRange, KeyValue, Op, OpResult, Outcome, Page, Query, RangeEnd, Refusal,
     Relation, Reply, Request, TXN_DEPTH_MAX, Target, Txn, decode_outcome, encode_outcome,
     members_of_command, stores_values, version_of_command,
 };
+#[doc(hidden)]
+pub use command::{carry_over, is_carried_over};
 pub use error::{MachineError, QueryError};
 pub use events::{ChangeEvent, EventPage};
 pub use import::StateImport;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Install, Machine, MachineError, Members};
+use super::{Install, Machine, MachineError, Members, is_carried_over};
 use crate::{
     config::Limits,
     env::Disk,
@@ -90,6 +90,9 @@ impl RestoredState {
     pub async fn apply(&mut self, entry: &Entry) -> Result<(), MachineError> {
         let machine = &mut self.machine;
         match &entry.payload {
+            Payload::Command { data, .. } if is_carried_over(data) => {
+                drop(machine.apply_carried_over(entry.at, data).await?);
+            }
             Payload::Command { log_time_ms, data } => {
                 drop(machine.apply(entry.at, *log_time_ms, data).await?);
             }

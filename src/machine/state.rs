@@ -65,9 +65,15 @@ impl State {
     /// does not follow the last one.
     pub fn advance(&mut self, at: LogPosition, log_time_ms: u64, data: &[u8], outcome: &[u8]) {
         self.assert_next(at);
+        // Membership entries of release 0.1 have no mark of their own, and must not begin the chain (`carried_over`).
+        let stays_carried = outcome.is_empty() && self.hash == carried_hash(self.applied);
         self.applied = at;
         // A new leader may stamp less than its predecessor did. Time does not run backwards for that.
         self.log_time_ms = self.log_time_ms.max(log_time_ms);
+        if stays_carried {
+            self.hash = carried_hash(at);
+            return;
+        }
         // The outcome is in the chain because the log alone is what Raft agrees on already: a
         // replica whose *store* differs shows itself with the first answer that depends on it.
         let hash = mix(mix(mix(self.hash, at.term), at.index), log_time_ms);
@@ -100,6 +106,12 @@ impl State {
             self.applied
         );
     }
+}
+
+/// Returns the hash after an entry of release 0.1. It depends on the position alone, because the members of a migrated
+/// cluster have no common chain.
+pub(super) fn carried_hash(at: LogPosition) -> u64 {
+    mix(mix(u64::from_le_bytes(*b"format 1"), at.term), at.index)
 }
 
 /// One step of the chain: for each word a bijection of the hash, for each hash one of the words, so

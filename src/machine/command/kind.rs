@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{Command, FLAG_CLUSTER, FLAG_USER, Request};
 use crate::{
     cluster::Members,
-    codec::DecodeError,
+    codec::{DecodeError, Decoder},
     machine::{CALLERS_VERSION, TEST_VERSION},
 };
 
@@ -20,6 +20,8 @@ pub(super) const LEASE_REVOKE: u8 = 7;
 pub(super) const LEASE_CHECKPOINT: u8 = 8;
 pub(super) const AUTH: u8 = 9;
 pub(super) const ALARM: u8 = 10;
+/// An entry of release 0.1: a whole command follows, or nothing for a no-op. It is never proposed.
+const CARRIED_OVER: u8 = 11;
 pub(super) const TEST: u8 = 255;
 
 /// Returns the cluster version that introduced the kind and the header of an encoded command, or `None` if this software
@@ -54,10 +56,11 @@ pub fn stores_values(data: &Bytes) -> bool {
 
 /// Returns the list of members in an encoded command, or `None` if it is of another kind.
 pub fn members_of_command(data: &Bytes) -> Option<Result<Members, DecodeError>> {
-    if data.first() != Some(&MEMBERS) {
+    let begin = usize::from(is_carried_over(data));
+    if data.get(begin) != Some(&MEMBERS) {
         return None;
     }
-    match Command::decode(data.clone()) {
+    match Command::decode(data.slice(begin..)) {
         Ok(Command {
             request: Request::Members(members),
             ..
@@ -65,4 +68,26 @@ pub fn members_of_command(data: &Bytes) -> Option<Result<Members, DecodeError>> 
         Ok(_) => None,
         Err(error) => Some(Err(error)),
     }
+}
+
+/// Encodes a command of release 0.1, or its no-op, as the data of an entry.
+pub fn carry_over(command: Option<&Command>) -> Bytes {
+    let encoded = command.map(Command::encode).unwrap_or_default();
+    [&[CARRIED_OVER][..], &encoded].concat().into()
+}
+
+/// Returns true if the data of an entry is the result of [`carry_over`].
+pub fn is_carried_over(data: &[u8]) -> bool {
+    data.first() == Some(&CARRIED_OVER)
+}
+
+/// Decodes the result of [`carry_over`].
+pub fn carried_command(data: &Bytes) -> Result<Option<Command>, DecodeError> {
+    let mut input = Decoder::new(data.clone());
+    if input.u8("the kind of a command")? != CARRIED_OVER {
+        return Err(input.error("a command that was not carried over"));
+    }
+    let has_command = input.remaining() > 0;
+    let command = has_command.then(|| Command::decode(data.slice(1..)));
+    command.transpose()
 }

@@ -15,6 +15,7 @@
 //! ```text
 //! command   kind u8 | flags u8 (1: id, 2: user, 4: cluster) | [client u64 | sequence varint | session start varint]
 //!           | [user name bytes | as of varint] | request
+//!           11 u8 | [command]                                                        carried over from release 0.1
 //! request   kind 1: txn   2: members   3: revision varint   4: version varint   255: number varint
 //!           5: txn with elements marked *   6: lease u64 | seconds varint   7: lease u64
 //!           8: (lease u64 | remaining seconds varint)*   9: change of users   10: member varint | flags u8 (1: active)
@@ -55,7 +56,10 @@ mod tests;
 mod types;
 
 pub use decode::TXN_DEPTH_MAX;
-pub use kind::{members_of_command, stores_values, version_of_command};
+pub use kind::{
+    carried_command, carry_over, is_carried_over, members_of_command, stores_values,
+    version_of_command,
+};
 pub use outcome::{decode_outcome, encode_outcome};
 pub use refusal::{Outcome, Refusal};
 pub use types::{

@@ -12,7 +12,7 @@ use crate::{
         Disk, rare,
         task::{Receiver, Sender, Tasks, oneshot, watch},
     },
-    machine::{Machine, MachineError, Snapshot, members_of_command},
+    machine::{Machine, MachineError, Snapshot, is_carried_over, members_of_command},
     node::{
         Event, Failure, StartError,
         data_dir::{quarantine, removal, replacement},
@@ -217,6 +217,9 @@ impl Applier {
         let nothing = Bytes::new();
         let (at, machine) = (entry.at, &mut self.machine);
         let (data, outcome) = match &entry.payload {
+            Payload::Command { data, .. } if is_carried_over(data) => {
+                (data, machine.apply_carried_over(at, data).await?)
+            }
             Payload::Command { log_time_ms, data } => {
                 (data, machine.apply(at, *log_time_ms, data).await?)
             }
