@@ -39,6 +39,7 @@ pub mod platform;
 mod process_usage;
 pub mod rare;
 mod rate;
+mod read_only_disk;
 pub mod simulator;
 pub mod task;
 mod time;
@@ -62,3 +63,5 @@ pub use os_resources::{raise_open_files, read_file};
 pub use overlay::Overlay;
 pub use process_usage::ProcessUsage;
 pub use rate::{RateLimiter, TokenBucket};
+#[doc(hidden)]
+pub use read_only_disk::{ReadOnlyDisk, resolve_path};

@@ -29,10 +29,9 @@ pub enum LsmError {
         /// The manifest's file.
         manifest: String,
     },
-    /// A file was written by another version of this software. Use that version.
-    #[error(
-        "{file} has format version {found}, this software reads version {supported}: use the version that wrote it"
-    )]
+    /// A file was written by another version of this software. Use that version, or migrate the
+    /// directory.
+    #[error("{file} has format version {found}, this software reads version {supported}: {remedy}", remedy = remedy(*.found))]
     Version {
         /// The file.
         file: String,
@@ -74,6 +73,17 @@ pub enum LsmError {
 
 /// The result of an operation of the engine.
 pub(crate) type Result<T> = std::result::Result<T, LsmError>;
+
+/// Returns the remedy for a file of another format version.
+fn remedy(version: u32) -> &'static str {
+    match version {
+        1 => {
+            "release 0.1 wrote it; for a store, run `sisyphus migrate --from DIR --to NEW_DIR` on the directory \
+             that contains `tables` and `log`, or call `sisyphus::migration::migrate`"
+        }
+        _ => "use the version that wrote it",
+    }
+}
 
 impl LsmError {
     /// Returns true if a file is missing or does not contain what was written to it.

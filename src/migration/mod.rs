@@ -1,4 +1,6 @@
-//! Moving from etcd: the data of an etcd becomes that of a new cluster.
+//! Moving from etcd, whose data becomes that of a new cluster, and from release 0.1.
+//!
+//! [`migrate`] converts a directory of release 0.1; `format1` documents it. The rest of this page is about etcd.
 //!
 //! [`import()`] reads a snapshot file of an etcd, a bbolt database ([`bbolt`]), and writes a data directory on which a node
 //! starts. Every founder of the cluster does so, from the same file. Revisions continue where those of etcd ended, and all
@@ -34,6 +36,7 @@
 
 mod bbolt;
 mod error;
+mod format1;
 mod import;
 mod records;
 mod snapshot_file;
@@ -43,4 +46,6 @@ mod users;
 
 pub use bbolt::BboltError;
 pub use error::ImportError;
+pub(crate) use format1::migrate_with_progress;
+pub use format1::{MigrateError, Migrated, migrate};
 pub use import::{ImportSource, ImportSummary, import};

@@ -93,10 +93,10 @@ pub enum StartError {
          a backup if there is none"
     )]
     WrongSurvivor(String),
-    /// An import or a restore into the data directory was interrupted.
+    /// An import, a restore or a migration into the data directory was interrupted.
     #[error(
-        "an import or a restore into the data directory did not complete: repeat `sisyphus import` or \
-         `sicli backup restore`"
+        "an import, a restore or a migration into the data directory did not complete: repeat `sisyphus import`, \
+         `sicli backup restore` or `sisyphus migrate`"
     )]
     UnfinishedImport,
     /// An import or a restore needs an empty data directory.

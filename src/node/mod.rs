@@ -89,6 +89,8 @@ use sisyphus_raft as raft;
 use sisyphus_wal as wal;
 use sisyphus_wire as rpc;
 
+#[doc(hidden)]
+pub use data_dir::identity::write_identity;
 pub use data_dir::{
     LOG_DIR,
     force_new_cluster::{Recovery, force_new_cluster},

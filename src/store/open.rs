@@ -1,6 +1,9 @@
 //! Opening a store: the engine is opened, and the log is replayed from where it is flushed.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::{
+    io::ErrorKind,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use super::{
     batch::{Mutations, check},
@@ -14,7 +17,7 @@ use super::{
 };
 use crate::{
     codec::DecodeError,
-    env::{Disk, task::Tasks},
+    env::{Disk, DiskError, task::Tasks},
     lsm::{Db, LsmError, Seq, names},
     wal::{LocatedRecord, RetiredFiles, SegmentId, Wal, WalError},
 };
@@ -24,6 +27,9 @@ const TABLES: &str = "tables";
 
 /// The directory of the log.
 const LOG: &str = "log";
+
+/// The file that marks an unfinished migration from release 0.1 (`migration/format1/target`).
+const MIGRATION_MARK: &str = "MIGRATING";
 
 /// The longest segment, in sizes of a memtable. A segment ends with its memtable; one that is
 /// longer ends its memtable.
@@ -35,6 +41,7 @@ pub(super) async fn open(
     dir: &str,
     options: StoreOptions,
 ) -> Result<StoreInner> {
+    refuse_unfinished_migration(disk.as_ref(), dir).await?;
     let (tables, log_dir) = (names::path(dir, TABLES), names::path(dir, LOG));
     let segment_bytes = (options.engine.memtable_bytes).saturating_mul(SEGMENT_PER_MEMTABLE);
     let db = Db::open(Arc::clone(&disk), &tables, options.engine.clone()).await?;
@@ -67,6 +74,18 @@ pub(super) async fn open(
         db,
         _tasks: tasks,
     })
+}
+
+/// Checks that the directory is not the result of an interrupted migration, which may lack any of its writes.
+async fn refuse_unfinished_migration(disk: &dyn Disk, dir: &str) -> Result<()> {
+    let mark = names::path(dir, MIGRATION_MARK);
+    let reason = "a migration into this directory did not complete: repeat `sisyphus migrate`";
+    let error = match disk.open(&mark).await {
+        Err(error) if error.kind == ErrorKind::NotFound => return Ok(()),
+        Err(error) => error,
+        Ok(_) => DiskError::because("open", &mark, ErrorKind::InvalidData, reason),
+    };
+    Err(LsmError::Disk(error).into())
 }
 
 /// The replay of the log into memory.

@@ -6,6 +6,7 @@ mod backups;
 mod cluster;
 mod end_to_end;
 mod etcd;
+mod format1;
 mod full_disk;
 mod kube;
 mod peers;

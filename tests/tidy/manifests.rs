@@ -5,12 +5,13 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 35] = [
+const PRODUCTION_ONLY: [&str; 37] = [
     "async-trait",
     "axum",
     "bcrypt",
     "clap",
     "clap_complete",
+    "crc32c",
     "h2",
     "hdrhistogram",
     "http-body-util",
@@ -20,6 +21,7 @@ const PRODUCTION_ONLY: [&str; 35] = [
     "hyper-util",
     "indicatif",
     "jsonwebtoken",
+    "lz4_flex",
     "mimalloc",
     "object_store",
     "prometheus-client",

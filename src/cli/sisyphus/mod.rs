@@ -2,6 +2,7 @@
 //!
 //! `serve` runs one node of a cluster. `dev` runs a whole cluster in one process, for development.
 //! `import` founds a cluster with the data of an etcd.
+//! `migrate` converts a directory of release 0.1.
 //! `force-new-cluster` restores service from one survivor after permanent loss of the majority.
 //!
 //! The addresses that a node listens on go to standard output, its log to standard error. SIGTERM and
@@ -15,6 +16,7 @@ mod dev;
 mod flags;
 mod force_new_cluster;
 mod import;
+mod migrate;
 mod run;
 mod serve;
 mod tls_flags;
@@ -28,7 +30,10 @@ use clap::{Parser, Subcommand};
 
 pub(in crate::cli) use self::serve::ConfigSource;
 use crate::{
-    config::ConfigError, env::end_log_output, migration::ImportError, service::StartError,
+    config::ConfigError,
+    env::end_log_output,
+    migration::{ImportError, MigrateError},
+    service::StartError,
 };
 
 /// A distributed, strongly consistent key-value store
@@ -50,6 +55,10 @@ enum ServerCommand {
     /// Reads a snapshot file and writes the data directory of this node. To be repeated on every member, with the
     /// same file and the flags of `serve`, before the first of them starts.
     Import(Box<import::Import>),
+    /// Convert a directory of release 0.1 into a new one
+    ///
+    /// Stop all members first, and repeat it on each of them. The old directory is not changed.
+    Migrate(migrate::Migrate),
     /// Make this node the only member after permanent loss of the majority
     ForceNewCluster(Box<force_new_cluster::ForceNewCluster>),
     /// Run a local cluster in one process, for development
@@ -63,6 +72,8 @@ pub(in crate::cli) enum ProgramError {
     Start(#[from] StartError),
     #[error(transparent)]
     Import(#[from] ImportError),
+    #[error(transparent)]
+    Migrate(#[from] MigrateError),
     #[error("node {node} has failed: {reason}")]
     Failed { node: u64, reason: String },
     #[error("cannot {what}: {error}")]
@@ -85,6 +96,7 @@ pub fn main() -> ExitCode {
     let ended = match arguments.command {
         ServerCommand::Serve(serve) => run::block_on(serve.run()),
         ServerCommand::Import(import) => run::block_on_all_cores(import.run()),
+        ServerCommand::Migrate(migrate) => run::block_on_all_cores(migrate.run()),
         ServerCommand::ForceNewCluster(command) => run::block_on(command.run()),
         ServerCommand::Dev(dev) => run::block_on(dev.run()),
     };

@@ -101,13 +101,22 @@ pub enum IdentityError {
         error: DecodeError,
     },
     /// The identity has an unknown format version.
-    #[error(
-        "{FILE} has format version {0}, this program reads version {VERSION}: run the program that wrote it, or give this one a new, empty `data_dir`"
-    )]
+    #[error("{FILE} has format version {0}, this program reads version {VERSION}: {remedy}", remedy = remedy(*.0))]
     Version(u32),
     /// The disk returned an error.
     #[error(transparent)]
     Disk(#[from] DiskError),
+}
+
+/// Returns the remedy for a directory of another format version.
+fn remedy(version: u32) -> &'static str {
+    match version {
+        VERSION_CRC32C => {
+            "release 0.1 wrote it; stop all members, run `sisyphus migrate --from DATA_DIR --to NEW_DIR` on each, and \
+             start them with `--data-dir NEW_DIR`"
+        }
+        _ => "run the program that wrote it, or give this one a new, empty `data_dir`",
+    }
 }
 
 /// Returns the owner of the data directory, or `None` if it is empty. An empty directory is durably empty
@@ -176,6 +185,12 @@ pub async fn claim(
 pub async fn confirm(disk: &dyn Disk) -> Result<(), DiskError> {
     disk.rename(PREPARED, FILE).await?;
     disk.sync_dir("").await
+}
+
+/// Records, durably, the owner of a data directory whose other files are complete.
+pub async fn write_identity(disk: &dyn Disk, identity: &Identity) -> Result<(), IdentityError> {
+    write(disk, identity).await?;
+    Ok(confirm(disk).await?)
 }
 
 fn check(found: Identity, wanted: Identity) -> Result<(), IdentityError> {
@@ -390,7 +405,7 @@ mod tests {
         file.write_at(8, &1_u32.to_le_bytes()).await.unwrap();
         let error = claim_as(&disk, me()).await.unwrap_err().to_string();
         assert!(
-            error.contains("format version 1") && error.contains("empty `data_dir`"),
+            error.contains("format version 1") && error.contains("`sisyphus migrate --from"),
             "{error}"
         );
     }

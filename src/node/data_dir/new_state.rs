@@ -25,6 +25,9 @@ use crate::{
 /// The file that marks an unfinished state.
 const MARK: &str = "IMPORTING";
 
+/// The file that marks an unfinished migration from release 0.1 (`migration/format1/target`).
+const MIGRATION_MARK: &str = "MIGRATING";
+
 /// The shard that receives the data.
 const SHARD: ShardId = SHARDS[0];
 
@@ -34,10 +37,12 @@ pub(super) struct NewDataDir {
     config: NodeConfig,
 }
 
-/// Returns the error of a node that cannot use its data directory. The mark is a foreign file for nodes.
+/// Returns the error of a node that cannot use its data directory. The marks are foreign files for nodes.
 pub(super) fn explain(error: IdentityError) -> StartError {
     match error {
-        IdentityError::Foreign(name) if name == MARK => StartError::UnfinishedImport,
+        IdentityError::Foreign(name) if name == MARK || name == MIGRATION_MARK => {
+            StartError::UnfinishedImport
+        }
         other => other.into(),
     }
 }

@@ -39,7 +39,9 @@ impl Kept {
     fn all(test: &str) -> Vec<Kept> {
         let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
         let entries = fs::read_dir(data).unwrap().map(|entry| entry.unwrap());
-        let releases = entries.filter(|entry| entry.path().is_dir());
+        // The files of 0.1 need a migration, which `format1` tests.
+        let releases =
+            entries.filter(|entry| entry.path().is_dir() && entry.file_name() != "0.1.0");
         let releases = releases.map(|entry| {
             let version = entry.file_name().into_string().unwrap();
             let dir =
