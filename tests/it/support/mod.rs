@@ -8,10 +8,10 @@
 )]
 
 pub mod needs;
+mod shared;
 
 use std::{
     fs::{self, File},
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
@@ -22,6 +22,8 @@ use sisyphus::{
     env::{Clock, machine_rng},
     rpc::proto::etcdserverpb::StatusResponse,
 };
+
+pub use self::shared::free_addresses;
 
 /// Timeout of every step; long enough for a loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -101,6 +103,7 @@ impl Cluster {
 
     /// Reserves addresses for `size` nodes without starting them.
     pub fn reserve(name: &str, size: usize) -> Cluster {
+        shared::await_turn();
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         let _ = fs::remove_dir_all(&dir);
         fs::create_dir_all(&dir).unwrap();
@@ -429,22 +432,4 @@ pub fn signal(process: u32, name: &str) {
 
 fn log_file(dir: &Path, id: usize) -> PathBuf {
     dir.join(format!("node-{id}.log"))
-}
-
-/// Ports below the ephemeral range. The system does not assign them to outgoing connections before the server
-/// binds them or while a killed server is down.
-const PORTS: std::ops::RangeInclusive<u64> = 10_000..=32_000;
-
-/// Returns unused loopback addresses. All are bound at the same time, so they differ.
-pub fn free_addresses(count: usize) -> Vec<String> {
-    let mut rng = machine_rng();
-    let mut listeners = Vec::new();
-    while listeners.len() < count {
-        let port = rng.between(*PORTS.start(), *PORTS.end());
-        listeners.extend(TcpListener::bind(("127.0.0.1", port as u16)));
-    }
-    let addresses = listeners.iter().map(TcpListener::local_addr);
-    addresses
-        .map(|address| address.unwrap().to_string())
-        .collect()
 }

@@ -1,0 +1,53 @@
+//! The resources of the machine that concurrent tests share: ports, and the disk.
+
+use std::net::TcpListener;
+
+use parking_lot::{Condvar, Mutex};
+use sisyphus::env::machine_rng;
+
+/// The most tests with clusters at a time. More cores bring no further disk, and slow syncs cause elections.
+const TURNS_MAX: usize = 4;
+
+static TURNS: Mutex<usize> = Mutex::new(0);
+static TURN_ENDED: Condvar = Condvar::new();
+
+/// The permission of a test to run clusters.
+struct Turn;
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        *TURNS.lock() -= 1;
+        TURN_ENDED.notify_one();
+    }
+}
+
+/// Waits until this test may run clusters. Its turn ends with its thread, so a second cluster never waits for the first.
+pub fn await_turn() {
+    thread_local! {
+        static TURN: Turn = {
+            let mut turns = TURNS.lock();
+            TURN_ENDED.wait_while(&mut turns, |turns| *turns == TURNS_MAX);
+            *turns += 1;
+            Turn
+        };
+    }
+    TURN.with(|_| {});
+}
+
+/// Ports below the ephemeral range. The system does not assign them to outgoing connections before the server
+/// binds them or while a killed server is down.
+const PORTS: std::ops::RangeInclusive<u64> = 10_000..=32_000;
+
+/// Returns unused loopback addresses. All are bound at the same time, so they differ.
+pub fn free_addresses(count: usize) -> Vec<String> {
+    let mut rng = machine_rng();
+    let mut listeners = Vec::new();
+    while listeners.len() < count {
+        let port = rng.between(*PORTS.start(), *PORTS.end());
+        listeners.extend(TcpListener::bind(("127.0.0.1", port as u16)));
+    }
+    let addresses = listeners.iter().map(TcpListener::local_addr);
+    addresses
+        .map(|address| address.unwrap().to_string())
+        .collect()
+}
