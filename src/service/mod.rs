@@ -69,7 +69,13 @@ pub use listen::{Addresses, Listeners};
 pub use membership_sync::{MembershipSync, cluster_view, load_members, node_config};
 #[cfg(not(feature = "simulated"))]
 pub use ports::RESERVED_FILES;
-pub use request::write_identity;
+pub use request::{request_id, write_identity};
 #[cfg(not(feature = "simulated"))]
 pub use server::{Server, has_started};
 pub use start_error::StartError;
+
+// The names of release 0.1.
+pub use self::{
+    LocalMember as Entry, MembershipSync as Presence, cluster_view as me,
+    load_members as recall_members, node_config as settings,
+};

@@ -1,6 +1,6 @@
 //! XO, exactly once (Raft §8; thesis §6.3): an acknowledged write is in the history once, at the revision and
 //! with the result that the client received, however often it was sent. A write that was reported as not done
-//! is not in the history. No write is there twice.
+//! is not in the history. No write is there twice, and no command has a later start of its session than the client sent.
 //!
 //! The history is the [`ReferenceStore`]: the applied commands under the rules of sessions. AUD checks that the
 //! stores equal it.
@@ -35,6 +35,7 @@ impl ExactlyOnce {
         txn: &Txn,
         reply: &Reply,
     ) -> OracleResult {
+        check_start(reference, exchange)?;
         let came_to = match expected(reference, exchange.id, txn, reply) {
             Ok(expected) if expected == *reply => return Ok(()),
             Ok(expected) => format!("but the result is `{}`", describe_reply(&expected)),
@@ -75,6 +76,25 @@ impl ExactlyOnce {
             ))),
             None => Ok(()),
         }
+    }
+}
+
+/// Checks that no server has moved the start of a session. That would let a late retry pass as a new request, which
+/// needs an eviction between two attempts and is too rare to wait for.
+fn check_start(reference: &ReferenceStore, exchange: &Exchange<'_>) -> OracleResult {
+    let Some(request) = exchange.id else {
+        return Ok(());
+    };
+    let (sent, logged) = (
+        exchange.session_start,
+        reference.session_start(request.client),
+    );
+    match logged <= sent {
+        true => Ok(()),
+        false => Err(violation(format!(
+            "the session of request {} starts at {sent}, but one of its commands says {logged}",
+            request_name(request)
+        ))),
     }
 }
 
@@ -119,7 +139,10 @@ fn violation(what: String) -> Violation {
 
 #[cfg(test)]
 mod tests {
-    use sisyphus::{machine::OpResult, types::NodeId};
+    use sisyphus::{
+        machine::{Command, OpResult, Request},
+        types::{LogPosition, NodeId},
+    };
 
     use super::*;
     use sisyphus_sim_core::oracle::exchange::{ClientReply, ClientRequest, NodeProgress};
@@ -134,6 +157,7 @@ mod tests {
         let exchange = Exchange {
             request: &client_request,
             id: request,
+            session_start: 0,
             reply: &client_reply,
             node: NodeId(1),
             progress: NodeProgress::default(),
@@ -161,6 +185,26 @@ mod tests {
             !passes(&truth, request(2), put("k", "c"), reply(4)),
             "never"
         );
+    }
+
+    #[test]
+    fn a_command_with_a_later_start_than_its_client_sent_is_a_violation() {
+        for (session_start, is_correct) in [(0, true), (1, false)] {
+            let mut truth = truth(&[(None, put("k", "a"))]);
+            let command = Command {
+                id: request(1),
+                session_start,
+                ..Command::anonymous(Request::Txn(put("k", "b")))
+            };
+            let at = LogPosition { term: 1, index: 2 };
+            truth.apply(at, &command.encode()).unwrap();
+            let reply = Reply {
+                revision: 3,
+                succeeded: true,
+                results: vec![OpResult::Put(None)],
+            };
+            assert_eq!(passes(&truth, request(1), put("k", "b"), reply), is_correct);
+        }
     }
 
     #[test]

@@ -101,6 +101,7 @@ mod tests {
         let exchange = Exchange {
             request: &request,
             id: None,
+            session_start: 0,
             reply: &reply,
             node: NodeId(1),
             progress,

@@ -20,10 +20,11 @@ const DEFAULTS: [(&str, u64); 6] = [
 ];
 
 /// Features of a run that are off by default.
-const FLAGS: [&str; 5] = [
+const FLAGS: [&str; 6] = [
     "/buggify",
     "/small_engine",
     "/users",
+    "/workload/omitted_starts",
     "/workload/short_sessions",
     "/workload/varied",
 ];

@@ -24,6 +24,7 @@ use crate::{
     machine::{AuthError, Refusal},
     node::RequestError,
     rpc::etcd::{InvalidRequest, not_done, with_reason},
+    service::request::expired_session_help,
 };
 
 /// Converts an error of the gateway.
@@ -161,7 +162,10 @@ fn of_refusal(refusal: &Refusal) -> Status {
         Refusal::Auth(error) => of_auth(*error),
         Refusal::NoSpace => not_done(Status::resource_exhausted(text())),
         Refusal::VersionTooLow { .. } => not_done(Status::failed_precondition(text())),
-        Refusal::StaleRequest(_) | Refusal::SessionExpired(_) | Refusal::ReplyNotKept { .. } => {
+        Refusal::SessionExpired(_) => {
+            Status::failed_precondition(format!("{}; {}", text(), expired_session_help()))
+        }
+        Refusal::StaleRequest(_) | Refusal::ReplyNotKept { .. } => {
             Status::failed_precondition(text())
         }
     }
@@ -235,6 +239,19 @@ mod tests {
         for (status, code, message) in cases {
             assert_eq!((status.code(), status.message()), (code, message));
             assert!(is_not_done(&status), "{message}");
+        }
+    }
+
+    #[test]
+    fn the_refusal_of_an_unknown_session_names_cause_and_remedy() {
+        let id = RequestId {
+            client: 1,
+            sequence: 1,
+        };
+        let status = of_request(Refusal::SessionExpired(id).into());
+        assert_eq!(status.code(), tonic::Code::FailedPrecondition);
+        for part in ["forgotten", "sisyphus-session-start", "raftIndex"] {
+            assert!(status.message().contains(part), "{status}");
         }
     }
 

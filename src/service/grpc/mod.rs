@@ -6,9 +6,9 @@
 //! `errors`. The same code runs in the simulation, where clients call it through madsim's gRPC.
 //!
 //! There are two extensions to etcd's protocol:
-//! * a write with the metadata [`CLIENT_ID`](crate::rpc::etcd::CLIENT_ID),
-//!   [`SEQUENCE`](crate::rpc::etcd::SEQUENCE) and [`SESSION_START`](crate::rpc::etcd::SESSION_START) is applied
-//!   exactly once;
+//! * a write with the metadata [`CLIENT_ID`](crate::rpc::etcd::CLIENT_ID) and
+//!   [`SEQUENCE`](crate::rpc::etcd::SEQUENCE) is applied exactly once; after the first eviction of a session, a new
+//!   client also needs [`SESSION_START`](crate::rpc::etcd::SESSION_START);
 //! * an error is marked if the request certainly had no effect
 //!   ([`is_not_done`](crate::rpc::etcd::is_not_done)).
 
@@ -45,3 +45,6 @@ pub use maintenance::MaintenanceService;
 pub use watch::WatchService;
 pub use watch_pace::WatchStreams;
 pub use watch_session::WatchSession;
+
+// The name of release 0.1.
+pub use self::Frontend as Face;

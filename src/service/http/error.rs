@@ -7,7 +7,7 @@ use axum::{
 };
 use serde_json::json;
 
-use crate::node::RequestError;
+use crate::{node::RequestError, service::request::expired_session_help};
 
 /// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +76,13 @@ impl From<RequestError> for HttpError {
             RequestError::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
             RequestError::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        HttpError::new(status, error.to_string())
+        let text = match error {
+            RequestError::Refused(SessionExpired(_)) => {
+                format!("{error}; {}", expired_session_help())
+            }
+            _ => error.to_string(),
+        };
+        HttpError::new(status, text)
     }
 }
 
@@ -133,5 +139,18 @@ mod tests {
             outcome(Refusal::DuplicateKey("k".into()).into()),
             "not done"
         );
+    }
+
+    #[test]
+    fn the_refusal_of_an_unknown_session_names_cause_and_remedy() {
+        let id = RequestId {
+            client: 1,
+            sequence: 1,
+        };
+        let refusal = HttpError::from(RequestError::from(Refusal::SessionExpired(id)));
+        assert_eq!(refusal.status, StatusCode::CONFLICT);
+        for part in ["forgotten", "sisyphus-session-start", "/v1/status"] {
+            assert!(refusal.error.contains(part), "{}", refusal.error);
+        }
     }
 }

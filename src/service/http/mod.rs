@@ -25,8 +25,8 @@
 //! maximum staleness in `sisyphus-behind-entries` and `sisyphus-leader-heard-ms`.
 //!
 //! **Timeouts and retries.** `sisyphus-timeout-ms` sets the timeout of a request. A write with
-//! `sisyphus-client-id`, `sisyphus-sequence` and `sisyphus-session-start` is applied exactly once, even if it is
-//! retried. The error for a request without the last one contains the value to begin with.
+//! `sisyphus-client-id` and `sisyphus-sequence` is applied exactly once, even if it is retried. Once the cluster has
+//! evicted a session, a new client also needs `sisyphus-session-start`.
 //!
 //! **Users.** If clients must authenticate, requests for keys carry `Authorization: Basic` with name and password, or
 //! `Authorization: Bearer` with a token of `/v3/auth/authenticate`.

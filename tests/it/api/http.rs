@@ -219,15 +219,12 @@ async fn a_write_with_an_identity_is_applied_once() {
     let node = SingleNode::start().await;
     let to = node.addresses.client;
     let [client, sequence] = ["sisyphus-client-id: 7", "sisyphus-sequence: 1"];
-    let incomplete = send(to, "PUT /v1/kv/k", &[client, sequence], b"v").await;
+    let incomplete = send(to, "PUT /v1/kv/k", &[client], b"v").await;
     assert_eq!(incomplete.status, 400);
     assert_eq!(incomplete.json()["outcome"], "not done");
-    // The error contains the value to begin with.
-    let text = incomplete.text();
-    let start = text
-        .split_whitespace()
-        .find_map(|word| word.parse::<u64>().ok());
-    let start = format!("sisyphus-session-start: {}", start.expect("a number"));
+    let status = get(to, "/v1/status").await.json();
+    let start = &status["status"]["shards"][0]["commit"];
+    let start = format!("sisyphus-session-start: {}", start.as_u64().unwrap());
     let identity = [client, sequence, &start];
     let first = send(to, "PUT /v1/kv/k", &identity, b"v").await;
     let again = send(to, "PUT /v1/kv/k", &identity, b"v").await;

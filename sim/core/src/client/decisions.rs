@@ -88,6 +88,11 @@ impl Decisions {
         self.workload.varied && self.rng(HABIT, 3).chance(0.5)
     }
 
+    /// Returns whether the client begins without sending the start of its sessions.
+    pub fn omits_start(&self) -> bool {
+        self.workload.omitted_starts && self.rng(HABIT, 4).chance(0.5)
+    }
+
     /// Returns whether the client only reads. Such a client never waits for a commit, so it is the first to
     /// detect a node with an old state.
     fn is_reader(&self) -> bool {

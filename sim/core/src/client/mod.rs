@@ -65,6 +65,8 @@ pub(crate) struct SimClient {
     session: Option<RequestId>,
     /// The start of the session; `None` before its first request.
     session_start: Option<Index>,
+    /// True while the client sends no start, which equals start 0.
+    omits_start: bool,
     /// The number of sessions so far.
     sessions: u64,
 }
@@ -74,6 +76,7 @@ impl SimClient {
         let decisions = Decisions::new(&world.plan, world.seed.clone(), number);
         let mut client = SimClient {
             sender: RequestSender::new(&world.plan),
+            omits_start: decisions.omits_start(),
             decisions,
             session: None,
             session_start: None,
@@ -179,6 +182,7 @@ impl SimClient {
                 // The session cannot report the result of the request any more.
                 Err(CallError::SessionLost(why)) => {
                     in_doubt = Some(why);
+                    self.omits_start = false;
                     self.begin_session();
                     break;
                 }
@@ -211,6 +215,7 @@ impl SimClient {
         self.world.replied(&Exchange {
             request,
             id: identity.map(|identity| identity.id),
+            session_start: identity.map_or(0, |identity| identity.session_start),
             reply: &reply,
             node,
             progress,
@@ -277,10 +282,13 @@ impl SimClient {
 
     /// Returns the identity of a request. The first one of a session asks `node` for the session's start.
     fn identify(&mut self, id: RequestId, node: NodeId) -> WriteIdentity {
-        let commit = || self.world.progress(node).commit;
+        let start = || match self.omits_start {
+            true => 0,
+            false => self.world.progress(node).commit,
+        };
         WriteIdentity {
             id,
-            session_start: *self.session_start.get_or_insert_with(commit),
+            session_start: *self.session_start.get_or_insert_with(start),
         }
     }
 

@@ -169,12 +169,15 @@ impl RequestSender {
     }
 }
 
+/// Adds an identity. Start 0 is sent as no start, which must mean the same.
 fn with_identity<T>(mut request: Request<T>, identity: Option<WriteIdentity>) -> Request<T> {
     if let Some(WriteIdentity { id, session_start }) = identity {
         let metadata = request.metadata_mut();
         metadata.insert(CLIENT_ID, id.client.into());
         metadata.insert(SEQUENCE, id.sequence.into());
-        metadata.insert(SESSION_START, session_start.into());
+        if session_start > 0 {
+            metadata.insert(SESSION_START, session_start.into());
+        }
     }
     request
 }

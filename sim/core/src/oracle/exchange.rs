@@ -91,6 +91,8 @@ pub struct Exchange<'a> {
     pub request: &'a ClientRequest,
     /// The identity of the request, if it has one.
     pub id: Option<RequestId>,
+    /// The start of the request's session; 0 if the client sent none.
+    pub session_start: Index,
     /// The reply.
     pub reply: &'a ClientReply,
     /// The node that replied.

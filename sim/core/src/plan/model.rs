@@ -115,6 +115,9 @@ pub struct Workload {
     /// Makes clients begin a new session with every write, so that sessions expire before their last retry.
     #[serde(default)]
     pub short_sessions: bool,
+    /// Makes some clients omit the start of their sessions, until a refusal tells them to send it.
+    #[serde(default)]
+    pub omitted_starts: bool,
     /// Makes clients also ask for previous values and next pages, and for keys selected and sorted by their last change.
     #[serde(default)]
     pub varied: bool,

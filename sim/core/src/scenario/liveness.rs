@@ -185,6 +185,7 @@ impl World {
                 self.replied(&Exchange {
                     request: &request,
                     id: None,
+                    session_start: 0,
                     reply: &reply,
                     node,
                     progress,

@@ -268,6 +268,11 @@ impl ReferenceStore {
         self.requests.get(&request).map(Option::as_ref)
     }
 
+    /// Returns the latest start of a session in any command of `client`; 0 if it has none.
+    pub fn session_start(&self, client: u64) -> Index {
+        self.sessions.start(client)
+    }
+
     /// Returns the revision of the first write of a value.
     pub fn written(&self, value: &Bytes) -> Option<Revision> {
         self.values.get(value).copied()

@@ -11,6 +11,8 @@ pub(super) struct ReferenceSessions {
     clients: BTreeMap<u64, ReferenceSession>,
     /// The last entry of any forgotten client.
     forgotten: Index,
+    /// The latest start in any command of each client, also of the forgotten ones.
+    starts: BTreeMap<u64, Index>,
 }
 
 /// One client.
@@ -25,6 +27,8 @@ struct ReferenceSession {
 impl ReferenceSessions {
     /// Returns whether `request` in the entry at `index` must take effect, and remembers it.
     pub fn is_first(&mut self, request: RequestId, session_start: Index, index: Index) -> bool {
+        let start = self.starts.entry(request.client).or_default();
+        *start = session_start.max(*start);
         if let Some(session) = self.clients.get_mut(&request.client) {
             session.used = index;
             let is_first = request.sequence > session.sequence;
@@ -46,6 +50,11 @@ impl ReferenceSessions {
             self.forgotten = used;
         }
         true
+    }
+
+    /// Returns the latest start in any command of `client`; 0 if it has none.
+    pub fn start(&self, client: u64) -> Index {
+        self.starts.get(&client).copied().unwrap_or(0)
     }
 }
 

@@ -108,6 +108,9 @@ const DIRECT: f64 = 0.875;
 /// The share of runs whose clients begin a new session with every write.
 const SHORT_SESSIONS: f64 = 0.25;
 
+/// The share of runs in which some clients omit the start of their sessions.
+const OMITTED_STARTS: f64 = 0.25;
+
 /// The share of runs whose clients use more of the API.
 const VARIED: f64 = 0.5;
 
@@ -160,6 +163,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     };
     plan.workload.direct = part(15).chance(DIRECT);
     plan.workload.short_sessions = part(63).chance(SHORT_SESSIONS);
+    plan.workload.omitted_starts = part(67).chance(OMITTED_STARTS);
     plan.workload.varied = part(66).chance(VARIED) && Feature::VariedRequests.is_enabled();
     let mut kinds = kinds(&mut part(5));
     if plan.beyond {
