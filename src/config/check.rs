@@ -6,6 +6,7 @@ use super::{
     BackupSchedule, Config, ConfigError,
     address::{check_address, check_name},
     server::unassigned,
+    two_ports,
 };
 
 /// Maximum number of initial members. Every write waits for a majority; more than seven members make a
@@ -125,10 +126,12 @@ impl Config {
     }
 
     fn check_listen(&self) -> Result<(), ConfigError> {
+        let clients = self.listen.client.as_deref().map(two_ports::split);
         for (field, address) in [
-            ("listen.peer", &self.listen.peer),
-            ("listen.client", &self.listen.client),
-            ("listen.metrics", &self.listen.metrics),
+            ("listen.peer", self.listen.peer.as_deref()),
+            ("listen.client", clients.map(|(client, _)| client)),
+            ("listen.client", clients.and_then(|(_, http)| http)),
+            ("listen.metrics", self.listen.metrics.as_deref()),
         ] {
             if let Some(address) = address {
                 check_address(field, address)?;

@@ -11,7 +11,8 @@
 //!
 //! Flags override environment variables, which override the configuration file, which overrides the
 //! defaults. This module sees flags and variables only as pairs of a path and a value:
-//! [`Config::load`] applies them to the parsed file and validates the result.
+//! [`Config::load`] applies them to the parsed file and validates the result. It also translates the spellings of
+//! release 0.1 (`two_ports`).
 //!
 //! Invariants:
 //! * a [`Config`] returned by [`Config::load`] is valid;
@@ -33,6 +34,7 @@ mod small_disk;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod two_ports;
 
 // The names by which the files of this crate import other layers.
 use sisyphus_base::{rng, types};

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 use super::{
-    Auth, BackupSchedule, ConfigError, HistoryLimit, Limits, Tls, TlsFiles, address::listen_address,
+    Auth, BackupSchedule, ConfigError, HistoryLimit, Limits, Tls, TlsFiles,
+    address::listen_address,
+    two_ports::{self, HttpAddresses},
 };
 use crate::{
     rng::Rng,
@@ -120,7 +122,7 @@ pub struct Advertise {
 pub struct Listen {
     /// For the other members.
     pub peer: Option<String>,
-    /// For clients.
+    /// For clients. A second address after a comma is served in the same way: release 0.1 had one for HTTP.
     pub client: Option<String>,
     /// For probes and metrics alone, never encrypted. `None`: the client port serves them.
     pub metrics: Option<String>,
@@ -143,12 +145,14 @@ impl Config {
                 return Err(ConfigError::new(field, "(unset)", "is required", remedy));
             }
         }
+        let http = HttpAddresses::take(&mut table)?;
         let mut config: Config = table
             .try_into()
             .map_err(|error| parse_error(&error, "see docs/operations.md for all fields"))?;
         config.name_members();
         config.resolve_name()?;
         config.check()?;
+        http.apply(&mut config)?;
         Ok(config)
     }
 
@@ -218,7 +222,9 @@ impl Config {
 
     /// Listen address for clients.
     pub fn listen_client(&self) -> String {
-        listen_address(self.listen.client.as_deref(), &self.member().client)
+        let configured = self.listen.client.as_deref();
+        let first = configured.map(|listen| two_ports::split(listen).0);
+        listen_address(first, &self.member().client)
     }
 
     fn name_members(&mut self) {

@@ -62,6 +62,30 @@ impl Listeners {
     }
 }
 
+/// Further sockets that serve the same as the port for clients: the addresses that release 0.1 had.
+#[derive(Debug)]
+pub(super) struct FurtherListeners(pub Vec<TcpListener>);
+
+impl FurtherListeners {
+    /// Binds the configured address for HTTP, unless it is that for all clients, and those of `optional` that are free.
+    pub(super) async fn bind(
+        config: &Config,
+        optional: Vec<SocketAddr>,
+    ) -> Result<FurtherListeners, StartError> {
+        let (address, mut listeners) = (config.listen_http(), Vec::new());
+        if address != config.listen_client() {
+            listeners.push(bind("HTTP clients", address, "--listen-http").await?);
+        }
+        listeners.extend(optional.into_iter().flat_map(listen_on));
+        Ok(FurtherListeners(listeners))
+    }
+
+    /// The addresses of the sockets.
+    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
+        self.0.iter().flat_map(TcpListener::local_addr).collect()
+    }
+}
+
 async fn bind(
     purpose: &'static str,
     address: String,

@@ -18,7 +18,7 @@ use super::{
     health,
     http::App,
     json,
-    listen::Listeners,
+    listen::{FurtherListeners, Listeners},
     metrics::Metrics,
     server::ListenerGroup,
 };
@@ -101,7 +101,12 @@ pub(super) struct Ports<'a> {
 
 impl Ports<'_> {
     /// Starts to serve. Returns the listeners for clients and those for peers.
-    pub fn serve(self, listeners: Listeners, tasks: &mut Tasks) -> (ListenerGroup, ListenerGroup) {
+    pub fn serve(
+        self,
+        listeners: Listeners,
+        further: FurtherListeners,
+        tasks: &mut Tasks,
+    ) -> (ListenerGroup, ListenerGroup) {
         let (close_clients, stopping) = watch::channel(false);
         let (close_peers, parting) = watch::channel(false);
         let passwords = Passwords::new(self.config.auth.bcrypt_cost);
@@ -113,10 +118,12 @@ impl Ports<'_> {
             self.config,
             self.certificates.client.clone(),
         );
-        let mut clients = vec![spawn(
-            self.client_port(app.clone(), tasks, stopping.clone())
-                .serve(listeners.client, stopping.clone()),
-        )];
+        // Clones of the port share its limits and certificates.
+        let port = self.client_port(app.clone(), tasks, stopping.clone());
+        let sockets = std::iter::once(listeners.client).chain(further.0);
+        let mut clients: Vec<_> = sockets
+            .map(|listener| spawn(port.clone().serve(listener, stopping.clone())))
+            .collect();
         if let Some(listener) = listeners.metrics {
             let port = self.small_port("metrics", ServiceHandler(app.probes()));
             clients.push(spawn(port.serve(listener, stopping)));

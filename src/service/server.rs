@@ -1,6 +1,7 @@
 //! Start and stop of a complete node: storage, consensus, connections to peers, and front ends.
 
 use std::{
+    net::SocketAddr,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -9,7 +10,7 @@ use super::{
     auth::Tokens,
     bootstrap::{Dialer, bootstrap, founds},
     certificates::Certificates,
-    listen::{Addresses, Listeners},
+    listen::{Addresses, FurtherListeners, Listeners},
     membership_sync::{MembershipSync, cluster_view, load_members, node_config},
     metrics::Metrics,
     ports::Ports,
@@ -44,6 +45,8 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Server {
     node: NodeId,
     addresses: Addresses,
+    /// Further addresses for clients.
+    further_addresses: Vec<SocketAddr>,
     gateway: Gateway,
     host: Node,
     /// Listeners for clients.
@@ -75,10 +78,24 @@ impl Server {
         config: Config,
         listeners: Listeners,
     ) -> impl Future<Output = Result<Server, StartError>> + Send {
-        sisyphus_env::task::boxed(Server::assemble(config, listeners))
+        Server::start_with_optional(config, listeners, Vec::new())
     }
 
-    async fn assemble(config: Config, listeners: Listeners) -> Result<Server, StartError> {
+    /// Does the same, and also serves clients on those of the `optional` addresses that are free.
+    pub(crate) fn start_with_optional(
+        config: Config,
+        listeners: Listeners,
+        optional: Vec<SocketAddr>,
+    ) -> impl Future<Output = Result<Server, StartError>> + Send {
+        sisyphus_env::task::boxed(Server::assemble(config, listeners, optional))
+    }
+
+    async fn assemble(
+        config: Config,
+        listeners: Listeners,
+        optional: Vec<SocketAddr>,
+    ) -> Result<Server, StartError> {
+        let further = FurtherListeners::bind(&config, optional).await?;
         let clock = Clock::system();
         let backups = match config.backup.clone() {
             Some(schedule) => Some((open_backups(&schedule)?, schedule)),
@@ -144,7 +161,7 @@ impl Server {
             }
             tasks.spawn(backups.run());
         }
-        let addresses = listeners.addresses();
+        let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
         let ports = Ports {
             config: &config,
             node: local.node,
@@ -157,11 +174,12 @@ impl Server {
             tokens,
             clock,
         };
-        let (clients, peers) = ports.serve(listeners, &mut tasks);
+        let (clients, peers) = ports.serve(listeners, further, &mut tasks);
         tracing::info!(node = local.node.0, cluster = config.cluster, %addresses, "serving");
         Ok(Server {
             node: local.node,
             addresses,
+            further_addresses,
             gateway,
             host,
             clients,
@@ -180,6 +198,13 @@ impl Server {
     /// The addresses that the node listens on.
     pub fn addresses(&self) -> Addresses {
         self.addresses
+    }
+
+    /// Describes all addresses that the node listens on.
+    pub(crate) fn describe_addresses(&self) -> String {
+        let further = self.further_addresses.iter();
+        let further: String = further.map(|address| format!(" also {address}")).collect();
+        format!("{}{further}", self.addresses)
     }
 
     /// The gateway, for direct access without a protocol.

@@ -43,6 +43,7 @@ fn violation(violation: &Contradiction) -> Value {
     json!({
         "key": text(&violation.key),
         "op": violation.last().id,
+        "operation": violation.last().to_string(),
         "reason": violation.reason,
         "contradiction": operations.map(operation).collect::<Vec<_>>(),
     })

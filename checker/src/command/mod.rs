@@ -63,11 +63,16 @@ struct CheckResources {
 
 /// Checks the history that `args` name. Errors: the history cannot be read.
 pub fn run(args: &CheckArgs) -> Result<Answer, String> {
+    run_with_steps(args, u64::MAX)
+}
+
+/// Does the same as [`run`], with at most `steps` placements for each key.
+pub fn run_with_steps(args: &CheckArgs, steps: u64) -> Result<Answer, String> {
     let place = args.file.display();
     let threads = available_parallelism().map_or(1, NonZero::get);
     let resources = CheckResources {
         limits: CheckLimits {
-            steps: u64::MAX,
+            steps,
             until: Instant::now().checked_add(args.timeout),
             memory_bytes: args.memory,
         },

@@ -9,6 +9,7 @@ use super::{
     backup::BackupCommand,
     cert::CertArgs,
     chaos::ChaosArgs,
+    check::CheckCommand,
     completions::CompletionsArgs,
     edit::EditArgs,
     elect::ElectArgs,
@@ -21,7 +22,7 @@ use super::{
     users::{AuthCommand, UserCommand},
 };
 use crate::{client::Login, types::Endpoint};
-use sisyphus_checker::command::{CheckArgs, duration};
+use sisyphus_checker::command::duration;
 
 /// Command-line client for SisyphusDB
 #[derive(Debug, Parser)]
@@ -39,14 +40,14 @@ const EXIT_CODES: &str = "Exit codes: 0 success, 1 negative result (key not foun
 /// Options of every command.
 #[derive(Debug, ClapArgs)]
 pub(super) struct Common {
-    /// Endpoints of the cluster; the next one is tried if one fails
+    /// Endpoints of the cluster; the next one is tried if one fails [default:
+    /// 127.0.0.1:2379,127.0.0.1:22379,127.0.0.1:32379]
     #[arg(
         long,
         global = true,
         env = "SISYPHUS_ENDPOINTS",
         value_delimiter = ',',
-        value_name = "HOST:PORT,..",
-        default_value = "127.0.0.1:2379,127.0.0.1:22379,127.0.0.1:32379"
+        value_name = "HOST:PORT,.."
     )]
     pub endpoints: Vec<String>,
     /// Authorities of the servers' certificates (PEM); endpoints without a scheme then use TLS
@@ -144,7 +145,7 @@ pub(super) enum ClientCommand {
     /// Check whether clocks, network, disk and limits fit the cluster's timeouts
     Doctor(DoctorArgs),
     /// Check a recorded history for linearizability
-    Check(CheckArgs),
+    Check(CheckCommand),
     /// Record the clients of an etcd or Redis server: a proxy that writes a history file
     Record(RecordArgs),
     /// Test a local cluster

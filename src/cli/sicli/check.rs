@@ -4,8 +4,18 @@ use sisyphus_checker::command::{self, CheckArgs};
 
 use super::{CommandError, CommandResult, output::Output};
 
-pub(super) fn run(args: &CheckArgs, output: &Output) -> CommandResult {
-    let answer = command::run(args).map_err(CommandError::usage)?;
+/// The arguments of `check`: those of `sisyphus-check`, and one of release 0.1.
+#[derive(Debug, clap::Args)]
+pub(super) struct CheckCommand {
+    #[command(flatten)]
+    args: CheckArgs,
+    /// Placements to try for each key; deprecated in favour of --timeout
+    #[arg(long, hide = true, default_value_t = u64::MAX)]
+    steps: u64,
+}
+
+pub(super) fn run(check: &CheckCommand, output: &Output) -> CommandResult {
+    let answer = command::run_with_steps(&check.args, check.steps).map_err(CommandError::usage)?;
     output.answer(&answer.text, &answer.json)?;
     Ok(answer.code)
 }

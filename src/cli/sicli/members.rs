@@ -182,6 +182,9 @@ fn json_member(member: &Member) -> Value {
         "started": member.started,
         "peer": member.peer_urls,
         "client": member.client_urls,
+        // The names of release 0.1, which had a port for each protocol.
+        "grpc": member.client_urls,
+        "http": member.client_urls.first().map_or("", String::as_str),
     })
 }
 

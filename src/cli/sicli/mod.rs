@@ -39,6 +39,7 @@ mod inspect;
 mod kv;
 mod lease;
 mod line_reader;
+mod local_cluster;
 mod lock;
 mod members;
 mod output;
@@ -160,9 +161,12 @@ struct ClusterSession {
 }
 
 impl ClusterSession {
-    async fn open(common: &Common) -> Result<ClusterSession, CommandError> {
+    async fn open(
+        common: &Common,
+        command: &ClientCommand,
+    ) -> Result<ClusterSession, CommandError> {
         let certificates = [&common.cert, &common.key, &common.cacert];
-        let endpoints = &common.endpoints;
+        let endpoints = &local_cluster::endpoints(common, uses_endpoints(command)).await;
         Ok(ClusterSession {
             connections: open_connections("--endpoints", endpoints, &common.user, certificates)
                 .await?,
@@ -185,7 +189,7 @@ async fn run(args: ClientArguments) -> CommandResult {
     if is_local(&command) {
         return execute_locally(command, common.timeout, &output).await;
     }
-    let session = ClusterSession::open(&common).await?;
+    let session = ClusterSession::open(&common, &command).await?;
     match command {
         ClientCommand::Repl => repl::run(&session, common.output).await,
         command => execute(command, &session, &output).await,

@@ -1,6 +1,6 @@
 //! `sisyphus dev`: runs a local cluster in one process.
 
-use std::path::PathBuf;
+use std::{net::SocketAddr, path::PathBuf};
 
 use clap::Args;
 
@@ -18,6 +18,12 @@ use crate::{
 /// The clients' port of each node; peers use the next one. These are the ports of etcd's local cluster.
 const CLIENT_PORTS: [u16; 7] = [2_379, 22_379, 32_379, 42_379, 52_379, 62_379, 12_379];
 
+/// The greatest offset with which all of these are ports.
+const OFFSET_MAX: u16 = 3_000;
+
+/// The ports of release 0.1 for gRPC, HTTP and peers, to which the node's id is added.
+const FORMER_PORTS: [u16; 3] = [9_000, 8_000, 5_000];
+
 /// The arguments of `dev`.
 #[derive(Debug, Args)]
 pub(super) struct Dev {
@@ -32,8 +38,9 @@ pub(super) struct Dev {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=7))]
     nodes: u64,
-    /// Offset added to all ports (clients 2379, 22379, 32379; peers 2380, 22380, 32380)
-    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=3_000))]
+    /// Offset added to all ports (clients 2379, 22379, 32379; peers 2380, 22380, 32380); above 3000,
+    /// to those of release 0.1
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=50_000))]
     port_offset: u16,
     /// Log filter: a level, or target=level,…
     #[arg(
@@ -62,9 +69,10 @@ impl Dev {
         }
         let mut servers = Vec::new();
         for (config, listeners) in bound {
-            let (dir, addresses) = (config.data_dir.display().to_string(), listeners.addresses());
-            let server = Server::start_on(config, listeners).await?;
-            let node = server.node().0;
+            let dir = config.data_dir.display().to_string();
+            let former = self.former_addresses(config.node.0);
+            let server = Server::start_with_optional(config, listeners, former).await?;
+            let (node, addresses) = (server.node().0, server.describe_addresses());
             servers.push((node, server));
             say(format_args!("node {node}: {addresses} data {dir}"));
         }
@@ -106,13 +114,32 @@ impl Dev {
     }
 
     fn member(&self, id: u64) -> InitialMember {
-        let client = CLIENT_PORTS[id as usize - 1] + self.port_offset;
+        let [grpc, _, former_peer] = self.former_ports(id);
+        let (client, peer) = match self.port_offset <= OFFSET_MAX {
+            true => {
+                let client = CLIENT_PORTS[id as usize - 1] + self.port_offset;
+                (client, client + 1)
+            }
+            false => (grpc, former_peer),
+        };
         InitialMember {
             id: NodeId(id),
             name: format!("node-{id}"),
-            peer: format!("127.0.0.1:{}", client + 1),
+            peer: format!("127.0.0.1:{peer}"),
             client: format!("127.0.0.1:{client}"),
         }
+    }
+
+    fn former_ports(&self, id: u64) -> [u16; 3] {
+        FORMER_PORTS.map(|base| base + self.port_offset + id as u16)
+    }
+
+    /// Returns the addresses for clients that release 0.1 had. They are optional, because `dev` of 0.2 starts if they are taken.
+    fn former_addresses(&self, id: u64) -> Vec<SocketAddr> {
+        let [grpc, http, _] = self.former_ports(id);
+        [grpc, http]
+            .map(|port| SocketAddr::from(([127, 0, 0, 1], port)))
+            .into()
     }
 }
 

@@ -49,6 +49,12 @@ pub(super) struct Flags {
     /// Listen address for clients
     #[arg(long, env = "SISYPHUS_LISTEN_CLIENT", value_name = "HOST:PORT")]
     listen_client: Option<String>,
+    /// Deprecated spelling of --listen-client
+    #[arg(long, env = "SISYPHUS_LISTEN_GRPC", hide = true)]
+    listen_grpc: Option<String>,
+    /// Deprecated second listen address for clients
+    #[arg(long, env = "SISYPHUS_LISTEN_HTTP", hide = true)]
+    listen_http: Option<String>,
     /// Listen address for peers
     #[arg(long, env = "SISYPHUS_LISTEN_PEER", value_name = "HOST:PORT")]
     listen_peer: Option<String>,
@@ -106,6 +112,8 @@ impl Flags {
             ("log", self.log),
             ("history", self.history),
             ("listen.client", self.listen_client),
+            ("listen.grpc", self.listen_grpc),
+            ("listen.http", self.listen_http),
             ("listen.peer", self.listen_peer),
             ("listen.metrics", self.listen_metrics),
             ("stateful_set", self.stateful_set),
@@ -192,7 +200,7 @@ fn member(text: &str) -> Result<Value, ConfigError> {
         ConfigError::new("--member", format!("{text:?}"), "is not a member", remedy)
     };
     let (id, addresses) = text.trim().split_once('=').ok_or_else(invalid)?;
-    let mut member = two_addresses(addresses).ok_or_else(invalid)?;
+    let mut member = address_table(addresses).ok_or_else(invalid)?;
     member.insert(
         "id".to_owned(),
         number("--member", id.trim()).map_err(|_| invalid())?,
@@ -202,7 +210,7 @@ fn member(text: &str) -> Result<Value, ConfigError> {
 
 /// Parses advertised addresses: `PEER,CLIENT`.
 fn advertise(text: &str) -> Result<Value, ConfigError> {
-    let table = two_addresses(text).ok_or_else(|| {
+    let table = address_table(text).ok_or_else(|| {
         let remedy = "use PEER,CLIENT, for example a:2380,a:2379";
         ConfigError::new(
             "--advertise",
@@ -214,16 +222,17 @@ fn advertise(text: &str) -> Result<Value, ConfigError> {
     Ok(Value::Table(table))
 }
 
-fn two_addresses(text: &str) -> Option<Table> {
+/// Parses `PEER,CLIENT`, or the deprecated `PEER,GRPC,HTTP`.
+fn address_table(text: &str) -> Option<Table> {
     let addresses: Vec<&str> = text.split(',').map(str::trim).collect();
-    let [peer, client] = addresses[..] else {
-        return None;
+    let names: &[&str] = match addresses.len() {
+        2 => &["peer", "client"],
+        3 => &["peer", "grpc", "http"],
+        _ => return None,
     };
-    let mut table = Table::new();
-    for (name, address) in [("peer", peer), ("client", client)] {
-        table.insert(name.to_owned(), address.to_owned().into());
-    }
-    Some(table)
+    let fields = names.iter().zip(addresses);
+    let fields = fields.map(|(name, address)| ((*name).to_owned(), address.into()));
+    Some(fields.collect())
 }
 
 #[cfg(test)]

@@ -13,11 +13,12 @@ use crate::{
 
 /// The arguments of `force-new-cluster`.
 #[derive(Debug, Args)]
+#[command(alias = "recover")]
 pub(super) struct ForceNewCluster {
     #[command(flatten)]
     source: ConfigSource,
     /// Apply the change; without this flag only its consequences are printed
-    #[arg(long)]
+    #[arg(long, alias = "discard-the-others")]
     discard_other_members: bool,
 }
 

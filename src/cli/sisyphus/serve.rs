@@ -52,13 +52,25 @@ impl Serve {
     /// Serves until a signal arrives.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
         let config = self.source.load()?;
+        warn_of_two_ports(&config);
         run_until_stopped(false, async || {
             let server = Server::start(config.clone()).await?;
             let node = server.node().0;
-            say(format_args!("node {node}: {}", server.addresses()));
+            say(format_args!("node {node}: {}", server.describe_addresses()));
             Ok(vec![(node, server)])
         })
         .await
+    }
+}
+
+/// Logs the replacement of the spellings of release 0.1, if the configuration has them.
+fn warn_of_two_ports(config: &Config) {
+    let listen = config.listen.client.as_deref().unwrap_or_default();
+    if listen.contains(',') {
+        tracing::warn!(
+            "separate addresses for gRPC and HTTP are deprecated: each of {listen} serves both; use PEER,CLIENT and \
+             --listen-client; unless `history` is set, they also keep all revisions instead of those of one hour"
+        );
     }
 }
 

@@ -18,6 +18,8 @@ pub(super) struct FsyncDurations {
     pub log: Histogram,
     /// Those of all other files, mostly tables.
     pub tables: Histogram,
+    /// Both together.
+    pub all: Histogram,
 }
 
 /// A disk whose fsync calls are timed. All other calls are passed on.
@@ -35,6 +37,7 @@ struct MeasuredFile {
 #[derive(Clone)]
 struct FsyncTimer {
     durations: Histogram,
+    all: Histogram,
     clock: Clock,
 }
 
@@ -48,8 +51,9 @@ impl FsyncTimer {
 
     /// Records a sync that began at `began_us` and has just ended.
     fn observe(&self, began_us: u64) {
-        let duration_us = self.clock.now_us() - began_us;
-        self.durations.observe(duration_us as f64 / 1e6);
+        let seconds = (self.clock.now_us() - began_us) as f64 / 1e6;
+        self.durations.observe(seconds);
+        self.all.observe(seconds);
     }
 }
 
@@ -70,6 +74,7 @@ impl MeasuredDisk {
         };
         FsyncTimer {
             durations: durations.clone(),
+            all: self.durations.all.clone(),
             clock: self.clock.clone(),
         }
     }

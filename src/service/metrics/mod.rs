@@ -16,7 +16,8 @@
 //! `http_requests_total` and `http_request_duration_seconds`.
 //!
 //! Existing dashboards and alerts for etcd apply, because the same measurements are also exported under its names
-//! (`etcd`, `grpc`), if they mean the same. Nothing is measured twice for that.
+//! (`etcd`, `grpc`), if they mean the same. Nothing is measured twice for that. Renamed metrics keep their names
+//! of release 0.1 as well (`former`).
 //!
 //! Label values come from fixed sets: existing routes and methods, never text that a client sent.
 //!
@@ -26,6 +27,7 @@ mod backups;
 mod disk;
 mod encode;
 mod etcd;
+mod former;
 mod grpc;
 mod members;
 mod network;
@@ -173,7 +175,9 @@ fn fsync_durations(registry: &mut Registry) -> FsyncDurations {
     let fsync = FsyncDurations {
         log: of("log"),
         tables: of("tables"),
+        all: latencies(),
     };
+    former::register_syncs(registry, fsync.all.clone());
     for (name, help, histogram) in [
         (
             "etcd_disk_wal_fsync_duration_seconds",

@@ -10,7 +10,7 @@ use prometheus_client::{
 
 use super::{
     encode::{counter, gauge, gauges},
-    etcd, members,
+    etcd, former, members,
 };
 use crate::{
     gateway::Gateway,
@@ -49,6 +49,7 @@ impl Collector for StateCollector {
                 store(shard, &mut encoder)?;
                 levels(shard, &mut encoder)?;
                 members::encode(shard, &mut encoder)?;
+                former::encode(shard, &mut encoder)?;
                 let failed_writes = self.gateway.failed_writes();
                 etcd::encode(&status, shard, failed_writes, &mut encoder)
             }
