@@ -23,7 +23,7 @@
 //! | 0 | [`types`], [`codec`], [`rng`], [`config`] | basic types, encodings, random numbers, configuration |
 //!
 //! Recorded client histories and the linearizability checker are a package of their own, `checker/`, which is independent of
-//! the database.
+//! the database. [`history`] and [`mod@check`] wrap it for programs of release 0.1.
 //!
 //! These rules hold everywhere:
 //!
@@ -123,13 +123,9 @@ pub mod migration;
 pub mod rpc;
 pub mod service;
 
-pub use facade::{client, env, lsm};
+#[cfg(not(feature = "simulated"))]
+pub use facade::{check, history};
+pub use facade::{client, config, env, gateway, lsm, machine, node, raft, wal};
 pub use sisyphus_base::{codec, rng, types};
 pub use sisyphus_cluster as cluster;
-pub use sisyphus_config as config;
-pub use sisyphus_gateway as gateway;
-pub use sisyphus_machine as machine;
-pub use sisyphus_node as node;
-pub use sisyphus_raft as raft;
 pub use sisyphus_store as store;
-pub use sisyphus_wal as wal;

@@ -27,6 +27,7 @@ mod disk;
 #[cfg(test)]
 mod disk_tests;
 mod entropy;
+mod former;
 mod log_limit;
 mod log_output;
 mod machine_probe;

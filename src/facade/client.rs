@@ -4,3 +4,6 @@ pub use sisyphus_client::{
     Client, ClientError, ClientSecurity, Compared, Connections, Deleted, Got, Login, ScanPage,
     ScanRequest, Stored,
 };
+
+// The names of release 0.1.
+pub use sisyphus_client::ScanRequest as Scan;

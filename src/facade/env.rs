@@ -11,6 +11,9 @@ pub use sisyphus_env::{
     run_blocking, start_background_threads,
 };
 
+// The names of release 0.1.
+pub use sisyphus_env::{RateLimiter as Rate, TokenBucket as Debt};
+
 /// Tasks, channels and timers. Handles, timers and instants are tokio's own types, which the twin package replaces with
 /// madsim's; the crates below have types that serve both.
 pub mod task {

@@ -1,5 +1,7 @@
 //! The handle of an open database.
 
+mod former;
+
 use std::{
     ops::Bound,
     sync::{Arc, atomic::Ordering},

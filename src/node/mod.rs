@@ -68,6 +68,7 @@ mod data_dir;
 mod disk_space;
 mod error;
 mod failure;
+mod former;
 mod host;
 mod log_store;
 mod observe;

@@ -205,6 +205,7 @@ mod conflict;
 mod election;
 mod election_timeout;
 mod follower;
+mod former;
 mod inflight;
 mod leader;
 mod lease;

@@ -26,3 +26,6 @@ pub use sisyphus_proto::{Buffered, generated as proto};
 #[cfg(not(feature = "simulated"))]
 pub use sisyphus_tls as tls;
 pub use sisyphus_wire::*;
+
+// The names of release 0.1.
+pub use sisyphus_cluster::{ClusterView as Me, Directory, PeerRejected as Refused};

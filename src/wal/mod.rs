@@ -76,6 +76,7 @@
 //! * An opening begins with new files: recycled files of the previous process are deleted.
 
 mod error;
+mod former;
 mod record;
 mod recovery;
 mod salvage;

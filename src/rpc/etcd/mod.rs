@@ -40,6 +40,11 @@ pub use sisyphus_proto::metadata::{
 };
 pub use watch::{WatchRange, event, watch};
 
+// The names of release 0.1.
+pub use self::{
+    HeaderFields as Stamp, InvalidRequest as Unfit, PostProcessing as Shape, RangeRead as Read,
+};
+
 use thiserror::Error;
 
 /// The version of etcd whose API this server has.

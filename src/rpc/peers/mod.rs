@@ -53,6 +53,9 @@ pub use outgoing::PeerTransport;
 pub use secret::ClusterSecret;
 pub use traffic::{PeerTraffic, TrafficTotals};
 
+// The names of release 0.1.
+pub use self::{PeerService as Incoming, PeerTransport as Outgoing};
+
 use super::tls::TlsContext;
 use crate::env::Lane;
 

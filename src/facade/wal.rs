@@ -1,0 +1,8 @@
+//! The write-ahead log. [`sisyphus_wal`] documents its design.
+
+pub use sisyphus_wal::*;
+
+// The names of release 0.1.
+pub use sisyphus_wal::{
+    LocatedRecord as Placed, RetiredFiles as Retired, SegmentRemover as Remover,
+};
