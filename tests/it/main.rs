@@ -12,6 +12,7 @@ mod kube;
 mod peers;
 mod program;
 mod record;
+mod releases;
 mod robustness;
 mod sicli;
 mod skipping;

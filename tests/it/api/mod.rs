@@ -1,7 +1,7 @@
 //! Tests of the HTTP and gRPC APIs, and of starting a node, with real nodes and sockets.
 
 mod browser;
-mod client;
+pub mod client;
 mod client_package;
 mod console;
 mod deployed;
@@ -12,7 +12,7 @@ mod json;
 mod leases;
 mod members;
 mod metrics;
-mod node;
+pub mod node;
 mod openapi;
 mod start;
 mod users;
