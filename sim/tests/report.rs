@@ -1,9 +1,12 @@
 //! The HTML report of a failed run: its data, its size, and its rendering in a headless browser.
 
 #[cfg(madsim)]
+#[path = "../../tests/it/support/needs.rs"]
+mod needs;
+
+#[cfg(madsim)]
 mod simulated {
     use std::{
-        io::Write,
         path::Path,
         process::{Child, Command, Stdio},
         sync::OnceLock,
@@ -14,8 +17,7 @@ mod simulated {
     use serde_json::{Value, json};
     use sisyphus_sim::{oracle::Violation, plan::Plan, report::html, run::run, world::RunOutcome};
 
-    /// Names of browsers that can print the rendered document.
-    const BROWSERS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
+    use crate::needs;
 
     /// The time limit for a browser, in tenths of a second. The machine may be busy.
     const TIMEOUT_DECISECONDS: u32 = 1_200;
@@ -99,10 +101,7 @@ mod simulated {
 
     #[test]
     fn a_browser_renders_the_report_without_an_error() {
-        let Some(browser) = BROWSERS.into_iter().find(|name| is_installed(name)) else {
-            // Written directly, because the output of `eprintln!` is hidden for passing tests.
-            let note = "SKIPPED: no browser is installed, the report was not rendered (apt-get install chromium)\n";
-            let _ = std::io::stderr().write_all(note.as_bytes());
+        let Some(browser) = needs::tool(&needs::CHROMIUM) else {
             return;
         };
         let dom = rendered_by(browser, page());
@@ -133,15 +132,6 @@ mod simulated {
             tag.contains("data-error") && !tag.contains("data-drawn"),
             "the error is not reported: {tag}"
         );
-    }
-
-    fn is_installed(browser: &str) -> bool {
-        let asked = Command::new(browser)
-            .arg("--version")
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .status();
-        asked.is_ok_and(|status| status.success())
     }
 
     /// The root element's tag, whose attributes contain the result of the script.

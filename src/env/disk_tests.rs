@@ -1,5 +1,8 @@
 //! One contract, tested with several disks.
 
+#[path = "../../tests/it/support/needs.rs"]
+mod needs;
+
 use std::{io::ErrorKind, path::PathBuf};
 
 use super::{Disk, DiskResult, MemDisk, OsDisk, task::block_on};
@@ -287,10 +290,13 @@ async fn write_synced_now(disk: OsDisk) -> [bool; 2] {
 
 #[test]
 fn a_sync_runs_on_the_calling_thread_only_if_it_is_fast_and_other_threads_exist() {
-    // A file system in memory has fast syncs, if there is one.
+    if !needs::linux("/dev/shm") {
+        return;
+    }
+    // A file system in memory has fast syncs.
     let memory = PathBuf::from("/dev/shm");
     if !memory.is_dir() {
-        return;
+        return needs::missing("/dev/shm does not exist", "mount a tmpfs there");
     }
     let scratch = Scratch(memory.join(format!("sisyphus-sync-now-{}", std::process::id())));
     let open = || OsDisk::open(&scratch.0).unwrap();
