@@ -9,18 +9,22 @@
 //! A module imports lower layers and its own folder only; `tests/tidy` checks it. The `mod.rs` of each folder
 //! documents its design.
 //!
+//! A folder with a `Cargo.toml` is a crate, `sisyphus-<folder>`, so that an edit rebuilds little. This package
+//! re-exports them (`src/facade/mod.rs`). The server and the simulator link the same build of each. Only code that
+//! uses tonic is compiled a second time, against madsim's (`sim/product/Cargo.toml`).
+//!
 //! | layer | modules | purpose |
 //! |---|---|---|
 //! | 9 | `bin/`, `cli/` | programs and their command lines |
 //! | 8 | [`service`] | protocol front ends: etcd's gRPC API, HTTP, metrics |
-//! | 7 | [`gateway`], [`client`], [`backup`], [`migration`] | validation, deadlines and retries of requests; the client library; backups; the import of an etcd's data |
+//! | 7 | [`gateway`], [`client`], [`backup`], [`migration`] | validation, deadlines and retries of requests; the client library (`client/`); backups; the import of an etcd's data |
 //! | 6 | [`node`] | the replica loop, the log store and snapshots: the only link between Raft and the disk |
-//! | 5 | [`rpc`] | conversion between protobuf and domain types; connections between peers |
+//! | 5 | `wire/`, [`rpc`] | conversion between protobuf (`proto/`) and domain types; connections between peers |
 //! | 4 | [`machine`], [`store`] | the replicated state machine; the storage engine with a log of its own, for embedding |
 //! | 3 | [`lsm`], [`cluster`] | the storage engine; membership |
 //! | 2 | [`wal`] | the write-ahead log |
 //! | 1 | [`mod@env`], [`raft`] | access to the environment; the consensus protocol |
-//! | 0 | [`types`], [`codec`], [`rng`], [`config`] | basic types, encodings, random numbers, configuration |
+//! | 0 | `base/` ([`types`], [`codec`], [`rng`]), [`config`] | basic types, encodings, random numbers, configuration |
 //!
 //! Recorded client histories and the linearizability checker are a package of their own, `checker/`, which is independent of
 //! the database. [`history`] and [`mod@check`] wrap it for programs of release 0.1.
