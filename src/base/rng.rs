@@ -4,7 +4,7 @@
 //!
 //! [`Rng`] implements the traits of the crate `rand`, so its distributions and adapters work with it. `rand` is
 //! built without its own generators, and so without any source of entropy: only
-//! [`machine_rng`](crate::env::machine_rng) draws a seed from the operating system.
+//! `env::machine_rng` draws a seed from the operating system.
 //!
 //! Integers in a range, choices and permutations are drawn here, by algorithms that never change. Those of `rand`
 //! consume the generator differently and may change with its version, which would invalidate recorded seeds.

@@ -1,6 +1,6 @@
 //! Membership: the members of the cluster, their addresses, and the rules for changing them.
 //!
-//! Raft identifies nodes by id and decides which of them vote ([`raft::Membership`](crate::raft::Membership)).
+//! Raft identifies nodes by id and decides which of them vote ([`raft::Membership`]).
 //! This module adds the name, the addresses and the state of each [`Member`], and keeps both parts together
 //! as a [`Roster`], which is replicated state.
 //!

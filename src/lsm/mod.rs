@@ -56,7 +56,7 @@
 //!    the place.
 //!
 //! # What is left out
-//! A [`Db`] has no log: the Raft log protects its memory; [`Store`](crate::store::Store) has one.
+//! A [`Db`] has no log: the Raft log protects its memory; `store::Store` has one.
 //! Indexes and filters stay in memory without a limit of their own: about fifty bytes for each
 //! block, and ten bits for each key. Compactions read block by block, without read-ahead. A range
 //! that passes hidden versions visits each of them instead of skipping to the end of a range

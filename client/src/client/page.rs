@@ -31,8 +31,8 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 
 impl Connections {
     /// Returns a page of the endpoint at index `at`, for example `/metrics`.
-    pub fn page<'a>(
-        &'a self,
+    pub fn page(
+        &self,
         at: usize,
         path: &'static str,
         within: Duration,

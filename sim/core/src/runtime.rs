@@ -19,7 +19,6 @@ pub fn new(seed: u64, config: madsim::Config) -> madsim::runtime::Runtime {
 }
 
 /// Makes the server's crates use madsim and the limits of a simulation, in the whole process.
-#[expect(clippy::disallowed_methods, reason = "this is env::task::spawn")]
 fn install() {
     simulator::install(Simulator {
         spawn: |work| Box::new(MadsimTask(tokio::spawn(work))),

@@ -113,7 +113,7 @@ pub fn grpc_method(path: &str) -> Option<usize> {
 /// The messages and services with the names of their fields, from the .proto files.
 static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let bytes = sisyphus_proto::JSON_DESCRIPTORS;
-    DescriptorPool::decode(&bytes[..]).expect("the build script wrote valid descriptors")
+    DescriptorPool::decode(bytes).expect("the build script wrote valid descriptors")
 });
 
 /// A method of the JSON API.

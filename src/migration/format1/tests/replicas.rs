@@ -55,7 +55,7 @@ async fn a_converted_state_equals_the_one_reached_by_applying_the_converted_log(
     // Node 3 has every committed entry, and has flushed none.
     let (mut replaying, whole) = member("node-3").await;
     assert_eq!((replaying.applied().index, whole.base.at.index), (0, 0));
-    let mut flushed = vec![member("node-1").await.0, member("node-4").await.0];
+    let mut flushed = [member("node-1").await.0, member("node-4").await.0];
     let points = BTreeSet::from_iter(flushed.iter().map(|machine| machine.applied().index));
     assert!(points.len() == 2 && !points.contains(&0), "{points:?}");
     for entry in &whole.entries {
