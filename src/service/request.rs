@@ -52,8 +52,8 @@ pub fn request_id(
 /// Returns the cause and the remedy of a write that was refused because its session may have been evicted.
 pub(super) fn expired_session_help() -> String {
     format!(
-        "the cluster has forgotten old sessions, and without a {SESSION_START} after them this write may be the retry of \
-         one: use a new {CLIENT_ID}, and send the present commit index (`commit` in /v1/status, `raftIndex` of etcd's \
+        "either the cluster has forgotten old sessions, and without a {SESSION_START} after them this write may be the retry \
+         of one, or that start lies in the future. For the next write, upgrade a `sicli` of 0.1, or use a new {CLIENT_ID}, and send the present commit index (`commit` in /v1/status, `raftIndex` of etcd's \
          Status) as {SESSION_START} with all its requests"
     )
 }

@@ -48,7 +48,7 @@ fn describe(migrated: &Migrated, from: &Path, to: &Path) -> String {
             "migrated {name}: {keys} keys with their history up to revision {revision}, and {unapplied_entries} later log entries\n\
              Migrate every other member. Then start each with its old flags and --data-dir {to}.\n\
              Once this node has started there, never start it on {from} or migrate that again.\n\
-             Release 0.1 kept all revisions. This one keeps an hour of them, unless you add --history forever."
+             To keep all revisions as 0.1 did, give every member --history forever, also those that join later: the leader's setting decides."
         ),
         Migrated::Store {
             tables,

@@ -69,7 +69,8 @@ fn warn_of_two_ports(config: &Config) {
     if listen.contains(',') {
         tracing::warn!(
             "separate addresses for gRPC and HTTP are deprecated: each of {listen} serves both; use PEER,CLIENT and \
-             --listen-client; unless `history` is set, they also keep all revisions instead of those of one hour"
+             --listen-client, and give all members the same `history`: this one has \"{}\"",
+            config.history
         );
     }
 }

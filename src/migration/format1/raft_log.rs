@@ -78,7 +78,7 @@ impl OldLog {
         }
         match log.is_complete() {
             true => Ok(log),
-            false => Err(damaged(wal::DIR, 0, "its first segments are missing")),
+            false => Err(damaged(wal::DIR, 0, "some of its segments are missing")),
         }
     }
 
