@@ -129,6 +129,10 @@ impl From<std::io::Error> for CommandError {
 }
 
 /// Runs the program with the process's arguments. On invalid ones clap exits with code 2.
+///
+/// This function and the two that box the commands are inline. The code of the commands, which are async, is then generated
+/// for `sicli` alone, and a build of the server leaves it out.
+#[inline]
 pub fn main() -> ExitCode {
     let args = ClientArguments::parse();
     let ended = match runtime() {
@@ -208,6 +212,7 @@ fn is_local(command: &ClientCommand) -> bool {
     )
 }
 
+#[inline]
 fn execute_locally(
     command: ClientCommand,
     timeout: Duration,
@@ -241,6 +246,7 @@ fn uses_endpoints(command: &ClientCommand) -> bool {
 }
 
 /// Executes a command. An error says so if an endpoint is not a node, or one of another release.
+#[inline]
 fn execute<'a>(
     command: ClientCommand,
     session: &'a ClusterSession,
