@@ -14,8 +14,8 @@ use crate::commit;
 pub enum Build {
     /// Like `cargo sim`, whose compiled libraries are reused.
     Fast,
-    /// With the libraries that `cargo test` has built in this directory (`target/debug`), and our own packages without
-    /// optimisation: for a few seeds, the build takes longer than they do.
+    /// With the libraries that `cargo test` has built in this directory (`target/debug`). The copy is optimised all the
+    /// same: otherwise a long seed would exceed its time limit, which looks like a find.
     LikeTests(PathBuf),
 }
 
@@ -37,8 +37,6 @@ pub(super) struct ScratchTree {
     copy: PathBuf,
     /// The copy's target directory.
     target: PathBuf,
-    /// The way in which the copy is built.
-    build: Build,
     /// The files that currently differ from the repository.
     changed: BTreeSet<PathBuf>,
 }
@@ -51,7 +49,6 @@ impl ScratchTree {
             root: root.to_owned(),
             copy: work_dir.join("tree"),
             target: work_dir.join("target"),
-            build: build.clone(),
             changed: BTreeSet::new(),
         };
         let sources = sources(root)?;
@@ -101,17 +98,14 @@ impl ScratchTree {
         files::copy(&built, program)
     }
 
-    /// Copies a file from the repository, with the settings of the copy in the manifest.
+    /// Copies a file from the repository, with warnings allowed in the manifest.
     fn restore(&self, file: &Path) -> Result<(), String> {
         let from = self.root.join(file);
         let bytes =
             files::bytes(&from).ok_or_else(|| format!("{}: file not found", from.display()))?;
         match file == Path::new(MANIFEST) {
             true => {
-                let mut text = String::from_utf8_lossy(&bytes).replace(DENIED, ALLOWED);
-                if self.build != Build::Fast {
-                    text = text.replace(OPTIMISED, UNOPTIMISED);
-                }
+                let text = String::from_utf8_lossy(&bytes).replace(DENIED, ALLOWED);
                 files::write(&self.copy.join(file), text.as_bytes())
             }
             false => files::write(&self.copy.join(file), &bytes),
@@ -126,10 +120,6 @@ const FLAGS: &str = "--cfg\u{1f}madsim";
 const MANIFEST: &str = "Cargo.toml";
 const DENIED: &str = "warnings = \"deny\"";
 const ALLOWED: &str = "warnings = \"allow\"";
-
-/// The level of our own packages in the manifest. Libraries have level 2 or none.
-const OPTIMISED: &str = ".opt-level = 1";
-const UNOPTIMISED: &str = ".opt-level = 0";
 
 /// The directory of the profile within a target directory.
 const PROFILE_DIR: &str = "debug";
