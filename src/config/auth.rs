@@ -10,6 +10,21 @@ use super::ConfigError;
 const TOKEN_REMEDY: &str =
     "use simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m";
 
+/// The names of the options of JSON web tokens.
+const JWT_OPTIONS: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
+
+/// The units of Go's durations, in nanoseconds.
+const UNITS_NS: [(&str, f64); 8] = [
+    ("ns", 1.0),
+    ("us", 1e3),
+    ("\u{b5}s", 1e3),
+    ("\u{3bc}s", 1e3),
+    ("ms", 1e6),
+    ("s", 1e9),
+    ("m", 60e9),
+    ("h", 3_600e9),
+];
+
 /// The way in which clients authenticate, once there are users. The names and values are those of etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -73,10 +88,12 @@ impl Auth {
             let value = format!("{:?}", self.token);
             ConfigError::new("auth.token", value, problem, TOKEN_REMEDY)
         };
-        let mut parts = self.token.split(',').map(str::trim);
-        match parts.next() {
-            Some("simple") if parts.next().is_none() => return Ok(None),
-            Some("jwt") => {}
+        if self.token_options().any(|option| !option.contains('=')) {
+            return Err(invalid("has an option that is not NAME=VALUE"));
+        }
+        match self.token_kind() {
+            "simple" => return Ok(None),
+            "jwt" => {}
             _ => return Err(invalid("is not a kind of tokens")),
         }
         let mut options = JwtOptions {
@@ -85,9 +102,9 @@ impl Auth {
             public_key: None,
             ttl_s: 300,
         };
-        for part in parts {
-            let (name, value) = part.split_once('=').unwrap_or((part, ""));
+        for (name, value) in self.token_options().flat_map(|part| part.split_once('=')) {
             match name {
+                _ if value.is_empty() => {}
                 "sign-method" => options.method = value.to_owned(),
                 "priv-key" => options.private_key = Some(value.into()),
                 "pub-key" => options.public_key = Some(value.into()),
@@ -95,7 +112,7 @@ impl Auth {
                     let seconds = seconds(value).filter(|seconds| *seconds > 0);
                     options.ttl_s = seconds.ok_or_else(|| invalid("has an invalid ttl"))?;
                 }
-                _ => return Err(invalid("has an unknown option")),
+                _ => {}
             }
         }
         if options.method.is_empty() {
@@ -106,18 +123,38 @@ impl Auth {
         }
         Ok(Some(options))
     }
+
+    /// Returns the names of the options in `token` that have no meaning. As in etcd, they are no error.
+    #[doc(hidden)]
+    pub fn ignored_token_options(&self) -> Vec<&str> {
+        let options = self.token_options().flat_map(|part| part.split_once('='));
+        let is_known = |name: &&str| self.token_kind() == "jwt" && JWT_OPTIONS.contains(name);
+        let names = options.map(|(name, _)| name);
+        names.filter(|name| !is_known(name)).collect()
+    }
+
+    fn token_kind(&self) -> &str {
+        self.token.split(',').next().unwrap_or_default().trim()
+    }
+
+    fn token_options(&self) -> impl Iterator<Item = &str> {
+        self.token.split(',').skip(1).map(str::trim)
+    }
 }
 
-/// Parses a duration such as `90s`, `5m` or `1h`.
+/// Parses a duration in Go's notation, such as `90s`, `1h30m` or `1.5h`, and rounds it up to seconds. `None` if it is
+/// invalid or negative.
 fn seconds(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let unit_s = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit_s)
+    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
+    let (mut rest, mut total_ns) = (text.strip_prefix('+').unwrap_or(text), 0.0);
+    while !rest.is_empty() {
+        let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c))?);
+        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
+        let (_, unit_ns) = UNITS_NS.iter().find(|(name, _)| *name == unit)?;
+        total_ns += (number.parse::<f64>().ok()? * unit_ns).round();
+        rest = tail;
+    }
+    Some((total_ns / 1e9).ceil() as u64)
 }
 
 #[cfg(test)]
@@ -144,14 +181,49 @@ mod tests {
             "jwt",
             "jwt,sign-method=RS256",
             "jwt,priv-key=a,sign-method=RS256,ttl=soon",
-            "jwt,priv-key=a,sign-method=RS256,x=1",
-            "simple,ttl=1m",
+            "jwt,priv-key=a,sign-method=RS256,x",
+            "jwt,priv-key=,sign-method=RS256",
         ] {
             let error = of_token(wrong).unwrap_err().to_string();
             assert!(
                 error.contains("auth.token") && error.contains("sign-method"),
                 "{error}"
             );
+        }
+    }
+
+    #[test]
+    fn unknown_and_empty_options_are_ignored() {
+        for (token, ignored) in [
+            ("jwt,priv-key=a,pub-key=,ttl=,sign-method=RS256,x=1", "x"),
+            ("simple,ttl=1m", "ttl"),
+        ] {
+            let auth = Auth {
+                token: token.to_owned(),
+                ..Auth::default()
+            };
+            assert_eq!(auth.ignored_token_options(), [ignored]);
+            if let Some(options) = auth.jwt().unwrap() {
+                assert_eq!((options.public_key, options.ttl_s), (None, 300));
+            }
+        }
+    }
+
+    #[test]
+    fn durations_are_those_of_go() {
+        for (text, expected) in [
+            ("90s", 90),
+            ("1h30m", 5_400),
+            ("+1.1h", 3_960),
+            (".5m", 30),
+            ("2m0s", 120),
+            ("1500ms", 2),
+            ("1\u{b5}s", 1),
+        ] {
+            assert_eq!(seconds(text), Some(expected), "{text}");
+        }
+        for wrong in ["5", "s", ".s", "-5m", "1d", "1h 5m", "1.2.3s", "1e3s"] {
+            assert_eq!(seconds(wrong), None, "{wrong}");
         }
     }
 

@@ -9,6 +9,7 @@ mod framing;
 mod grpc;
 mod http;
 mod json;
+mod jwt_keys;
 mod leases;
 mod members;
 mod metrics;

@@ -1,179 +1,223 @@
-//! JSON web tokens (RFC 7519), with the claims that etcd writes.
+//! JSON web tokens (RFC 7519), with the claims that etcd writes and verifies.
+//!
+//! | claim | meaning |
+//! |---|---|
+//! | `username`, `revision` | the user, and the revision of the users at which it authenticated; required |
+//! | `nbf`, `exp` | the first second in which the token is valid, and the first in which it no longer is; optional |
+//! | `sisyphus-cluster` | the cluster that has issued the token; optional |
+//!
+//! All other claims are ignored. A copy of a cluster may have the same key file, but it has another secret. The last
+//! claim is derived from that secret, so that neither accepts the tokens of the other.
 
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation, decode, encode};
-use serde::{Deserialize, Serialize};
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
+use jsonwebtoken::{Algorithm, Header, crypto, encode};
+use ring::hmac;
+use serde_json::{Value, json};
 
+use super::jwt_keys::JwtKeys;
 use crate::{
     config::{ConfigError, JwtOptions},
-    env::{Clock, read_file},
+    env::Clock,
     machine::AuthenticatedUser,
 };
 
+/// The name of the claim that identifies the issuing cluster.
+const CLUSTER_CLAIM: &str = "sisyphus-cluster";
+
 /// Issues and verifies tokens with a configured key.
 pub struct JwtTokens {
-    algorithm: Algorithm,
-    /// `None` if others issue the tokens.
-    private_key: Option<EncodingKey>,
-    public_key: DecodingKey,
+    keys: JwtKeys,
     ttl_s: u64,
     clock: Clock,
-}
-
-/// The content of a token.
-#[derive(Debug, Serialize, Deserialize)]
-struct Claims {
-    username: String,
-    /// The revision of the users at which the token was issued.
-    revision: u64,
-    /// The time at which it expires, in seconds since 1970.
-    exp: u64,
 }
 
 impl JwtTokens {
     /// Reads the keys. Errors: one of them cannot be used.
     pub async fn load(options: &JwtOptions, clock: &Clock) -> Result<JwtTokens, ConfigError> {
-        let algorithm: Algorithm = options.method.parse().map_err(|_| {
-            let remedy = "use for example sign-method=RS256, ES256 or HS256";
-            ConfigError::new("auth.token", &options.method, "is not supported", remedy)
-        })?;
-        let private = match &options.private_key {
-            Some(file) => Some((file, read(file).await?)),
-            None => None,
-        };
-        let private_key = match &private {
-            Some((file, pem)) => Some(private_key(algorithm, pem).map_err(|e| unusable(file, &e))?),
-            None => None,
-        };
-        let public_key = match (&options.public_key, &private) {
-            (Some(file), _) => {
-                let pem = read(file).await?;
-                public_key(algorithm, &pem).map_err(|error| unusable(file, &error))?
-            }
-            (None, Some((_, secret))) if is_shared(algorithm) => DecodingKey::from_secret(secret),
-            _ => {
-                let remedy = "add pub-key=FILE, with which tokens are verified";
-                let problem = "has no public key";
-                return Err(ConfigError::new(
-                    "auth.token",
-                    &options.method,
-                    problem,
-                    remedy,
-                ));
-            }
-        };
         Ok(JwtTokens {
-            algorithm,
-            private_key,
-            public_key,
+            keys: JwtKeys::load(options).await?,
             ttl_s: options.ttl_s,
             clock: clock.clone(),
         })
     }
 
-    /// Returns a token for a user. Errors: others issue the tokens.
+    /// Returns a token for a user that is valid on every cluster with this key. Errors: others issue the tokens.
     pub fn issue(&self, user: &AuthenticatedUser) -> Result<String, String> {
-        let Some(key) = &self.private_key else {
+        self.sign(&self.claims(user))
+    }
+
+    /// Returns a token for a user that is valid on the cluster with `secret` only.
+    pub(super) fn issue_on(
+        &self,
+        secret: &[u8],
+        user: &AuthenticatedUser,
+    ) -> Result<String, String> {
+        let mut claims = self.claims(user);
+        claims[CLUSTER_CLAIM] = cluster_claim(secret).into();
+        self.sign(&claims)
+    }
+
+    /// Returns the user of a token of any cluster, or `None` if it is invalid or has expired.
+    pub fn verify(&self, token: &str) -> Option<Arc<AuthenticatedUser>> {
+        self.user_of(&self.signed_claims(token)?)
+    }
+
+    /// Does the same, but returns `None` if a cluster with another secret has issued the token.
+    pub(super) fn verify_on(&self, secret: &[u8], token: &str) -> Option<Arc<AuthenticatedUser>> {
+        let claims = self.signed_claims(token)?;
+        match claims.get(CLUSTER_CLAIM) {
+            Some(cluster) if *cluster != cluster_claim(secret) => None,
+            _ => self.user_of(&claims),
+        }
+    }
+
+    fn claims(&self, user: &AuthenticatedUser) -> Value {
+        let exp = self.now_s().saturating_add(self.ttl_s);
+        json!({ "username": user.name, "revision": user.as_of, "exp": exp })
+    }
+
+    fn sign(&self, claims: &Value) -> Result<String, String> {
+        let Some(key) = &self.keys.signing else {
             return Err("this cluster issues no tokens: get one from their issuer".to_owned());
         };
-        let claims = Claims {
-            username: user.name.clone(),
-            revision: user.as_of,
-            exp: self.clock.wall_ms() / 1_000 + self.ttl_s,
-        };
-        let token = encode(&Header::new(self.algorithm), &claims, key);
+        let token = encode(&Header::new(self.keys.algorithm), claims, key);
         token.map_err(|error| error.to_string())
     }
 
-    /// Returns the user of a token, or `None` if it is invalid or has expired.
-    pub fn verify(&self, token: &str) -> Option<Arc<AuthenticatedUser>> {
-        let mut rules = Validation::new(self.algorithm);
-        rules.leeway = 0;
-        let claims = decode::<Claims>(token, &self.public_key, &rules)
-            .ok()?
-            .claims;
+    /// Returns the claims of a token with a valid signature. The library's validation would read the system's clock.
+    fn signed_claims(&self, token: &str) -> Option<Value> {
+        let JwtKeys {
+            algorithm,
+            verifying,
+            ..
+        } = &self.keys;
+        let (signed, signature) = token.rsplit_once('.')?;
+        if !crypto::verify(signature, signed.as_bytes(), verifying, *algorithm).ok()? {
+            return None;
+        }
+        let (header, claims) = signed.split_once('.')?;
+        let named: Algorithm = parse(header)?["alg"].as_str()?.parse().ok()?;
+        (named == *algorithm).then(|| parse(claims))?
+    }
+
+    fn user_of(&self, claims: &Value) -> Option<Arc<AuthenticatedUser>> {
+        let second = |name, absent| match claims.get(name) {
+            Some(time) => time.as_f64().map(f64::floor),
+            None => Some(absent),
+        };
+        let valid = second("nbf", f64::MIN)?..second("exp", f64::MAX)?;
+        if !valid.contains(&(self.now_s() as f64)) {
+            return None;
+        }
+        let revision = claims["revision"]
+            .as_f64()
+            .filter(|number| *number >= 0.0)?;
         Some(Arc::new(AuthenticatedUser {
-            name: claims.username,
-            as_of: claims.revision,
+            name: claims["username"].as_str()?.to_owned(),
+            as_of: (revision as u64).min(AuthenticatedUser::BY_CERTIFICATE - 1),
         }))
     }
-}
 
-/// Returns true if the same secret signs and verifies.
-fn is_shared(algorithm: Algorithm) -> bool {
-    matches!(
-        algorithm,
-        Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512
-    )
-}
-
-fn private_key(
-    algorithm: Algorithm,
-    pem: &[u8],
-) -> Result<EncodingKey, jsonwebtoken::errors::Error> {
-    match algorithm {
-        Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => Ok(EncodingKey::from_secret(pem)),
-        Algorithm::ES256 | Algorithm::ES384 => EncodingKey::from_ec_pem(pem),
-        Algorithm::EdDSA => EncodingKey::from_ed_pem(pem),
-        _ => EncodingKey::from_rsa_pem(pem),
+    fn now_s(&self) -> u64 {
+        self.clock.wall_ms() / 1_000
     }
 }
 
-fn public_key(
-    algorithm: Algorithm,
-    pem: &[u8],
-) -> Result<DecodingKey, jsonwebtoken::errors::Error> {
-    match algorithm {
-        Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => Ok(DecodingKey::from_secret(pem)),
-        Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_pem(pem),
-        Algorithm::EdDSA => DecodingKey::from_ed_pem(pem),
-        _ => DecodingKey::from_rsa_pem(pem),
-    }
+/// Decodes the header or the claims of a token.
+fn parse(part: &str) -> Option<Value> {
+    serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
-async fn read(file: &Path) -> Result<Vec<u8>, ConfigError> {
-    read_file(file)
-        .await
-        .map_err(|error| unusable(file, &error))
-}
-
-fn unusable(file: &Path, error: &dyn std::fmt::Display) -> ConfigError {
-    let problem = format!("cannot be used: {error}");
-    let remedy = "use a key in PEM format that fits sign-method";
-    ConfigError::new("auth.token", file.display(), &problem, remedy)
+/// Derives the name of a cluster from its secret, which the name does not reveal. The signed text has no dots, so the
+/// result is not the signature of a simple token.
+fn cluster_claim(secret: &[u8]) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
+    let name = hmac::sign(&key, CLUSTER_CLAIM.as_bytes());
+    BASE64_URL_SAFE_NO_PAD.encode(&name.as_ref()[..16])
 }
 
 #[cfg(test)]
 mod tests {
+    use jsonwebtoken::{DecodingKey, EncodingKey};
+
     use super::*;
 
-    fn tokens(secret: &[u8], ttl_s: u64) -> JwtTokens {
+    fn tokens(key: &[u8]) -> JwtTokens {
         JwtTokens {
-            algorithm: Algorithm::HS256,
-            private_key: Some(EncodingKey::from_secret(secret)),
-            public_key: DecodingKey::from_secret(secret),
-            ttl_s,
+            keys: JwtKeys {
+                algorithm: Algorithm::HS256,
+                signing: Some(EncodingKey::from_secret(key)),
+                verifying: DecodingKey::from_secret(key),
+            },
+            ttl_s: 60,
             clock: Clock::system(),
         }
     }
 
-    #[test]
-    fn a_token_is_valid_with_the_right_key_until_it_expires() {
-        let user = AuthenticatedUser {
+    fn root() -> AuthenticatedUser {
+        AuthenticatedUser {
             name: "root".to_owned(),
             as_of: 3,
-        };
-        let token = tokens(b"key", 60).issue(&user).unwrap();
-        assert_eq!(tokens(b"key", 60).verify(&token).as_deref(), Some(&user));
-        assert_eq!(tokens(b"other", 60).verify(&token), None);
-        let expired = Claims {
-            username: "root".to_owned(),
-            revision: 3,
-            exp: 1,
-        };
-        let key = EncodingKey::from_secret(b"key");
-        let expired = encode(&Header::default(), &expired, &key).unwrap();
-        assert_eq!(tokens(b"key", 60).verify(&expired), None);
+        }
+    }
+
+    /// Returns the revision of a token of another issuer with this claim, if it is valid.
+    fn revision_with(name: &str, value: Value) -> Option<u64> {
+        let mut claims = json!({ "username": "root", "revision": 3 });
+        claims[name] = value;
+        let tokens = tokens(b"key");
+        let user = tokens.verify_on(b"secret", &tokens.sign(&claims).unwrap());
+        user.map(|user| user.as_of)
+    }
+
+    #[test]
+    fn a_token_is_valid_with_the_right_key_until_it_expires_by_the_clock_of_the_node() {
+        let issuer = tokens(b"key");
+        let token = issuer.issue(&root()).unwrap();
+        assert_eq!(issuer.verify(&token).as_deref(), Some(&root()));
+        assert_eq!(tokens(b"other").verify(&token), None);
+        issuer.clock.set_skew(61_000, 0);
+        assert_eq!(issuer.verify(&token), None);
+    }
+
+    #[test]
+    fn claims_are_verified_as_in_etcd() {
+        let now = tokens(b"key").now_s() as f64;
+        for (name, value, is_valid) in [
+            ("nbf", json!(now + 100.0), false),
+            ("nbf", json!(now + 0.5), true),
+            ("nbf", json!("0"), false),
+            ("exp", json!(now + 100.5), true),
+            ("exp", json!(now), false),
+            ("exp", json!(null), false),
+            ("iat", json!(now + 100.0), true),
+            ("aud", json!(["others", 7]), true),
+            ("revision", json!(3.7), true),
+            ("revision", json!(-1), false),
+            ("revision", json!("3"), false),
+            ("username", json!(7), false),
+        ] {
+            let revision = revision_with(name, value.clone());
+            assert_eq!(revision, is_valid.then_some(3), "{name}: {value}");
+        }
+    }
+
+    #[test]
+    fn no_revision_passes_for_a_certificate() {
+        for revision in [json!(u64::MAX), json!(1e30)] {
+            let revision = revision_with("revision", revision).unwrap();
+            assert_ne!(revision, AuthenticatedUser::BY_CERTIFICATE);
+        }
+    }
+
+    #[test]
+    fn a_cluster_with_the_same_key_and_another_secret_refuses_a_token() {
+        let tokens = tokens(b"key");
+        let token = tokens.issue_on(b"copy", &root()).unwrap();
+        assert!(tokens.verify_on(b"copy", &token).is_some());
+        assert_eq!(tokens.verify_on(b"original", &token), None);
+        assert_eq!(revision_with(CLUSTER_CLAIM, json!(null)), None);
     }
 }

@@ -2,11 +2,14 @@
 //!
 //! * [`simple`]: signed with a secret that is part of the replicated state, so every node accepts them.
 //! * [`jwt`]: JSON web tokens, signed with a configured key. Another issuer with the same key may create them.
+//!   `jwt_keys` and `der` read the key.
 //!
 //! Both name the user and the revision of the users at which it authenticated. Nothing is stored, so that a node that
 //! restarts accepts the tokens of before.
 
+mod der;
 mod jwt;
+mod jwt_keys;
 mod simple;
 
 use std::sync::Arc;
@@ -36,6 +39,11 @@ pub enum Tokens {
 impl Tokens {
     /// Creates the configured kind of tokens. Errors: a key cannot be used.
     pub async fn load(settings: &Auth, clock: &Clock) -> Result<Tokens, ConfigError> {
+        for name in settings.ignored_token_options() {
+            tracing::warn!(
+                "the option {name:?} of auth.token is unknown, and ignored: correct or remove it"
+            );
+        }
         Ok(match settings.jwt()? {
             Some(options) => Tokens::Jwt(Arc::new(JwtTokens::load(&options, clock).await?)),
             None => {
@@ -49,7 +57,7 @@ impl Tokens {
     pub fn issue(&self, auth: &AuthStore, user: &AuthenticatedUser) -> Result<String, String> {
         match self {
             Tokens::Simple(tokens) => Ok(tokens.issue(auth.secret(), user)),
-            Tokens::Jwt(tokens) => tokens.issue(user),
+            Tokens::Jwt(tokens) => tokens.issue_on(auth.secret(), user),
         }
     }
 
@@ -58,7 +66,7 @@ impl Tokens {
         let token = std::str::from_utf8(token).ok()?;
         match self {
             Tokens::Simple(tokens) => tokens.verify(auth.secret(), token),
-            Tokens::Jwt(tokens) => tokens.verify(token),
+            Tokens::Jwt(tokens) => tokens.verify_on(auth.secret(), token),
         }
     }
 
