@@ -46,6 +46,7 @@ pub(super) struct Common {
         long,
         global = true,
         env = "SISYPHUS_ENDPOINTS",
+        hide_env_values = true,
         value_delimiter = ',',
         value_name = "HOST:PORT,.."
     )]
@@ -69,12 +70,20 @@ pub(super) struct Common {
         long = "key",
         global = true,
         env = "SISYPHUS_KEY",
+        hide_env_values = true,
         value_name = "FILE",
         requires = "cert"
     )]
     pub key: Option<PathBuf>,
     /// User of the cluster, if it has any
-    #[arg(long, global = true, env = "SISYPHUS_USER", value_name = "NAME:PASSWORD", value_parser = login)]
+    #[arg(
+        long,
+        global = true,
+        env = "SISYPHUS_USER",
+        hide_env_values = true,
+        value_name = "NAME:PASSWORD",
+        value_parser = login
+    )]
     pub user: Option<Login>,
     /// Output format
     #[arg(long, global = true, value_enum, default_value_t = Format::Text)]
@@ -384,6 +393,13 @@ mod tests {
     #[test]
     fn the_argument_definitions_are_consistent() {
         ClientArguments::command().debug_assert();
+    }
+
+    #[test]
+    fn the_help_prints_no_secret() {
+        let command = ClientArguments::command();
+        let printed = crate::cli::sisyphus::help_tests::printed_secrets(&command);
+        assert!(printed.is_empty(), "set hide_env_values for {printed:?}");
     }
 
     #[test]

@@ -7,10 +7,20 @@ use toml::Value;
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct AuthFlags {
     /// Kind of the tokens that clients receive for their password: simple, or jwt with its options
-    #[arg(long, env = "SISYPHUS_AUTH_TOKEN", value_name = "KIND")]
+    #[arg(
+        long,
+        env = "SISYPHUS_AUTH_TOKEN",
+        hide_env_values = true,
+        value_name = "KIND"
+    )]
     auth_token: Option<String>,
     /// Seconds after which an unused simple token expires
-    #[arg(long, env = "SISYPHUS_AUTH_TOKEN_TTL", value_name = "SECONDS")]
+    #[arg(
+        long,
+        env = "SISYPHUS_AUTH_TOKEN_TTL",
+        hide_env_values = true,
+        value_name = "SECONDS"
+    )]
     auth_token_ttl: Option<u32>,
     /// Effort to hash a password; each step doubles it
     #[arg(long, env = "SISYPHUS_BCRYPT_COST", value_name = "STEPS")]

@@ -7,7 +7,12 @@ use toml::Value;
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct BackupFlags {
     /// Take backups regularly, to s3://BUCKET/PATH or a directory that all nodes share
-    #[arg(long, env = "SISYPHUS_BACKUP_TO", value_name = "PLACE")]
+    #[arg(
+        long,
+        env = "SISYPHUS_BACKUP_TO",
+        hide_env_values = true,
+        value_name = "PLACE"
+    )]
     backup_to: Option<String>,
     /// Time between two backups, for example 6h
     #[arg(long, env = "SISYPHUS_BACKUP_EVERY", value_name = "DURATION")]

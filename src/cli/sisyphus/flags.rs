@@ -18,12 +18,18 @@ pub(super) struct Flags {
     #[arg(
         long,
         env = "SISYPHUS_JOIN",
+        hide_env_values = true,
         value_name = "HOST:PORT,..",
         value_delimiter = ','
     )]
     join: Vec<String>,
     /// File with NAME:PASSWORD of a root user, to join a cluster that has users
-    #[arg(long, env = "SISYPHUS_JOIN_USER_FILE", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "SISYPHUS_JOIN_USER_FILE",
+        hide_env_values = true,
+        value_name = "FILE"
+    )]
     join_user_file: Option<PathBuf>,
     /// Name of this node [default: from its --member entry]
     #[arg(long, env = "SISYPHUS_NAME", value_name = "NAME")]
@@ -68,7 +74,12 @@ pub(super) struct Flags {
     #[command(flatten)]
     backup: BackupFlags,
     /// Secret by which members authenticate each other without certificates
-    #[arg(long, env = "SISYPHUS_CLUSTER_SECRET_FILE", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "SISYPHUS_CLUSTER_SECRET_FILE",
+        hide_env_values = true,
+        value_name = "FILE"
+    )]
     cluster_secret_file: Option<PathBuf>,
     /// Kubernetes StatefulSet of this pod; when it is scaled down, the node leaves the cluster
     #[arg(long, env = "SISYPHUS_STATEFUL_SET", value_name = "NAME")]

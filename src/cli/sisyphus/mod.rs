@@ -15,6 +15,8 @@ mod backup_flags;
 mod dev;
 mod flags;
 mod force_new_cluster;
+#[cfg(test)]
+pub(in crate::cli) mod help_tests;
 mod import;
 mod migrate;
 mod run;

@@ -12,7 +12,12 @@ pub(super) struct TlsFlags {
     #[arg(long, env = "SISYPHUS_CERT_FILE", value_name = "FILE")]
     cert_file: Option<PathBuf>,
     /// Private key of the certificate for clients
-    #[arg(long, env = "SISYPHUS_KEY_FILE", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "SISYPHUS_KEY_FILE",
+        hide_env_values = true,
+        value_name = "FILE"
+    )]
     key_file: Option<PathBuf>,
     /// Authorities of the certificates that clients must present
     #[arg(long, env = "SISYPHUS_TRUSTED_CA_FILE", value_name = "FILE")]
@@ -27,7 +32,12 @@ pub(super) struct TlsFlags {
     #[arg(long, env = "SISYPHUS_PEER_CERT_FILE", value_name = "FILE")]
     peer_cert_file: Option<PathBuf>,
     /// Private key of the certificate for peers
-    #[arg(long, env = "SISYPHUS_PEER_KEY_FILE", value_name = "FILE")]
+    #[arg(
+        long,
+        env = "SISYPHUS_PEER_KEY_FILE",
+        hide_env_values = true,
+        value_name = "FILE"
+    )]
     peer_key_file: Option<PathBuf>,
     /// Authorities of the peers' certificates
     #[arg(long, env = "SISYPHUS_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
