@@ -3,14 +3,15 @@
 //! Calls of the KV service, nearly all there are, bypass tonic's router. The router boxes and clones
 //! services for every call, which takes as much CPU time as the KV service itself. Reads, puts and
 //! transactions that have arrived in one piece bypass its codec as well, which treats every call as two streams. All
-//! other messages, including the invalid ones, are left to tonic.
+//! other messages, including the invalid ones, are left to tonic; compressed ones are inflated on their way to it.
 
-use std::{convert::Infallible, pin::Pin, sync::Arc};
+use std::{convert::Infallible, pin::Pin, sync::Arc, time::Duration};
 
-use axum::{BoxError, Router};
+use axum::{BoxError, Json, Router, response::IntoResponse};
 use bytes::Bytes;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode, header::RETRY_AFTER};
 use prost::Message;
+use serde_json::json;
 use tonic::{
     body::Body,
     codegen::{BoxFuture, Service},
@@ -20,15 +21,24 @@ use tonic::{
 };
 
 use super::{
-    connections::{Handler, PendingResponse, RequestBody, is_grpc},
+    connections::{Handler, InflatedBody, PendingResponse, RequestBody, is_grpc},
     grpc::KvService,
     metrics::{GrpcCall, Metrics},
     unary::respond,
 };
-use crate::rpc::{
-    framing,
-    proto::etcdserverpb::kv_server::{Kv, KvServer},
+use crate::{
+    env::task::{Semaphore, timeout},
+    rpc::{
+        framing,
+        proto::etcdserverpb::kv_server::{Kv, KvServer},
+    },
 };
+
+/// The beginning of the paths whose requests open a connection to another member.
+const REPORTS_PATH: &str = "/v1/members/";
+
+/// The time that such a request waits for its turn.
+const REPORT_WAIT: Duration = Duration::from_secs(2);
 
 /// A unary method of the KV service.
 type KvMethod<M, R> =
@@ -89,7 +99,15 @@ impl GrpcServices {
             "/etcdserverpb.KV/Range" => self.call_unary(request, |kv, call| kv.range(call)),
             "/etcdserverpb.KV/Put" => self.call_unary(request, |kv, call| kv.put(call)),
             "/etcdserverpb.KV/Txn" => self.call_unary(request, |kv, call| kv.txn(call)),
-            _ => Box::pin(self.call(request)),
+            _ => self.call_through_tonic(request),
+        }
+    }
+
+    /// Executes a call whose messages may arrive in pieces, or compressed.
+    fn call_through_tonic(&self, request: Request<RequestBody>) -> PendingResponse {
+        match InflatedBody::is_needed(&request) {
+            true => Box::pin(self.call(InflatedBody::wrap(request, self.message_bytes))),
+            false => Box::pin(self.call(request)),
         }
     }
 
@@ -106,7 +124,7 @@ impl GrpcServices {
         let data = request.body_mut().peek();
         let data = data.filter(|data| data.len() <= self.message_bytes);
         let Some(message) = data.and_then(|data| framing::decode(data)) else {
-            return Box::pin(self.call(request));
+            return self.call_through_tonic(request);
         };
         let measured = GrpcCall::begin(&self.metrics, request.uri().path());
         let (parts, _) = request.into_parts();
@@ -127,6 +145,24 @@ pub(super) struct ClientHandler {
     pub grpc: GrpcServices,
     /// The handler of all other requests.
     pub http: ServiceHandler<Router>,
+    /// One permit for each socket that requests for reports of other members may open.
+    pub reports: Arc<Semaphore>,
+}
+
+impl ClientHandler {
+    /// Executes a request for the report of a member, once there is a file for its connection.
+    fn call_member(&self, request: Request<RequestBody>) -> PendingResponse {
+        let (http, sockets) = (self.http.clone(), self.reports.clone());
+        Box::pin(async move {
+            let Ok(_socket) = timeout(REPORT_WAIT, sockets.acquire_owned()).await else {
+                let error = "too many reports are being requested: try again";
+                let body = Json(json!({ "error": error, "outcome": "not done" }));
+                let response = (StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, "1")], body);
+                return response.into_response().map(Body::new);
+            };
+            http.call(request).await
+        })
+    }
 }
 
 /// A service that handles all requests of its port in the same way.
@@ -137,6 +173,7 @@ impl Handler for ClientHandler {
     fn call(&self, request: Request<RequestBody>) -> PendingResponse {
         match is_grpc(&request) {
             true => self.grpc.dispatch(request),
+            false if request.uri().path().starts_with(REPORTS_PATH) => self.call_member(request),
             false => self.http.call(request),
         }
     }

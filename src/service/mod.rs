@@ -65,10 +65,12 @@ mod unary;
 
 pub use bootstrap::{Dialer, LocalMember, bootstrap, founding_member};
 #[cfg(not(feature = "simulated"))]
+pub use connections::RESERVED_FILES;
+#[cfg(not(feature = "simulated"))]
+pub(crate) use connections::divide_files_among;
+#[cfg(not(feature = "simulated"))]
 pub use listen::{Addresses, Listeners};
 pub use membership_sync::{MembershipSync, cluster_view, load_members, node_config};
-#[cfg(not(feature = "simulated"))]
-pub use ports::RESERVED_FILES;
 pub use request::{request_id, write_identity};
 #[cfg(not(feature = "simulated"))]
 pub use server::{Server, has_started};

@@ -8,7 +8,10 @@ use tonic::{Status, service::Routes};
 use super::{
     auth::{Authenticator, Passwords, Tokens},
     certificates::Certificates,
-    connections::{BodyRules, ConnectionLimits, Http2Settings, ServerPort},
+    connections::{
+        BodyRules, ConnectionLimits, FileShares, Http2Settings, STREAM_MESSAGE_BYTES_MAX,
+        ServerPort,
+    },
     console,
     dispatch::{ClientHandler, GrpcServices, ServiceHandler},
     grpc::{
@@ -26,13 +29,13 @@ use crate::{
     cluster::Directory,
     config::{Config, Limits},
     env::{
-        Clock, raise_open_files,
-        task::{Tasks, spawn, watch},
+        Clock,
+        task::{Semaphore, Tasks, spawn, watch},
     },
     gateway::Gateway,
     node::Node,
     rpc::{
-        peers::{KEEP_ALIVE, PeerService, PeerTraffic},
+        peers::{PeerService, PeerTraffic},
         proto::{
             etcdserverpb::{
                 auth_server::AuthServer, cluster_server::ClusterServer, lease_server::LeaseServer,
@@ -50,34 +53,12 @@ use crate::{
 /// transport rejects larger messages; up to this size, validation names the field that is too large.
 const MESSAGE_OVERHEAD: usize = 2 << 20;
 
-/// Maximum size of a request on a stream of watches: two of the largest keys.
-const WATCH_BYTES_MAX: usize = 256 << 10;
-
-/// HTTP/2 settings for clients. With the protocol's window of 64 KiB a large value would need many round trips.
-const CLIENT_HTTP2: Http2Settings = Http2Settings {
-    stream_window: 1 << 20,
-    connection_window: 4 << 20,
-    keep_alive: Duration::from_secs(30),
-};
-
-/// The paths of client calls whose requests are streams that may last for ever.
-const STREAMING_SERVICES: &[&str] = &["/etcdserverpb.Watch/", "/etcdserverpb.Lease/LeaseKeepAlive"];
-
-/// HTTP/2 settings for peers. The pings detect a broken connection before an election is necessary.
-const PEER_HTTP2: Http2Settings = Http2Settings {
-    stream_window: 4 << 20,
-    connection_window: 16 << 20,
-    keep_alive: KEEP_ALIVE,
-};
-
-/// Files that are reserved for the storage engine, the log and the peers. Connections of clients share the rest.
-pub const RESERVED_FILES: u64 = 512;
-
-/// Maximum number of connections from peers, members or not.
-const PEER_CONNECTIONS_MAX: usize = 128;
-
-/// Maximum number of connections for probes and metrics.
-const METRICS_CONNECTIONS_MAX: usize = 32;
+/// The paths of client calls whose messages may begin at any time.
+const STREAMING_SERVICES: &[&str] = &[
+    "/etcdserverpb.Watch/",
+    "/etcdserverpb.Lease/LeaseKeepAlive",
+    "/grpc.health.v1.Health/Watch",
+];
 
 /// Maximum size in bytes of the first message of a peer, which identifies it.
 const HELLO_BYTES_MAX: usize = 4 << 10;
@@ -118,17 +99,18 @@ impl Ports<'_> {
             self.config,
             self.certificates.client.clone(),
         );
+        let files = FileShares::of_node();
         // Clones of the port share its limits and certificates.
-        let port = self.client_port(app.clone(), tasks, stopping.clone());
+        let port = self.client_port(app.clone(), files, tasks, stopping.clone());
         let sockets = std::iter::once(listeners.client).chain(further.0);
         let mut clients: Vec<_> = sockets
             .map(|listener| spawn(port.clone().serve(listener, stopping.clone())))
             .collect();
         if let Some(listener) = listeners.metrics {
-            let port = self.small_port("metrics", ServiceHandler(app.probes()));
+            let port = self.small_port("metrics", files.metrics, ServiceHandler(app.probes()));
             clients.push(spawn(port.serve(listener, stopping)));
         }
-        let peers = self.peer_port(parting.clone());
+        let peers = self.peer_port(files.peers, parting.clone());
         (
             ListenerGroup {
                 close: close_clients,
@@ -144,6 +126,7 @@ impl Ports<'_> {
     fn client_port(
         &self,
         app: App,
+        files: FileShares,
         tasks: &mut Tasks,
         stopping: watch::Receiver<bool>,
     ) -> ServerPort<ClientHandler> {
@@ -153,28 +136,28 @@ impl Ports<'_> {
             message_bytes_max,
             ..
         } = self.config.limits;
-        let files = raise_open_files().saturating_sub(RESERVED_FILES).max(1);
-        let connections = connections_max.min(files as usize);
+        let connections = connections_max.min(files.clients);
         let limits = ConnectionLimits::new(connections, message_bytes_max, &self.clock);
         self.metrics.collect_connections(limits.clone());
         ServerPort {
             name: "client",
             tls: self.certificates.client.clone(),
             allow_plain: self.config.tls.client.allow_plain,
-            http2: CLIENT_HTTP2,
+            http2: Http2Settings::CLIENTS,
             bodies: BodyRules::Single {
                 timeout: self.body_timeout(),
                 assumed_bytes: value_bytes_max,
             },
             streams: STREAMING_SERVICES,
             limits,
-            handler: self.client_handler(app, tasks, stopping),
+            handler: self.client_handler(app, files, tasks, stopping),
         }
     }
 
     fn client_handler(
         &self,
         app: App,
+        files: FileShares,
         tasks: &mut Tasks,
         stopping: watch::Receiver<bool>,
     ) -> ClientHandler {
@@ -183,11 +166,12 @@ impl Ports<'_> {
         let auth = app.authenticator().clone();
         let frontend = Frontend::new(self.gateway.clone(), auth, cluster, self.node, limits);
         let watches = WatchService::new(frontend.clone(), stopping.clone());
-        let watches = WatchServer::new(watches).max_decoding_message_size(WATCH_BYTES_MAX);
+        let watches = WatchServer::new(watches).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
-        let leases = LeaseServer::new(leases).max_decoding_message_size(WATCH_BYTES_MAX);
+        let leases = LeaseServer::new(leases).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
         let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
+        let health = health.max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let message_bytes = 2 * limits.value_bytes_max + MESSAGE_OVERHEAD;
         let kv = KvService::new(frontend.clone());
         let others = Routes::new(ClusterServer::new(ClusterService::new(
@@ -209,11 +193,13 @@ impl Ports<'_> {
         ClientHandler {
             http: ServiceHandler(app.router(others)),
             grpc,
+            reports: Arc::new(Semaphore::new(files.reports)),
         }
     }
 
     fn peer_port(
         &self,
+        connections: usize,
         stopping: watch::Receiver<bool>,
     ) -> ServerPort<ServiceHandler<PeerServer<PeerService>>> {
         let inbound = Arc::new(self.host.clone());
@@ -225,29 +211,28 @@ impl Ports<'_> {
             tls,
             // The service decides it for each member.
             allow_plain: true,
-            http2: PEER_HTTP2,
+            http2: Http2Settings::PEERS,
             bodies: BodyRules::Stream {
                 timeout: self.body_timeout(),
                 first_bytes_max: HELLO_BYTES_MAX,
             },
-            limits: ConnectionLimits::new(PEER_CONNECTIONS_MAX, SMALL_BUDGET, &self.clock),
-            ..self.small_port("peer", ServiceHandler(service))
+            ..self.small_port("peer", connections, ServiceHandler(service))
         }
     }
 
     /// Returns a port for few connections and small requests, without encryption.
-    fn small_port<H>(&self, name: &'static str, handler: H) -> ServerPort<H> {
+    fn small_port<H>(&self, name: &'static str, connections: usize, handler: H) -> ServerPort<H> {
         ServerPort {
             name,
             tls: None,
             allow_plain: true,
-            http2: CLIENT_HTTP2,
+            http2: Http2Settings::CLIENTS,
             bodies: BodyRules::Single {
                 timeout: self.body_timeout(),
                 assumed_bytes: SMALL_BUDGET,
             },
             streams: &[],
-            limits: ConnectionLimits::new(METRICS_CONNECTIONS_MAX, SMALL_BUDGET, &self.clock),
+            limits: ConnectionLimits::new(connections, SMALL_BUDGET, &self.clock),
             handler,
         }
     }

@@ -29,7 +29,9 @@ pub(super) fn respond(result: Result<tonic::Response<impl Message>, Status>) -> 
         Err(status) => return status.into_http(),
     };
     let Some(message) = framing::encode(&message) else {
-        return Status::resource_exhausted("the response exceeds 4 GiB: set a limit").into_http();
+        // Not RESOURCE_EXHAUSTED, which means "no effect": the call was executed.
+        let reason = "the response exceeds 4 GiB, so the outcome is unknown: set a limit";
+        return Status::unavailable(reason).into_http();
     };
     let mut response = Response::new(Body::new(UnaryBody {
         message: Some(message),

@@ -213,6 +213,7 @@ fn select_a_module(lines: &[&str]) -> bool {
     item.is_some_and(|line| {
         let line = line.trim_start();
         let line = line.strip_prefix("pub ").unwrap_or(line);
+        let line = line.strip_prefix("pub(crate) ").unwrap_or(line);
         line.starts_with("mod ") || line.starts_with("use ")
     })
 }

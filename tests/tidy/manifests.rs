@@ -5,13 +5,14 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 37] = [
+const PRODUCTION_ONLY: [&str; 38] = [
     "async-trait",
     "axum",
     "bcrypt",
     "clap",
     "clap_complete",
     "crc32c",
+    "flate2",
     "h2",
     "hdrhistogram",
     "http-body-util",

@@ -10,8 +10,7 @@ use super::{
 };
 use crate::{
     config::{Auth, Config, HistoryLimit, InitialMember, Limits, Listen, Tls},
-    env::raise_open_files,
-    service::{Listeners, RESERVED_FILES, Server, StartError},
+    service::{Listeners, Server, StartError, divide_files_among},
     types::NodeId,
 };
 
@@ -56,6 +55,7 @@ impl Dev {
     /// Serves until a signal arrives.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
         start_logging(&self.log)?;
+        divide_files_among(self.nodes);
         run_until_stopped(true, async || self.start().await).await
     }
 
@@ -100,17 +100,8 @@ impl Dev {
             cluster_secret_file: None,
             stateful_set: None,
             join_user_file: None,
-            limits: Limits {
-                connections_max: self.connections_max(),
-                ..Limits::default()
-            },
+            limits: Limits::default(),
         }
-    }
-
-    /// Returns the share of a node in the connections that the process can open.
-    fn connections_max(&self) -> usize {
-        let files = (raise_open_files() / self.nodes).saturating_sub(RESERVED_FILES);
-        Limits::default().connections_max.min(files.max(1) as usize)
     }
 
     fn member(&self, id: u64) -> InitialMember {

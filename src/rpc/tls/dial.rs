@@ -16,6 +16,15 @@ use tonic::{
 use super::TlsContext;
 use crate::types::{Endpoint, Scheme};
 
+/// The flow-control window of a connection in bytes. A stream has 2 MiB of it.
+///
+/// The HTTP/2 library closes a connection whose unread frames, at 256 bytes each, exceed half of this window. Its
+/// default is reached by 12,000 small events that the caller of a watch has not read yet.
+const CONNECTION_WINDOW: u32 = 256 << 20;
+
+/// The number of late frames for cancelled calls after which a connection is closed. It counts for its whole life.
+const STREAM_ERRORS_MAX: usize = 1 << 16;
+
 /// Opens TCP connections to an endpoint and encrypts them.
 #[derive(Clone, Debug)]
 struct TlsDialer {
@@ -33,6 +42,9 @@ pub async fn connect(
     // The dialer encrypts, not tonic, which would have to be told the certificates once and for all.
     let url = format!("http://{}", endpoint.authority());
     let settings = transport::Endpoint::from_shared(url).map_err(|error| super::explain(&error))?;
+    let settings = settings
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .http2_max_local_error_reset_streams(STREAM_ERRORS_MAX);
     let settings = configure(settings);
     let channel = match (endpoint.scheme, tls) {
         (Scheme::Http, _) => settings.connect().await,

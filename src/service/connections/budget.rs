@@ -31,7 +31,17 @@ pub(super) struct ConnectionBudget {
 /// Memory in use, returned when dropped.
 #[derive(Debug)]
 pub(super) struct UsedMemory {
-    _permits: [OwnedSemaphorePermit; 2],
+    permits: [OwnedSemaphorePermit; 2],
+}
+
+impl UsedMemory {
+    /// Returns all memory beyond `bytes` to the budget.
+    pub fn shrink(&mut self, bytes: usize) {
+        for permit in &mut self.permits {
+            let surplus = permit.num_permits().saturating_sub(bytes.div_ceil(UNIT));
+            drop(permit.split(surplus));
+        }
+    }
 }
 
 impl MemoryBudget {
@@ -69,7 +79,7 @@ impl ConnectionBudget {
         let total = self.total.total.acquire_many_owned(units).await;
         let open = "the semaphores are never closed";
         UsedMemory {
-            _permits: [share.expect(open), total.expect(open)],
+            permits: [share.expect(open), total.expect(open)],
         }
     }
 
@@ -80,7 +90,7 @@ impl ConnectionBudget {
         let total = self.total.total.clone();
         let total = total.try_acquire_many_owned(units).ok()?;
         Some(UsedMemory {
-            _permits: [share, total],
+            permits: [share, total],
         })
     }
 
@@ -100,8 +110,10 @@ mod tests {
         let (one, other) = (budget.connection(), budget.connection());
         let used = one.try_take(90 * UNIT).unwrap();
         assert!(one.try_take(20 * UNIT).is_none());
-        let more = block_on(other.clone().take(1_000 * UNIT));
+        let mut more = block_on(other.clone().take(1_000 * UNIT));
         assert_eq!(budget.used(), 190 * UNIT, "a quarter at most");
+        more.shrink(10 * UNIT);
+        assert_eq!(budget.used(), 100 * UNIT);
         drop((used, more));
         assert_eq!(budget.used(), 0);
         assert!(one.try_take(20 * UNIT).is_some());

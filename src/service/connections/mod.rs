@@ -4,17 +4,25 @@
 //!
 //! | resource | limit | module |
 //! |---|---|---|
-//! | open files | a number of connections; if all are taken, the one that is idle for longest is closed | `slots` |
+//! | open files | a number of connections; if all are taken, the one that is idle for longest is closed | `files`, `slots` |
+//! | frames and streams of HTTP/2 | limits that only a flood reaches | `http2` |
+//! | size of a compressed message | that of a plain one; it counts against the budget | `inflated_body` |
 //! | memory for requests and responses | a budget for the node, a quarter of it for each connection | `budget` |
 //! | time of a handshake, of headers, of a request's body | timeouts | here, `request_body` |
 //! | time of a response | none, until another response lacks the memory | `unread` |
 //!
 //! Messages of up to 64 KiB do not count against the budget, so that they never wait for large ones.
 //!
+//! A connection holds its slot for as long as its socket is open, in every phase. A port has one socket beyond its
+//! slots: the accepted one that waits for a slot.
+//!
 //! A connection begins with TLS or without it; its first byte tells which. A port without a certificate rejects TLS.
 //! A port with one rejects plain connections unless the configuration allows them.
 
 mod budget;
+mod files;
+mod http2;
+mod inflated_body;
 mod request_body;
 mod response_body;
 mod slots;
@@ -41,13 +49,21 @@ use tokio::{
 };
 use tonic::{body::Body, codegen::http::header};
 
-pub(super) use self::request_body::{BodyRules, RequestBody};
-pub use self::{budget::MemoryBudget, slots::ConnectionSlots, traffic::GrpcTraffic};
+pub(crate) use self::files::divide_files_among;
+pub use self::{
+    budget::MemoryBudget, files::RESERVED_FILES, slots::ConnectionSlots, traffic::GrpcTraffic,
+};
 use self::{
     budget::{ConnectionBudget, UsedMemory},
-    response_body::ResponseBody,
+    response_body::{ResponseBody, is_plain_read},
     slots::{Activity, ConnectionSlot},
     unread::UnreadResponses,
+};
+pub(super) use self::{
+    files::FileShares,
+    http2::Http2Settings,
+    inflated_body::InflatedBody,
+    request_body::{BodyRules, RequestBody, STREAM_MESSAGE_BYTES_MAX},
 };
 use crate::{
     env::{
@@ -66,23 +82,6 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause after a connection could not be accepted, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// Maximum number of concurrent requests per connection.
-const STREAMS_MAX: u32 = 4_096;
-
-/// Maximum number of bytes of a response that the connection takes before the client has read them.
-const SEND_BUFFER_BYTES: usize = 128 << 10;
-
-/// The HTTP/2 settings of a port.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Http2Settings {
-    /// Flow-control window of a stream in bytes.
-    pub stream_window: u32,
-    /// Flow-control window of a connection in bytes.
-    pub connection_window: u32,
-    /// Interval and timeout of keep-alive pings.
-    pub keep_alive: Duration,
-}
 
 /// The execution of a request. It is boxed, because spawning the task of a request copies its future seven times.
 pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;
@@ -203,7 +202,7 @@ impl<H: Handler> ServerPort<H> {
             match accepted {
                 Ok((stream, _)) => {
                     is_failing = false;
-                    let Some(slot) = port.limits.slots.take() else {
+                    let Some(slot) = port.limits.slots.take().await else {
                         continue;
                     };
                     connections.spawn(port.clone().connected(stream, slot, stopping.clone()));
@@ -223,30 +222,42 @@ impl<H: Handler> ServerPort<H> {
         while connections.join_next().await.is_some() {}
     }
 
-    /// Serves one connection.
+    /// Serves one connection until it ends or has to close.
     async fn connected(
         self: Arc<Self>,
         stream: TcpStream,
         slot: ConnectionSlot,
         stopping: watch::Receiver<bool>,
     ) {
+        select! {
+            biased;
+            // It is idle and another one waits for its slot, or its client does not read.
+            () = slot.activity.closed() => {}
+            () = self.negotiate(stream, &slot.activity, stopping) => {}
+        }
+        // Only now that the socket is closed.
+        drop(slot);
+    }
+
+    /// Performs the handshake that the client begins, and then serves its requests.
+    async fn negotiate(
+        self: &Arc<Self>,
+        stream: TcpStream,
+        activity: &Arc<Activity>,
+        stopping: watch::Receiver<bool>,
+    ) {
         // A failure to set it affects latency only.
         let _ = stream.set_nodelay(true);
         let mut first = [0];
-        let is_tls = select! {
-            biased;
-            // It makes room for another connection at once, because each one takes a file.
-            () = slot.activity.closed() => return,
-            peeked = timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)) => match peeked {
-                Ok(Ok(1)) => first[0] == TLS_HANDSHAKE,
-                _ => return,
-            },
+        let is_tls = match timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)).await {
+            Ok(Ok(1)) => first[0] == TLS_HANDSHAKE,
+            _ => return,
         };
         let connection = |security, common_name| {
             Arc::new(OpenConnection {
                 security,
                 common_name,
-                activity: slot.activity.clone(),
+                activity: activity.clone(),
                 budget: self.limits.budget.connection(),
                 unread: self.limits.unread.clone(),
                 traffic: self.limits.traffic.clone(),
@@ -287,8 +298,6 @@ impl<H: Handler> ServerPort<H> {
         select! {
             biased;
             _ = served.as_mut() => return,
-            // It is idle, or its client does not read.
-            () = connection.activity.closed() => return,
             _ = stopping.wait_for(|stopping| *stopping) => {}
         }
         served.as_mut().graceful_shutdown();
@@ -311,7 +320,8 @@ impl<H: Handler> ServerPort<H> {
             parts.extensions.insert(name.clone());
         }
         let path = parts.uri.path();
-        let bodies = match self.streams.iter().any(|stream| path.starts_with(stream)) {
+        let is_read = is_plain_read(path);
+        let bodies = match is_grpc && self.streams.iter().any(|stream| path.starts_with(stream)) {
             true => self.bodies.of_stream(),
             false => self.bodies,
         };
@@ -321,7 +331,7 @@ impl<H: Handler> ServerPort<H> {
             let response = response.await;
             // The response no longer uses the request's data.
             drop(state.memory.lock().take());
-            Ok(response.map(|body| ResponseBody::new(body, is_grpc, state)))
+            Ok(response.map(|body| ResponseBody::new(body, is_grpc, is_read, state)))
         }
     }
 
@@ -333,16 +343,8 @@ impl<H: Handler> ServerPort<H> {
             .auto_date_header(false)
             .timer(TokioTimer::new())
             .header_read_timeout(HEADER_TIMEOUT);
-        builder
-            .http2()
-            .auto_date_header(false)
-            .timer(TokioTimer::new())
-            .initial_stream_window_size(self.http2.stream_window)
-            .initial_connection_window_size(self.http2.connection_window)
-            .max_concurrent_streams(STREAMS_MAX)
-            .max_send_buf_size(SEND_BUFFER_BYTES)
-            .keep_alive_interval(self.http2.keep_alive)
-            .keep_alive_timeout(self.http2.keep_alive);
+        builder.http2().auto_date_header(false);
+        self.http2.apply(&mut builder);
         builder
     }
 }

@@ -10,18 +10,22 @@ use std::{
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use tonic::Status;
 
 use super::{
     RequestState,
     budget::{UNCOUNTED_BYTES, UsedMemory},
 };
 use crate::{
-    env::task::{select, sleep, watch},
+    env::task::{select, sleep, timeout, watch},
     rpc::framing::{self, PREFIX_BYTES},
 };
 
 /// The time that incomplete bodies have once the server stops. Their requests have not begun.
 const STOP_GRACE: Duration = Duration::from_millis(500);
+
+/// Maximum size of a message on a stream of a client: two of the largest keys.
+pub(in crate::service) const STREAM_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// The rules for the bodies of a port.
 #[derive(Clone, Copy, Debug)]
@@ -40,17 +44,27 @@ pub(in crate::service) enum BodyRules {
         /// Its maximum size in bytes.
         first_bytes_max: usize,
     },
+    /// Bodies are streams of small messages, each of which may begin at any time.
+    Messages {
+        /// The time that a message has to arrive once it has begun.
+        timeout: Duration,
+    },
 }
 
 impl BodyRules {
     /// Returns the rules for a stream of small messages beside such bodies.
     pub(super) fn of_stream(self) -> BodyRules {
         match self {
-            BodyRules::Single { timeout, .. } => BodyRules::Stream {
-                timeout,
-                first_bytes_max: usize::MAX,
-            },
-            stream @ BodyRules::Stream { .. } => stream,
+            BodyRules::Single { timeout, .. } => BodyRules::Messages { timeout },
+            stream => stream,
+        }
+    }
+
+    fn timeout(self) -> Duration {
+        match self {
+            BodyRules::Single { timeout, .. }
+            | BodyRules::Stream { timeout, .. }
+            | BodyRules::Messages { timeout } => timeout,
         }
     }
 }
@@ -64,10 +78,13 @@ pub(in crate::service) struct RequestBody {
     rules: BodyRules,
     is_grpc: bool,
     prefix: Vec<u8>,
+    /// The number of bytes of the body, or of the current message under [`BodyRules::Messages`].
     received: usize,
     request: Arc<RequestState>,
     /// True once the body needs no further checks.
     is_admitted: bool,
+    /// True until the first data arrives.
+    is_silent: bool,
     /// A received frame that waits for memory.
     waiting: Option<(Frame<Bytes>, MemoryRequest)>,
     /// A frame that [`RequestBody::peek`] has received.
@@ -91,6 +108,7 @@ impl RequestBody {
             received: 0,
             request,
             is_admitted: false,
+            is_silent: true,
             waiting: None,
             peeked: None,
             late: None,
@@ -106,13 +124,47 @@ impl RequestBody {
         self.peeked.as_ref()?.as_ref().ok()?.data_ref()
     }
 
+    /// Returns the size of the largest message that the rules allow, in bytes.
+    pub(super) fn message_bytes_max(&self) -> usize {
+        match self.rules {
+            BodyRules::Messages { .. } => STREAM_MESSAGE_BYTES_MAX,
+            BodyRules::Single { .. } | BodyRules::Stream { .. } => usize::MAX,
+        }
+    }
+
+    /// Replaces the memory of the request by `bytes`. Errors: they are not available in time.
+    pub(super) async fn reserve(&mut self, bytes: usize) -> Result<(), Status> {
+        drop(self.request.memory.lock().take());
+        let memory = self.request.connection.budget.clone().take(bytes);
+        let memory = timeout(self.rules.timeout(), memory).await;
+        let memory =
+            memory.map_err(|_| Status::resource_exhausted("etcdserver: too many requests"))?;
+        *self.request.memory.lock() = Some(memory);
+        Ok(())
+    }
+
+    /// Returns the memory of the request beyond `bytes` to the budget.
+    pub(super) fn shrink_memory(&self, bytes: usize) {
+        if let Some(memory) = self.request.memory.lock().as_mut() {
+            memory.shrink(bytes);
+        }
+    }
+
+    /// Returns the memory of the previous message of a stream. That of a single message is used until its response.
+    pub(super) fn release_stream_memory(&self) {
+        if let BodyRules::Messages { .. } = self.rules {
+            self.shrink_memory(0);
+        }
+    }
+
     /// Returns true if a received frame has not been passed on.
     fn holds_frame(&self) -> bool {
         self.waiting.is_some() || self.peeked.is_some()
     }
 
-    /// Returns the length of the message, as far as the client has announced it.
+    /// Counts received data. Returns the length of the message, as far as the client has announced it.
     fn announced(&mut self, data: &[u8]) -> Option<usize> {
+        self.received += data.len();
         if !self.is_grpc {
             return self
                 .inner
@@ -128,10 +180,9 @@ impl RequestBody {
 
     /// Checks a received frame. Returns the memory that the message needs, if it counts.
     fn check(&mut self, data: &[u8]) -> io::Result<Option<usize>> {
-        let announced = self.announced(data);
-        self.received += data.len();
         match self.rules {
             BodyRules::Single { assumed_bytes, .. } => {
+                let announced = self.announced(data);
                 let needed = match announced {
                     Some(length) => length,
                     None if self.received > UNCOUNTED_BYTES => assumed_bytes,
@@ -143,6 +194,7 @@ impl RequestBody {
             BodyRules::Stream {
                 first_bytes_max, ..
             } => {
+                let announced = self.announced(data);
                 let length = announced.unwrap_or(0);
                 if length > first_bytes_max {
                     let problem = format!(
@@ -154,6 +206,28 @@ impl RequestBody {
                     announced.is_some_and(|length| self.received >= PREFIX_BYTES + length);
                 Ok(None)
             }
+            BodyRules::Messages { .. } => {
+                self.follow_messages(data);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Finds the ends of messages in a frame. Each message has a deadline of its own.
+    fn follow_messages(&mut self, mut data: &[u8]) {
+        while !data.is_empty() {
+            if std::mem::take(&mut self.is_silent) {
+                self.late = None;
+            }
+            let before = self.received;
+            let Some(length) = self.announced(data) else {
+                return;
+            };
+            let Some(rest) = data.get(PREFIX_BYTES + length - before..) else {
+                return;
+            };
+            self.prefix.clear();
+            (self.received, self.late, data) = (0, None, rest);
         }
     }
 
@@ -161,27 +235,33 @@ impl RequestBody {
     fn poll_deadline(&mut self, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let timeout = match self.rules {
             BodyRules::Stream { .. } if self.is_admitted => return Poll::Pending,
-            BodyRules::Stream { timeout, .. } | BodyRules::Single { timeout, .. } => timeout,
+            // Only the stop of the server ends it. Later, that is left to its service.
+            BodyRules::Messages { .. } if self.is_silent => None,
+            BodyRules::Messages { .. } if self.received == 0 => return Poll::Pending,
+            rules => Some(rules.timeout()),
         };
         let stopping = &self.request.connection.stopping;
         let late = self
             .late
             .get_or_insert_with(|| Box::pin(expire(timeout, stopping.clone())));
         ready!(late.as_mut().poll(cx));
-        let problem = format!("the request's body did not arrive within {timeout:?}");
+        let problem = match timeout {
+            Some(timeout) => format!("the request's body did not arrive within {timeout:?}"),
+            None => "the server is stopping: use another node".to_owned(),
+        };
         Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, problem))))
     }
 }
 
-/// Completes after `timeout`, or soon after the server has begun to stop.
-async fn expire(timeout: Duration, mut stopping: watch::Receiver<bool>) {
+/// Completes after `timeout`, if there is one, or soon after the server has begun to stop.
+async fn expire(timeout: Option<Duration>, mut stopping: watch::Receiver<bool>) {
     let stopped = async {
         let _ = stopping.wait_for(|stopping| *stopping).await;
         sleep(STOP_GRACE).await;
     };
     select! {
         biased;
-        () = sleep(timeout) => {}
+        () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => {}
         () = stopped => {}
     }
 }

@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
-use tonic::{Code, Status, codegen::http::HeaderMap};
+use tonic::{Status, codegen::http::HeaderMap};
 
 use super::{
     RequestState,
@@ -23,6 +23,8 @@ use super::{
 pub(in crate::service) struct ResponseBody {
     inner: tonic::body::Body,
     is_grpc: bool,
+    /// True if the request cannot have had an effect.
+    is_read: bool,
     /// The part of the last large frame that the connection has not taken yet.
     rest: Option<UnsentData>,
     /// True after the response was cut short by an error.
@@ -37,15 +39,28 @@ struct UnsentData {
     unread: UnreadResponse,
 }
 
+/// Returns true if the gRPC method at `path` reads keys or leases once, and never has an effect.
+pub(super) fn is_plain_read(path: &str) -> bool {
+    matches!(
+        path,
+        "/etcdserverpb.KV/Range"
+            | "/etcdserverpb.KV/RangeStream"
+            | "/etcdserverpb.Lease/LeaseTimeToLive"
+            | "/etcdserverpb.Lease/LeaseLeases"
+    )
+}
+
 impl ResponseBody {
     pub(super) fn new(
         inner: tonic::body::Body,
         is_grpc: bool,
+        is_read: bool,
         request: Arc<RequestState>,
     ) -> ResponseBody {
         ResponseBody {
             inner,
             is_grpc,
+            is_read,
             rest: None,
             is_refused: false,
             request,
@@ -67,8 +82,13 @@ impl ResponseBody {
     fn refuse(&mut self) -> Option<Result<Frame<Bytes>, Status>> {
         self.is_refused = true;
         self.request.connection.unread.abort_stalled();
-        // Without a marker "no effect": the request was executed.
-        let status = Status::new(Code::ResourceExhausted, "etcdserver: too many requests");
+        // RESOURCE_EXHAUSTED always means "no effect", and the request was executed.
+        let status = match self.is_read {
+            true => Status::resource_exhausted("etcdserver: too many requests"),
+            false => Status::unavailable(
+                "etcdserver: no memory for the response, so the outcome is unknown: read before writing again",
+            ),
+        };
         if !self.is_grpc {
             return Some(Err(status));
         }

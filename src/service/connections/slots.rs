@@ -10,19 +10,23 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::env::{Clock, task::Notify};
+use crate::env::{
+    Clock,
+    task::{Notify, OwnedSemaphorePermit, Semaphore},
+};
 
 /// The slots for connections. A new connection takes the slot of the one that has been idle for longest, if all are
 /// taken. Clones share the slots.
 #[derive(Clone, Debug)]
 pub struct ConnectionSlots {
     table: Arc<Mutex<SlotTable>>,
+    /// One permit for each socket. A connection that has to close leaves the table at once, but keeps its permit.
+    sockets: Arc<Semaphore>,
     clock: Clock,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct SlotTable {
-    max: usize,
     next: u64,
     open: BTreeMap<u64, Arc<Activity>>,
 }
@@ -44,31 +48,30 @@ pub(super) struct ConnectionSlot {
     number: u64,
     pub activity: Arc<Activity>,
     table: Arc<Mutex<SlotTable>>,
+    _socket: OwnedSemaphorePermit,
 }
 
 impl ConnectionSlots {
     /// Creates `max` slots.
     pub fn new(max: usize, clock: Clock) -> ConnectionSlots {
-        let table = SlotTable {
-            max,
-            next: 0,
-            open: BTreeMap::new(),
-        };
         ConnectionSlots {
-            table: Arc::new(Mutex::new(table)),
+            table: Arc::default(),
+            sockets: Arc::new(Semaphore::new(max)),
             clock,
         }
     }
 
-    /// Takes a slot for a new connection. `None` if all are taken by connections with requests in progress.
-    pub(super) fn take(&self) -> Option<ConnectionSlot> {
+    /// Takes a slot for a new connection, if necessary after another one has closed. `None` if all are taken by
+    /// connections with requests in progress.
+    pub(super) async fn take(&self) -> Option<ConnectionSlot> {
+        let socket = match self.sockets.clone().try_acquire_owned() {
+            Ok(socket) => socket,
+            Err(_) => {
+                self.evict()?;
+                self.sockets.clone().acquire_owned().await.ok()?
+            }
+        };
         let mut table = self.table.lock();
-        if table.open.len() >= table.max {
-            let idle = table.open.iter().filter(|(_, activity)| activity.is_idle());
-            let longest = idle.min_by_key(|(_, activity)| activity.idle_since());
-            let number = *longest?.0;
-            table.open.remove(&number)?.close.notify_one();
-        }
         let activity = Arc::new(Activity {
             in_progress: AtomicU32::new(0),
             idle_since_us: AtomicU64::new(self.clock.now_us()),
@@ -82,7 +85,17 @@ impl ConnectionSlots {
             number,
             activity,
             table: self.table.clone(),
+            _socket: socket,
         })
+    }
+
+    /// Tells the connection that is idle for longest to close. `None` if none is idle.
+    fn evict(&self) -> Option<()> {
+        let mut table = self.table.lock();
+        let idle = table.open.iter().filter(|(_, activity)| activity.is_idle());
+        let number = *idle.min_by_key(|(_, activity)| activity.idle_since())?.0;
+        table.open.remove(&number)?.abort();
+        Some(())
     }
 
     /// The number of open connections.
@@ -131,31 +144,41 @@ impl Activity {
 
 #[cfg(test)]
 mod tests {
+    use std::{pin::pin, time::Duration};
+
     use super::*;
     use crate::env::task::{block_on, timeout};
+
+    /// Takes a slot, which must be that of `evicted`, and not before that is dropped.
+    async fn replace(slots: &ConnectionSlots, evicted: ConnectionSlot) -> ConnectionSlot {
+        let mut taken = pin!(slots.take());
+        let early = timeout(Duration::from_millis(1), taken.as_mut()).await;
+        assert!(early.is_err(), "the socket of the other is still open");
+        evicted.activity.closed().await;
+        drop(evicted);
+        taken.await.unwrap()
+    }
 
     #[test]
     fn the_connection_that_is_idle_for_longest_makes_room() {
         block_on(async {
             let clock = Clock::system();
             let slots = ConnectionSlots::new(2, clock.clone());
-            let busy = slots.take().unwrap();
+            let busy = slots.take().await.unwrap();
             busy.activity.begin();
-            let idle = slots.take().unwrap();
-            let third = slots.take().unwrap();
-            idle.activity.closed().await;
-            drop(idle);
+            let idle = slots.take().await.unwrap();
+            let third = replace(&slots, idle).await;
             assert_eq!(slots.open(), 2);
             third.activity.begin();
-            assert!(slots.take().is_none(), "both have requests in progress");
+            let refused = slots.take().await;
+            assert!(refused.is_none(), "both have requests in progress");
             third.activity.end();
-            clock.sleep(std::time::Duration::from_millis(1)).await;
+            clock.sleep(Duration::from_millis(1)).await;
             busy.activity.end();
-            let fourth = slots.take().unwrap();
-            third.activity.closed().await;
-            let closes = timeout(std::time::Duration::from_millis(1), busy.activity.closed());
+            let fourth = replace(&slots, third).await;
+            let closes = timeout(Duration::from_millis(1), busy.activity.closed());
             assert!(closes.await.is_err(), "it was used more recently");
-            drop((busy, third, fourth));
+            drop((busy, fourth));
             assert_eq!(slots.open(), 0);
         });
     }

@@ -1,8 +1,11 @@
 //! Tests of the HTTP and gRPC APIs, and of starting a node, with real nodes and sockets.
 
 mod browser;
+mod bursts;
+mod call;
 pub mod client;
 mod client_package;
+mod compression;
 mod console;
 mod deployed;
 mod framing;

@@ -8,6 +8,7 @@
 
 mod connections;
 mod damage;
+mod descriptors;
 mod earlier_releases;
 mod memory;
 mod output;
