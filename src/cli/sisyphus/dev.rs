@@ -6,7 +6,8 @@ use clap::Args;
 
 use super::{
     ProgramError,
-    run::{RunningNode, run_until_stopped, say, start_logging},
+    output::announce,
+    run::{RunningNode, run_until_stopped, start_logging},
 };
 use crate::{
     config::{Auth, Config, HistoryLimit, InitialMember, Limits, Listen, Tls},
@@ -74,11 +75,11 @@ impl Dev {
             let server = Server::start_with_optional(config, listeners, former).await?;
             let (node, addresses) = (server.node().0, server.describe_addresses());
             servers.push((node, server));
-            say(format_args!("node {node}: {addresses} data {dir}"));
+            announce(format_args!("node {node}: {addresses} data {dir}"));
         }
         let console = self.member(1).client;
-        say(format_args!("console: http://{console}/ui"));
-        say("ready; try `sicli put hello world` and `sicli get hello`; stop with Ctrl-C");
+        announce(format_args!("console: http://{console}/ui"));
+        announce("ready; try `sicli put hello world` and `sicli get hello`; stop with Ctrl-C");
         Ok(servers)
     }
 

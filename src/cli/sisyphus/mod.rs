@@ -19,21 +19,19 @@ mod force_new_cluster;
 pub(in crate::cli) mod help_tests;
 mod import;
 mod migrate;
+mod output;
 mod run;
 mod serve;
 mod tls_flags;
 
-use std::{
-    io::{Write, stderr},
-    process::ExitCode,
-};
+use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use self::output::{abort_on_panic, end_output, print_last_words, report_error};
 pub(in crate::cli) use self::serve::ConfigSource;
 use crate::{
     config::ConfigError,
-    env::end_log_output,
     migration::{ImportError, MigrateError},
     service::StartError,
 };
@@ -93,8 +91,15 @@ impl From<ConfigError> for ProgramError {
 
 /// Runs the program and returns its exit code.
 pub fn main() -> ExitCode {
-    let arguments = ServerArguments::parse();
     abort_on_panic();
+    let arguments = match ServerArguments::try_parse() {
+        Ok(arguments) => arguments,
+        Err(usage) if usage.use_stderr() => {
+            print_last_words(move || drop(usage.print()));
+            return ExitCode::from(2);
+        }
+        Err(help) => help.exit(),
+    };
     let ended = match arguments.command {
         ServerCommand::Serve(serve) => run::block_on(serve.run()),
         ServerCommand::Import(import) => run::block_on_all_cores(import.run()),
@@ -102,25 +107,15 @@ pub fn main() -> ExitCode {
         ServerCommand::ForceNewCluster(command) => run::block_on(command.run()),
         ServerCommand::Dev(dev) => run::block_on(dev.run()),
     };
-    end_log_output();
+    end_output();
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(ended) => {
-            // Fails if nobody reads it.
-            let _ = writeln!(stderr(), "sisyphus: {ended}");
+            report_error(&ended);
             match ended {
                 ProgramError::Start(StartError::Config(_)) => ExitCode::from(2),
                 _ => ExitCode::FAILURE,
             }
         }
     }
-}
-
-/// Makes a panic in any thread abort the process after its message was printed.
-fn abort_on_panic() {
-    let message = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        message(panic);
-        std::process::abort();
-    }));
 }

@@ -39,7 +39,8 @@ struct Signals {
     ends_with_terminal: bool,
 }
 
-/// Prints a line for whoever started the program, and may have gone.
+/// Prints the result of a command for whoever started it, and may have gone. It waits for the output, so a server
+/// must not use it.
 pub(super) fn say(line: impl Display) {
     let _ = writeln!(stdout(), "{line}");
 }

@@ -7,7 +7,8 @@ use clap::Args;
 use super::{
     ProgramError,
     flags::Flags,
-    run::{run_until_stopped, say, start_logging},
+    output::announce,
+    run::{run_until_stopped, start_logging},
 };
 use crate::{
     config::{Config, ConfigError},
@@ -56,7 +57,7 @@ impl Serve {
         run_until_stopped(false, async || {
             let server = Server::start(config.clone()).await?;
             let node = server.node().0;
-            say(format_args!("node {node}: {}", server.describe_addresses()));
+            announce(format_args!("node {node}: {}", server.describe_addresses()));
             Ok(vec![(node, server)])
         })
         .await

@@ -12,6 +12,7 @@ mod descriptors;
 mod earlier_releases;
 mod memory;
 mod output;
+mod pipes;
 mod slow_requests;
 mod strangers;
 mod tls;
