@@ -104,6 +104,12 @@ impl Body for InflatedBody {
 
 impl GzipSource {
     async fn next(mut self) -> Result<Option<(Bytes, GzipSource)>, Status> {
+        let message = self.plain_message().await;
+        let message = message.inspect_err(|status| self.body.fail_stream(status.clone()))?;
+        Ok(message.map(|message| (message, self)))
+    }
+
+    async fn plain_message(&mut self) -> Result<Option<Bytes>, Status> {
         self.body.release_stream_memory();
         if !self.receive(PREFIX_BYTES).await? {
             return Ok(None);
@@ -126,7 +132,7 @@ impl GzipSource {
             message = self.inflate(&message[PREFIX_BYTES..], is_reserved).await?;
             self.body.shrink_memory(message.len());
         }
-        Ok(Some((message, self)))
+        Ok(Some(message))
     }
 
     /// Waits for `bytes`. Returns false if the body has ended between two messages.

@@ -321,17 +321,15 @@ impl<H: Handler> ServerPort<H> {
         }
         let path = parts.uri.path();
         let is_read = is_plain_read(path);
-        let bodies = match is_grpc && self.streams.iter().any(|stream| path.starts_with(stream)) {
-            true => self.bodies.of_stream(),
-            false => self.bodies,
-        };
-        let body = RequestBody::new(body, is_grpc, bodies, state.clone());
+        let is_stream = is_grpc && self.streams.iter().any(|stream| path.starts_with(stream));
+        let mut body = RequestBody::new(body, is_grpc, self.bodies, state.clone());
+        let failure = is_stream.then(|| body.begin_stream());
         let response = self.handler.call(Request::from_parts(parts, body));
         async move {
             let response = response.await;
             // The response no longer uses the request's data.
             drop(state.memory.lock().take());
-            Ok(response.map(|body| ResponseBody::new(body, is_grpc, is_read, state)))
+            Ok(response.map(|body| ResponseBody::new(body, is_grpc, is_read, failure, state)))
         }
     }
 

@@ -17,7 +17,7 @@ use super::{
     budget::{UNCOUNTED_BYTES, UsedMemory},
 };
 use crate::{
-    env::task::{select, sleep, timeout, watch},
+    env::task::{oneshot, select, sleep, timeout, watch},
     rpc::framing::{self, PREFIX_BYTES},
 };
 
@@ -52,14 +52,6 @@ pub(in crate::service) enum BodyRules {
 }
 
 impl BodyRules {
-    /// Returns the rules for a stream of small messages beside such bodies.
-    pub(super) fn of_stream(self) -> BodyRules {
-        match self {
-            BodyRules::Single { timeout, .. } => BodyRules::Messages { timeout },
-            stream => stream,
-        }
-    }
-
     fn timeout(self) -> Duration {
         match self {
             BodyRules::Single { timeout, .. }
@@ -85,6 +77,8 @@ pub(in crate::service) struct RequestBody {
     is_admitted: bool,
     /// True until the first data arrives.
     is_silent: bool,
+    /// Ends the response of a stream of small messages.
+    failure: Option<oneshot::Sender<Status>>,
     /// A received frame that waits for memory.
     waiting: Option<(Frame<Bytes>, MemoryRequest)>,
     /// A frame that [`RequestBody::peek`] has received.
@@ -109,9 +103,28 @@ impl RequestBody {
             request,
             is_admitted: false,
             is_silent: true,
+            failure: None,
             waiting: None,
             peeked: None,
             late: None,
+        }
+    }
+
+    /// Applies the rules for a stream of small messages. Returns the error that ends its response: its service may go on
+    /// responding after it has lost the requests, and the client would not notice.
+    pub(super) fn begin_stream(&mut self) -> oneshot::Receiver<Status> {
+        let timeout = self.rules.timeout();
+        self.rules = BodyRules::Messages { timeout };
+        let (sender, failure) = oneshot::channel();
+        self.failure = Some(sender);
+        failure
+    }
+
+    /// Ends the response with an error, if this is a stream of small messages.
+    pub(super) fn fail_stream(&mut self, status: Status) {
+        if let Some(failure) = self.failure.take() {
+            // The response may have ended already.
+            let _ = failure.send(status);
         }
     }
 
@@ -249,6 +262,7 @@ impl RequestBody {
             Some(timeout) => format!("the request's body did not arrive within {timeout:?}"),
             None => "the server is stopping: use another node".to_owned(),
         };
+        self.fail_stream(Status::unavailable(&problem));
         Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, problem))))
     }
 }

@@ -18,6 +18,7 @@ use super::{
     budget::{UNCOUNTED_BYTES, UsedMemory},
     unread::UnreadResponse,
 };
+use crate::env::task::oneshot;
 
 /// The body of a response. The request is in progress as long as it exists.
 pub(in crate::service) struct ResponseBody {
@@ -25,6 +26,8 @@ pub(in crate::service) struct ResponseBody {
     is_grpc: bool,
     /// True if the request cannot have had an effect.
     is_read: bool,
+    /// The error in the requests of a stream, if one can still occur.
+    failure: Option<oneshot::Receiver<Status>>,
     /// The part of the last large frame that the connection has not taken yet.
     rest: Option<UnsentData>,
     /// True after the response was cut short by an error.
@@ -55,12 +58,14 @@ impl ResponseBody {
         inner: tonic::body::Body,
         is_grpc: bool,
         is_read: bool,
+        failure: Option<oneshot::Receiver<Status>>,
         request: Arc<RequestState>,
     ) -> ResponseBody {
         ResponseBody {
             inner,
             is_grpc,
             is_read,
+            failure,
             rest: None,
             is_refused: false,
             request,
@@ -80,7 +85,6 @@ impl ResponseBody {
 
     /// Ends a response for which there is no memory.
     fn refuse(&mut self) -> Option<Result<Frame<Bytes>, Status>> {
-        self.is_refused = true;
         self.request.connection.unread.abort_stalled();
         // RESOURCE_EXHAUSTED always means "no effect", and the request was executed.
         let status = match self.is_read {
@@ -89,6 +93,12 @@ impl ResponseBody {
                 "etcdserver: no memory for the response, so the outcome is unknown: read before writing again",
             ),
         };
+        self.end_with(status)
+    }
+
+    /// Cuts the response short.
+    fn end_with(&mut self, status: Status) -> Option<Result<Frame<Bytes>, Status>> {
+        self.is_refused = true;
         if !self.is_grpc {
             return Some(Err(status));
         }
@@ -114,6 +124,14 @@ impl Body for ResponseBody {
         }
         if this.is_refused {
             return Poll::Ready(None);
+        }
+        if let Some(failure) = &mut this.failure
+            && let Poll::Ready(failure) = Pin::new(failure).poll(cx)
+        {
+            this.failure = None;
+            if let Ok(status) = failure {
+                return Poll::Ready(this.end_with(status));
+            }
         }
         let next = ready!(Pin::new(&mut this.inner).poll_frame(cx));
         if this.is_grpc

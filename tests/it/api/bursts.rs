@@ -194,6 +194,9 @@ async fn a_message_of_a_stream_may_begin_at_any_time_but_must_end_in_time() {
     health.next::<HealthCheckResponse>().await.unwrap();
     renewals.send([renewal(), renewal().slice(..6)].concat().into(), false);
     renewals.next::<LeaseKeepAliveResponse>().await.unwrap();
-    let ended = renewals.next::<LeaseKeepAliveResponse>().await;
-    assert!(ended.is_err(), "the second message is incomplete");
+    watch.send(renewal().slice(..3), false);
+    for mut incomplete in [renewals, watch] {
+        let ended = incomplete.next::<()>().await.unwrap_err();
+        assert_eq!(ended.code(), tonic::Code::Unavailable, "{ended}");
+    }
 }

@@ -114,6 +114,9 @@ async fn a_stream_mixes_compressed_and_plain_messages() {
     for id in 1..=3 {
         assert_eq!(call.next::<LeaseKeepAliveResponse>().await.unwrap().id, id);
     }
+    call.send(compressed(&gzip(&[0; 1 << 20])), false);
+    let ended = call.next::<LeaseKeepAliveResponse>().await.unwrap_err();
+    assert_eq!(ended.code(), Code::OutOfRange);
 }
 
 #[tokio::test]
