@@ -13,6 +13,9 @@
 //! Once the leader has committed another entry, a majority has decided against the follower's. Then its state has
 //! to be replaced by that of the leader. Until then it acknowledges nothing, and the next leader may have the
 //! entry.
+//!
+//! A follower that contradicts its leader says so, and no longer counts as active. If a majority contradicts, the
+//! leader's own state has to be replaced: it steps down, and does not campaign again.
 
 use super::Entry;
 use super::shared::SharedState;

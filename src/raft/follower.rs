@@ -242,7 +242,8 @@ impl Follower {
     }
 
     /// Compares a part of the leader's log, whose commit index is `commit`, with the committed entries of this
-    /// replica. Returns `false` and reports the conflict if they differ. The leader then gets no answer.
+    /// replica. Returns `false` and reports the conflict if they differ. The leader then gets no
+    /// acknowledgement, but the reason, unless a majority has decided against this replica.
     fn compare(
         &self,
         shared: &mut SharedState,
@@ -257,6 +258,9 @@ impl Follower {
             peer: self.leader,
             is_outvoted: commit >= at.index,
         });
+        if let Some(leader) = self.leader.filter(|_| !shared.is_outvoted()) {
+            shared.send(leader, Body::LogBehind { commit: at });
+        }
         false
     }
 

@@ -115,7 +115,8 @@ impl Leader {
     fn is_quorum_active(&mut self, shared: &SharedState) -> bool {
         let own = shared.id();
         let peers = &self.peers;
-        let is_active = |id| id == own || peers.get(&id).is_some_and(Progress::is_active);
+        let follows = |peer: &Progress| peer.is_active() && !peer.contradicts();
+        let is_active = |id| id == own || peers.get(&id).is_some_and(follows);
         let has_quorum = shared.membership().has_quorum(is_active);
         self.peers.values_mut().for_each(Progress::reset_activity);
         has_quorum
@@ -164,11 +165,10 @@ impl Leader {
                 }
                 let agreed = shared.log.newest_at_most(matched, entry_term);
                 peer.contradicted(agreed.index, shared.log.last().index);
-                shared.report_conflict(LogConflict {
-                    at,
-                    peer: Some(from),
-                    is_outvoted: false,
-                });
+                return self.contradicted(shared, from, at);
+            }
+            Body::LogBehind { commit } if shared.log.lacks(commit) => {
+                return self.contradicted(shared, from, commit);
             }
             Body::AppendRejected { prev, hint } => {
                 peer.record_activity();
@@ -200,6 +200,30 @@ impl Leader {
             _ => {}
         }
         Transition::Stay
+    }
+
+    /// Records that the peer `from` has committed the entry `at`, which this log lacks. Steps down if a quorum
+    /// has done so: this replica can then never commit anything.
+    fn contradicted(
+        &mut self,
+        shared: &mut SharedState,
+        from: NodeId,
+        at: LogPosition,
+    ) -> Transition {
+        if let Some(peer) = self.peers.get_mut(&from) {
+            peer.record_contradiction();
+        }
+        let contradicts = |id| self.peers.get(&id).is_some_and(Progress::contradicts);
+        let is_outvoted = shared.membership().has_quorum(contradicts);
+        shared.report_conflict(LogConflict {
+            at,
+            peer: Some(from),
+            is_outvoted,
+        });
+        match is_outvoted {
+            true => shared.step_down(),
+            false => Transition::Stay,
+        }
     }
 
     /// Queues a read of this replica until leadership is confirmed.

@@ -116,10 +116,10 @@ pub enum Body {
         /// The sender voted for the candidate.
         granted: bool,
     },
-    /// Accompanies the refusal of a vote or pre-vote if the candidate lacks a committed entry. No majority elects
-    /// such a candidate, unless a disk has lost data.
+    /// Accompanies the refusal of a vote or pre-vote if the candidate lacks a committed entry, and answers a
+    /// leader that lacks one. No majority elects such a candidate, unless a disk has lost data.
     LogBehind {
-        /// The last entry that the sender knows to be committed.
+        /// An entry that the sender knows to be committed.
         commit: LogPosition,
     },
     /// AppendEntries (§5.3). Without entries it only probes where the logs match.

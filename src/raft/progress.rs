@@ -44,6 +44,10 @@ pub(super) struct Progress {
     overdue: bool,
     /// The peer has sent a message since the last check of the quorum.
     active: bool,
+    /// It had sent one in the period before.
+    was_active: bool,
+    /// It has committed an entry that the leader lacks, and accepts no others in its place.
+    contradicts: bool,
     /// The priority in the peer's last heartbeat reply.
     priority: u8,
     state: ProgressState,
@@ -100,6 +104,8 @@ impl Progress {
             unanswered_at_heartbeat: None,
             overdue: false,
             active: true,
+            was_active: false,
+            contradicts: false,
             priority: 0,
             state: ProgressState::Probe(ProbeState::Due),
         }
@@ -150,7 +156,17 @@ impl Progress {
 
     /// Begins a new period in which the peer must send a message to count as active.
     pub fn reset_activity(&mut self) {
-        self.active = false;
+        self.was_active = std::mem::take(&mut self.active);
+    }
+
+    /// Records that the peer has committed an entry that the leader lacks.
+    pub fn record_contradiction(&mut self) {
+        self.contradicts = true;
+    }
+
+    /// Returns whether the peer contradicts the leader, and has accepted nothing since.
+    pub fn contradicts(&self) -> bool {
+        self.contradicts
     }
 
     /// Returns the peer's priority as a leader, as it last reported.
@@ -222,6 +238,7 @@ impl Progress {
 
     /// Records the peer's acknowledgement of its log up to the entry `matched`.
     pub fn accepted(&mut self, matched: LogPosition) {
+        self.contradicts = false;
         if matched.index > self.matched {
             (self.matched, self.matched_term) = (matched.index, matched.term);
         }
@@ -344,7 +361,7 @@ impl Progress {
                 ProgressState::Replicate { .. } => PeerState::Replicate,
                 ProgressState::Snapshot(_) => PeerState::Snapshot,
             },
-            active: self.is_active(),
+            active: self.active || self.was_active,
         }
     }
 }

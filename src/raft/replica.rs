@@ -264,6 +264,14 @@ impl Raft {
         contains.then(|| log.slice(position.index + 1, applied, bytes_max))
     }
 
+    /// Returns the log time of the last command that is not applied yet; `None` if there is none.
+    pub fn unapplied_log_time_ms(&self) -> Option<u64> {
+        let newest_first = self.shared.log.iter().rev();
+        let unapplied = newest_first.take_while(|entry| entry.at.index > self.shared.applied);
+        let mut stamps = unapplied.map(|entry| entry.payload.log_time_ms());
+        stamps.find(|stamp| *stamp > 0)
+    }
+
     /// Returns the term, durable or not.
     pub fn term(&self) -> Term {
         self.shared.term

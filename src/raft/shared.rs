@@ -145,7 +145,7 @@ impl SharedState {
     pub fn may_campaign(&self) -> bool {
         let mut memberships = self.log.memberships_since(self.commit);
         let needed = memberships.any(|membership| membership.is_voter(self.id()));
-        needed && self.recovering.is_none()
+        needed && self.recovering.is_none() && !self.is_outvoted()
     }
 
     /// Ends a recovery: the log has everything that it ever acknowledged, so this replica may vote again.

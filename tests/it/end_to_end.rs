@@ -208,17 +208,8 @@ async fn wait_for_voter(cluster: &Cluster, name: &str, not: u64) -> u64 {
 }
 
 fn sicli_cluster(cluster: &Cluster, words: &[&str]) {
-    let clock = Clock::system();
-    // After each check of its quorum the leader counts no follower as active until it answers the next heartbeat. A change
-    // in that moment is refused, without an effect.
-    let output = loop {
-        let output = cluster.sicli().arg("cluster").args(words).output().unwrap();
-        println!("cluster {words:?}: {}", text(&output));
-        let is_early = text(&output).contains("remaining voters are active");
-        if !is_early || clock.now_us() > PATIENCE.as_micros() as u64 {
-            break output;
-        }
-    };
+    let output = cluster.sicli().arg("cluster").args(words).output().unwrap();
+    println!("cluster {words:?}: {}", text(&output));
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
 }
 

@@ -73,6 +73,78 @@ fn a_replica_whose_committed_entries_are_outvoted_reports_it_and_is_rebuilt() {
     }
 }
 
+/// Returns three replicas of which the first two have committed an entry in the place of one of the third, whose log
+/// ends in a later term. None leads.
+fn later_term_against_majority() -> Group {
+    let mut group = Group::new(3, 0);
+    group.elect(1);
+    group.propose(1);
+    group.tick(2);
+    group.cut = [NodeId(1), NodeId(2), NodeId(3)].into();
+    group.tick(LONG);
+    let entry = |term, index| Entry {
+        at: LogPosition { term, index },
+        payload: Payload::Noop,
+    };
+    let later = Body::Append {
+        prev: LogPosition::default(),
+        entries: vec![entry(1, 1), entry(7, 2), entry(7, 3)],
+        commit: 0,
+    };
+    group.restart_with(3, Vec::new(), false);
+    let message = Message {
+        from: NodeId(2),
+        to: NodeId(3),
+        term: 7,
+        body: later,
+    };
+    group.raft(3).step(message, 0);
+    group.tick(LONG);
+    group
+}
+
+#[test]
+fn a_leader_that_a_majority_contradicts_steps_down_and_is_outvoted() {
+    let mut group = later_term_against_majority();
+    group.cut.clear();
+    group.raft(3).campaign(0);
+    group.settle();
+    group.tick(2 * LONG);
+    let conflict = group.status(3).conflict.expect("a conflict");
+    assert_eq!((conflict.at.index, conflict.is_outvoted), (2, true));
+    let leader = group.leader().expect("a leader");
+    assert_ne!(leader, 3);
+    group.propose(leader);
+    let status = group.status(leader);
+    assert_eq!(status.commit, status.last.index);
+}
+
+#[test]
+fn a_follower_that_contradicts_does_not_keep_its_leader_in_office() {
+    let mut group = later_term_against_majority();
+    group.cut = [NodeId(1)].into();
+    group.raft(3).campaign(0);
+    group.settle();
+    let elected = group.status(3);
+    assert_eq!(elected.role, RoleName::Leader);
+    group.tick(LONG);
+    let status = group.status(3);
+    assert!(status.role != RoleName::Leader || status.term > elected.term);
+    assert!(!status.conflict.is_some_and(|found| found.is_outvoted));
+}
+
+#[test]
+fn a_follower_that_answers_is_reported_as_active_at_every_tick() {
+    let mut group = Group::with(3, 0, |config| {
+        (config.heartbeat_ticks, config.election_ticks) = (4, 9)
+    });
+    group.elect(1);
+    for _ in 0..LONG {
+        group.tick(1);
+        assert!(group.status(1).progress.values().all(|peer| peer.active));
+    }
+}
+
 #[test]
 fn a_snapshot_that_contradicts_committed_entries_is_reported() {
     let mut raft = Raft::new(config(), founded(3), Rng::new(1), 0);
