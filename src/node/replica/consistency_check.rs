@@ -81,8 +81,8 @@ impl ConsistencyCheck {
     ) -> Option<Difference> {
         let at = |replica: &NodeId| self.told.get(replica)?.get(&index).copied();
         let mine = at(&own)?;
-        // During a joint change there is no single quorum.
-        if membership.is_joint() {
+        // During a joint change there is no single quorum. A node that joins may not know any voter yet.
+        if membership.is_joint() || membership.voters.is_empty() {
             return None;
         }
         let voters = &membership.voters;
