@@ -7,6 +7,11 @@ pub fn space_alarm(member: NodeId) -> String {
     format!("memberID:{} alarm:NOSPACE ", member.0)
 }
 
+/// Returns an alarm for corruption in the same form.
+pub fn corruption_alarm(member: NodeId) -> String {
+    format!("memberID:{} alarm:CORRUPT ", member.0)
+}
+
 /// Returns true if an error of a status response is an alarm. It concerns any member, and the responding one serves.
 pub fn is_alarm(error: &str) -> bool {
     error.starts_with("memberID:") && error.contains(" alarm:")

@@ -1,6 +1,8 @@
 //! Administrative commands: changes of membership and leadership that an operator, or a starting node,
 //! requests.
 
+use std::fmt;
+
 use super::Roster;
 use crate::types::{Endpoint, NodeId};
 
@@ -88,6 +90,8 @@ pub enum AdminErrorKind {
     Impossible,
     /// The member cannot lead.
     BadTransferee,
+    /// The caller is not an administrator.
+    Denied,
 }
 
 impl AdminError {
@@ -95,6 +99,26 @@ impl AdminError {
     pub fn new(kind: AdminErrorKind, text: impl Into<String>) -> AdminError {
         let text = text.into();
         AdminError { kind, text }
+    }
+}
+
+/// For auditors.
+impl fmt::Display for AdminCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AdminCommand::Add { name, peer, .. } => write!(f, "add member {name:?} at {peer}"),
+            AdminCommand::Remove(id) => write!(f, "remove member {id}"),
+            AdminCommand::Promote(id) => write!(f, "promote member {id}"),
+            AdminCommand::Move { id, peer } => write!(f, "move member {id} to {peer}"),
+            AdminCommand::Introduce { id, name, peer, .. } => {
+                write!(f, "introduce member {id} as {name:?} at {peer}")
+            }
+            AdminCommand::Replace { old, name, peer } => {
+                write!(f, "replace member {old} by {name:?} at {peer}")
+            }
+            AdminCommand::Lead(Some(id)) => write!(f, "transfer leadership to member {id}"),
+            AdminCommand::Lead(None) => f.write_str("transfer leadership"),
+        }
     }
 }
 

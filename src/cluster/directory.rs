@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 
-use super::{ClusterView, Hello, Member, Members, PeerRejected};
+use super::{ClusterOrigin, ClusterView, Hello, Member, Members, PeerRejected};
 use crate::{
     env::{Clock, LogLimit, task::watch},
     types::{Endpoint, NodeId, Scheme},
@@ -23,6 +23,7 @@ pub struct Directory {
 #[derive(Debug)]
 struct SharedView {
     view: watch::Sender<ClusterView>,
+    origin: watch::Sender<ClusterOrigin>,
     /// The last rejection of each peer.
     rejected: Mutex<BTreeMap<NodeId, String>>,
     warnings: LogLimit,
@@ -42,6 +43,7 @@ impl Directory {
         Directory {
             shared: Arc::new(SharedView {
                 view: watch::channel(view).0,
+                origin: watch::Sender::new(ClusterOrigin::default()),
                 rejected: Mutex::default(),
                 warnings: LogLimit::new(clock),
             }),
@@ -65,7 +67,31 @@ impl Directory {
             self.shared.view.send_modify(|view| {
                 (view.agreed, view.founders_digest) = (members.clone(), 0);
             });
+            self.shared.origin.send_modify(ClusterOrigin::settle);
         }
+    }
+
+    /// Sets the data with which this node began, once its data directory is open.
+    #[doc(hidden)]
+    pub fn set_origin(&self, origin: ClusterOrigin) {
+        self.shared.origin.send_replace(origin);
+    }
+
+    /// Returns the origin, for changes to be awaited.
+    #[doc(hidden)]
+    pub fn origin(&self) -> watch::Receiver<ClusterOrigin> {
+        self.shared.origin.subscribe()
+    }
+
+    /// Checks the origin that the sender of an accepted stream states. Errors: the reason for rejecting it.
+    #[doc(hidden)]
+    pub fn admit_origin(&self, from: NodeId, stated: Option<u64>) -> Result<(), String> {
+        let mut admitted = Ok(());
+        self.shared
+            .origin
+            .send_modify(|origin| admitted = origin.admit(stated));
+        let to = self.shared.view.borrow().node;
+        admitted.map_err(|reason| format!("{from} connects to {to}, but {reason}"))
     }
 
     /// Replaces the pending members; an empty list if none are pending.
@@ -108,6 +134,23 @@ impl Directory {
         let view = self.shared.view.borrow();
         let peer = view.member(id).and_then(|member| member.peer.as_ref());
         peer.is_some_and(|peer| peer.scheme == Scheme::Https)
+    }
+
+    /// Returns true if a node with certificates talks to this one without them: it has started as a member, and no list
+    /// says that it has published an encrypted URL, or has been removed.
+    pub fn is_unencrypted_member(&self, id: NodeId) -> bool {
+        let view = self.shared.view.borrow();
+        let lists = [&view.agreed, &view.pending, &view.learned];
+        let published = || {
+            let listed = lists.iter().filter_map(|members| members.get(id));
+            listed.filter(|member| member.started)
+        };
+        let is_plain = |member: &Member| {
+            let peer = member.peer.as_ref();
+            peer.is_some_and(|peer| peer.scheme == Scheme::Http)
+        };
+        let was_removed = lists.iter().any(|members| members.was_removed(id));
+        !was_removed && published().next().is_some() && published().all(is_plain)
     }
 
     /// Returns true if this node tries `url` to reach `to`.

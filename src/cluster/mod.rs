@@ -53,6 +53,7 @@ mod admission;
 mod announcements;
 mod directory;
 mod members;
+mod origin;
 mod plan;
 mod roster;
 mod view;
@@ -68,6 +69,8 @@ pub use admission::{Hello, PeerRejected};
 pub use announcements::Announcements;
 pub use directory::{AcceptedStream, Directory};
 pub use members::{MEMBERS_MAX, Member, Members, MembersError};
+#[doc(hidden)]
+pub use origin::ClusterOrigin;
 pub use plan::{LeaderView, MembershipPlan, plan};
 pub use roster::Roster;
 pub use view::ClusterView;

@@ -10,7 +10,7 @@ use crate::{
 
 impl Gateway {
     /// Executes an administrative command at most once and returns the members after it. Waits until other
-    /// membership changes are complete.
+    /// membership changes are complete. The leader refuses a caller that is no administrator.
     pub async fn admin(
         &self,
         command: &AdminCommand,
@@ -55,7 +55,9 @@ impl Gateway {
         command: &AdminCommand,
         context: &RequestContext,
     ) -> Result<AdminResult, RequestError> {
-        let result = self.host.admin(SHARD, command, self.expiry_us(context));
+        let result = self
+            .host
+            .admin_for(SHARD, command, &context.caller, self.expiry_us(context));
         timeout(self.remaining(context), result)
             .await
             .unwrap_or_else(|_| {

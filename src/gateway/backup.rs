@@ -10,17 +10,25 @@ use crate::{
     types::LogPosition,
 };
 
-/// The time that a backup waits to contain everything that was acknowledged before it.
-const FRESH_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time that the node has to provide its state or its log.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Gateway {
-    /// Returns the state of this node. It contains every write that was acknowledged before, if a quorum responds.
-    /// Without one, the state of this node may be the best that is left.
+    /// Returns the state of this node, with every write that was acknowledged before. Errors: no quorum confirms that.
     pub async fn snapshot(&self) -> Result<Snapshot, RequestError> {
-        self.check_state()?;
-        let context = self.context(FRESH_TIMEOUT);
-        let _ = self.linearizable_reader(&context).await;
-        let snapshot = timeout(FRESH_TIMEOUT, self.host.snapshot(SHARD)).await;
+        let context = self.context(Duration::from_millis(self.limits.request_timeout_ms));
+        let fresh = match self.await_leader(&context).await {
+            true => self.linearizable_reader(&context).await.map(drop),
+            false => Err(RequestError::Unavailable("there is no leader".to_owned())),
+        };
+        if let Err(RequestError::Unavailable(reason)) = fresh {
+            return Err(RequestError::Unavailable(format!(
+                "{reason}, so this node may lack writes: ask another one, or save the data of a lone survivor with \
+                 `sicli backup save PLACE --survivor DATA_DIR`"
+            )));
+        }
+        fresh?;
+        let snapshot = timeout(NODE_TIMEOUT, self.host.snapshot(SHARD)).await;
         snapshot.unwrap_or_else(|_| Err(busy()))
     }
 
@@ -32,7 +40,7 @@ impl Gateway {
         bytes_max: usize,
     ) -> Result<Option<AppliedEntries>, RequestError> {
         let entries = self.host.applied_after(SHARD, after, bytes_max);
-        let entries = timeout(FRESH_TIMEOUT, entries).await;
+        let entries = timeout(NODE_TIMEOUT, entries).await;
         entries.unwrap_or_else(|_| Err(busy()))
     }
 }

@@ -8,10 +8,10 @@ use crate::{
 };
 
 impl Gateway {
-    /// Returns a reader of this node's own state, for the watches of a caller.
+    /// Returns a reader of this node's own state, for the watches of a caller. Errors: the node has not caught up
+    /// since its start.
     pub fn event_reader(&self, caller: &Caller) -> Result<Reader, RequestError> {
-        self.check_state()?;
-        Ok(self.host.stale(SHARD)?.for_caller(caller.clone()))
+        Ok(self.local_reader()?.for_caller(caller.clone()))
     }
 
     /// Returns the checksum of all keys of this node at a revision (0: the latest), that revision, and the oldest
@@ -35,20 +35,5 @@ impl Gateway {
     /// Returns the current term as far as this node knows.
     pub fn term(&self) -> Term {
         self.host.term(SHARD)
-    }
-
-    /// Returns true if this node knows a leader.
-    pub fn has_leader(&self) -> bool {
-        self.host.leader(SHARD).is_some()
-    }
-
-    /// Errors: the state of this node is empty, and waits for a snapshot.
-    pub(super) fn check_state(&self) -> Result<(), RequestError> {
-        let raft = self.host.standing(SHARD);
-        if raft.is_some_and(|raft| raft.lacks_state) {
-            let reason = "the state of this node is being replaced: ask another node";
-            return Err(RequestError::Unavailable(reason.to_owned()));
-        }
-        Ok(())
     }
 }

@@ -136,7 +136,7 @@ impl Gateway {
         }
     }
 
-    /// Executes a request. A new cluster supports it as soon as all members have started.
+    /// Executes a request. A new cluster supports it as soon as a majority has started.
     pub(super) async fn execute_when_supported(
         &self,
         request: Request,

@@ -3,17 +3,20 @@
 //!
 //! A read can always be retried. A write can be retried if the node reports that it had no effect. A write
 //! of unknown outcome can be retried only if it carries a [`WriteIdentity`](crate::types::WriteIdentity): the
-//! state machine then recognises the retry and returns the original reply.
+//! state machine then recognises the retry and returns the original reply. A change of leader seldom leaves an outcome
+//! unknown, because every command has a tag by which this node recognises it in its log (`node/replica/forwards`).
 //!
 //! The gateway does not locate the leader. The replica loop (`node/replica/requests`) does, because it always has
 //! the latest state: it proposes a request, forwards it, or queues it until there is a leader.
 //!
 //! * `context`: the caller, the identity and the deadline of a request.
 //! * `read`, `write` and `admin`: the three kinds of requests.
+//! * `local_state`: the gate in front of this node's own state.
+//! * `leader`: the absence of a leader.
 //! * `backup`: the whole state of this node.
 //! * `leases`: leases, whose times only the leader knows.
 //! * `settings`: users, roles and alarms.
-//! * `queue`: queues of clients, for locks and elections.
+//! * `queue`, `turn`: queues of clients, for locks and elections; a call that waits in one.
 //! * `whole_range`: ranges that are larger than a page.
 //! * `validate`: size limits.
 //! * `slow_requests`: the log of slow requests.
@@ -26,11 +29,14 @@ mod backup;
 mod context;
 mod events;
 mod large_writes;
+mod leader;
 mod leases;
+mod local_state;
 mod queue;
 mod read;
 mod settings;
 mod slow_requests;
+mod turn;
 mod validate;
 mod whole_range;
 mod write;

@@ -38,6 +38,17 @@ impl Gateway {
         value: Bytes,
         context: &RequestContext,
     ) -> Result<QueuePlace, RequestError> {
+        Ok(self.take_place(name, lease, value, context).await?.0)
+    }
+
+    /// Does the same. Also returns true if the place is a new one.
+    pub(super) async fn take_place(
+        &self,
+        name: &Bytes,
+        lease: i64,
+        value: Bytes,
+        context: &RequestContext,
+    ) -> Result<(QueuePlace, bool), RequestError> {
         let key = Bytes::from([name, &format!("/{lease:x}").into_bytes()[..]].concat());
         let txn = Txn {
             compares: vec![Compare::of(
@@ -58,11 +69,12 @@ impl Gateway {
             Some(OpResult::Range(page)) => page.kvs.first().map(|kv| kv.create_revision),
             _ => Some(reply.revision),
         };
-        Ok(QueuePlace {
+        let place = QueuePlace {
             key,
             created: created.unwrap_or(reply.revision),
             revision: reply.revision,
-        })
+        };
+        Ok((place, reply.succeeded))
     }
 
     /// Waits until a place is at the head of its queue. Errors: it was deleted, since its lease has ended.

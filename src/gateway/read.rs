@@ -191,12 +191,15 @@ impl Gateway {
             let remaining = self.remaining(context);
             let interval = patience.filter(|patience| *patience < remaining);
             match timeout(interval.unwrap_or(remaining), &mut fresh).await {
-                Ok(Ok(reader)) => {
-                    self.has_caught_up.store(true, Ordering::Release);
+                Ok(Ok(reader)) if self.open_local_state(&reader) => {
                     return Ok(Some(reader.for_caller(context.caller.clone())));
                 }
-                Ok(Err(RequestError::Unavailable(_))) if self.pause(context).await => {
+                Ok(Ok(_) | Err(RequestError::Unavailable(_))) if self.pause(context).await => {
                     fresh.set(self.host.fresh(SHARD));
+                }
+                Ok(Ok(_)) => {
+                    let reason = "the restored cluster has not chosen its revision yet";
+                    return Err(RequestError::Unavailable(reason.to_owned()));
                 }
                 Ok(Err(error)) => return Err(error),
                 Err(_) if interval.is_some() => {}
@@ -218,8 +221,8 @@ impl Gateway {
         least: Revision,
         context: &RequestContext,
     ) -> Result<Reader, RequestError> {
-        let reader = self.host.stale(SHARD)?;
-        self.check_state()?;
+        self.await_local_state(context).await?;
+        let reader = self.local_reader()?;
         if let Ok(true) = timeout(self.remaining(context), reader.reached(least)).await {
             return Ok(reader.for_caller(context.caller.clone()));
         }

@@ -1,12 +1,6 @@
 //! Users, roles and alarms.
-//!
-//! A node that has just started has the state of its last flush, or none. That this state has no users proves nothing. Requests
-//! that the state machine does not check, and that affect other nodes, therefore wait until the node has caught up once.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, atomic::Ordering},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
@@ -17,7 +11,7 @@ use crate::{
 };
 
 impl Gateway {
-    /// Returns the settings of the cluster as this node knows them.
+    /// Returns the settings of the cluster as this node knows them. They prove nothing before it has caught up.
     pub fn settings(&self) -> Arc<ClusterSettings> {
         self.host.settings(SHARD)
     }
@@ -30,20 +24,13 @@ impl Gateway {
         Ok(self.linearizable_reader(context).await?.settings())
     }
 
-    /// Returns true if this node is known to have had a current state since its start.
-    pub fn has_caught_up(&self) -> bool {
-        self.has_caught_up.load(Ordering::Acquire)
-    }
-
     /// Returns settings that are not older than the start of this node.
     pub(super) async fn recent_settings(
         &self,
         context: &RequestContext,
     ) -> Result<Arc<ClusterSettings>, RequestError> {
-        match self.has_caught_up() {
-            true => Ok(self.settings()),
-            false => self.latest_settings(context).await,
-        }
+        self.await_local_state(context).await?;
+        Ok(self.settings())
     }
 
     /// Errors: the caller is not an administrator, or this node has not caught up since its start.
@@ -58,9 +45,26 @@ impl Gateway {
         shards.flat_map(|shard| shard.space_alarms()).collect()
     }
 
-    /// Errors: the caller is not an administrator, as far as this node knows.
+    /// Returns the members whose state was replaced because it was wrong, until an operator ends the alarm.
+    pub fn corruption_alarms(&self) -> BTreeSet<NodeId> {
+        let reader = self.host.stale(SHARD);
+        reader
+            .map(|reader| reader.corruption_alarms())
+            .unwrap_or_default()
+    }
+
+    /// Errors: the caller is not an administrator, as far as this node knows, or the node has not caught up since its
+    /// start.
     pub fn check_root(&self, context: &RequestContext) -> Result<(), RequestError> {
+        self.check_local_state()?;
         let checked = self.settings().auth.check_root(&context.caller);
+        checked.map_err(|error| self.refused(error.into(), &context.caller))
+    }
+
+    /// Errors: the caller has not authenticated although it must, as far as this node knows.
+    pub fn check_user(&self, context: &RequestContext) -> Result<(), RequestError> {
+        self.check_local_state()?;
+        let checked = self.settings().auth.check_user(&context.caller);
         checked.map_err(|error| self.refused(error.into(), &context.caller))
     }
 
@@ -86,6 +90,17 @@ impl Gateway {
             return Err(AdminError::new(AdminErrorKind::NotFound, "member not found").into());
         }
         let request = Request::Alarm { member, is_active };
+        self.execute_when_supported(request, context).await
+    }
+
+    /// Raises or ends the alarm that the state of a member was wrong. The reply tells whether that changed anything.
+    pub async fn set_corruption_alarm(
+        &self,
+        member: NodeId,
+        is_active: bool,
+        context: &RequestContext,
+    ) -> Result<WriteReply, RequestError> {
+        let request = Request::CorruptionAlarm { member, is_active };
         self.execute_when_supported(request, context).await
     }
 

@@ -78,7 +78,7 @@ fn operation(op: &Op, limits: &Limits) -> Result<(), RequestError> {
         }
         Op::Txn(nested) => txn(nested, limits),
         Op::Delete { keys, .. } => range(keys, limits),
-        Op::Range(read) => query(read, limits),
+        Op::Range(read) | Op::Select(read, _) => query(read, limits),
     }
 }
 

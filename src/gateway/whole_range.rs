@@ -3,13 +3,15 @@
 //! The state machine answers in pages of limited size. A range is read page by page, all at the revision of the first
 //! one. Clients receive the pages one by one, or joined in one response, as most of etcd's expect. Few ranges are joined at
 //! a time; the others wait, so that the memory for them is bounded.
+//!
+//! The ranges of a transaction cannot be read in pages. The state machine answers them whole, or refuses the transaction.
 
 use std::sync::Arc;
 
-use super::{Consistency, Gateway, ReadReply, RequestContext};
+use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD};
 use crate::{
-    env::task::{Semaphore, timeout},
-    machine::Query,
+    env::task::{OwnedSemaphorePermit, Semaphore, timeout},
+    machine::{Op, Query, RangeEnd, Refusal, Selection, Selector, SortBy, Txn, since},
     node::RequestError,
     types::key_after,
 };
@@ -100,11 +102,7 @@ impl Gateway {
         if pages.is_complete() {
             return Ok(reply);
         }
-        let room = self.whole_ranges.0.acquire();
-        let Ok(_room) = timeout(self.remaining(context), room).await else {
-            let reason = "too many large ranges are being read: read them in pages";
-            return Err(RequestError::Unavailable(reason.to_owned()));
-        };
+        let _room = self.room_to_join(context).await?;
         let mut bytes = bytes_of(&reply);
         while !pages.is_complete() {
             let next = self.next_page(&mut pages, context).await?;
@@ -119,6 +117,94 @@ impl Gateway {
             reply.page.more = next.page.more;
         }
         Ok(reply)
+    }
+
+    /// Reads all keys of a query, filters and sorts them, and applies its limit. Errors: the result is too large for one
+    /// response.
+    pub async fn read_selected(
+        &self,
+        query: Query,
+        selection: &Selection,
+        consistency: Consistency,
+        context: &RequestContext,
+    ) -> Result<ReadReply, RequestError> {
+        if query.count_only {
+            return self.read(query, consistency, context).await;
+        }
+        let mut selector = Selector::new(selection, &query, RANGE_BYTES_MAX);
+        let all = Query {
+            limit: 0,
+            keys_only: query.keys_only && selection.sort_by != SortBy::Value,
+            skip_count: true,
+            ..query
+        };
+        let mut pages = RangePages::new(all, consistency);
+        let mut reply = self.next_page(&mut pages, context).await?;
+        let _room = match pages.is_complete() {
+            true => None,
+            false => Some(self.room_to_join(context).await?),
+        };
+        let mut kvs = std::mem::take(&mut reply.page.kvs);
+        loop {
+            kvs.into_iter().try_for_each(|kv| selector.add(kv))?;
+            if pages.is_complete() {
+                reply.page = selector.finish()?;
+                return Ok(reply);
+            }
+            kvs = self.next_page(&mut pages, context).await?.page.kvs;
+        }
+    }
+
+    async fn room_to_join(
+        &self,
+        context: &RequestContext,
+    ) -> Result<OwnedSemaphorePermit, RequestError> {
+        let room = self.whole_ranges.0.clone().acquire_owned();
+        let room = timeout(self.remaining(context), room).await;
+        room.ok().and_then(Result::ok).ok_or_else(|| {
+            let reason = "too many large ranges are being read: read them in pages";
+            RequestError::Unavailable(reason.to_owned())
+        })
+    }
+
+    /// Returns true if all members answer the ranges of a transaction whole, and can sort them.
+    pub fn has_whole_ranges(&self) -> bool {
+        self.host.cluster_version(SHARD) >= since::WHOLE_RANGES
+    }
+
+    /// Errors: members of release 0.2 would cut a range of this transaction at the end of a page, as the keys are now.
+    pub(super) async fn check_ranges_fit(
+        &self,
+        txn: &Txn,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        let mut ops: Vec<&Op> = txn.success.iter().chain(&txn.failure).collect();
+        while let Some(op) = ops.pop() {
+            match op {
+                Op::Txn(txn) => ops.extend(txn.success.iter().chain(&txn.failure)),
+                Op::Range(query) if query.keys.end != RangeEnd::Single => {
+                    let read = self
+                        .read(query.clone(), Consistency::Linearizable, context)
+                        .await;
+                    // The transaction itself meets other errors, or takes another branch.
+                    if read.is_ok_and(|reply| reply.page.is_cut_short(query)) {
+                        return self.await_whole_ranges(context).await;
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn await_whole_ranges(&self, context: &RequestContext) -> Result<(), RequestError> {
+        while !self.has_whole_ranges() {
+            if !self.pause(context).await {
+                let (needed, version) = (since::WHOLE_RANGES, self.host.cluster_version(SHARD));
+                return Err(Refusal::VersionTooLow { needed, version }.into());
+            }
+        }
+        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{Gateway, RequestContext, SHARD, validate};
 use crate::{
     env::{rare, task::timeout},
-    machine::{AuthError, Command, Refusal, Reply, Request, Txn},
+    machine::{AuthError, Command, Refusal, Reply, Request, Txn, since},
     node::{RequestError, WriteResult},
     types::{Revision, Term},
 };
@@ -29,6 +29,9 @@ impl Gateway {
         validate::txn(&txn, &self.limits)?;
         if !txn.writes() {
             return Box::pin(self.read_txn(txn, context)).await;
+        }
+        if !self.has_whole_ranges() {
+            Box::pin(self.check_ranges_fit(&txn, context)).await?;
         }
         if txn.is_extended() {
             let written = self.execute_when_supported(Request::Txn(txn), context);
@@ -60,8 +63,8 @@ impl Gateway {
     ) -> Result<(), RequestError> {
         let reader = self.host.stale(SHARD)?;
         while !reader.is_reclaimed(revision) {
-            self.host.reclaim_space(SHARD).await?;
-            if !self.pause(context).await {
+            let is_running = self.host.reclaim_space(SHARD).await.is_ok();
+            if !is_running || !self.pause(context).await {
                 let reason = "the history is compacted, but its space is not free yet";
                 return Err(RequestError::Unknown(reason.to_owned()));
             }
@@ -85,7 +88,7 @@ impl Gateway {
             caller,
             request,
         }
-        .encode();
+        .encode_tagged((version >= since::TAGS).then(|| self.host.new_tag()));
         validate::command(&command, &self.limits)?;
         let (began_us, mut attempts) = (self.clock.now_us(), 0);
         let admission = self.large_writes.admit(command.len());

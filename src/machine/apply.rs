@@ -11,9 +11,10 @@ use super::{
     events::RecentEvents,
     latest_keys::LatestKeys,
     leases::LeaseChange,
-    metadata, mvcc,
+    metadata, mvcc, permitted_version,
     reader::View,
     session::Admission,
+    since,
     state::State,
     txn::{Stop, TxnPlan, plan},
     write_batch::fill,
@@ -244,6 +245,10 @@ impl Machine {
             Request::ClusterVersion(version) => Ok(self.raise_version(version)?),
             Request::Auth(change) => self.change_users(&change),
             Request::Alarm { member, is_active } => self.set_alarm(member, is_active),
+            Request::CorruptionAlarm { member, is_active } => {
+                Ok(self.set_corruption_alarm(member, is_active))
+            }
+            Request::Unseal(revision) => Ok(self.unseal(revision).await?),
             Request::Test(_) => Ok(self.nothing_done()),
         })
     }
@@ -284,7 +289,10 @@ impl Machine {
     /// Raises the cluster version, if every member supports it; otherwise nothing happens. Errors: this
     /// software does not support it, and cannot apply what follows.
     fn raise_version(&mut self, version: u32) -> Result<Reply, MachineError> {
-        let is_supported = self.state.members.supported_version() >= version;
+        let members = &self.state.members;
+        // Entries about earlier versions keep the outcome that they had.
+        let is_supported = version <= members.supported_version()
+            || version == since::MAJORITY_SUFFICES && version <= permitted_version(members);
         if version > self.state.version && is_supported {
             self.check_version(version)?;
             self.state.version = version;

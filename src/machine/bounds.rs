@@ -1,6 +1,6 @@
 //! The bounds that affect the outcome of a request.
 
-use super::{TEST_VERSION, session_limit::sessions_max};
+use super::{TEST_VERSION, session_limit::sessions_max, since};
 
 /// Sizes that every replica must agree on, because refusals and evictions depend on them. The cluster
 /// version selects them; they are never configuration. Tests use tiny ones, to make rare paths common.
@@ -20,6 +20,8 @@ pub(super) struct Bounds {
     pub page_bytes_max: usize,
     /// Keys of one page.
     pub page_keys_max: u64,
+    /// True if a range in a transaction is not cut at the end of a page.
+    pub has_whole_ranges: bool,
 }
 
 impl Bounds {
@@ -35,6 +37,7 @@ impl Bounds {
             reads_max: 1 << 20,
             page_bytes_max: 2 << 20,
             page_keys_max: 10_000,
+            has_whole_ranges: false,
         }
     }
 
@@ -44,9 +47,25 @@ impl Bounds {
         match version {
             TEST_VERSION.. => Bounds {
                 session_outcome_bytes_max: self.session_outcome_bytes_max / 2,
+                ..self.at(since::WHOLE_RANGES)
+            },
+            since::WHOLE_RANGES.. => Bounds {
+                has_whole_ranges: true,
                 ..self
             },
             _ => self,
+        }
+    }
+
+    /// Returns the bounds of a range in a transaction.
+    pub fn of_txn_range(self) -> Self {
+        match self.has_whole_ranges {
+            true => Bounds {
+                page_bytes_max: self.reply_bytes_max,
+                page_keys_max: u64::MAX,
+                ..self
+            },
+            false => self,
         }
     }
 
@@ -61,6 +80,7 @@ impl Bounds {
             reads_max: 12,
             page_bytes_max: 160,
             page_keys_max: 3,
+            has_whole_ranges: false,
         }
     }
 }

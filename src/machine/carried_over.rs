@@ -39,6 +39,7 @@ const BOUNDS: Bounds = Bounds {
     reads_max: u64::MAX,
     page_bytes_max: 2 << 20,
     page_keys_max: 10_000,
+    has_whole_ranges: false,
 };
 
 /// The state of release 0.1 that is not in keys.

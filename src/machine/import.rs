@@ -125,6 +125,7 @@ impl StateImport {
         state.compacted = self.compacted;
         state.version = VERSION;
         state.advance(IMPORTED_AT, 0, digest, &[]);
+        state.begin_cluster(false);
         state.revision_times.record(0, state.revision);
         let revision = state.revision;
         let keys = machine.count_keys().await?;

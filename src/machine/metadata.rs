@@ -1,9 +1,10 @@
 //! Encoding of the state that is not in keys: the storage engine's metadata, and the head of a snapshot.
 //!
 //! ```text
-//! metadata  format u8 = 2, or 3 with leases, or 4 with leases and settings | term varint | index varint | revision varint | compacted varint | hash u64
+//! metadata  format u8 = 2, or 3 with leases, or 4 with settings too, or 5 with everything
+//!           | term varint | index varint | revision varint | compacted varint | hash u64
 //!           | version varint | log time varint | revision times | membership | members bytes
-//!           | evicted varint | sessions varint | session* | [leases] | [settings]
+//!           | evicted varint | sessions varint | session* | [leases] | [settings] | [origin | corrupt member varint*]
 //! session   client u64 | sequence varint | used varint | outcome bytes     ascending by client
 //! ```
 //!
@@ -17,8 +18,10 @@ use bytes::Bytes;
 use super::{
     ClusterSettings, MachineError, Members, decode_outcome,
     leases::Leases,
+    origin::Origin,
     revision_times::RevisionTimes,
-    session::{Session, Sessions},
+    session::Session,
+    settings,
     state::{FIRST_REVISION, State},
 };
 use crate::{
@@ -33,17 +36,25 @@ const FORMAT: u8 = 2;
 const FORMAT_LEASES: u8 = 3;
 /// The format while there are settings of the cluster.
 const FORMAT_SETTINGS: u8 = 4;
+/// The format of an imported or restored cluster, and while there is an alarm for corruption. Cluster version 4 has both.
+const FORMAT_ORIGIN: u8 = 5;
 
 impl State {
+    /// Returns the earliest format that can hold the state.
+    fn format(&self) -> u8 {
+        match self {
+            _ if self.origin != Origin::default() || !self.corrupt.is_empty() => FORMAT_ORIGIN,
+            _ if self.settings.are_used() => FORMAT_SETTINGS,
+            _ if self.leases.were_used() => FORMAT_LEASES,
+            _ => FORMAT,
+        }
+    }
+
     /// Encodes the state.
     pub fn encode(&self) -> Bytes {
         let sessions = self.sessions.iter();
         let mut out = Vec::with_capacity(64 + 48 * sessions.len());
-        let format = match (self.settings.are_used(), self.leases.were_used()) {
-            (true, _) => FORMAT_SETTINGS,
-            (false, true) => FORMAT_LEASES,
-            (false, false) => FORMAT,
-        };
+        let format = self.format();
         out.push(format);
         put_varint(&mut out, self.applied.term);
         put_varint(&mut out, self.applied.index);
@@ -66,8 +77,12 @@ impl State {
         if format >= FORMAT_LEASES {
             self.leases.encode(&mut out);
         }
-        if format == FORMAT_SETTINGS {
+        if format >= FORMAT_SETTINGS {
             self.settings.encode(&mut out);
+        }
+        if format >= FORMAT_ORIGIN {
+            self.origin.encode(&mut out);
+            settings::put_members(&mut out, &self.corrupt);
         }
         out.into()
     }
@@ -89,9 +104,7 @@ impl State {
             revision_times: RevisionTimes::decode(&mut input)?,
             membership: Membership::decode(&mut input)?,
             members: members(&mut input)?,
-            sessions: Sessions::default(),
-            leases: Leases::default(),
-            settings: Arc::default(),
+            ..State::default()
         };
         if !(FIRST_REVISION..=state.revision).contains(&state.compacted) {
             return Err(input.error("a compacted revision that the store does not have"));
@@ -103,15 +116,14 @@ impl State {
         if format >= FORMAT_LEASES {
             state.leases = Leases::decode(&mut input)?;
         }
-        if format == FORMAT_SETTINGS {
+        if format >= FORMAT_SETTINGS {
             state.settings = Arc::new(ClusterSettings::decode(&mut input)?);
         }
-        let is_least = match format {
-            FORMAT_SETTINGS => state.settings.are_used(),
-            FORMAT_LEASES => state.leases.were_used(),
-            _ => true,
-        };
-        if !is_least {
+        if format >= FORMAT_ORIGIN {
+            state.origin = Origin::decode(&mut input)?;
+            state.corrupt = settings::members(&mut input)?;
+        }
+        if format != state.format() {
             return Err(input.error("a later format than necessary"));
         }
         input.finish()?;
@@ -159,7 +171,7 @@ pub(super) fn bad_metadata(error: DecodeError) -> MachineError {
 fn applied(input: &mut Decoder) -> Result<LogPosition, DecodeError> {
     if !matches!(
         input.u8("the format of a metadata")?,
-        FORMAT | FORMAT_LEASES | FORMAT_SETTINGS
+        FORMAT..=FORMAT_ORIGIN
     ) {
         return Err(input.error("a metadata of an unknown format"));
     }

@@ -25,7 +25,8 @@
 //! changes are written as one batch at one revision, once the whole reply is known, and become visible to
 //! readers when the batch is in the memtable (`apply`). A refused transaction leaves no trace. A key has one
 //! version per revision, so two writes of a key in one transaction are refused. Deleting a range twice is
-//! allowed.
+//! allowed. A range in a transaction is complete, or the transaction is refused; so it is also sorted and filtered
+//! here (`selection`).
 //!
 //! # Log time and compaction
 //!
@@ -118,6 +119,7 @@ mod latest_keys;
 mod leases;
 mod metadata;
 mod mvcc;
+mod origin;
 mod page;
 mod prefetch;
 mod reader;
@@ -126,6 +128,7 @@ mod restore;
 mod resume_point;
 mod revision_times;
 mod scan_turns;
+mod selection;
 mod session;
 mod session_limit;
 mod settings;
@@ -163,7 +166,7 @@ pub use command::{
     members_of_command, stores_values, version_of_command,
 };
 #[doc(hidden)]
-pub use command::{carry_over, is_carried_over};
+pub use command::{CommandTag, carry_over, is_carried_over, tag_of_command};
 pub use error::{MachineError, QueryError};
 pub use events::{ChangeEvent, EventPage};
 pub use import::StateImport;
@@ -173,10 +176,11 @@ pub use reader::Reader;
 pub use restore::{RestoredState, StateRestore};
 pub use resume_point::ResumePoint;
 pub use scan_turns::ScanTurn;
+pub use selection::{Selection, Selector, SortBy};
 pub use session_limit::SESSIONS_MAX;
 pub use settings::ClusterSettings;
 pub use snapshot::{SNAPSHOT_CHUNK_BYTES_MIN, Snapshot};
-pub use version::{CALLERS_VERSION, TEST_VERSION, VERSION};
+pub use version::{CALLERS_VERSION, TEST_VERSION, VERSION, permitted_version, since};
 
 use crate::cluster::Members;
 use bounds::Bounds;

@@ -54,6 +54,13 @@ pub(super) async fn collect(
     Ok(page)
 }
 
+impl Page {
+    /// Returns true if the page ends before the limit of its query, because of its size.
+    pub fn is_cut_short(&self, query: &Query) -> bool {
+        self.more && (query.limit == 0 || (self.kvs.len() as u64) < query.limit)
+    }
+}
+
 /// Returns true if the answer to `query` needs the number of keys behind this page.
 pub(super) fn needs_count(query: &Query, page: &Page) -> bool {
     query.count_only || page.more && !query.skip_count

@@ -46,7 +46,7 @@ fn first_key(op: &Op) -> Option<&Bytes> {
     match op {
         Op::Put { key, .. } | Op::PutLeased { key, .. } => Some(key),
         Op::Delete { keys, .. } => Some(&keys.start),
-        Op::Range(query) => Some(&query.keys.start),
+        Op::Range(query) | Op::Select(query, _) => Some(&query.keys.start),
         Op::Txn(_) => None,
     }
 }

@@ -1,6 +1,6 @@
 //! Reading while entries are applied.
 
-use std::{ops::Bound, sync::Arc};
+use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
 use super::{
     Bounds, Caller, ChangeEvent, ClusterSettings, EventPage, KeyRange, KeyValue, MachineError,
@@ -11,6 +11,7 @@ use super::{
     events::RecentEvents,
     leases::Leases,
     mvcc,
+    origin::Origin,
     page::{collect, count, needs_count},
     scan_turns::{ScanTurn, ScanTurns},
     state::State,
@@ -19,7 +20,7 @@ use super::{
 use crate::{
     env::task::watch,
     lsm::{self, Db, Finding, LsmError},
-    types::Revision,
+    types::{NodeId, Revision},
 };
 
 /// The number of changes that are read from the revision index at a time, whether they concern a range or not.
@@ -51,6 +52,10 @@ pub(super) struct View {
     pub version: u32,
     /// The settings of the cluster, with its users.
     pub settings: Arc<ClusterSettings>,
+    /// The data with which the cluster began.
+    pub origin: Origin,
+    /// The members with an alarm for corruption.
+    pub corrupt: BTreeSet<NodeId>,
 }
 
 impl View {
@@ -62,6 +67,8 @@ impl View {
             installs: 0,
             version: state.version,
             settings: state.settings.clone(),
+            origin: state.origin,
+            corrupt: state.corrupt.clone(),
         }
     }
 
@@ -80,6 +87,8 @@ impl Reader {
         let bounds = Bounds {
             // Nobody waits for a reader.
             reads_max: u64::MAX,
+            // No other replica has to agree.
+            has_whole_ranges: true,
             ..bounds
         };
         Reader {

@@ -8,13 +8,16 @@
 //! * A request that a client repeats is applied if its first attempt is lost, because its session began before.
 //! * A node with the old log loses every election.
 //! * Revisions never go backwards. Those in between count as compacted, so that a client which continues a watch there is
-//!   told to read its keys again.
+//!   told to read its keys again. `origin` explains how the first leader chooses the revision.
+//!
+//! The old cluster may still run, so the two must not accept each other's tokens. The secret for them is dropped, and the
+//! first login commits a new one, as after an import. So only a node that has a source of secrets draws one.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Install, Machine, MachineError, Members, is_carried_over};
+use super::{Install, Machine, MachineError, Members, is_carried_over, since};
 use crate::{
     config::Limits,
     env::Disk,
@@ -109,6 +112,20 @@ impl RestoredState {
         founders: &Members,
         revisions_ahead: u64,
     ) -> Result<(Base, Revision), MachineError> {
+        self.begin_cluster(founders, revisions_ahead, false).await
+    }
+
+    /// Does the same, but leaves the revision to the first leader, which chooses one above those of all earlier restores.
+    pub async fn found_sealed(self, founders: &Members) -> Result<Base, MachineError> {
+        Ok(self.begin_cluster(founders, 0, true).await?.0)
+    }
+
+    async fn begin_cluster(
+        self,
+        founders: &Members,
+        revisions_ahead: u64,
+        is_sealed: bool,
+    ) -> Result<(Base, Revision), MachineError> {
         let mut machine = self.machine;
         let later = |number: u64, by: u64| {
             let later = number.checked_add(by).filter(|later| *later <= NUMBER_MAX);
@@ -128,8 +145,13 @@ impl RestoredState {
         state.skip_to(at, revision);
         state.membership = membership.clone();
         state.members = founders.clone();
+        state.version = state.version.max(since::ORIGINS);
+        state.begin_cluster(is_sealed);
+        let settings = Arc::make_mut(&mut state.settings);
+        settings.auth.forget_secret();
         // They belong to members that are gone.
-        Arc::make_mut(&mut state.settings).alarms.clear();
+        settings.alarms.clear();
+        state.corrupt.clear();
         machine.freeze().await?;
         machine.db.flush().await?;
         Ok((Base { at, membership }, revision))

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{AuthChange, AuthStore, Machine, Members, Outcome, Refusal, Reply};
+use super::{AuthChange, AuthStore, Machine, Members, Outcome, Reader, Refusal, Reply};
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
     types::NodeId,
@@ -26,25 +26,41 @@ impl ClusterSettings {
 
     /// Appends the settings to `out`: alarm member id varint* | users.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        put_varint(out, self.alarms.len() as u64);
-        self.alarms
-            .iter()
-            .for_each(|member| put_varint(out, member.0));
+        put_members(out, &self.alarms);
         self.auth.encode(out);
     }
 
     /// Decodes settings.
     pub(super) fn decode(input: &mut Decoder) -> Result<ClusterSettings, DecodeError> {
-        let mut alarms = BTreeSet::new();
-        for _ in 0..input.varint("a number of alarms")? {
-            let member = NodeId(input.varint("a member")?);
-            if alarms.last().is_some_and(|last| *last >= member) {
-                return Err(input.error("alarms out of order"));
-            }
-            alarms.insert(member);
-        }
+        let alarms = members(input)?;
         let auth = AuthStore::decode(input)?;
         Ok(ClusterSettings { auth, alarms })
+    }
+}
+
+/// Appends the members that have an alarm to `out`.
+pub(super) fn put_members(out: &mut Vec<u8>, members: &BTreeSet<NodeId>) {
+    put_varint(out, members.len() as u64);
+    members.iter().for_each(|member| put_varint(out, member.0));
+}
+
+/// Decodes the members that have an alarm.
+pub(super) fn members(input: &mut Decoder) -> Result<BTreeSet<NodeId>, DecodeError> {
+    let mut members = BTreeSet::new();
+    for _ in 0..input.varint("a number of alarms")? {
+        let member = NodeId(input.varint("a member")?);
+        if members.last().is_some_and(|last| *last >= member) {
+            return Err(input.error("alarms out of order"));
+        }
+        members.insert(member);
+    }
+    Ok(members)
+}
+
+impl Reader {
+    /// Returns the members with an alarm for corruption.
+    pub fn corruption_alarms(&self) -> BTreeSet<NodeId> {
+        self.view.borrow().corrupt.clone()
     }
 }
 
@@ -64,6 +80,29 @@ impl Machine {
                 settings.alarms.retain(|id| !members.was_removed(*id));
             });
         }
+        self.change_corruption_alarms(|corrupt| corrupt.retain(|id| !members.was_removed(*id)));
+    }
+
+    /// Raises or ends the alarm that the state of a member was wrong. The reply tells whether the alarm has changed.
+    pub(super) fn set_corruption_alarm(&mut self, member: NodeId, is_active: bool) -> Reply {
+        let succeeded = self.change_corruption_alarms(|corrupt| match is_active {
+            true => corrupt.insert(member),
+            false => corrupt.remove(&member),
+        });
+        Reply {
+            succeeded,
+            ..self.nothing_done()
+        }
+    }
+
+    fn change_corruption_alarms<T>(
+        &mut self,
+        change: impl FnOnce(&mut BTreeSet<NodeId>) -> T,
+    ) -> T {
+        let corrupt = &mut self.state.corrupt;
+        let changed = change(corrupt);
+        self.view.send_modify(|view| view.corrupt = corrupt.clone());
+        changed
     }
 
     /// Raises or ends the alarm of a member. The reply tells whether the alarm has changed.

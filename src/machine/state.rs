@@ -1,12 +1,13 @@
 //! The metadata of the state machine: all its state that is not in the engine's keys.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
-    ClusterSettings, Members, leases::Leases, revision_times::RevisionTimes, session::Sessions,
+    ClusterSettings, Members, leases::Leases, origin::Origin, revision_times::RevisionTimes,
+    session::Sessions,
 };
 use crate::raft::Membership;
-use crate::types::{LogPosition, Revision};
+use crate::types::{LogPosition, NodeId, Revision};
 
 /// Held in memory, changed by every entry, and stored as the engine's metadata in the same atomic step as
 /// every flush. So data and metadata on disk are always of the same entry.
@@ -36,6 +37,10 @@ pub(super) struct State {
     pub leases: Leases,
     /// The settings of the cluster. Readers share them.
     pub settings: Arc<ClusterSettings>,
+    /// The data with which the cluster began.
+    pub origin: Origin,
+    /// The members whose state was replaced because it was wrong, until an operator ends the alarm.
+    pub corrupt: BTreeSet<NodeId>,
 }
 
 /// An empty store stands here, so that 0 can mean "latest" and "does not exist".
@@ -56,6 +61,8 @@ impl Default for State {
             sessions: Sessions::default(),
             leases: Leases::default(),
             settings: Arc::default(),
+            origin: Origin::default(),
+            corrupt: BTreeSet::new(),
         }
     }
 }
@@ -90,6 +97,11 @@ impl State {
         );
         self.hash = mix(mix(mix(self.hash, at.term), at.index), revision);
         self.applied = at;
+        self.skip_revisions(revision);
+    }
+
+    /// Continues at a revision, if it is a later one. Older revisions are then compacted.
+    pub fn skip_revisions(&mut self, revision: Revision) {
         if revision > self.revision {
             (self.revision, self.compacted) = (revision, revision);
             self.revision_times.compact(revision);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{
     AuthError, Bounds, Compare, KeyRange, KeyValue, MachineError, Op, OpResult, Query, RangeEnd,
-    Refusal, Relation, Reply, Target, Txn,
+    Refusal, Relation, Reply, Selection, Selector, Target, Txn,
     cursor::{Change, Cursor, TxnOverlay},
     latest_keys::LatestKeys,
     leases::Leases,
@@ -205,7 +205,8 @@ impl TxnRun<'_> {
                 keys,
                 want_previous,
             } => self.delete(keys, *want_previous).await,
-            Op::Range(query) => self.range(query).await,
+            Op::Range(query) => self.range(query, None).await,
+            Op::Select(query, selection) => self.range(query, Some(selection)).await,
         }
     }
 
@@ -279,7 +280,11 @@ impl TxnRun<'_> {
         })
     }
 
-    async fn range(&mut self, query: &Query) -> Result<OpResult, Stop> {
+    async fn range(
+        &mut self,
+        query: &Query,
+        selection: Option<&Selection>,
+    ) -> Result<OpResult, Stop> {
         let now = TxnOverlay::new();
         let (overlay, at) = match query.revision {
             0 => (&self.overlay, self.view.revision),
@@ -290,11 +295,28 @@ impl TxnRun<'_> {
             ),
         };
         let mut cursor = Cursor::open(self.db, overlay, &query.keys, at).await?;
-        let mut page = page::collect(&mut cursor, query, self.bounds).await?;
-        if page::needs_count(query, &page) {
-            let reads_max = self.bounds.reads_max - self.reads;
-            page.count = page::count(&mut cursor, &page, reads_max).await?;
-        }
+        let (bytes_max, reads_max) = (
+            self.bounds.reply_bytes_max,
+            self.bounds.reads_max - self.reads,
+        );
+        let page = match selection.filter(|_| !query.count_only) {
+            Some(selection) => {
+                let selector = Selector::new(selection, query, bytes_max);
+                Box::pin(selector.scan(&mut cursor, reads_max)).await?
+            }
+            None => {
+                let mut page =
+                    page::collect(&mut cursor, query, &self.bounds.of_txn_range()).await?;
+                if self.bounds.has_whole_ranges && page.is_cut_short(query) {
+                    let bytes_max = bytes_max as u64;
+                    return Err(Refusal::ReplyTooLarge { bytes_max }.into());
+                }
+                if page::needs_count(query, &page) {
+                    page.count = page::count(&mut cursor, &page, reads_max).await?;
+                }
+                page
+            }
+        };
         let reads = cursor.reads();
         self.read(reads)?;
         page.kvs.iter().try_for_each(|kv| self.answer(kv))?;

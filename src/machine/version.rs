@@ -7,12 +7,47 @@
 //! that it supports the next one; a dead member counts with its last announcement. So during a rolling
 //! upgrade all nodes behave like the oldest, and afterwards all switch at the same entry.
 //!
+//! A new cluster must not wait for its last member. So it reaches version 4 as soon as a majority has started, and all
+//! of those support it. The others have applied nothing that they could lose, and need a release that supports it.
+//!
 //! A node whose software is older than the cluster version cannot apply the log any more. It stays up,
 //! is not ready, and says which version it needs.
 
+use crate::cluster::{Member, Members};
+
 /// The newest cluster version that this software supports. Version 2 introduced leases, nested transactions, and
-/// comparisons of ranges and leases. Version 3 introduced users, and alarms that are set by hand.
-pub const VERSION: u32 = 3;
+/// comparisons of ranges and leases. Version 3 introduced users, and alarms that are set by hand. [`since`] lists
+/// what version 4 introduced.
+pub const VERSION: u32 = 4;
+
+/// The cluster versions from which on features exist.
+#[doc(hidden)]
+pub mod since {
+    /// Commands carry the tag by which their origin recognises them.
+    pub const TAGS: u32 = 4;
+    /// A range in a transaction is complete or refused, and can be sorted and filtered.
+    pub const WHOLE_RANGES: u32 = 4;
+    /// A forwarded administrative command names its caller.
+    pub const ADMIN_CALLERS: u32 = 4;
+    /// Members raise an alarm when their state was replaced.
+    pub const CORRUPTION_ALARMS: u32 = 4;
+    /// The state records the data with which its cluster began.
+    pub const ORIGINS: u32 = 4;
+    /// The one version that does not wait for members that have never started.
+    pub const MAJORITY_SUFFICES: u32 = 4;
+}
+
+/// Returns the newest cluster version that these members permit.
+#[doc(hidden)]
+pub fn permitted_version(members: &Members) -> u32 {
+    let started = || members.iter().filter(|member| member.started);
+    let is_majority = 2 * started().count() > members.len();
+    let is_ready = |member: &Member| member.supported_version >= since::MAJORITY_SUFFICES;
+    match is_majority && started().all(is_ready) {
+        true => members.supported_version().max(since::MAJORITY_SUFFICES),
+        false => members.supported_version(),
+    }
+}
 
 /// The cluster version from which on commands name their caller.
 pub const CALLERS_VERSION: u32 = 3;

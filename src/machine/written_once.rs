@@ -58,7 +58,7 @@ fn written_by_one(op: &Op) -> Result<WrittenKeys<'_>, Refusal> {
                 written.deletions.extend(either.deletions);
             }
         }
-        Op::Range(_) => {}
+        Op::Range(_) | Op::Select(..) => {}
     }
     Ok(written)
 }

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Display,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicU64},
 };
 
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use crate::{
         Clock, Disk, Inbound, LogLimit, Transport,
         task::{Sender, Tasks, oneshot, watch},
     },
-    machine::{self, ClusterSettings, MachineError},
+    machine::{self, Caller, ClusterSettings, MachineError},
     node::{
         AdminResult, Behind, Failure, LeaseResult, Observer, RaftStatus, RequestError, ShardStatus,
         SpaceStatus, StartError, Status, WriteResult,
@@ -89,6 +89,8 @@ pub(super) struct NodeShared {
     pub(super) warnings: LogLimit,
     pub(super) space: watch::Receiver<SpaceStatus>,
     pub(super) shards: BTreeMap<ShardId, Shard>,
+    /// The origin in the tags of this process, and the number of those so far.
+    pub(super) tags: (u64, AtomicU64),
     pub(super) tasks: Mutex<Option<Tasks>>,
 }
 
@@ -131,7 +133,23 @@ impl Node {
         command: &AdminCommand,
         expires_us: u64,
     ) -> Result<AdminResult, RequestError> {
-        let request = LeaderRequest::Admin(command.clone());
+        self.admin_for(shard, command, &Caller::Cluster, expires_us)
+            .await
+    }
+
+    /// Does the same if the leader finds that the caller is an administrator.
+    pub async fn admin_for(
+        &self,
+        shard: ShardId,
+        command: &AdminCommand,
+        caller: &Caller,
+        expires_us: u64,
+    ) -> Result<AdminResult, RequestError> {
+        let request = match caller {
+            Caller::Cluster => LeaderRequest::Admin(command.clone()),
+            Caller::Anonymous => LeaderRequest::ClientAdmin(None, command.clone()),
+            Caller::User(user) => LeaderRequest::ClientAdmin(Some(user.clone()), command.clone()),
+        };
         let result = self.ask_leader(shard, request, expires_us).await;
         result.map(AdminResult::from)
     }
@@ -361,7 +379,7 @@ impl Node {
             .map_or(otherwise, RequestError::Failed)
     }
 
-    fn shard(&self, shard: ShardId) -> Result<&Shard, RequestError> {
+    pub(super) fn shard(&self, shard: ShardId) -> Result<&Shard, RequestError> {
         let unknown = || RequestError::Invalid(format!("there is no shard {shard}"));
         self.inner.shards.get(&shard).ok_or_else(unknown)
     }

@@ -36,7 +36,7 @@
 //! * Only the applier reports "done", after the entry was applied. "Not done" is reported only if it is certain. Every other
 //!   outcome is "unknown".
 //! * A forwarded request is proposed at most once, and only in the term that the sender named, although messages are
-//!   duplicated and leaders restart (`replica/forwards`).
+//!   duplicated and leaders restart (`replica/forwards`). If that leader is deposed, the sender's own log tells the outcome.
 //! * A snapshot replaces the state machine in one atomic step, and the log is truncated after that. In the opposite order a
 //!   crash could leave a log that begins after the state.
 //! * Replicas that have applied the same entries have the same state. One that differs stops (`replica/consistency_check`),
@@ -70,6 +70,7 @@ mod error;
 mod failure;
 mod former;
 mod host;
+mod internals;
 mod log_store;
 mod observe;
 mod replica;

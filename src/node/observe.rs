@@ -13,6 +13,9 @@ use crate::{
 pub trait Observer: Send + Sync + 'static {
     /// Processes an event of one replica.
     fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>);
+
+    /// Records that a leader has proposed the entry at a position with this log time, in milliseconds.
+    fn stamped(&self, _leader: NodeId, _at: LogPosition, _log_time_ms: u64) {}
 }
 
 /// An event of a replica.

@@ -186,6 +186,7 @@ impl NodeBuilder<'_> {
                 failure: self.failure,
                 space,
                 shards: self.shards,
+                tags: (self.environment.rng.fork("tags").next_u64(), 0.into()),
                 tasks: Mutex::new(Some(tasks)),
             }),
         }

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 
 use crate::{
-    cluster::Roster,
+    cluster::{ClusterOrigin, Roster},
     lsm,
     node::SpaceStatus,
     raft,
@@ -163,11 +163,33 @@ pub(super) struct StatusCell {
     followers: Arc<Mutex<BTreeMap<NodeId, FollowerStatus>>>,
     /// The time of the leader's last message, in microseconds of the node's clock.
     heard_us: Arc<AtomicU64>,
+    /// The time at which the node lost its last leader, or started.
+    leaderless_since_us: Arc<AtomicU64>,
+    /// The data with which the cluster began, as far as the node knew at its start.
+    pub(super) origin: ClusterOrigin,
 }
 
 impl StatusCell {
-    pub(super) fn publish(&self, status: RaftStatus) {
-        *self.latest.lock() = status;
+    pub(super) fn new(origin: ClusterOrigin, now_us: u64) -> StatusCell {
+        StatusCell {
+            leaderless_since_us: Arc::new(now_us.into()),
+            origin,
+            ..StatusCell::default()
+        }
+    }
+
+    pub(super) fn publish(&self, status: RaftStatus, now_us: impl FnOnce() -> u64) {
+        let mut latest = self.latest.lock();
+        if latest.leader.is_some() && status.leader.is_none() {
+            self.leaderless_since_us.store(now_us(), Ordering::Relaxed);
+        }
+        *latest = status;
+    }
+
+    /// Returns the time since which the node has known no leader; `None` if it knows one.
+    pub(super) fn leaderless_since_us(&self) -> Option<u64> {
+        let is_leaderless = self.read().leader.is_none();
+        is_leaderless.then(|| self.leaderless_since_us.load(Ordering::Relaxed))
     }
 
     pub(super) fn read(&self) -> RaftStatus {

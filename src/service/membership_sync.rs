@@ -15,7 +15,7 @@ use crate::{
         Clock,
         task::{Tasks, select},
     },
-    gateway::{Gateway, SHARD},
+    gateway::{Gateway, RequestContext, SHARD},
     machine,
     node::{Node, NodeConfig},
 };
@@ -91,6 +91,8 @@ impl MembershipSync {
         tasks.spawn(follow_members(host.clone(), directory.clone()));
         let clock = self.dialer.clock.clone();
         tasks.spawn(follow_dismissal(host, directory, clock));
+        tasks.spawn(self.gateway.clone().catch_up());
+        tasks.spawn(self.clone().report_quarantine());
         tasks.spawn(self.clone().look_for_leader());
         tasks.spawn(self.introduce());
     }
@@ -116,9 +118,7 @@ impl MembershipSync {
                 Some(_) => {
                     // Retried after any error: the command has the same effect every time.
                     if let Some(command) = introduction(&own)
-                        && let Err(error) = gateway
-                            .admin(&command, &gateway.context(REQUEST_TIMEOUT))
-                            .await
+                        && let Err(error) = gateway.admin(&command, &self.context()).await
                     {
                         tracing::debug!("not introduced yet: {error}");
                     }
@@ -127,6 +127,28 @@ impl MembershipSync {
             }
             clock.sleep(PAUSE).await;
         }
+    }
+
+    /// Raises an alarm if this node has set a wrong state aside, once.
+    async fn report_quarantine(self) {
+        while let Ok(true) = self.host.has_unreported_quarantine().await {
+            let context = self.context();
+            let raised = self
+                .gateway
+                .set_corruption_alarm(self.local.node, true, &context);
+            if raised.await.is_ok() {
+                // After an error the next start raises it again.
+                let _ = self.host.quarantine_reported().await;
+                return;
+            }
+            self.dialer.clock.sleep(PAUSE).await;
+        }
+    }
+
+    /// Returns the context of a request of this member.
+    fn context(&self) -> RequestContext {
+        let context = self.gateway.context(REQUEST_TIMEOUT);
+        context.for_caller(machine::Caller::Cluster)
     }
 
     async fn learn_from_others(&self, members: &Members) {
@@ -196,11 +218,12 @@ async fn follow_members(host: Node, directory: Directory) {
     }
 }
 
-/// Copies the members in the node's own log to the directory, before the first peer connects.
+/// Copies the members in the node's own log, and its origin, to the directory, before the first peer connects.
 pub fn load_members(host: &Node, directory: &Directory) {
     if let (Ok(agreed), Ok(pending)) = (host.roster(SHARD), host.pending_roster(SHARD)) {
         update(&agreed.borrow(), &pending.borrow(), directory);
     }
+    directory.set_origin(host.origin(SHARD));
 }
 
 fn update(agreed: &Roster, pending: &Roster, directory: &Directory) {

@@ -1,10 +1,12 @@
 //! Requests that only the leader can execute, and the results that it returns.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::{
     cluster::{AdminCommand, AdminError},
-    machine::Outcome,
+    machine::{AuthenticatedUser, Outcome},
     types::{LogPosition, NodeId, Term},
 };
 
@@ -29,6 +31,8 @@ pub enum LeaderRequest {
     Write(Bytes),
     /// Changes members or leadership.
     Admin(AdminCommand),
+    /// Does the same if this client is an administrator. `None` stands for a client without a login.
+    ClientAdmin(Option<Arc<AuthenticatedUser>>, AdminCommand),
     /// Renews a lease, or reads the leases.
     Lease(LeaseRequest),
 }

@@ -34,21 +34,25 @@ pub(super) struct LeaseExpiry {
     until_us: BTreeMap<i64, u64>,
 }
 
+/// Returns the largest error of a clock's rate in a plan, in millionths; `None` if a clock leaps.
+pub(super) fn drift_ppm_max(plan: &Plan) -> Option<u64> {
+    let mut faults = plan.faults.iter();
+    faults.try_fold(0, |most: u64, fault| match fault.what {
+        FaultKind::Clock {
+            leap_ms: 0,
+            drift_ppm,
+            ..
+        } => Some(most.max(drift_ppm.unsigned_abs())),
+        FaultKind::Clock { .. } => None,
+        _ => Some(most),
+    })
+}
+
 impl LeaseExpiry {
     /// The oracle of a run of `plan`.
     pub fn new(plan: &Plan) -> Self {
-        let mut drift_ppm_max = Some(0);
-        for fault in &plan.faults {
-            if let FaultKind::Clock {
-                drift_ppm, leap_ms, ..
-            } = fault.what
-            {
-                let most = drift_ppm_max.map(|most: u64| most.max(drift_ppm.unsigned_abs()));
-                drift_ppm_max = most.filter(|_| leap_ms == 0);
-            }
-        }
         LeaseExpiry {
-            drift_ppm_max,
+            drift_ppm_max: drift_ppm_max(plan),
             ..LeaseExpiry::default()
         }
     }

@@ -30,6 +30,29 @@ pub(super) fn check_holder(
     }
 }
 
+/// Checks that the key of a holder, who never unlocks, was deleted only with its lease.
+pub(super) fn check_kept(reference: &ReferenceStore, place: &QueuePlace) -> OracleResult {
+    let changes = reference.changes_between(place.revision, reference.latest());
+    let mut deletions = changes.filter(|((_, key), kv)| **key == place.key && kv.is_none());
+    let Some(((revision, key), _)) = deletions.next() else {
+        return Ok(());
+    };
+    // The end of a lease is no transaction.
+    match reference
+        .change(revision)
+        .is_some_and(|change| change.txn.writes())
+    {
+        true => {
+            let key = key.escape_ascii();
+            let what = format!(
+                "\"{key}\" holds the lock, and a cancelled call deletes it at revision {revision}"
+            );
+            Err(Violation::new("LOCK", what))
+        }
+        false => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

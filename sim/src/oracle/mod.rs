@@ -15,7 +15,8 @@
 //! | CONF | [`membership_in_use`]: a replica uses the last membership in its log; [`membership_changes`]: a leader changes it only after a commit in its term | at every event |
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
 //! | LEAS | [`lease_expiry`]: no client's lease ends early | at every event and reply |
-//! | LOCK | [`locks`]: a lock has one holder at a time | at every response |
+//! | CLK | [`log_time`] runs no faster than the leaders' clocks | at every event |
+//! | LOCK | [`locks`]: a lock has one holder at a time, who keeps it | at every response; at the end |
 //! | MEM | [`bounded_resources`]: logs, files and memory stay within bounds | four times a second |
 //! | LIN | [`linearizability`] of the clients' history, by revision and by search | at every reply; at the end |
 //! | XO | [`exactly_once`]: a write takes effect once, at the reported revision, or never | at every reply; at the end |
@@ -49,6 +50,7 @@ mod lease_promises;
 mod linearizability;
 mod locks;
 mod log_matching;
+mod log_time;
 mod membership_changes;
 mod membership_in_use;
 mod monotonicity;
@@ -78,7 +80,7 @@ use sisyphus::{
     lsm::VerifyReport,
     machine::{Page, Query, Txn},
     node::Event,
-    types::{Index, NodeId, RequestId, Revision, ShardId},
+    types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 use sisyphus_checker::history::{self, History};
 use sisyphus_sim_core::oracle::{
@@ -98,6 +100,7 @@ use self::{
     lease_expiry::LeaseExpiry,
     lease_promises::LeasePromises,
     log_matching::LogMatching,
+    log_time::LogTime,
     membership_changes::MembershipChanges,
     membership_in_use::MembershipInUse,
     monotonicity::Monotonicity,
@@ -125,6 +128,9 @@ pub struct OracleSet {
     monotonicity: Monotonicity,
     lease_promises: LeasePromises,
     lease_expiry: LeaseExpiry,
+    log_time: LogTime,
+    /// The places with which clients were told that they hold the lock.
+    held_locks: Vec<QueuePlace>,
     bounded_resources: BoundedResources,
     durability: Durability,
     state: ObservedState,
@@ -149,6 +155,8 @@ impl OracleSet {
             monotonicity: Monotonicity::default(),
             lease_promises: LeasePromises::new(plan),
             lease_expiry: LeaseExpiry::new(plan),
+            log_time: LogTime::new(plan),
+            held_locks: Vec::new(),
             bounded_resources: BoundedResources::new(bounds),
             durability: Durability::default(),
             state: ObservedState::default(),
@@ -174,7 +182,7 @@ impl Oracles for OracleSet {
         self.lease_promises.set_time(now_us);
         self.lease_expiry.set_time(now_us);
         self.state.event(node, shard, event);
-        let oracles: [&mut dyn EventOracle; 9] = [
+        let oracles: [&mut dyn EventOracle; 10] = [
             &mut self.election_safety,
             &mut self.membership_changes,
             &mut self.membership_in_use,
@@ -182,6 +190,7 @@ impl Oracles for OracleSet {
             &mut self.monotonicity,
             &mut self.lease_promises,
             &mut self.lease_expiry,
+            &mut self.log_time,
             &mut self.bounded_resources,
             &mut self.durability,
         ];
@@ -201,6 +210,10 @@ impl Oracles for OracleSet {
         counted(self.replies.event(node, event))
     }
 
+    fn stamped(&mut self, at: LogPosition, log_time_ms: u64, now_us: u64) {
+        self.log_time.stamped(at, log_time_ms, now_us);
+    }
+
     fn reply(&mut self, exchange: &Exchange<'_>) -> OracleResult {
         self.replies.reply(exchange)
     }
@@ -217,7 +230,8 @@ impl Oracles for OracleSet {
         counted(self.lease_expiry.ended(lease, now_us))
     }
 
-    fn lock_held(&self, queue: &Query, place: &QueuePlace) -> OracleResult {
+    fn lock_held(&mut self, queue: &Query, place: &QueuePlace) -> OracleResult {
+        self.held_locks.push(place.clone());
         counted(locks::check_holder(self.replies.reference(), queue, place))
     }
 
@@ -300,6 +314,9 @@ impl Oracles for OracleSet {
     }
 
     fn check_rejected(&self) -> OracleResult {
+        for place in &self.held_locks {
+            counted(locks::check_kept(self.replies.reference(), place))?;
+        }
         self.replies.check_rejected()
     }
 

@@ -37,7 +37,7 @@ impl ReplyOracles {
                     starts,
                     applied: applied.index,
                     commit: applied.index,
-                    shown: 0,
+                    shown: progress.shown,
                 };
             }
             Event::Committed { index } => progress.commit = index,

@@ -3,7 +3,7 @@
 //!
 //! * A read with a minimum revision shows that revision or a later one.
 //! * It shows the node's own state at some time during the request, and nothing older than the node has shown to any client
-//!   before. So a client sees a write that it made through the same node, even if another node executed it.
+//!   before, restarts included. So a client sees a write that it made through the same node, even if another node executed it.
 //! * An entry that the node knew to be committed at the start of the request is in the reply, or is counted as
 //!   missing.
 

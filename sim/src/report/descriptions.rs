@@ -109,6 +109,11 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "No lease ends earlier than its duration after the last renewal that its holder knows of.",
             "the API's guarantees on leases",
         ),
+        "CLK" => (
+            "Log time",
+            "Between two commands, log time advances by no more than the time that has passed.",
+            "the state machine's clock",
+        ),
         "LOCK" => (
             "Locks",
             "A client that is told that it holds a lock is the only one at that revision.",

@@ -163,7 +163,7 @@ impl AuthStore {
                     }
                     self.secret = Bytes::new();
                 }
-                // A cluster that was imported has none.
+                // A cluster that was imported or restored has none.
                 if self.secret.is_empty() {
                     self.secret = secret.clone();
                 }

@@ -43,13 +43,17 @@ impl Machine {
                 check_lease(&self.db, &view, caller, Access::Write, *id).await?;
             }
             Request::LeaseGrant { .. } => auth.check_user(caller)?,
-            Request::Compact(_) | Request::Auth(_) | Request::Alarm { .. } => {
+            Request::Compact(_)
+            | Request::Auth(_)
+            | Request::Alarm { .. }
+            | Request::CorruptionAlarm { .. } => {
                 auth.check_root(caller)?;
             }
             // No client can send them.
             Request::Members(_)
             | Request::ClusterVersion(_)
             | Request::LeaseCheckpoint(_)
+            | Request::Unseal(_)
             | Request::Test(_) => {}
         }
         Ok(())
@@ -154,7 +158,7 @@ fn check_op(user: &User, op: &Op, leases: &mut Vec<i64>) -> Result<(), Stop> {
             keys,
             want_previous,
         } => user.check(write(want_previous), keys)?,
-        Op::Range(query) => user.check(Access::Read, &query.keys)?,
+        Op::Range(query) | Op::Select(query, _) => user.check(Access::Read, &query.keys)?,
     }
     Ok(())
 }

@@ -138,6 +138,11 @@ impl AuthStore {
         &self.secret
     }
 
+    /// Makes all tokens invalid. The next login draws another secret.
+    pub(super) fn forget_secret(&mut self) {
+        self.secret = Bytes::new();
+    }
+
     /// Returns the names of all users.
     pub fn users(&self) -> impl Iterator<Item = &String> {
         self.users.keys()

@@ -5,18 +5,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    Command, Compare, FLAG, FLAG_CLUSTER, FLAG_KEYS_ONLY, FLAG_LEASE, FLAG_RANGE, FLAG_SKIP_COUNT,
-    FLAG_USER, FLAG_VALUE, KeyRange, Op, Query, RangeEnd, Relation, Request, Target, Txn,
+    Command, CommandTag, Compare, FLAG, FLAG_CLUSTER, FLAG_KEYS_ONLY, FLAG_LEASE, FLAG_RANGE,
+    FLAG_SKIP_COUNT, FLAG_TAG, FLAG_USER, FLAG_VALUE, KeyRange, Op, Query, RangeEnd, Relation,
+    Request, Target, Txn,
     kind::{
-        ALARM, AUTH, CLUSTER_VERSION, COMPACT, EXTENDED_TXN, LEASE_CHECKPOINT, LEASE_GRANT,
-        LEASE_REVOKE, MEMBERS, TEST, TXN,
+        ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, EXTENDED_TXN, LEASE_CHECKPOINT,
+        LEASE_GRANT, LEASE_REVOKE, MEMBERS, SELECTING_TXN, TEST, TXN, UNSEAL, kind_of_txn,
     },
 };
 use crate::{
     cluster::Members,
     codec::{DecodeError, Decoder},
     machine::{
-        AuthenticatedUser, Caller,
+        AuthenticatedUser, Caller, Selection, SortBy,
         auth::{auth_change, text},
     },
     types::{NodeId, RequestId},
@@ -27,12 +28,15 @@ pub const TXN_DEPTH_MAX: usize = 8;
 
 impl Command {
     /// Reads a command back; keys and values share `data`'s buffer. Fails on anything that
-    /// [`encode`](Command::encode) does not write.
+    /// [`encode`](Command::encode) does not write, apart from a tag, which is skipped.
     pub fn decode(data: Bytes) -> Result<Command, DecodeError> {
         let mut input = Decoder::new(data);
         let kind = input.u8("the kind of a command")?;
         let (mut id, mut session_start) = (None, 0);
-        let flags = flags(&mut input, FLAG | FLAG_USER | FLAG_CLUSTER)?;
+        let flags = flags(&mut input, FLAG | FLAG_USER | FLAG_CLUSTER | FLAG_TAG)?;
+        if flags & FLAG_TAG != 0 {
+            tag(&mut input)?;
+        }
         if flags & FLAG != 0 {
             id = Some(RequestId {
                 client: input.u64("the client of a request")?,
@@ -40,7 +44,7 @@ impl Command {
             });
             session_start = input.varint("the start of a session")?;
         }
-        let caller = match flags & !FLAG {
+        let caller = match flags & (FLAG_USER | FLAG_CLUSTER) {
             0 => Caller::Anonymous,
             FLAG_CLUSTER => Caller::Cluster,
             FLAG_USER => Caller::User(Arc::new(AuthenticatedUser {
@@ -60,11 +64,18 @@ impl Command {
     }
 }
 
+pub(super) fn tag(input: &mut Decoder) -> Result<CommandTag, DecodeError> {
+    Ok(CommandTag {
+        origin: input.u64("the origin of a command")?,
+        number: input.varint("the number of a command")?,
+    })
+}
+
 fn request(input: &mut Decoder, kind: u8) -> Result<Request, DecodeError> {
     Ok(match kind {
-        TXN | EXTENDED_TXN => {
+        TXN | EXTENDED_TXN | SELECTING_TXN => {
             let txn = txn(input, TXN_DEPTH_MAX)?;
-            if txn.is_extended() != (kind == EXTENDED_TXN) {
+            if kind_of_txn(&txn) != kind {
                 return Err(input.error("a transaction of another kind"));
             }
             Request::Txn(txn)
@@ -96,6 +107,11 @@ fn request(input: &mut Decoder, kind: u8) -> Result<Request, DecodeError> {
             member: NodeId(input.varint("a member")?),
             is_active: flags(input, FLAG)? == FLAG,
         },
+        CORRUPTION_ALARM => Request::CorruptionAlarm {
+            member: NodeId(input.varint("a member")?),
+            is_active: flags(input, FLAG)? == FLAG,
+        },
+        UNSEAL => Request::Unseal(input.varint("a revision")?),
         TEST => Request::Test(input.varint("a number")?),
         _ => return Err(input.error("a command of an unknown kind")),
     })
@@ -211,8 +227,26 @@ fn op(input: &mut Decoder, depth: usize) -> Result<Op, DecodeError> {
             })
         }
         5 if depth > 0 => Ok(Op::Txn(txn(input, depth - 1)?)),
+        6 => Ok(Op::Select(query(input)?, selection(input)?)),
         _ => Err(input.error("an unknown operation")),
     }
+}
+
+fn selection(input: &mut Decoder) -> Result<Selection, DecodeError> {
+    let sort_by = match input.u8("an order")? {
+        1 => SortBy::Key,
+        2 => SortBy::Version,
+        3 => SortBy::CreateRevision,
+        4 => SortBy::ModRevision,
+        5 => SortBy::Value,
+        _ => return Err(input.error("an unknown order")),
+    };
+    Ok(Selection {
+        sort_by,
+        is_descending: flags(input, FLAG)? == FLAG,
+        created: input.varint("a revision")?..=input.varint("a revision")?,
+        modified: input.varint("a revision")?..=input.varint("a revision")?,
+    })
 }
 
 fn keys(input: &mut Decoder) -> Result<KeyRange, DecodeError> {

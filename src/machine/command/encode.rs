@@ -3,29 +3,35 @@
 use bytes::Bytes;
 
 use super::{
-    Command, Compare, FLAG, FLAG_CLUSTER, FLAG_KEYS_ONLY, FLAG_LEASE, FLAG_RANGE, FLAG_SKIP_COUNT,
-    FLAG_USER, FLAG_VALUE, KeyRange, Op, Query, RangeEnd, Relation, Request, Target, Txn,
+    Command, CommandTag, Compare, FLAG, FLAG_CLUSTER, FLAG_KEYS_ONLY, FLAG_LEASE, FLAG_RANGE,
+    FLAG_SKIP_COUNT, FLAG_TAG, FLAG_USER, FLAG_VALUE, KeyRange, Op, Query, RangeEnd, Relation,
+    Request, Target, Txn,
     kind::{
-        ALARM, AUTH, CLUSTER_VERSION, COMPACT, EXTENDED_TXN, LEASE_CHECKPOINT, LEASE_GRANT,
-        LEASE_REVOKE, MEMBERS, TEST, TXN,
+        ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, LEASE_CHECKPOINT, LEASE_GRANT,
+        LEASE_REVOKE, MEMBERS, TEST, UNSEAL, kind_of_txn,
     },
 };
 use crate::{
     codec::{put_bytes, put_varint},
-    machine::{Caller, auth::put_auth_change},
+    machine::{Caller, Selection, SortBy, auth::put_auth_change},
 };
 
 impl Command {
     /// Encodes the command as the content of a log entry; never empty.
     pub fn encode(&self) -> Bytes {
+        self.encode_tagged(None)
+    }
+
+    /// Encodes the command, with a tag if there is one.
+    #[doc(hidden)]
+    pub fn encode_tagged(&self, tag: Option<CommandTag>) -> Bytes {
         let bytes_about = match &self.request {
             Request::Txn(txn) => txn.bytes_about(),
             _ => 64,
         };
         let mut out = Vec::with_capacity(bytes_about);
         out.push(match &self.request {
-            Request::Txn(txn) if txn.is_extended() => EXTENDED_TXN,
-            Request::Txn(_) => TXN,
+            Request::Txn(txn) => kind_of_txn(txn),
             Request::Members(_) => MEMBERS,
             Request::Compact(_) => COMPACT,
             Request::ClusterVersion(_) => CLUSTER_VERSION,
@@ -34,6 +40,8 @@ impl Command {
             Request::LeaseCheckpoint(_) => LEASE_CHECKPOINT,
             Request::Auth(_) => AUTH,
             Request::Alarm { .. } => ALARM,
+            Request::CorruptionAlarm { .. } => CORRUPTION_ALARM,
+            Request::Unseal(_) => UNSEAL,
             Request::Test(_) => TEST,
         });
         let caller = match self.caller {
@@ -41,7 +49,11 @@ impl Command {
             Caller::User(_) => FLAG_USER,
             Caller::Cluster => FLAG_CLUSTER,
         };
-        out.push((u8::from(self.id.is_some()) * FLAG) | caller);
+        out.push(flag_byte(&[(self.id.is_some(), FLAG), (tag.is_some(), FLAG_TAG)]) | caller);
+        if let Some(tag) = tag {
+            out.extend_from_slice(&tag.origin.to_le_bytes());
+            put_varint(&mut out, tag.number);
+        }
         if let Some(id) = self.id {
             out.extend_from_slice(&id.client.to_le_bytes());
             put_varint(&mut out, id.sequence);
@@ -54,10 +66,13 @@ impl Command {
         match &self.request {
             Request::Txn(txn) => put_txn(&mut out, txn),
             Request::Members(members) => out.extend_from_slice(&members.encode()),
-            Request::Compact(number) | Request::Test(number) => put_varint(&mut out, *number),
+            Request::Compact(number) | Request::Unseal(number) | Request::Test(number) => {
+                put_varint(&mut out, *number)
+            }
             Request::ClusterVersion(version) => put_varint(&mut out, (*version).into()),
             Request::Auth(change) => put_auth_change(&mut out, change),
-            Request::Alarm { member, is_active } => {
+            Request::Alarm { member, is_active }
+            | Request::CorruptionAlarm { member, is_active } => {
                 put_varint(&mut out, member.0);
                 out.push(u8::from(*is_active) * FLAG);
             }
@@ -91,9 +106,11 @@ impl Txn {
                 key.len() + value.as_ref().map_or(0, Bytes::len) + 32
             }
             Op::Txn(txn) => txn.bytes_about(),
-            Op::Delete { keys, .. } | Op::Range(Query { keys, .. }) => keys.bytes_about() + 32,
+            Op::Delete { keys, .. }
+            | Op::Range(Query { keys, .. })
+            | Op::Select(Query { keys, .. }, _) => keys.bytes_about() + 32,
         });
-        64 + compares.sum::<usize>() + ops.sum::<usize>()
+        80 + compares.sum::<usize>() + ops.sum::<usize>()
     }
 }
 
@@ -193,6 +210,26 @@ fn put_op(out: &mut Vec<u8>, op: &Op) {
             out.push(3);
             put_query(out, query);
         }
+        Op::Select(query, selection) => {
+            out.push(6);
+            put_query(out, query);
+            put_selection(out, selection);
+        }
+    }
+}
+
+fn put_selection(out: &mut Vec<u8>, selection: &Selection) {
+    out.push(match selection.sort_by {
+        SortBy::Key => 1,
+        SortBy::Version => 2,
+        SortBy::CreateRevision => 3,
+        SortBy::ModRevision => 4,
+        SortBy::Value => 5,
+    });
+    out.push(u8::from(selection.is_descending) * FLAG);
+    for revisions in [&selection.created, &selection.modified] {
+        put_varint(out, *revisions.start());
+        put_varint(out, *revisions.end());
     }
 }
 

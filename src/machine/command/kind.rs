@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use super::{Command, FLAG_CLUSTER, FLAG_USER, Request};
+use super::{Command, CommandTag, FLAG_CLUSTER, FLAG_TAG, FLAG_USER, Request, Txn, decode::tag};
 use crate::{
     cluster::Members,
     codec::{DecodeError, Decoder},
-    machine::{CALLERS_VERSION, TEST_VERSION},
+    machine::{CALLERS_VERSION, TEST_VERSION, since},
 };
 
 pub(super) const TXN: u8 = 1;
@@ -22,6 +22,10 @@ pub(super) const AUTH: u8 = 9;
 pub(super) const ALARM: u8 = 10;
 /// An entry of release 0.1: a whole command follows, or nothing for a no-op. It is never proposed.
 const CARRIED_OVER: u8 = 11;
+pub(super) const UNSEAL: u8 = 12;
+pub(super) const CORRUPTION_ALARM: u8 = 13;
+/// A transaction that sorts or filters a range.
+pub(super) const SELECTING_TXN: u8 = 14;
 pub(super) const TEST: u8 = 255;
 
 /// Returns the cluster version that introduced the kind and the header of an encoded command, or `None` if this software
@@ -31,19 +35,39 @@ pub fn version_of_command(data: &[u8]) -> Option<u32> {
         TXN | MEMBERS | COMPACT | CLUSTER_VERSION => 1,
         EXTENDED_TXN | LEASE_GRANT | LEASE_REVOKE | LEASE_CHECKPOINT => 2,
         AUTH | ALARM => CALLERS_VERSION,
+        UNSEAL => since::ORIGINS,
+        CORRUPTION_ALARM => since::CORRUPTION_ALARMS,
+        SELECTING_TXN => since::WHOLE_RANGES,
         TEST => TEST_VERSION,
         _ => return None,
     };
     let flags = data.get(1).unwrap_or(&0);
     Some(match flags & (FLAG_USER | FLAG_CLUSTER) {
+        _ if flags & FLAG_TAG != 0 => of_kind.max(since::TAGS),
         0 => of_kind,
         _ => of_kind.max(CALLERS_VERSION),
     })
 }
 
+/// Returns the kind of a command with this transaction.
+pub(super) fn kind_of_txn(txn: &Txn) -> u8 {
+    match txn {
+        _ if txn.selects() => SELECTING_TXN,
+        _ if txn.is_extended() => EXTENDED_TXN,
+        _ => TXN,
+    }
+}
+
+/// Returns the tag of an encoded command, or `None` if it has none.
+pub fn tag_of_command(data: &Bytes) -> Option<CommandTag> {
+    let has_tag = !is_carried_over(data) && data.get(1)? & FLAG_TAG != 0;
+    has_tag.then(|| tag(&mut Decoder::new(data.slice(2..))).ok())?
+}
+
 /// Returns true if an encoded command may store a value, whichever of its branches is executed.
 pub fn stores_values(data: &Bytes) -> bool {
-    let is_txn = |data: &&Bytes| matches!(data.first(), Some(&TXN | &EXTENDED_TXN));
+    let is_txn =
+        |data: &&Bytes| matches!(data.first(), Some(&TXN | &EXTENDED_TXN | &SELECTING_TXN));
     let command = Some(data).filter(is_txn);
     match command.map(|data| Command::decode(data.clone())) {
         Some(Ok(Command {

@@ -13,12 +13,13 @@
 //! that many x. Flags that have no meaning are 0.
 //!
 //! ```text
-//! command   kind u8 | flags u8 (1: id, 2: user, 4: cluster) | [client u64 | sequence varint | session start varint]
-//!           | [user name bytes | as of varint] | request
+//! command   kind u8 | flags u8 (1: id, 2: user, 4: cluster, 8: tag) | [origin u64 | number varint]
+//!           | [client u64 | sequence varint | session start varint] | [user name bytes | as of varint] | request
 //!           11 u8 | [command]                                                        carried over from release 0.1
 //! request   kind 1: txn   2: members   3: revision varint   4: version varint   255: number varint
 //!           5: txn with elements marked *   6: lease u64 | seconds varint   7: lease u64
 //!           8: (lease u64 | remaining seconds varint)*   9: change of users   10: member varint | flags u8 (1: active)
+//!           12: revision varint   13: as 10, for corruption   14: txn with a selection
 //! txn       compare* | success: op* | failure: op*
 //! compare   relation u8 | target u8 | key bytes | target 1 to 3: varint, 4: bytes, 5: lease u64 *
 //!           relation u8 | target u8 + 16 | keys | as above                           range *
@@ -27,6 +28,8 @@
 //!           3 u8 | query                                                             range
 //!           4 u8 | flags u8 (1: previous, 2: value, 4: lease) | key bytes | [value bytes] | [lease u64]  *
 //!           5 u8 | txn                                                               nested *
+//!           6 u8 | query | selection
+//! selection order u8 | flags u8 (1: descending) | created: 2 varints | modified: 2 varints
 //! keys      end u8 (1 single, 2 before, 3 unbounded) | start bytes | [end bytes]
 //! query     flags u8 (1: count only, 2: keys only, 4: skip count) | keys | revision varint | limit varint
 //!
@@ -58,19 +61,21 @@ mod types;
 pub use decode::TXN_DEPTH_MAX;
 pub use kind::{
     carried_command, carry_over, is_carried_over, members_of_command, stores_values,
-    version_of_command,
+    tag_of_command, version_of_command,
 };
 pub use outcome::{decode_outcome, encode_outcome};
 pub use refusal::{Outcome, Refusal};
 pub use types::{
-    Command, Compare, KeyRange, KeyValue, Op, OpResult, Page, Query, RangeEnd, Relation, Reply,
-    Request, Target, Txn,
+    Command, CommandTag, Compare, KeyRange, KeyValue, Op, OpResult, Page, Query, RangeEnd,
+    Relation, Reply, Request, Target, Txn,
 };
 
 /// Of a command: it names the user on whose behalf it is applied.
 const FLAG_USER: u8 = 2;
 /// Of a command: it belongs to the cluster itself.
 const FLAG_CLUSTER: u8 = 4;
+/// Of a command: it has a tag.
+const FLAG_TAG: u8 = 8;
 
 /// The format of outcomes.
 const OUTCOME_FORMAT: u8 = 1;

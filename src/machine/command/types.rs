@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::{
     cluster::Members,
-    machine::{AuthChange, Caller},
+    machine::{AuthChange, Caller, Selection},
     types::{Index, NodeId, RequestId, Revision},
 };
 
@@ -20,6 +20,16 @@ pub struct Command {
     pub caller: Caller,
     /// The operation to apply.
     pub request: Request,
+}
+
+/// The mark by which a node recognises a command of its own in the log. The state machine ignores it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CommandTag {
+    /// A random number of the process.
+    pub origin: u64,
+    /// The number of the command in that process.
+    pub number: u64,
 }
 
 /// The kinds of replicated requests. A new kind costs a variant here, its encoding in this folder, and
@@ -54,6 +64,15 @@ pub enum Request {
         /// False to end it.
         is_active: bool,
     },
+    /// Raises or ends the alarm that the state of a member was wrong.
+    CorruptionAlarm {
+        /// The member.
+        member: NodeId,
+        /// False to end it.
+        is_active: bool,
+    },
+    /// Lets a restored cluster serve, from this revision on.
+    Unseal(Revision),
     /// Changes nothing. Exists from [`TEST_VERSION`](crate::machine::TEST_VERSION) on, so that tests can
     /// run a cluster whose newer nodes know a kind that the older ones cannot decode.
     Test(u64),
@@ -95,7 +114,7 @@ impl Txn {
     pub fn writes(&self) -> bool {
         let mut ops = self.success.iter().chain(&self.failure);
         ops.any(|op| match op {
-            Op::Range(_) => false,
+            Op::Range(_) | Op::Select(..) => false,
             Op::Txn(txn) => txn.writes(),
             Op::Put { .. } | Op::PutLeased { .. } | Op::Delete { .. } => true,
         })
@@ -107,7 +126,7 @@ impl Txn {
         ops.any(|op| match op {
             Op::Put { .. } | Op::PutLeased { .. } => true,
             Op::Txn(txn) => txn.may_put(),
-            Op::Delete { .. } | Op::Range(_) => false,
+            Op::Delete { .. } | Op::Range(_) | Op::Select(..) => false,
         })
     }
 
@@ -117,6 +136,15 @@ impl Txn {
             success: vec![op],
             ..Txn::default()
         }
+    }
+
+    /// Returns true if one of the branches sorts or filters a range, which needs cluster version 4.
+    pub(super) fn selects(&self) -> bool {
+        let mut ops = self.success.iter().chain(&self.failure);
+        ops.any(|op| match op {
+            Op::Txn(txn) => txn.selects(),
+            op => matches!(op, Op::Select(..)),
+        })
     }
 
     /// Returns true if the transaction needs cluster version 2.
@@ -218,6 +246,8 @@ pub enum Op {
     },
     /// Reads within the transaction: sees the writes before it.
     Range(Query),
+    /// Reads in the same way, then filters and sorts. The limit of the query applies last.
+    Select(Query, Selection),
 }
 
 impl Op {
@@ -293,7 +323,7 @@ pub struct Query {
     pub keys: KeyRange,
     /// The revision to read at; 0 for the latest.
     pub revision: Revision,
-    /// At most this many keys; 0 for the server's own bound.
+    /// At most this many keys; 0 for all in a transaction, and for a page otherwise.
     pub limit: u64,
     /// Only count them.
     pub count_only: bool,

@@ -215,7 +215,7 @@ impl Run<'_> {
                 previous.iter().try_for_each(|kv| self.answered(kv))?;
                 Ok(OpResult::Put(previous))
             }
-            Op::PutLeased { .. } | Op::Txn(_) => unreachable!("no step uses it"),
+            Op::PutLeased { .. } | Op::Txn(_) | Op::Select(..) => unreachable!("no step uses it"),
             Op::Delete {
                 keys,
                 want_previous,

@@ -26,6 +26,9 @@ pub(crate) const FILE: &str = "FENCED";
 /// The directory for the files of the quarantined state.
 pub(crate) const EVIDENCE: &str = "evidence";
 
+/// The file in the evidence that exists once the cluster has an alarm for it.
+const REPORTED: &str = "REPORTED";
+
 /// Marks the data directory as quarantined, durably.
 pub(crate) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
     create_mark(disk, FILE, reason).await
@@ -83,6 +86,23 @@ pub(crate) async fn begin_anew(
     disk.sync_dir(EVIDENCE).await?;
     disk.remove(FILE).await?;
     Ok(disk.sync_dir("").await?)
+}
+
+/// Returns true if there is evidence for which no alarm was raised.
+pub(crate) async fn is_unreported(disk: &Arc<dyn Disk>) -> DiskResult<bool> {
+    let has_evidence = is_there(disk, &format!("{EVIDENCE}/{FILE}")).await?;
+    Ok(has_evidence && !is_there(disk, &format!("{EVIDENCE}/{REPORTED}")).await?)
+}
+
+/// Records, durably, that the alarm was raised.
+pub(crate) async fn mark_reported(disk: &Arc<dyn Disk>) -> DiskResult<()> {
+    link(
+        disk,
+        &format!("{EVIDENCE}/{FILE}"),
+        &format!("{EVIDENCE}/{REPORTED}"),
+    )
+    .await?;
+    disk.sync_dir(EVIDENCE).await
 }
 
 async fn is_there(disk: &Arc<dyn Disk>, path: &str) -> DiskResult<bool> {

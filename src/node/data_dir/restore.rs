@@ -61,4 +61,10 @@ impl RestoredDataDir {
         self.dir.complete(base).await?;
         Ok(revision)
     }
+
+    /// Lets the node start on the data directory. The first leader chooses a revision above those of all earlier restores.
+    pub async fn accept_sealed(self) -> Result<(), StartError> {
+        let founded = self.state.found_sealed(self.dir.founders()).await;
+        self.dir.complete(founded.map_err(failed)?).await
+    }
 }

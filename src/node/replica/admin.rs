@@ -2,7 +2,7 @@
 
 use crate::{
     cluster::{AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Roster, plan},
-    machine::{Command, Request},
+    machine::{Caller, Command, Request},
     node::replica::{Replica, requests::RequestStep},
     raft::{MembershipError, PeerState, ReplicaStatus, TransferError},
     rpc::LeaderResult,
@@ -13,12 +13,40 @@ use crate::{
 const CHANGE_IN_PROGRESS: &str = "another change of members is in progress";
 
 impl Replica {
-    /// Executes a command, if this node leads.
-    pub(super) fn admin(&mut self, command: AdminCommand) -> RequestStep {
-        match command {
+    /// Executes the command of a caller, if this node leads, and logs it for auditors.
+    pub(super) fn admin(&mut self, command: AdminCommand, caller: &Caller) -> RequestStep {
+        if !self.is_leader() {
+            return RequestStep::NotLeader(self.raft.leader());
+        }
+        let (user, text) = (caller.name(), command.to_string());
+        let step = match command {
+            // Until then it may not know the latest users.
+            _ if *caller != Caller::Cluster && !self.has_applied_own_term() => {
+                RequestStep::Busy("the leader has just been elected")
+            }
+            _ if self.reader.settings().auth.check_root(caller).is_err() => {
+                rejected(AdminErrorKind::Denied, "permission denied")
+            }
             AdminCommand::Lead(to) => self.transfer_leadership(to),
             command => self.change_membership(command),
+        };
+        match &step {
+            RequestStep::Settled(LeaderResult::Rejected(_)) if *caller == Caller::Cluster => {}
+            RequestStep::Settled(LeaderResult::Rejected(error)) => {
+                tracing::warn!(target: "audit", user, "refused to {text}: {error}");
+            }
+            RequestStep::Proposed(_) | RequestStep::Settled(_) => {
+                tracing::info!(target: "audit", user, "began to {text}");
+            }
+            RequestStep::NotLeader(_) | RequestStep::Busy(_) => {}
         }
+        step
+    }
+
+    /// Returns true if an entry of this term is applied, and so all that earlier leaders have committed.
+    fn has_applied_own_term(&self) -> bool {
+        let applied = self.raft.base_at(self.raft.brief().applied);
+        applied.is_some_and(|applied| applied.at.term == self.raft.term())
     }
 
     fn transfer_leadership(&mut self, to: Option<NodeId>) -> RequestStep {
@@ -42,9 +70,6 @@ impl Replica {
 
     fn change_membership(&mut self, command: AdminCommand) -> RequestStep {
         let status = self.raft.status();
-        if status.leader != Some(self.outbox.node) {
-            return RequestStep::NotLeader(status.leader);
-        }
         if !self.roster_is_latest(&status) {
             return RequestStep::Busy(CHANGE_IN_PROGRESS);
         }
@@ -80,8 +105,7 @@ impl Replica {
     /// so it would revert changes that it does not know. Lists of earlier leaders are applied once an entry of
     /// this term is.
     fn roster_is_latest(&self, status: &ReplicaStatus) -> bool {
-        let applied = self.raft.base_at(status.applied);
-        let of_this_term = applied.is_some_and(|applied| applied.at.term == status.term);
+        let of_this_term = self.has_applied_own_term();
         let listed = self.listed.term < status.term || self.listed.index <= status.applied;
         of_this_term && listed && self.roster.borrow().membership == *self.raft.membership()
     }

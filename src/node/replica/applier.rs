@@ -298,6 +298,7 @@ impl Applier {
         Ok(Some(StageCompletion::Installed {
             base,
             version: self.machine.version(),
+            log_time_ms: self.machine.log_time_ms(),
             leases,
         }))
     }

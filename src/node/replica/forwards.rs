@@ -1,10 +1,21 @@
 //! Requests that were forwarded to the leader, and the detection of duplicates on the leader.
+//!
+//! A leader that is deposed may never answer. The sender then finds the outcome of a write in its own log, because the
+//! command has a tag and is proposed in one term or not at all:
+//!
+//! | the sender applies | outcome |
+//! |---|---|
+//! | an entry of that term with the tag | that of the entry |
+//! | an entry of a later term first | not done: the write can be sent again |
+//! | a snapshot first, or nothing because its disk has stalled | unknown |
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::{
     env::{rare, task::oneshot},
+    machine::{CommandTag, tag_of_command},
     node::replica::{requests::LocalRequest, waiter::Waiter},
+    raft::{Entry, Payload},
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult},
     types::{Index, NodeId, Term},
 };
@@ -39,6 +50,8 @@ pub(crate) struct Forwards {
     next: u64,
     /// The forwarded requests by number.
     sent: BTreeMap<u64, SentRequest>,
+    /// The numbers of those whose entry this node will recognise in its log.
+    traced: BTreeMap<(Term, CommandTag), u64>,
     /// The results whose entries this node has not applied yet, by index and number. A client that reads here next
     /// then finds its write, and a watch begins after it.
     held: BTreeMap<(Index, u64), HeldResult>,
@@ -58,6 +71,8 @@ struct SentRequest {
     /// The term of that leader.
     term: Term,
     request: LeaderRequest,
+    /// The tag of a write that is traced.
+    tag: Option<CommandTag>,
     waiter: oneshot::Sender<LeaderResult>,
     /// The time at which the request is repeated, and the interval until the next time, in microseconds.
     repeat_us: u64,
@@ -86,6 +101,7 @@ impl Forwards {
             incarnation,
             next: 0,
             sent: BTreeMap::new(),
+            traced: BTreeMap::new(),
             held: BTreeMap::new(),
             parked: VecDeque::new(),
             taken: BTreeMap::new(),
@@ -108,10 +124,16 @@ impl Forwards {
             return Err(waiter);
         }
         self.next += 1;
+        let tag = match &request {
+            LeaderRequest::Write(command) => tag_of_command(command),
+            _ => None,
+        };
+        self.traced.extend(tag.map(|tag| ((term, tag), self.next)));
         let sent = SentRequest {
             leader,
             term,
             request,
+            tag,
             waiter,
             repeat_us: now_us + REPEAT_US,
             interval_us: 2 * REPEAT_US,
@@ -150,10 +172,16 @@ impl Forwards {
             origin,
             result,
         } = reply;
-        if origin != self.incarnation {
+        let is_traced = || {
+            self.sent
+                .get(&number)
+                .is_some_and(|sent| sent.tag.is_some())
+        };
+        // The log will tell more than a leader that does not know.
+        if origin != self.incarnation || matches!(result, LeaderResult::Unknown(_)) && is_traced() {
             return;
         }
-        let Some(SentRequest { waiter, .. }) = self.sent.remove(&number) else {
+        let Some(waiter) = self.remove(number) else {
             return;
         };
         let index = match &result {
@@ -169,6 +197,47 @@ impl Forwards {
             true => drop(self.held.insert((index, number), held)),
             false => held.pass_on(),
         }
+    }
+
+    /// Removes and returns the waiter of a committed entry, if it has a write of this process.
+    pub(crate) fn take(&mut self, entry: &Entry) -> Option<Waiter> {
+        let (false, Payload::Command { data, .. }) = (self.traced.is_empty(), &entry.payload)
+        else {
+            return None;
+        };
+        let number = *self.traced.get(&(entry.at.term, tag_of_command(data)?))?;
+        self.remove(number).map(Waiter::Local)
+    }
+
+    /// Removes and returns the waiters of writes that are in no log that counts: all committed entries up to one of the
+    /// later `term` have been offered to [`take`](Self::take).
+    pub(crate) fn overtaken(&mut self, term: Term) -> Vec<Waiter> {
+        let earlier = self
+            .traced
+            .iter()
+            .take_while(|((sent_in, _), _)| *sent_in < term);
+        let numbers: Vec<u64> = earlier.map(|(_, number)| *number).collect();
+        self.remove_all(numbers)
+    }
+
+    /// Ends the search for the present writes in the log, because this node may miss their entries.
+    pub(crate) fn stop_tracing(&mut self) {
+        for number in std::mem::take(&mut self.traced).into_values() {
+            self.sent.entry(number).and_modify(|sent| sent.tag = None);
+        }
+    }
+
+    fn remove(&mut self, number: u64) -> Option<oneshot::Sender<LeaderResult>> {
+        let sent = self.sent.remove(&number)?;
+        if let Some(tag) = sent.tag {
+            self.traced.remove(&(sent.term, tag));
+        }
+        Some(sent.waiter)
+    }
+
+    fn remove_all(&mut self, numbers: Vec<u64>) -> Vec<Waiter> {
+        let waiters = numbers.into_iter().filter_map(|number| self.remove(number));
+        waiters.map(Waiter::Local).collect()
     }
 
     /// Passes on the results whose entries are applied up to `index`.
@@ -204,16 +273,16 @@ impl Forwards {
         std::mem::replace(&mut self.route, route) != route
     }
 
-    /// Removes and returns the waiters of requests to leaders of earlier terms, whose replies may be lost.
+    /// Removes and returns the waiters of requests to leaders of earlier terms, whose replies may be lost, and
+    /// which are not traced.
     pub(crate) fn orphans(&mut self, term: Term) -> Vec<Waiter> {
         let old: Vec<u64> = self
             .sent
             .iter()
-            .filter(|(_, sent)| sent.term < term)
+            .filter(|(_, sent)| sent.term < term && sent.tag.is_none())
             .map(|(n, _)| *n)
             .collect();
-        let waiters = old.iter().filter_map(|number| self.sent.remove(number));
-        waiters.map(|sent| Waiter::Local(sent.waiter)).collect()
+        self.remove_all(old)
     }
 
     /// The last term in which this process may not know all requests that its node received.
@@ -235,6 +304,8 @@ impl Forwards {
     /// expired: these were certainly not executed.
     pub(crate) fn sweep(&mut self, now_us: u64) -> Vec<oneshot::Sender<LeaderResult>> {
         self.sent.retain(|_, sent| !sent.waiter.is_closed());
+        self.traced
+            .retain(|_, number| self.sent.contains_key(number));
         // This node lags behind. The request was executed all the same.
         let late = self.held.iter().filter(|(_, held)| held.until_us <= now_us);
         let late: Vec<(Index, u64)> = late.map(|(key, _)| *key).collect();
@@ -290,85 +361,4 @@ impl Window {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{machine::Refusal, types::LogPosition};
-
-    fn register(
-        forwards: &mut Forwards,
-        term: Term,
-        waiter: oneshot::Sender<LeaderResult>,
-    ) -> Forward {
-        let request = LeaderRequest::Write("command".into());
-        let registered = forwards.register(NodeId(2), term, request, waiter, 0);
-        registered.expect("there is room")
-    }
-
-    #[test]
-    fn a_request_without_an_answer_is_repeated_less_and_less_often() {
-        let mut forwards = Forwards::new(9, 0);
-        let (waiter, _result) = oneshot::channel();
-        let sent = register(&mut forwards, 1, waiter);
-        assert_eq!(forwards.repeat(1, REPEAT_US - 1), []);
-        let again = vec![(NodeId(2), sent)];
-        assert_eq!(forwards.repeat(1, REPEAT_US), again);
-        assert_eq!(forwards.repeat(1, 2 * REPEAT_US), []);
-        assert_eq!(forwards.repeat(1, 3 * REPEAT_US), again);
-        assert_eq!(forwards.repeat(2, u64::MAX / 2), [], "that leader is gone");
-    }
-
-    #[test]
-    fn a_request_is_taken_once_in_any_order() {
-        let mut window = Window::default();
-        assert!([3, 1, 2].into_iter().all(|number| window.insert(number)));
-        assert!([1, 2, 3].into_iter().all(|number| !window.insert(number)));
-    }
-
-    #[test]
-    fn what_fell_out_of_the_window_counts_as_taken() {
-        let mut window = Window::default();
-        for number in 1..=WINDOW as u64 + 1 {
-            assert!(window.insert(number));
-        }
-        assert!(
-            !window.insert(1),
-            "it was forgotten, so it must not be taken again"
-        );
-    }
-
-    #[test]
-    fn a_result_waits_until_its_entry_is_applied_but_not_for_long() {
-        let mut forwards = Forwards::new(9, 0);
-        let ask = |forwards: &mut Forwards, index| {
-            let (waiter, result) = oneshot::channel();
-            let Forward { number, origin, .. } = register(forwards, 1, waiter);
-            let at = LogPosition { term: 1, index };
-            let outcome = Err(Refusal::LeaseNotFound(1));
-            let result_of = LeaderResult::Applied { at, outcome };
-            let reply = ForwardReply {
-                number,
-                origin,
-                result: result_of,
-            };
-            forwards.replied(reply, 5, 0);
-            result
-        };
-        let [mut old, mut new, mut late] = [5, 6, 7].map(|index| ask(&mut forwards, index));
-        assert!(old.try_recv().is_ok() && new.try_recv().is_err());
-        forwards.applied(6);
-        assert!(new.try_recv().is_ok() && late.try_recv().is_err());
-        forwards.sweep(HELD_US_MAX);
-        assert!(late.try_recv().is_ok());
-    }
-
-    #[test]
-    fn the_orphans_of_a_leader_are_those_that_asked_it() {
-        let mut forwards = Forwards::new(9, 0);
-        let (old, _old) = oneshot::channel();
-        let (new, _new) = oneshot::channel();
-        register(&mut forwards, 1, old);
-        register(&mut forwards, 2, new);
-        assert_eq!(forwards.orphans(2).len(), 1);
-        assert_eq!(forwards.orphans(2).len(), 0);
-    }
-}
+mod tests;

@@ -237,7 +237,7 @@ impl Replica {
     fn reset_lease(&mut self, id: i64, waiter: Waiter) {
         let request = Request::LeaseCheckpoint(vec![(id, 0)]);
         match self.propose(Command::anonymous(request).encode()) {
-            RequestStep::Proposed(at) => self.pending.insert(&self.outbox, at, waiter),
+            RequestStep::Proposed(at) => self.pending.insert(at, waiter),
             _ => self.refuse(waiter, "too many requests"),
         }
     }

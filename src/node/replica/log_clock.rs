@@ -4,6 +4,13 @@
 //! disturb it: only durations of monotonic clocks are added up. A leader continues from the last time that
 //! it applied, so log time may lag behind real time by what a change of leaders takes, and never runs ahead
 //! of it by more than the drift of the leaders' clocks.
+//!
+//! A node's clock is valid only if it was set by the last command in its log. The author of that command may have
+//! lagged far behind, for example after a restart in an idle cluster. So a new leader with such a command still to
+//! be applied continues from its stamp.
+
+use super::Replica;
+use crate::types::Term;
 
 /// One node's estimate of log time.
 #[derive(Clone, Copy, Debug)]
@@ -12,6 +19,8 @@ pub(crate) struct LogClock {
     base_ms: u64,
     /// A moment of this node's monotonic clock, in microseconds.
     since_us: u64,
+    /// The last term for which this node has set the clock as a leader.
+    led: Term,
 }
 
 impl LogClock {
@@ -20,6 +29,7 @@ impl LogClock {
         LogClock {
             base_ms: applied_ms,
             since_us: now_us,
+            led: 0,
         }
     }
 
@@ -32,8 +42,38 @@ impl LogClock {
     /// its clock by the time that the commit took.
     pub(crate) fn applied(&mut self, applied_ms: u64, now_us: u64, is_leader: bool) {
         if !is_leader || applied_ms > self.now_ms(now_us) {
-            *self = LogClock::new(applied_ms, now_us);
+            (self.base_ms, self.since_us) = (applied_ms, now_us);
         }
+    }
+
+    /// Prepares the clock for the leadership of `term`, once. `unapplied_ms` returns the stamp of the last command that
+    /// is not applied.
+    fn lead(&mut self, term: Term, unapplied_ms: impl FnOnce() -> Option<u64>, now_us: u64) {
+        if std::mem::replace(&mut self.led, term) != term
+            && let Some(stamp_ms) = unapplied_ms()
+        {
+            (self.base_ms, self.since_us) = (stamp_ms, now_us);
+        }
+    }
+}
+
+impl Replica {
+    /// Returns the log time, for a stamp if this node leads.
+    pub(super) fn log_time_ms(&mut self) -> u64 {
+        let (is_leader, raft, now_us) = (self.is_leader(), &self.raft, self.clock.now_us());
+        if is_leader {
+            let unapplied_ms = || raft.unapplied_log_time_ms();
+            self.log_clock.lead(raft.term(), unapplied_ms, now_us);
+        }
+        self.log_clock.now_ms(now_us)
+    }
+
+    /// Takes over the log time of the applied state, before Raft learns what is applied.
+    pub(super) fn take_log_time(&mut self, applied_ms: u64) {
+        // A new leader still finds these entries among those that are not applied.
+        self.log_time_ms();
+        let (now_us, is_leader) = (self.clock.now_us(), self.is_leader());
+        self.log_clock.applied(applied_ms, now_us, is_leader);
     }
 }
 
@@ -51,5 +91,19 @@ mod tests {
         assert_eq!(clock.now_ms(3_500_000), 6_500);
         clock.applied(9_000, 3_500_000, true);
         assert_eq!(clock.now_ms(3_500_000), 9_000, "a predecessor's is newer");
+    }
+
+    #[test]
+    fn a_new_leader_continues_from_a_stamp_that_it_has_not_applied() {
+        let hour_us = 3_600_000_000;
+        let mut clock = LogClock::new(5_000, 0);
+        clock.lead(2, || None, hour_us);
+        assert_eq!(clock.now_ms(hour_us), 3_605_000, "the idle hour counts");
+        // Its successor had restarted, and knew nothing of that hour.
+        clock.lead(4, || Some(5_010), hour_us);
+        clock.applied(5_010, hour_us, true);
+        assert_eq!(clock.now_ms(hour_us + 1_000_000), 6_010);
+        clock.lead(4, || Some(5_010), hour_us + 1_000_000);
+        assert_eq!(clock.now_ms(hour_us + 1_000_000), 6_010, "once in a term");
     }
 }

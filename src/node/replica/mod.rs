@@ -18,7 +18,7 @@ use crate::{
         Clock, Timer, rare,
         task::{Receiver, Sender, select, watch},
     },
-    machine::LeaseChange,
+    machine::{LeaseChange, Reader},
     node::{
         Event, Failure,
         log_store::writer::WriterJob,
@@ -111,6 +111,8 @@ pub(super) enum StageCompletion {
         base: Base,
         /// The cluster version as of that entry.
         version: u32,
+        /// Its log time, in milliseconds.
+        log_time_ms: u64,
         /// The leases that have changed.
         leases: Vec<LeaseChange>,
     },
@@ -139,11 +141,15 @@ pub(super) struct Replica {
     pub(super) clock: Clock,
     pub(super) limits: Limits,
     pub(super) history: HistoryLimit,
-    /// The log time at which history may be compacted again, in milliseconds.
+    /// The time of the node's clock at which history may be compacted again, in milliseconds.
     pub(super) next_compaction_ms: u64,
-    /// The log time at which the cluster version may be raised again, in milliseconds.
+    /// The time at which the cluster version or the first revision may be proposed again, in milliseconds.
     pub(super) next_version_ms: u64,
     pub(super) log_clock: LogClock,
+    /// Reads the applied state.
+    pub(super) reader: Reader,
+    /// True until the applied state is known not to be sealed.
+    pub(super) may_be_sealed: bool,
     /// The cluster version as of the last applied entry.
     pub(super) cluster_version: u32,
     pub(super) writer: Sender<WriterJob>,
@@ -254,6 +260,9 @@ impl Replica {
         self.tick_slow_writes();
         self.send_snapshots();
         self.pending.sweep();
+        if self.is_stalled() {
+            self.stop_tracing();
+        }
         for waiter in self.forwards.sweep(self.clock.now_us()) {
             self.refuse(Waiter::Local(waiter), "there is no leader");
         }
@@ -288,9 +297,7 @@ impl Replica {
                 leases,
             } => {
                 self.applying = false;
-                let is_leader = self.raft.leader() == Some(self.outbox.node);
-                self.log_clock
-                    .applied(log_time_ms, self.clock.now_us(), is_leader);
+                self.take_log_time(log_time_ms);
                 self.cluster_version = version;
                 self.leases.update(leases, self.clock.now_us());
                 self.durable = durable;
@@ -306,8 +313,10 @@ impl Replica {
             StageCompletion::Installed {
                 base,
                 version,
+                log_time_ms,
                 leases,
             } => {
+                self.take_log_time(log_time_ms);
                 self.cluster_version = version;
                 self.leases.update(leases, self.clock.now_us());
                 self.installed(base);
@@ -415,11 +424,7 @@ impl Replica {
         }
         if !ready.apply.is_empty() {
             self.applying = true;
-            let batch = ready.apply.into_iter().map(|entry| {
-                let waiter = self.pending.take(&self.outbox, entry.at);
-                (entry, waiter)
-            });
-            let batch = batch.collect();
+            let batch = self.with_waiters(ready.apply);
             let _ = self.applier.try_send(ApplierJob::Apply(batch));
         }
         for (id, index) in ready.reads {

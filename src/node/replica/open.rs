@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    cluster::Roster,
+    cluster::{ClusterOrigin, Roster},
     env::{
         RateLimiter, rare,
         task::{Receiver, Sender, Tasks, channel, watch},
@@ -100,6 +100,7 @@ impl ReplicaParts<'_> {
         };
         self.observe(&restored, &machine);
         let pending = last_members(&restored.entries).unwrap_or_default();
+        let origin = self.origin(&restored, &machine);
 
         let rng = self.environment.rng.fork(&shard_dir(shard));
         let incarnation = rng.fork("incarnation").next_u64();
@@ -134,6 +135,8 @@ impl ReplicaParts<'_> {
                 applier_task.machine.log_time_ms(),
                 self.environment.clock.now_us(),
             ),
+            reader: applier_task.machine.reader(),
+            may_be_sealed: true,
             cluster_version: applier_task.machine.version(),
             writer: self.writer,
             applier,
@@ -155,7 +158,7 @@ impl ReplicaParts<'_> {
             consistency: ConsistencyCheck::default(),
             losses: ReportedLosses::default(),
             failure: self.failure,
-            board: StatusCell::default(),
+            board: StatusCell::new(origin, self.environment.clock.now_us()),
             pending_roster: watch::Sender::new(pending_roster),
             roster: applier_task.roster.subscribe(),
             listed: LogPosition::default(),
@@ -214,6 +217,18 @@ impl ReplicaParts<'_> {
             store.append(self.outbox.shard, &persist);
         }
         Restored { base, ..restored }
+    }
+
+    /// Returns what the data directory tells about the data with which the cluster began.
+    fn origin(&self, log: &Restored, machine: &Machine) -> ClusterOrigin {
+        let has_whole_log = log.base.at.index == 0 && !log.entries.is_empty();
+        if machine.applied().index > 0 || has_whole_log {
+            ClusterOrigin::of_state(machine.reader().origin())
+        } else if log.hard_state.term == 0 && !self.config.founders.is_empty() {
+            ClusterOrigin::of_empty_founder()
+        } else {
+            ClusterOrigin::default()
+        }
     }
 
     fn applier(&self, machine: Machine, jobs: Receiver<ApplierJob>) -> Applier {

@@ -7,50 +7,42 @@ use std::collections::BTreeMap;
 use crate::{
     node::replica::{outbox::Outbox, waiter::Waiter},
     rpc::LeaderResult,
-    types::{Index, LogPosition, Term},
+    types::{Index, LogPosition},
 };
 
 /// The waiters of proposals that have not been passed to the applier. Raft limits their number, because it
 /// rejects proposals beyond its limit of uncommitted bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
-    waiters: BTreeMap<Index, (Term, Waiter)>,
+    waiters: BTreeMap<LogPosition, Waiter>,
 }
 
 impl Pending {
-    /// Registers a waiter. An older waiter at the same index is answered with an unknown outcome: its entry is
-    /// no longer in this log, but another node that has it may still be elected and commit it.
-    pub(crate) fn insert(&mut self, outbox: &Outbox, at: LogPosition, waiter: Waiter) {
-        if let Some((term, old)) = self.waiters.insert(at.index, (at.term, waiter)) {
-            assert!(term < at.term, "two proposals at {at}");
-            outbox.answer(
-                old,
-                LeaderResult::Unknown("leadership was lost before it was committed".into()),
-            );
-        }
+    /// Registers a waiter. One of an earlier term at the same index stays: its entry is no longer in this log, but
+    /// another node that has it may still be elected and commit it.
+    pub(crate) fn insert(&mut self, at: LogPosition, waiter: Waiter) {
+        let old = self.waiters.insert(at, waiter);
+        assert!(old.is_none(), "two proposals at {at}");
     }
 
-    /// Removes and returns the waiter of the committed entry at `at`. A waiter of another term at this index is
-    /// answered that its request was not done, because another entry is committed in its place.
+    /// Removes and returns the waiter of the committed entry at `at`. Waiters of earlier terms are answered that their
+    /// requests were not done, because terms never descend in a log.
     pub(crate) fn take(&mut self, outbox: &Outbox, at: LogPosition) -> Option<Waiter> {
-        let (term, waiter) = self.waiters.remove(&at.index)?;
-        if term == at.term {
-            return Some(waiter);
+        while let Some(first) = self.waiters.first_entry()
+            && first.key().term < at.term
+        {
+            let reason = "another leader's entry took its place";
+            outbox.answer(first.remove(), LeaderResult::NotDone(reason.into()));
         }
-        outbox.answer(
-            waiter,
-            LeaderResult::NotDone("another leader's entry took its place".into()),
-        );
-        None
+        self.waiters.remove(&at)
     }
 
     /// Removes and returns the waiters of all entries up to `index`.
     pub(crate) fn up_to(&mut self, index: Index) -> Vec<Waiter> {
-        let later = self.waiters.split_off(&(index + 1));
-        std::mem::replace(&mut self.waiters, later)
-            .into_values()
-            .map(|(_, waiter)| waiter)
-            .collect()
+        let all = std::mem::take(&mut self.waiters).into_iter();
+        let (earlier, later) = all.partition(|(at, _)| at.index <= index);
+        self.waiters = later;
+        earlier.into_values().collect()
     }
 
     /// Returns the number of waiters.
@@ -60,6 +52,6 @@ impl Pending {
 
     /// Removes the callers that have stopped waiting.
     pub(crate) fn sweep(&mut self) {
-        self.waiters.retain(|_, (_, waiter)| !waiter.is_gone());
+        self.waiters.retain(|_, waiter| !waiter.is_gone());
     }
 }

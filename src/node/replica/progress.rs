@@ -1,11 +1,7 @@
 //! The reports of a replica's progress: to the observer, to callers on this node, and to those that wait for a leader.
 
 use super::Replica;
-use crate::{
-    env::rare,
-    node::{Event, status::RaftStatus},
-    rpc::LeaderResult,
-};
+use crate::node::{Event, status::RaftStatus};
 
 impl Replica {
     /// Reports changes of leadership, membership and commit index to the observer.
@@ -26,35 +22,37 @@ impl Replica {
         }
     }
 
+    /// Returns true while this replica applies no new entries.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.spares_disk() || self.disk.has_stalled() || self.damage.cannot_apply()
+    }
+
     /// Publishes the status, and processes queued requests after a change of leader.
     pub(super) fn publish(&mut self) {
         let term = self.raft.term();
-        if self.led.0 < term && self.raft.leader().is_some() {
+        if let Some(leader) = self.raft.leader().filter(|_| self.led.0 < term) {
             self.led = (term, self.led.1 + 1);
+            tracing::info!("{}: {leader} leads in term {term}", self.outbox.shard);
         }
         // During a transfer of leadership no node accepts commands. They wait for the next leader.
         let leader = self
             .raft
             .leader()
             .filter(|_| !self.raft.is_transferring_leadership());
-        self.board.publish(RaftStatus {
-            is_stalled: self.spares_disk() || self.disk.has_stalled() || self.damage.cannot_apply(),
+        let status = RaftStatus {
+            is_stalled: self.is_stalled(),
             lacks_state: self.damage.lacks_state(),
             leader_changes: self.led.1,
             pending: (self.pending.len() + self.forwards.waiting()) as u64,
             ..RaftStatus::of(&self.raft)
-        });
+        };
+        self.board.publish(status, || self.clock.now_us());
         self.report_losses();
         self.notify_stepped_down();
         if !self.forwards.route_changed((term, leader)) {
             return;
         }
-        for waiter in self.forwards.orphans(term) {
-            rare::probe("the leader of a forwarded request was deposed");
-            let why = "the leader was succeeded while it had the request";
-            self.outbox
-                .answer(waiter, LeaderResult::Unknown(why.into()));
-        }
+        self.release_orphans();
         if leader.is_some() {
             for request in self.forwards.unpark() {
                 self.request(request);

@@ -3,8 +3,9 @@
 
 use crate::{
     env::{rare, task::oneshot},
-    machine::Snapshot,
+    machine::{Caller, Snapshot, since},
     node::replica::{Replica, applied_log::AppliedEntries, applier::ApplierJob, waiter::Waiter},
+    raft::Entry,
     rpc::{Forward, LeaderRequest, LeaderResult, PeerBody},
     types::{LogPosition, NodeId},
 };
@@ -115,7 +116,7 @@ impl Replica {
             } => match self.take(request.clone()) {
                 RequestStep::Proposed(at) => {
                     self.write_times.arrived(arrived_us);
-                    self.pending.insert(&self.outbox, at, Waiter::Local(waiter));
+                    self.pending.insert(at, Waiter::Local(waiter));
                 }
                 RequestStep::Settled(result) => self.outbox.answer(Waiter::Local(waiter), result),
                 RequestStep::Busy(reason) => self.refuse(Waiter::Local(waiter), reason),
@@ -142,11 +143,17 @@ impl Replica {
             _ if self.is_leader() && self.damage.cannot_apply() => {
                 RequestStep::Busy("the state of the leader is damaged, and another node will lead")
             }
+            LeaderRequest::Write(_) if self.is_leader() && self.is_sealed() => {
+                RequestStep::Busy("the restored cluster has not chosen its revision yet")
+            }
             LeaderRequest::Write(command) if self.lacks_space_for(&command) => {
                 RequestStep::Settled(LeaderResult::NoSpace)
             }
             LeaderRequest::Write(command) => self.propose(command),
-            LeaderRequest::Admin(command) => self.admin(command),
+            LeaderRequest::Admin(command) => self.admin(command, &Caller::Cluster),
+            LeaderRequest::ClientAdmin(user, command) => {
+                self.admin(command, &user.map_or(Caller::Anonymous, Caller::User))
+            }
             // Leaders answer them later.
             LeaderRequest::Lease(_) => RequestStep::NotLeader(self.raft.leader()),
         }
@@ -159,6 +166,15 @@ impl Replica {
         waiter: oneshot::Sender<LeaderResult>,
     ) {
         let (term, now_us) = (self.raft.term(), self.clock.now_us());
+        let request = match request {
+            // The leader may not know such a request. The check of this node's front end must do.
+            LeaderRequest::ClientAdmin(_, command)
+                if self.cluster_version < since::ADMIN_CALLERS =>
+            {
+                LeaderRequest::Admin(command)
+            }
+            request => request,
+        };
         match self
             .forwards
             .register(leader, term, request, waiter, now_us)
@@ -205,11 +221,46 @@ impl Replica {
         match self.take(request) {
             RequestStep::Proposed(at) => {
                 self.write_times.arrived(self.clock.now_us());
-                self.pending.insert(&self.outbox, at, waiter);
+                self.pending.insert(at, waiter);
             }
             RequestStep::Settled(result) => self.outbox.answer(waiter, result),
             RequestStep::Busy(reason) => self.refuse(waiter, reason),
             RequestStep::NotLeader(_) => self.refuse(waiter, "the leader changed"),
+        }
+    }
+
+    /// Returns committed entries with the callers that wait for them, and answers those whose entries they have replaced.
+    pub(super) fn with_waiters(&mut self, entries: Vec<Entry>) -> Vec<(Entry, Option<Waiter>)> {
+        let term = entries.last().map_or(0, |entry| entry.at.term);
+        let batch = entries.into_iter().map(|entry| {
+            let waiter = self.pending.take(&self.outbox, entry.at);
+            let waiter = waiter.or_else(|| self.forwards.take(&entry));
+            (entry, waiter)
+        });
+        let batch = batch.collect();
+        for waiter in self.forwards.overtaken(term) {
+            rare::probe("a forwarded write was found to be lost with its leader");
+            self.refuse(
+                waiter,
+                "the leader was succeeded before it committed the request",
+            );
+        }
+        batch
+    }
+
+    /// Stops to look for forwarded writes in the log.
+    pub(super) fn stop_tracing(&mut self) {
+        self.forwards.stop_tracing();
+        self.release_orphans();
+    }
+
+    /// Informs the callers of requests to former leaders whose outcome this node cannot find out.
+    pub(super) fn release_orphans(&mut self) {
+        for waiter in self.forwards.orphans(self.raft.term()) {
+            rare::probe("the leader of a forwarded request was deposed");
+            let why = "the leader was succeeded while it had the request";
+            self.outbox
+                .answer(waiter, LeaderResult::Unknown(why.into()));
         }
     }
 

@@ -33,6 +33,7 @@ impl Replica {
         self.raft.install(base);
         self.reads.applied(at.index);
         self.forwards.applied(at.index);
+        self.stop_tracing();
         for waiter in self.pending.up_to(at.index) {
             rare::probe("a pending request was covered by a snapshot");
             self.outbox.answer(

@@ -50,7 +50,7 @@ impl Replica {
         if step_down.waiting_ticks > TIMEOUTS_MAX * self.limits.election_ticks {
             step_down.tell_all();
         } else if !self.raft.is_transferring_leadership() {
-            // Followers count as inactive for a moment after each check of the quorum.
+            // No follower is a successor for a moment after each check of the quorum.
             let _ = self.raft.transfer_leadership(None);
         }
     }

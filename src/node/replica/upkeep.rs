@@ -1,12 +1,12 @@
 //! Duties of a leader that no client asks for: the stamp of log time on every command, the compaction of old
-//! revisions, and the cluster version.
+//! revisions, the cluster version, and the first revision after a restore.
 
 use bytes::Bytes;
 
 use super::{Replica, applier::ApplierJob, requests::RequestStep};
 use crate::{
     config::HistoryLimit,
-    machine::{Command, Request, version_of_command},
+    machine::{Command, Request, permitted_version, version_of_command},
     raft::ProposeError,
     types::{LogPosition, Revision},
 };
@@ -33,30 +33,61 @@ impl Replica {
                 "not all members support this request yet: upgrade them first",
             );
         }
-        let log_time_ms = self.log_clock.now_ms(self.clock.now_us());
-        proposed(self.raft.propose(log_time_ms, command))
+        let log_time_ms = self.log_time_ms();
+        let at = self.raft.propose(log_time_ms, command);
+        if let (Ok(at), Some(observer)) = (&at, &self.outbox.observer) {
+            observer.stamped(self.outbox.node, *at, log_time_ms);
+        }
+        proposed(at)
     }
 
     /// Performs the duties that are due, if this node leads.
     pub(super) fn tick_upkeep(&mut self) {
         if self.is_leader() && !self.damage.cannot_apply() {
-            let now_ms = self.log_clock.now_ms(self.clock.now_us());
-            self.raise_version(now_ms);
+            let now_ms = self.clock.now_us() / 1_000;
+            match self.is_sealed() {
+                true => self.unseal(now_ms),
+                false => self.raise_version(now_ms),
+            }
             self.find_compaction(now_ms);
         }
     }
 
-    /// Proposes the newest cluster version that all members support, if it is higher than today's. A member
-    /// that is down counts with its last announcement; one that has never started prevents it.
+    /// Returns true while the state is a restored one whose revision no leader has chosen.
+    pub(super) fn is_sealed(&mut self) -> bool {
+        // An empty state may still be replaced by a sealed one, but its node cannot lead before.
+        self.may_be_sealed = self.may_be_sealed && self.reader.is_sealed();
+        self.may_be_sealed
+    }
+
+    /// Proposes the first revision of a restored cluster. Only the first such entry has an effect.
+    fn unseal(&mut self, now_ms: u64) {
+        if now_ms >= self.next_version_ms {
+            self.next_version_ms = now_ms + VERSION_INTERVAL_MS;
+            let revision = self.clock.wall_ms().saturating_mul(1_000);
+            self.propose(Command::anonymous(Request::Unseal(revision)).encode());
+        }
+    }
+
+    /// Proposes the newest cluster version that the members permit, if it is higher than today's. A member
+    /// that is down counts with its last announcement.
     fn raise_version(&mut self, now_ms: u64) {
         if now_ms < self.next_version_ms {
             return;
         }
-        let supported = self.roster.borrow().members.supported_version();
-        if supported > self.cluster_version {
+        let supported = permitted_version(&self.roster.borrow().members);
+        if supported > self.cluster_version && !self.awaits_announcement() {
             self.next_version_ms = now_ms + VERSION_INTERVAL_MS;
             self.propose(Command::anonymous(Request::ClusterVersion(supported)).encode());
         }
+    }
+
+    /// Returns true if a member replicates and has not announced its version yet, which may be an older one.
+    fn awaits_announcement(&self) -> bool {
+        let roster = self.roster.borrow();
+        let is_new = |id| roster.members.get(id).is_some_and(|member| !member.started);
+        let mut peers = self.raft.status().progress.into_iter();
+        peers.any(|(id, peer)| peer.active && peer.matched > 0 && is_new(id))
     }
 
     /// Lets the applier look for history to compact, when it is time to.
@@ -72,9 +103,8 @@ impl Replica {
             }
         };
         self.next_compaction_ms = now_ms + interval_ms;
-        self.applier_job(ApplierJob::FindCompaction {
-            log_time_ms: now_ms,
-        });
+        let log_time_ms = self.log_time_ms();
+        self.applier_job(ApplierJob::FindCompaction { log_time_ms });
     }
 
     /// Proposes to compact the history before `revision`.

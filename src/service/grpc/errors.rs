@@ -1,17 +1,6 @@
 //! Conversion of errors to gRPC statuses.
 //!
-//! | error | code | effect of the request |
-//! |---|---|---|
-//! | invalid or unsupported request | INVALID_ARGUMENT, NOT_FOUND (lease), UNIMPLEMENTED | none |
-//! | missing permission, invalid token | PERMISSION_DENIED, UNAUTHENTICATED | none |
-//! | unreadable revision | OUT_OF_RANGE | none |
-//! | rejected membership change | NOT_FOUND, FAILED_PRECONDITION | none |
-//! | too many keys or bytes for one response | RESOURCE_EXHAUSTED | none |
-//! | a put while the disks are nearly full | RESOURCE_EXHAUSTED | none |
-//! | no leader, overload, shutdown | UNAVAILABLE | none |
-//! | identity whose reply is no longer stored | FAILED_PRECONDITION | done, or unknown |
-//! | timeout, or loss of the leader | UNAVAILABLE | unknown |
-//! | failure of this node | INTERNAL | unknown |
+//! `docs/operations.md` has the table of codes and effects, which `service/error_table` compares with this file.
 //!
 //! Requests without effect are also marked in the status metadata, because broken connections produce the
 //! same codes. Messages that etcd defines are used verbatim, because its clients compare them. The reason is in the
@@ -28,7 +17,7 @@ use crate::{
 };
 
 /// Converts an error of the gateway.
-pub(super) fn of_request(error: RequestError) -> Status {
+pub(in crate::service) fn of_request(error: RequestError) -> Status {
     match error {
         RequestError::Invalid(reason) => invalid(&reason),
         RequestError::Refused(refusal) => of_refusal(&refusal),
@@ -56,7 +45,7 @@ fn timed_out() -> Status {
 }
 
 /// Converts the error of a request that is invalid or unsupported.
-pub(super) fn of_invalid_request(error: InvalidRequest) -> Status {
+pub(in crate::service) fn of_invalid_request(error: InvalidRequest) -> Status {
     let text = format!("etcdserver: {error}");
     let status = match error {
         InvalidRequest::EmptyKey
@@ -69,6 +58,16 @@ pub(super) fn of_invalid_request(error: InvalidRequest) -> Status {
         InvalidRequest::ReusedIdentity => return Status::failed_precondition(text),
     };
     not_done(status)
+}
+
+/// Converts the error of a request that was applied, and whose reply cannot be encoded.
+pub(super) fn of_applied_request(error: InvalidRequest) -> Status {
+    match error {
+        InvalidRequest::ReusedIdentity => of_invalid_request(error),
+        _ => of_request(RequestError::Unknown(format!(
+            "the request was applied, but {error}"
+        ))),
+    }
 }
 
 /// Returns the status of a request that requires a leader while there is none.
@@ -129,6 +128,7 @@ fn of_admin(error: &AdminError) -> Status {
             let status = Status::failed_precondition("etcdserver: bad leader transferee");
             with_reason(status, &error.text)
         }
+        AdminErrorKind::Denied => Status::permission_denied(text),
         AdminErrorKind::NotFound => Status::not_found(text),
         AdminErrorKind::Exists
         | AdminErrorKind::NotLearner

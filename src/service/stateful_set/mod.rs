@@ -24,6 +24,7 @@ use crate::{
     config::{Config, ConfigError, TlsFiles},
     env::{Clock, read_file, task::timeout},
     gateway::{Gateway, SHARD},
+    machine::Caller,
     node::Node,
     rpc::tls::{TlsContext, fetch},
     types::{Endpoint, NodeId},
@@ -179,9 +180,8 @@ impl StatefulSet {
 /// Removes a member. Errors: the reason why it is still one.
 async fn remove(node: NodeId, gateway: &Gateway) -> Result<(), String> {
     let command = AdminCommand::Remove(node);
-    let removed = gateway
-        .admin(&command, &gateway.context(REMOVAL_TIMEOUT))
-        .await;
+    let context = gateway.context(REMOVAL_TIMEOUT).for_caller(Caller::Cluster);
+    let removed = gateway.admin(&command, &context).await;
     match removed {
         Ok(_) => Ok(()),
         // A node may apply its own removal before it gets the answer, and serves no requests from then on.

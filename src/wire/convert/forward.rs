@@ -3,7 +3,7 @@
 use super::{ConvertError, NUMBER_MAX, Result, check, position_in, position_out, require, term_in};
 use crate::{
     cluster::{AdminCommand, AdminError, AdminErrorKind},
-    machine::{decode_outcome, encode_outcome},
+    machine::{AuthenticatedUser, decode_outcome, encode_outcome},
     rpc::{
         Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime,
         proto::peer::{
@@ -22,6 +22,13 @@ pub(super) fn forward_out(forward: &Forward) -> peer::Forward {
         request: Some(match &forward.request {
             LeaderRequest::Write(command) => Request::Command(command.clone()),
             LeaderRequest::Admin(command) => Request::Admin(command_out(command)),
+            LeaderRequest::ClientAdmin(user, command) => {
+                Request::ClientAdmin(peer::ClientAdminCommand {
+                    command: Some(command_out(command)),
+                    user: user.as_ref().map(|user| user.name.clone()),
+                    as_of: user.as_ref().map_or(0, |user| user.as_of),
+                })
+            }
             LeaderRequest::Lease(LeaseRequest::KeepAlive(id)) => Request::KeepAlive(*id),
             LeaderRequest::Lease(LeaseRequest::TimeToLive(id)) => Request::TimeToLive(*id),
             LeaderRequest::Lease(LeaseRequest::List) => Request::Leases(peer::AllLeases {}),
@@ -40,6 +47,15 @@ pub(super) fn forward_in(forward: peer::Forward) -> Result<Forward> {
                 LeaderRequest::Write(command)
             }
             Request::Admin(command) => LeaderRequest::Admin(command_in(command)?),
+            Request::ClientAdmin(peer::ClientAdminCommand {
+                command,
+                user,
+                as_of,
+            }) => {
+                let user = user.map(|name| AuthenticatedUser { name, as_of }.into());
+                let command = require(command, "client_admin_command.command")?;
+                LeaderRequest::ClientAdmin(user, command_in(command)?)
+            }
             Request::KeepAlive(id) => LeaderRequest::Lease(LeaseRequest::KeepAlive(id)),
             Request::TimeToLive(id) => LeaderRequest::Lease(LeaseRequest::TimeToLive(id)),
             Request::Leases(_) => LeaderRequest::Lease(LeaseRequest::List),
@@ -197,6 +213,7 @@ fn kind_out(kind: AdminErrorKind) -> Kind {
         AdminErrorKind::Unhealthy => Kind::Unhealthy,
         AdminErrorKind::Impossible => Kind::Impossible,
         AdminErrorKind::BadTransferee => Kind::BadTransferee,
+        AdminErrorKind::Denied => Kind::Denied,
     }
 }
 
@@ -209,6 +226,7 @@ fn kind_in(kind: i32) -> Result<AdminErrorKind> {
         Ok(Kind::Unhealthy) => Ok(AdminErrorKind::Unhealthy),
         Ok(Kind::Impossible) => Ok(AdminErrorKind::Impossible),
         Ok(Kind::BadTransferee) => Ok(AdminErrorKind::BadTransferee),
+        Ok(Kind::Denied) => Ok(AdminErrorKind::Denied),
         Ok(Kind::Unspecified) | Err(_) => Err(ConvertError::Field {
             field: "admin_error.kind",
             what: "unknown",

@@ -94,7 +94,9 @@ fn request_op(op: &Op) -> RequestOp {
             lease: *lease,
             ..put_request(key, value, *want_previous)
         }),
-        Op::PutLeased { .. } | Op::Txn(_) => unreachable!("no workload generates it"),
+        Op::PutLeased { .. } | Op::Txn(_) | Op::Select(..) => {
+            unreachable!("no workload generates it")
+        }
     };
     RequestOp {
         request: Some(request),

@@ -80,7 +80,7 @@ pub struct NodeProgress {
     pub applied: Index,
     /// The last entry that it knew to be committed.
     pub commit: Index,
-    /// The greatest revision in a reply since its last start.
+    /// The greatest revision in a reply, also before its last start.
     pub shown: Revision,
 }
 
@@ -113,7 +113,7 @@ impl ClientRequest {
         match op {
             Some(Op::Put { key, .. } | Op::PutLeased { key, .. }) => key,
             Some(Op::Delete { keys, .. }) => &keys.start,
-            Some(Op::Range(query)) => &query.keys.start,
+            Some(Op::Range(query) | Op::Select(query, _)) => &query.keys.start,
             Some(Op::Txn(_)) | None => &[],
         }
     }

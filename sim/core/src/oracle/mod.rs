@@ -21,7 +21,7 @@ use sisyphus::{
     machine::{AuthenticatedUser, ChangeEvent, KeyRange, KeyValue, Page, Query, Txn},
     node::Event,
     raft::Restored,
-    types::{Index, NodeId, RequestId, Revision, ShardId},
+    types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 use sisyphus_checker::history::{self, History};
 
@@ -61,6 +61,9 @@ pub trait Oracles: Send {
         event: &Event<'_>,
     ) -> OracleResult;
 
+    /// Records that a leader has stamped an entry with a log time in milliseconds, at this time in microseconds.
+    fn stamped(&mut self, at: LogPosition, log_time_ms: u64, now_us: u64);
+
     /// Checks a reply that a client received.
     fn reply(&mut self, exchange: &Exchange<'_>) -> OracleResult;
 
@@ -74,7 +77,7 @@ pub trait Oracles: Send {
     fn lease_ended(&self, lease: i64, now_us: u64) -> OracleResult;
 
     /// Checks that a client holds a lock, whose queue has the keys of the query.
-    fn lock_held(&self, queue: &Query, place: &QueuePlace) -> OracleResult;
+    fn lock_held(&mut self, queue: &Query, place: &QueuePlace) -> OracleResult;
 
     /// Checks that a user could read keys, or could not.
     fn user_read(&self, read: &UserRead) -> OracleResult;
@@ -135,7 +138,7 @@ pub trait Oracles: Send {
     /// Checks that every acknowledged entry is applied on all of `nodes`.
     fn check_acknowledged(&self, nodes: &[NodeId]) -> OracleResult;
 
-    /// Checks that no rejected write took effect. The history must be complete.
+    /// Checks that no rejected write took effect, and that no cancelled call took a lock from its holder. The history must be complete.
     fn check_rejected(&self) -> OracleResult;
 
     /// Checks the complete history of the clients. `last` holds the revision that the final reads found for each key.

@@ -45,7 +45,8 @@ fn describe_request(request: &Request) -> String {
             format!("record the remaining time of {} leases", leases.len())
         }
         Request::Auth(change) => format!("users: {change}"),
-        Request::Alarm { member, is_active } => {
+        Request::Unseal(revision) => format!("begin at revision {revision}"),
+        Request::Alarm { member, is_active } | Request::CorruptionAlarm { member, is_active } => {
             format!("set the alarm of {member} to {is_active}")
         }
         Request::Test(number) => format!("test request {number}"),
@@ -100,7 +101,7 @@ fn describe_op(op: &Op) -> String {
         }
         Op::Txn(txn) => format!("({})", describe_txn(txn)),
         Op::Delete { keys, .. } => format!("delete {}", describe_keys(keys)),
-        Op::Range(query) => format!("read {}", describe_keys(&query.keys)),
+        Op::Range(query) | Op::Select(query, _) => format!("read {}", describe_keys(&query.keys)),
     }
 }
 

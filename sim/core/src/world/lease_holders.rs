@@ -36,9 +36,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The name of the lock.
 const LOCK: Bytes = Bytes::from_static(b"!lock");
 
-/// The longest time that a holder waits for the lock on one node.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// The wait for the lock. It ends once, with the place at the head of the queue, or nothing.
 type LockWait = Pin<Box<dyn Future<Output = Option<QueuePlace>> + Send>>;
 
@@ -102,7 +99,7 @@ impl ServedHolder {
     async fn hold(mut self, gateway: &Gateway, rng: &mut Rng) -> Option<()> {
         let mut lock = match self.lease {
             0 => no_lock(),
-            lease => await_lock(gateway.clone(), lease),
+            lease => await_lock(gateway.clone(), lease, rng),
         };
         loop {
             let began_us = (self.world.upgrade())
@@ -117,7 +114,7 @@ impl ServedHolder {
                     world.lease_holders.latest.store(lease, Ordering::Relaxed);
                     world.lease_renewed(lease, began_us, ttl_s);
                     let _ = gateway.write(self.attached_key(), &context).await;
-                    lock = await_lock(gateway.clone(), lease);
+                    lock = await_lock(gateway.clone(), lease, rng);
                 }
             } else {
                 match gateway.keep_alive(self.lease, &context).await {
@@ -162,13 +159,15 @@ impl ServedHolder {
     }
 }
 
-/// Waits for the lock with a place that lives as long as the lease.
-fn await_lock(gateway: Gateway, lease: i64) -> LockWait {
+/// Waits for the lock, which is then held as long as the lease lives. A holder that moves on cancels the wait.
+fn await_lock(gateway: Gateway, lease: i64, rng: &mut Rng) -> LockWait {
+    // Every value is written once.
+    let value = format!("lock {lease:x} {:x}", rng.next_u64()).into();
     Box::pin(async move {
-        let context = gateway.context(LOCK_TIMEOUT).for_caller(Caller::Cluster);
-        let value = format!("lock {lease:x}").into();
-        let place = gateway.enqueue(&LOCK, lease, value, &context).await.ok()?;
-        gateway.await_head(&LOCK, place, &context).await.ok()
+        let turn = gateway
+            .await_turn(&LOCK, lease, value, &Caller::Cluster)
+            .await;
+        Some(turn.ok()?.0)
     })
 }
 

@@ -245,7 +245,9 @@ impl World {
             self.clock(node)?,
             self.plan.limits.clone(),
         );
-        let context = gateway.context(COMMAND_TIMEOUT);
+        let context = gateway
+            .context(COMMAND_TIMEOUT)
+            .for_caller(sisyphus::machine::Caller::Cluster);
         Some(gateway.admin(order, &context).await)
     }
 

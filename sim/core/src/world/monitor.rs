@@ -11,7 +11,7 @@ use sisyphus::{
     gateway::SHARD,
     machine::Txn,
     node::{Event, Observer},
-    types::{Certainty, Index, NodeId, RequestId, Revision, ShardId, Term},
+    types::{Certainty, Index, LogPosition, NodeId, RequestId, Revision, ShardId, Term},
 };
 
 use super::{
@@ -175,6 +175,17 @@ impl ProcessObserver {
 }
 
 impl Observer for ProcessObserver {
+    fn stamped(&self, _: NodeId, at: LogPosition, log_time_ms: u64) {
+        if let Some(world) = self.world.upgrade() {
+            let now_us = world.now_us();
+            world
+                .monitor
+                .lock()
+                .oracles
+                .stamped(at, log_time_ms, now_us);
+        }
+    }
+
     fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
         let Some(world) = self.world.upgrade() else {
             return;

@@ -121,7 +121,7 @@ impl ReferenceUsers {
                 keys,
                 want_previous,
             } => may_write(keys, *want_previous),
-            Op::Range(query) => self.may(user, &query.keys, Access::Read),
+            Op::Range(query) | Op::Select(query, _) => self.may(user, &query.keys, Access::Read),
             Op::PutLeased { .. } | Op::Txn(_) => false,
         })
     }

@@ -185,7 +185,7 @@ mod tests {
                             ("delete", Some(&keys.start))
                         }
                         Op::Delete { .. } => panic!("deletes one key"),
-                        Op::Range(_) => ("range", None),
+                        Op::Range(_) | Op::Select(_, _) => ("range", None),
                         Op::PutLeased { .. } | Op::Txn(_) => panic!("uses no leases"),
                     };
                     kinds.insert((name, branch.len()));

@@ -1,0 +1,46 @@
+//! The absence of a leader, for clients that would rather ask another node than wait.
+//!
+//! An election is no reason to turn them away. So a leader counts as absent only after several election timeouts.
+
+use std::time::Duration;
+
+use super::{Gateway, RequestContext, SHARD};
+
+/// The number of election timeouts after which a leader is absent, and the least time.
+const ABSENT_TIMEOUTS: u32 = 3;
+const ABSENT_TIME_MIN: Duration = Duration::from_millis(1_500);
+
+/// The interval at which streams look for a leader.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Gateway {
+    /// Returns true if this node knows a leader.
+    pub fn has_leader(&self) -> bool {
+        self.host.leader(SHARD).is_some()
+    }
+
+    /// Returns true if this node has known no leader for longer than an election takes.
+    pub fn is_leader_absent(&self) -> bool {
+        let ticks = ABSENT_TIMEOUTS * self.limits.election_ticks;
+        let patience = (Duration::from_millis(self.limits.tick_ms) * ticks).max(ABSENT_TIME_MIN);
+        let leaderless = self.host.leaderless_for(SHARD);
+        leaderless.is_some_and(|time| time >= patience)
+    }
+
+    /// Waits for the end of an election. False if there is no leader after it, or at the deadline.
+    pub async fn await_leader(&self, context: &RequestContext) -> bool {
+        while !self.has_leader() {
+            if self.is_leader_absent() || !self.pause(context).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Waits until the leader is absent.
+    pub async fn leader_absent(&self) {
+        while !self.is_leader_absent() {
+            self.clock.sleep(CHECK_INTERVAL).await;
+        }
+    }
+}

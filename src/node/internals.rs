@@ -1,0 +1,46 @@
+//! What the gateway and the services need of a node beside its public interface.
+
+use std::{sync::atomic::Ordering, time::Duration};
+
+use crate::{
+    cluster::ClusterOrigin,
+    env::DiskResult,
+    machine::CommandTag,
+    node::{Node, data_dir::quarantine},
+    types::ShardId,
+};
+
+#[doc(hidden)]
+impl Node {
+    /// Returns a tag that no other command has.
+    pub fn new_tag(&self) -> CommandTag {
+        let (origin, count) = &self.inner.tags;
+        CommandTag {
+            origin: *origin,
+            number: count.fetch_add(1, Ordering::Relaxed),
+        }
+    }
+
+    /// Returns the time for which this node has known no leader; `None` if it knows one.
+    pub fn leaderless_for(&self, shard: ShardId) -> Option<Duration> {
+        let since_us = self.shard(shard).ok()?.board.leaderless_since_us()?;
+        let now_us = self.inner.clock.now_us();
+        Some(Duration::from_micros(now_us.saturating_sub(since_us)))
+    }
+
+    /// Returns the data with which the cluster began, as far as the data directory told at the start.
+    pub fn origin(&self, shard: ShardId) -> ClusterOrigin {
+        let shard = self.shard(shard);
+        shard.map(|shard| shard.board.origin).unwrap_or_default()
+    }
+
+    /// Returns true if this node has set a wrong state aside, and has not raised an alarm for it.
+    pub async fn has_unreported_quarantine(&self) -> DiskResult<bool> {
+        quarantine::is_unreported(&self.inner.disk).await
+    }
+
+    /// Records that the alarm was raised, so that it does not return after an operator has ended it.
+    pub async fn quarantine_reported(&self) -> DiskResult<()> {
+        quarantine::mark_reported(&self.inner.disk).await
+    }
+}
