@@ -15,7 +15,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{Cluster, PATIENCE};
+use crate::{
+    robustness::tls::certificates,
+    support::{Cluster, PATIENCE},
+};
 use bytes::Bytes;
 use http_body_util::Empty;
 use hyper::{Response, StatusCode, service::service_fn};
@@ -340,6 +343,23 @@ async fn foreign_clients_neither_stop_a_node_nor_fill_its_log() {
     let log = cluster.log(0);
     let lines: Vec<&str> = log.lines().skip(before).collect();
     assert!(lines.len() < 40, "{} lines: {lines:#?}", lines.len());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_with_certificates_accepts_nobody_without_one() {
+    let mut cluster = Cluster::reserve("peer-tls-only", 1);
+    cluster.launch.arguments = certificates(&cluster, &cluster.dir().join("certs"));
+    cluster.restart(0);
+    let id = cluster_id(&cluster).await;
+    // Member 2 has a plain URL, and has never started.
+    sicli_cluster(&cluster, &["add", "two", "127.0.0.1:1"]).await;
+    for hello in forged_hellos(id, 2).into_iter().take(3) {
+        wait_until("the stream is refused", async || {
+            let ended = forge(cluster.peer(0), hello.clone(), Vec::new()).await;
+            ended.is_some_and(|ended| ended.unwrap_err().message().contains("without TLS"))
+        })
+        .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,11 +1,30 @@
 //! Conversion of the first message of a stream.
 
+use tonic::{Request, metadata::MetadataMap};
+
 use super::ClusterSecret;
 use crate::{
     cluster::Hello,
     rpc::proto::peer,
     types::{InvalidEndpoint, NodeId},
 };
+
+/// The metadata with the digest of the data with which the sender began. Release 0.2 neither sends nor reads it.
+const ORIGIN: &str = "sisyphus-origin";
+
+/// Returns the request for a stream of a sender with this origin.
+pub(super) fn with_origin<T>(stream: T, origin: Option<u64>) -> Request<T> {
+    let mut request = Request::new(stream);
+    if let Some(digest) = origin {
+        request.metadata_mut().insert(ORIGIN, digest.into());
+    }
+    request
+}
+
+/// Returns the origin that the sender of a stream states.
+pub(super) fn origin(metadata: &MetadataMap) -> Option<u64> {
+    metadata.get(ORIGIN)?.to_str().ok()?.parse().ok()
+}
 
 /// Converts a hello for sending, and signs it if there is a secret.
 pub(super) fn encode(hello: &Hello, secret: Option<&ClusterSecret>) -> peer::Hello {

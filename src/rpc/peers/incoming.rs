@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{ClusterSecret, MESSAGE_BYTES_MAX, PeerSecurity, PeerTraffic, hello, secret::REMEDY};
 use crate::{
@@ -62,10 +62,13 @@ impl PeerService {
         &self,
         mut stream: Streaming<Batch>,
         security: Security,
+        origin: Option<u64>,
     ) -> Result<(), StreamEnd> {
         let mut stopping = self.stopping.clone();
         let mut changes = self.directory.watch();
         let (hello, accepted) = self.accept(&mut stream, security).await?;
+        let admitted = self.directory.admit_origin(hello.from, origin);
+        admitted.map_err(|reason| self.refuse(&hello, Code::FailedPrecondition, reason))?;
         let traffic = self.traffic.of(accepted.from());
         loop {
             let batch = select! {
@@ -73,6 +76,9 @@ impl PeerService {
                 _ = stopping.wait_for(|stopping| *stopping) => None,
                 _ = changes.changed() => {
                     accepted.check().map_err(|rejected| self.reject(&hello, rejected))?;
+                    if security == Security::Plain {
+                        self.check_plain(&hello)?;
+                    }
                     continue;
                 }
                 batch = stream.message() => batch?,
@@ -113,18 +119,32 @@ impl PeerService {
     /// Verifies the sender of a stream without TLS.
     fn authenticate(&self, hello: &Hello, mac: &[u8]) -> Result<(), Status> {
         let from = hello.from;
-        if self.security.tls.is_some() && self.directory.is_encrypted(from) {
-            return Err(Status::failed_precondition(format!(
-                "{from} has published an encrypted URL, but connects without TLS"
-            )));
-        }
+        self.check_plain(hello)?;
         let is_known = |secret: &ClusterSecret| secret.verify_hello(hello, mac);
         if self.security.secret.as_ref().is_none_or(is_known) {
             return Ok(());
         }
         let reason = format!("{from} does not know the secret of this cluster: {REMEDY}");
-        self.directory.log_rejection(from, &reason);
-        Err(Status::unauthenticated(reason))
+        Err(self.refuse(hello, Code::Unauthenticated, reason))
+    }
+
+    /// Errors: this node has certificates, and the sender is not a member that still has to get its own.
+    fn check_plain(&self, hello: &Hello) -> Result<(), Status> {
+        let from = hello.from;
+        if self.security.tls.is_none() || self.directory.is_unencrypted_member(from) {
+            return Ok(());
+        }
+        let reason = format!(
+            "{from} connects without TLS, and is not a member that has published a plain URL: start it with \
+             --peer-cert-file"
+        );
+        Err(self.refuse(hello, Code::FailedPrecondition, reason))
+    }
+
+    /// Logs the reason for refusing a peer that may try again, and returns it.
+    fn refuse(&self, hello: &Hello, code: Code, reason: String) -> Status {
+        self.directory.log_rejection(hello.from, &reason);
+        Status::new(code, reason)
     }
 
     /// Returns the end of the stream of a rejected peer.
@@ -158,9 +178,10 @@ impl Peer for PeerService {
         request: Request<Streaming<Batch>>,
     ) -> Result<Response<DeliverEnd>, Status> {
         let security = request.extensions().get().copied();
+        let origin = hello::origin(request.metadata());
         let stream = request.into_inner();
         let rejection = match self
-            .receive(stream, security.unwrap_or(Security::Plain))
+            .receive(stream, security.unwrap_or(Security::Plain), origin)
             .await
         {
             Ok(()) => None,

@@ -19,7 +19,8 @@
 //! Invariants:
 //! * A queue holds at most the frames and bytes of its lane's [`QueueLimits`].
 //! * No frame is delivered before the stream's hello was verified. Cluster, sender and receiver must match, and
-//!   while a cluster forms also the list of initial members. Otherwise the stream is rejected with an error
+//!   while a cluster forms also the list of initial members. So must the data with which both began
+//!   (`cluster/origin`). Otherwise the stream is rejected with an error
 //!   that names both sides.
 //! * There are streams to and from the members in the [`Directory`](crate::cluster::Directory) only, which follows the
 //!   replicated member list. A removed member is informed when it connects, because it may have missed its
@@ -29,8 +30,8 @@
 //! * A connection without a response to keep-alive pings is closed after twice [`KEEP_ALIVE`].
 //!
 //! Authentication: members identify themselves by certificates (see [`tls`](super::tls)) or by a shared secret
-//! (`secret`). A node with certificates accepts a plain stream only from a member that has not published an encrypted URL
-//! yet. So a rolling restart introduces TLS, and completes it. Without either, anyone who reaches the port can act as a
+//! (`secret`). A node with certificates accepts a plain stream only from a member that has started, and has published
+//! a plain URL. So a rolling restart introduces TLS, and completes it. Without either, anyone who reaches the port can act as a
 //! member.
 //!
 //! While one lane is connected and another is reconnecting, a leader may

@@ -167,21 +167,24 @@ impl LaneTask {
     /// reconnects. A URL that the peer announces is used at once.
     async fn run(self) {
         let mut changes = self.dialer.directory.watch();
+        let mut origins = self.dialer.directory.origin();
         let mut urls = UrlRotation::default();
         let mut backoff = BACKOFF_MIN;
         let mut logged = BTreeMap::new();
         loop {
             urls.update(changes.borrow().urls(self.to));
             let began_us = self.dialer.clock.now_us();
+            let origin = origins.borrow().digest();
             let ended = select! {
                 biased;
                 () = self.is_outdated(&mut changes, &urls) => None,
-                ended = self.connect_and_send(urls.current()) => Some(ended),
+                _ = origins.wait_for(|now| now.digest() != origin) => None,
+                ended = self.connect_and_send(urls.current(), origin) => Some(ended),
             };
             *self.queue.lock() = None;
             let lasted = Duration::from_micros(self.dialer.clock.now_us() - began_us);
             let pause = match ended {
-                // The peer has moved.
+                // The peer has moved, or has to check another origin.
                 None => BACKOFF_MIN,
                 Some(reason) => {
                     let was_connected = lasted > BACKOFF_MAX + CONNECT_TIMEOUT;
@@ -228,7 +231,7 @@ impl LaneTask {
     }
 
     /// Connects and sends until the stream ends. Returns the reason of its end.
-    async fn connect_and_send(&self, url: Option<&Endpoint>) -> String {
+    async fn connect_and_send(&self, url: Option<&Endpoint>, origin: Option<u64>) -> String {
         let Some(url) = url else {
             return "its address is unknown".to_owned();
         };
@@ -244,7 +247,7 @@ impl LaneTask {
         *self.queue.lock() = Some(queue);
         tracing::debug!(peer = self.to.0, lane = ?self.lane, endpoint = %url, "connected");
         let mut peer = PeerClient::new(channel);
-        let mut stream = pin!(peer.deliver(batches));
+        let mut stream = pin!(peer.deliver(hello::with_origin(batches, origin)));
         let ended = match timeout(ACCEPTED_AFTER, stream.as_mut()).await {
             Ok(ended) => ended,
             Err(_) => {
@@ -285,7 +288,7 @@ impl LaneTask {
             }
         }
         let is_encrypted =
-            url.scheme == Scheme::Https || self.dialer.directory.is_encrypted(self.to);
+            url.scheme == Scheme::Https || !self.dialer.directory.is_unencrypted_member(self.to);
         match refused.filter(|_| is_encrypted) {
             Some(reason) => Err(reason),
             None => {

@@ -15,7 +15,7 @@ mod output;
 mod pipes;
 mod slow_requests;
 mod strangers;
-mod tls;
+pub mod tls;
 
 use std::{
     process::Command,
@@ -52,7 +52,7 @@ async fn wait_until(what: &str, holds: impl Fn() -> bool) {
 }
 
 /// Runs a program and returns its output. It must succeed.
-fn run(command: &mut Command) -> String {
+pub fn run(command: &mut Command) -> String {
     let output = command.output().unwrap();
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success(), "{command:?}: {text}");

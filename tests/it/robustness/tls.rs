@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Creates certificates in `dir` and returns the arguments of a server that uses them for peers.
-fn certificates(cluster: &Cluster, dir: &Path) -> Vec<String> {
+pub fn certificates(cluster: &Cluster, dir: &Path) -> Vec<String> {
     run(cluster.sicli().arg("cert").arg(dir));
     let file = |name: &str| dir.join(name).display().to_string();
     [
