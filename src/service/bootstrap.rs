@@ -37,6 +37,7 @@ use crate::{
         Clock, Disk,
         task::{spawn, timeout},
     },
+    machine::AuthError,
     node::{self, Identity, IdentityError},
     rng::Rng,
     rpc::proto::etcdserverpb::{
@@ -121,7 +122,7 @@ pub async fn bootstrap(
 
 /// Returns the client addresses at which the node looks for other members. In a StatefulSet these include all pods: the
 /// founders may have lost their disks, or there may be a single one.
-fn others(config: &Config, own: &config::InitialMember) -> Vec<String> {
+pub(super) fn others(config: &Config, own: &config::InitialMember) -> Vec<String> {
     let founders = config.members.iter().map(|member| &member.client);
     let mut addresses: Vec<String> = match config.join.is_empty() {
         true => founders.cloned().collect(),
@@ -139,7 +140,7 @@ fn others(config: &Config, own: &config::InitialMember) -> Vec<String> {
 
 /// Asks the other members whether this one, whose disk is empty, founds the cluster. Otherwise the cluster is running, and
 /// the member has started before or was removed.
-pub(super) async fn founds(config: &Config, dialer: &Dialer) -> bool {
+async fn founds(config: &Config, dialer: &Dialer) -> bool {
     let own = config.member();
     match discover(config, &others(config, &own), dialer).await {
         None => true,
@@ -245,7 +246,7 @@ async fn discover(
 
 /// Asks every address for the members as the node there knows them. Returns the lists of nodes in this cluster that know
 /// any.
-async fn known_members(
+pub(super) async fn known_members(
     config: &Config,
     addresses: &[String],
     dialer: &Dialer,
@@ -346,7 +347,11 @@ async fn try_join(
                     first: true,
                 }),
             };
-            let members = client.update_member(&introduction).await?;
+            let members = match client.update_member(&introduction).await {
+                // An administrator has prepared the place. The node introduces itself as a peer, like a founder.
+                Err(error) if needs_login(&error) => list.members.clone(),
+                introduced => introduced?,
+            };
             Ok(Some(LocalMember {
                 node: NodeId(prepared.id),
                 data_dir_id: new_data_dir_id(rng),
@@ -355,6 +360,15 @@ async fn try_join(
             }))
         }
     }
+}
+
+/// Returns true if a request was refused because this node has no user who is an administrator.
+fn needs_login(error: &ClientError) -> bool {
+    let text = error.to_string();
+    let refusals = [AuthError::UserEmpty, AuthError::PermissionDenied];
+    refusals
+        .iter()
+        .any(|refusal| text.contains(&refusal.to_string()))
 }
 
 /// Returns true if a listed member is this node: it has its name, or it has its peer URL and no name yet.

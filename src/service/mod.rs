@@ -17,6 +17,7 @@
 //! | `stateful_set` | leaving the cluster when Kubernetes scales it down | no |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | no |
 //! | `auth` | identification of callers by tokens, passwords and certificates | yes |
+//! | `access` | the permission that each method and route needs | yes |
 //! | `connections` | limits, timeouts and encryption of connections | no |
 //! | `bootstrap`, `membership_sync` | determines which member a node is; keeps members up to date | yes |
 //!
@@ -26,6 +27,7 @@
 //! * An error states whether the request had no effect or an *unknown* outcome. An unknown outcome is never
 //!   reported as a failure.
 
+mod access;
 pub mod auth;
 mod bootstrap;
 #[cfg(not(feature = "simulated"))]
@@ -36,6 +38,8 @@ mod connections;
 mod console;
 #[cfg(not(feature = "simulated"))]
 mod dispatch;
+#[cfg(all(test, not(feature = "simulated")))]
+mod error_table;
 pub mod grpc;
 #[cfg(not(feature = "simulated"))]
 mod health;

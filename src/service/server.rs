@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     auth::Tokens,
-    bootstrap::{Dialer, bootstrap, founds},
+    bootstrap::{Dialer, bootstrap, known_members, others},
     certificates::Certificates,
     listen::{Addresses, FurtherListeners, Listeners},
     membership_sync::{MembershipSync, cluster_view, load_members, node_config},
@@ -272,7 +272,7 @@ impl ListenerGroup {
     }
 }
 
-/// Returns true if a node belongs to a cluster that is running: it joins one, or is an initial member that has started before.
+/// Returns true if a node belongs to a cluster that is running: it joins one, or other initial members have formed it.
 /// Without its data directory, it receives its data from there.
 pub async fn has_started(config: &Config) -> Result<bool, StartError> {
     if !config.join.is_empty() {
@@ -285,7 +285,9 @@ pub async fn has_started(config: &Config) -> Result<bool, StartError> {
         clock,
         rng: machine_rng(),
     };
-    Ok(!founds(config, &dialer).await)
+    let lists = known_members(config, &others(config, &config.member()), &dialer).await;
+    let mut members = lists.iter().flat_map(|list| &list.members);
+    Ok(members.any(|member| member.started))
 }
 
 /// Opens the place of scheduled backups.

@@ -14,6 +14,7 @@ mod program;
 mod record;
 mod releases;
 mod robustness;
+mod safety;
 mod sicli;
 mod skipping;
 mod support;

@@ -90,6 +90,7 @@ pub(super) async fn run(
     let done = match command {
         UserCommand::Add(args) => {
             let message = AuthUserAddRequest {
+                hashed_password: String::new(),
                 password: match args.no_password {
                     true => String::new(),
                     false => password(args.password)?,
@@ -116,6 +117,7 @@ pub(super) async fn run(
         }
         UserCommand::Password(args) => {
             let message = AuthUserChangePasswordRequest {
+                hashed_password: String::new(),
                 password: password(args.password)?,
                 name: args.name,
             };

@@ -2,8 +2,8 @@
 //!
 //! A request is *parsed* ([`range`], [`put`], [`delete_range`], [`txn`]) into a query or a transaction, or
 //! rejected as an [`InvalidRequest`]. The gateway executes it. The result is *post-processed* and
-//! *encoded* ([`range_response`] and the other response functions). Sorting and filtering are part of the
-//! post-processing on the node that answers, so that they never affect the replicated state.
+//! *encoded* ([`range_response`] and the other response functions). The server delegates sorting and
+//! filtering to the reader of the keys, unless the cluster has members of release 0.2.
 //!
 //! ```text
 //!  RangeRequest ──► Query ────────► gateway ──► Page ──┐
@@ -33,7 +33,7 @@ pub use request::{
 pub use response::{
     HeaderFields, delete_range_response, key_value, put_response, range_response, txn_response,
 };
-pub use sisyphus_proto::fields::{is_alarm, signed, space_alarm};
+pub use sisyphus_proto::fields::{corruption_alarm, is_alarm, signed, space_alarm};
 pub use sisyphus_proto::metadata::{
     BEHIND_ENTRIES, CLIENT_ID, LEADER_HEARD_MS, MIN_REVISION, SEQUENCE, SESSION_START, SKIP_COUNT,
     WALL_MS, is_not_done, not_done, reason_of, with_reason,

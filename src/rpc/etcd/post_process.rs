@@ -1,12 +1,10 @@
-//! Sorting and filtering of range results outside the state machine.
+//! Sorting and filtering of range results.
 
-use std::{cmp::Ordering, ops::RangeInclusive};
-
-use bytes::Bytes;
+use std::ops::RangeInclusive;
 
 use super::{InvalidRequest, request::or_zero};
 use crate::{
-    machine::{KeyValue, Page},
+    machine::{KeyRange, Page, Query, Selection, Selector, SortBy},
     rpc::proto::etcdserverpb::{
         RangeRequest,
         range_request::{SortOrder, SortTarget},
@@ -15,42 +13,29 @@ use crate::{
 };
 
 /// Sorting, filtering and limiting of a page before it is returned. The default changes nothing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PostProcessing {
-    /// Sort target, and true for descending order. `None` keeps the order of keys.
-    sort: Option<(SortTarget, bool)>,
-    /// Create revisions to include.
-    created: RangeInclusive<Revision>,
-    /// Modification revisions to include.
-    modified: RangeInclusive<Revision>,
+    selection: Selection,
     /// Maximum number of keys to return; 0 for all.
     pub(super) limit: u64,
     /// Omit the values from the response.
     strip_values: bool,
 }
 
-/// Includes every revision.
-const ANY: RangeInclusive<Revision> = 0..=Revision::MAX;
-
-impl Default for PostProcessing {
-    fn default() -> Self {
-        PostProcessing {
-            sort: None,
-            created: ANY,
-            modified: ANY,
-            limit: 0,
-            strip_values: false,
-        }
-    }
-}
-
 impl PostProcessing {
     /// Parses the post-processing of a request.
     pub fn of(request: &RangeRequest) -> Result<PostProcessing, InvalidRequest> {
-        Ok(PostProcessing {
-            sort: sort_of(request)?,
+        let order = SortOrder::try_from(request.sort_order)
+            .map_err(|_| InvalidRequest::InvalidField("invalid sort_order"))?;
+        let selection = Selection {
+            sort_by: sort_by(request.sort_target)?,
+            // The default order is ascending, as in etcd.
+            is_descending: order == SortOrder::Descend,
             created: bounds(request.min_create_revision, request.max_create_revision),
             modified: bounds(request.min_mod_revision, request.max_mod_revision),
+        };
+        Ok(PostProcessing {
+            selection,
             limit: or_zero(request.limit),
             strip_values: request.keys_only,
         })
@@ -58,59 +43,57 @@ impl PostProcessing {
 
     /// Returns true if the limit applies only after all keys of the range were read.
     pub fn needs_all(&self) -> bool {
-        self.sort.is_some() || self.created != ANY || self.modified != ANY
+        self.selection != Selection::default()
     }
 
     /// Returns true if values must be read even if the response omits them.
     pub fn needs_values(&self) -> bool {
-        matches!(self.sort, Some((SortTarget::Value, _)))
+        self.selection.sort_by == SortBy::Value
     }
 
     /// Sorts, filters and limits a page. Errors: the page does not contain the whole range.
-    pub fn apply(&self, mut page: Page) -> Result<Page, InvalidRequest> {
+    pub fn apply(&self, page: Page) -> Result<Page, InvalidRequest> {
         if !self.needs_all() {
             return Ok(page);
         }
         if page.more {
             return Err(InvalidRequest::TooManyKeys);
         }
-        page.kvs.retain(|kv| {
-            self.created.contains(&kv.create_revision) && self.modified.contains(&kv.mod_revision)
-        });
-        if let Some((target, descending)) = self.sort {
-            page.kvs.sort_by(|a, b| {
-                let order = by(target, a, b);
-                if descending { order.reverse() } else { order }
-            });
-        }
-        self.limit(&mut page);
-        Ok(page)
+        let query = self.limited(Query::of(KeyRange::all()));
+        let mut selector = Selector::new(&self.selection, &query, usize::MAX);
+        let added = page.kvs.into_iter().try_for_each(|kv| selector.add(kv));
+        let selected = added.and_then(|()| selector.finish());
+        Ok(Page {
+            count: page.count,
+            ..selected.map_err(|_| InvalidRequest::TooManyKeys)?
+        })
     }
 
-    fn limit(&self, page: &mut Page) {
-        let limit = usize::try_from(self.limit).unwrap_or(usize::MAX);
-        if limit > 0 && page.kvs.len() > limit {
-            page.kvs.truncate(limit);
-            page.more = true;
-        }
-        if self.strip_values {
-            page.kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
+    /// Leaves the work to the reader of the keys, which needs no room for all of them. Returns what it has to do instead of
+    /// `query`; `None` if there is nothing to sort or filter.
+    pub(crate) fn delegate(&mut self, query: &Query) -> Option<(Query, Selection)> {
+        let post = self.needs_all().then(|| std::mem::take(self))?;
+        Some((post.limited(query.clone()), post.selection))
+    }
+
+    fn limited(&self, query: Query) -> Query {
+        Query {
+            limit: self.limit,
+            keys_only: self.strip_values,
+            ..query
         }
     }
 }
 
-fn sort_of(request: &RangeRequest) -> Result<Option<(SortTarget, bool)>, InvalidRequest> {
-    let order = SortOrder::try_from(request.sort_order)
-        .map_err(|_| InvalidRequest::InvalidField("invalid sort_order"))?;
-    let target = SortTarget::try_from(request.sort_target)
-        .map_err(|_| InvalidRequest::InvalidField("invalid sort_target"))?;
-    Ok(match (order, target) {
-        // The state machine returns keys in this order.
-        (SortOrder::None | SortOrder::Ascend, SortTarget::Key) => None,
-        // The default order is ascending, as in etcd.
-        (SortOrder::None | SortOrder::Ascend, target) => Some((target, false)),
-        (SortOrder::Descend, target) => Some((target, true)),
-    })
+fn sort_by(target: i32) -> Result<SortBy, InvalidRequest> {
+    match SortTarget::try_from(target) {
+        Ok(SortTarget::Key) => Ok(SortBy::Key),
+        Ok(SortTarget::Version) => Ok(SortBy::Version),
+        Ok(SortTarget::Create) => Ok(SortBy::CreateRevision),
+        Ok(SortTarget::Mod) => Ok(SortBy::ModRevision),
+        Ok(SortTarget::Value) => Ok(SortBy::Value),
+        Err(_) => Err(InvalidRequest::InvalidField("invalid sort_target")),
+    }
 }
 
 /// The revisions from `least` to `most`. A bound of 0 or less is absent.
@@ -120,14 +103,4 @@ fn bounds(least: i64, most: i64) -> RangeInclusive<Revision> {
         most => most,
     };
     or_zero(least)..=most
-}
-
-fn by(target: SortTarget, a: &KeyValue, b: &KeyValue) -> Ordering {
-    match target {
-        SortTarget::Key => a.key.cmp(&b.key),
-        SortTarget::Version => a.version.cmp(&b.version),
-        SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-        SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-        SortTarget::Value => a.value.cmp(&b.value),
-    }
 }

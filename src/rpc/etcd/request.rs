@@ -53,6 +53,28 @@ pub enum ResultStep {
     Txn(BranchSteps),
 }
 
+impl Transaction {
+    /// Leaves sorting and filtering to the state machine, which refuses a result that is too large before any effect.
+    pub(crate) fn delegate_selections(&mut self) {
+        delegate_selections(&mut self.txn, &mut self.steps);
+    }
+}
+
+fn delegate_selections(txn: &mut Txn, steps: &mut BranchSteps) {
+    let ops = txn.success.iter_mut().chain(&mut txn.failure);
+    for (op, step) in ops.zip(steps.success.iter_mut().chain(&mut steps.failure)) {
+        match (&mut *op, step) {
+            (Op::Txn(txn), ResultStep::Txn(steps)) => delegate_selections(txn, steps),
+            (Op::Range(query), ResultStep::Operation(post)) => {
+                if let Some((query, selection)) = post.delegate(query) {
+                    *op = Op::Select(query, selection);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
 /// Parses a read.
 pub fn range(request: pb::RangeRequest) -> Result<RangeRead, InvalidRequest> {
     let post = PostProcessing::of(&request)?;

@@ -160,7 +160,7 @@ impl Authenticator {
     ) -> Result<String, RequestError> {
         let mut settings = self.gateway.settings();
         if settings.auth.secret().is_empty() {
-            // The users were imported.
+            // The users were imported or restored.
             let context = context.clone().for_caller(Caller::Cluster);
             let renewed = self.gateway.change_users(self.enable(), &context).await;
             renewed?;

@@ -1,7 +1,8 @@
 //! Hashes of passwords.
 
-use std::sync::Arc;
+use std::{ops::RangeInclusive, sync::Arc};
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
@@ -10,6 +11,9 @@ use crate::env::{run_blocking, task::Semaphore};
 
 /// The number of hashes that are computed at a time, so that logins leave processors to others.
 const CONCURRENT_MAX: usize = 2;
+
+/// The costs of hashes that clients may send: those of `auth.bcrypt_cost`.
+const COSTS: RangeInclusive<u32> = 4..=20;
 
 /// The number of passwords that need not be hashed again.
 const KNOWN_MAX: usize = 4_096;
@@ -42,6 +46,25 @@ impl Passwords {
             Some(Err(error)) => Err(format!("the password cannot be hashed: {error}")),
             None => Err("this node is stopping".to_owned()),
         }
+    }
+
+    /// Decodes a hash that a client has computed. Errors: it is not one of bcrypt in base64, or takes too long to check.
+    pub(in crate::service) fn parse_hash(text: &str) -> Result<Bytes, String> {
+        let hash = BASE64_STANDARD
+            .decode(text)
+            .ok()
+            .and_then(|hash| String::from_utf8(hash).ok());
+        let is_usable = |hash: &String| {
+            let parts = hash.parse::<bcrypt::HashParts>();
+            parts.is_ok_and(|parts| COSTS.contains(&parts.get_cost()))
+        };
+        let (least, most) = COSTS.into_inner();
+        let invalid = || {
+            format!(
+                "hashedPassword is invalid: use a bcrypt hash of cost {least} to {most}, in base64"
+            )
+        };
+        hash.filter(is_usable).map(Bytes::from).ok_or_else(invalid)
     }
 
     /// Returns true if a password has this hash.

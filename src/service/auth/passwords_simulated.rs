@@ -12,6 +12,11 @@ impl Passwords {
         Ok(password.into())
     }
 
+    /// Returns the password that a client sends as a hash.
+    pub(in crate::service) fn parse_hash(text: &str) -> Result<Bytes, String> {
+        Ok(text.to_owned().into())
+    }
+
     /// Returns true if both are the same.
     pub async fn matches(&self, password: String, hash: Bytes) -> bool {
         password.as_bytes() == hash

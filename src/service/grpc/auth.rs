@@ -3,6 +3,7 @@
 //! Changes are authorised when they are applied, like all writes. Administrators may read everything, users what concerns
 //! them.
 
+use bytes::Bytes;
 use tonic::{Request, Response, Status};
 
 use super::{Frontend, errors};
@@ -25,6 +26,7 @@ use crate::{
             AuthenticateRequest, AuthenticateResponse, ResponseHeader, auth_server::Auth,
         },
     },
+    service::auth::Passwords,
 };
 
 /// Implementation of etcd's Auth service.
@@ -42,10 +44,11 @@ impl AuthService {
     /// Changes users or roles, on behalf of the caller of a request.
     async fn change<T: Sync>(
         &self,
+        method: &'static str,
         request: &Request<T>,
         change: AuthChange,
     ) -> Result<Option<ResponseHeader>, Status> {
-        let context = self.frontend.context(request).await?;
+        let context = self.frontend.admit(method, request).await?;
         self.change_in(&context, change).await
     }
 
@@ -66,11 +69,12 @@ impl AuthService {
     /// that it concerns the caller.
     async fn read<T: Sync, R>(
         &self,
+        method: &'static str,
         request: &Request<T>,
         is_own: impl Fn(&AuthStore, &str) -> bool + Send,
         read: impl Fn(&AuthStore) -> Result<R, AuthError> + Send,
     ) -> Result<R, Status> {
-        let context = self.frontend.context(request).await?;
+        let context = self.frontend.admit(method, request).await?;
         let latest = self.frontend.gateway.latest_settings(&context).await;
         let auth = &latest.map_err(errors::of_request)?.auth;
         let permitted = match &context.caller {
@@ -78,6 +82,25 @@ impl AuthService {
             caller => auth.check_root(caller),
         };
         permitted.and_then(|()| read(auth)).map_err(errors::of_auth)
+    }
+
+    /// Returns the hash of a password that is given as such, or as a hash in base64.
+    async fn hash(
+        &self,
+        password: String,
+        hashed: &str,
+        context: &RequestContext,
+    ) -> Result<Bytes, Status> {
+        if hashed.is_empty() {
+            let hash = self.frontend.auth.hash(password, context).await;
+            return hash.map_err(errors::of_request);
+        }
+        if !password.is_empty() {
+            return Err(errors::invalid(
+                "password and hashedPassword are both provided: send one",
+            ));
+        }
+        Passwords::parse_hash(hashed).map_err(|reason| errors::invalid(&reason))
     }
 
     fn header(&self) -> Option<ResponseHeader> {
@@ -91,7 +114,9 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthEnableRequest>,
     ) -> Result<Response<AuthEnableResponse>, Status> {
-        let header = self.change(&request, self.frontend.auth.enable()).await?;
+        let header = self
+            .change("Auth/AuthEnable", &request, self.frontend.auth.enable())
+            .await?;
         Ok(Response::new(AuthEnableResponse { header }))
     }
 
@@ -99,7 +124,9 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthDisableRequest>,
     ) -> Result<Response<AuthDisableResponse>, Status> {
-        let header = self.change(&request, AuthChange::Disable).await?;
+        let header = self
+            .change("Auth/AuthDisable", &request, AuthChange::Disable)
+            .await?;
         Ok(Response::new(AuthDisableResponse { header }))
     }
 
@@ -108,7 +135,9 @@ impl Auth for AuthService {
         request: Request<AuthStatusRequest>,
     ) -> Result<Response<AuthStatusResponse>, Status> {
         let read = |auth: &AuthStore| Ok((auth.is_enabled(), auth.revision()));
-        let (enabled, auth_revision) = self.read(&request, |_, _| true, read).await?;
+        let (enabled, auth_revision) = self
+            .read("Auth/AuthStatus", &request, |_, _| true, read)
+            .await?;
         Ok(Response::new(AuthStatusResponse {
             header: self.header(),
             enabled,
@@ -120,7 +149,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthenticateRequest>,
     ) -> Result<Response<AuthenticateResponse>, Status> {
-        let context = self.frontend.anonymous_context(request.metadata());
+        let context = self.frontend.admit("Auth/Authenticate", &request).await?;
         let AuthenticateRequest { name, password } = request.into_inner();
         let auth = &self.frontend.auth;
         let user = auth.login(&name, password, &context).await;
@@ -136,18 +165,21 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserAddRequest>,
     ) -> Result<Response<AuthUserAddResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Auth/UserAdd", &request).await?;
         let AuthUserAddRequest {
             name,
             password,
             options,
+            hashed_password,
         } = request.into_inner();
         let password = match options.is_some_and(|options| options.no_password) {
-            true => None,
-            false => {
-                let hash = self.frontend.auth.hash(password, &context).await;
-                Some(hash.map_err(errors::of_request)?)
+            true if hashed_password.is_empty() => None,
+            true => {
+                return Err(errors::invalid(
+                    "hashedPassword is provided with no_password",
+                ));
             }
+            false => Some(self.hash(password, &hashed_password, &context).await?),
         };
         let change = AuthChange::AddUser { name, password };
         let header = self.change_in(&context, change).await?;
@@ -160,6 +192,7 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthUserGetResponse>, Status> {
         let name = &request.get_ref().name;
         let user = self.read(
+            "Auth/UserGet",
             &request,
             |_, own| own == name,
             |auth| Ok(auth.user(name)?.clone()),
@@ -174,6 +207,7 @@ impl Auth for AuthService {
         request: Request<AuthUserListRequest>,
     ) -> Result<Response<AuthUserListResponse>, Status> {
         let users = self.read(
+            "Auth/UserList",
             &request,
             |_, _| false,
             |auth| Ok(auth.users().cloned().collect()),
@@ -188,7 +222,9 @@ impl Auth for AuthService {
         request: Request<AuthUserDeleteRequest>,
     ) -> Result<Response<AuthUserDeleteResponse>, Status> {
         let AuthUserDeleteRequest { name } = request.get_ref().clone();
-        let header = self.change(&request, AuthChange::DeleteUser(name)).await?;
+        let header = self
+            .change("Auth/UserDelete", &request, AuthChange::DeleteUser(name))
+            .await?;
         Ok(Response::new(AuthUserDeleteResponse { header }))
     }
 
@@ -196,10 +232,20 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserChangePasswordRequest>,
     ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
-        let AuthUserChangePasswordRequest { name, password } = request.into_inner();
-        let password = self.frontend.auth.hash(password, &context).await;
-        let password = password.map_err(errors::of_request)?;
+        let context = self
+            .frontend
+            .admit("Auth/UserChangePassword", &request)
+            .await?;
+        let AuthUserChangePasswordRequest {
+            name,
+            password,
+            hashed_password,
+        } = request.into_inner();
+        let password = match password.is_empty() && hashed_password.is_empty() {
+            // No password has this hash. As in etcd, a misspelt field locks the user out instead of letting everybody in.
+            true => Bytes::new(),
+            false => self.hash(password, &hashed_password, &context).await?,
+        };
         let change = AuthChange::SetPassword { name, password };
         let header = self.change_in(&context, change).await?;
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
@@ -211,7 +257,11 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthUserGrantRoleResponse>, Status> {
         let AuthUserGrantRoleRequest { user, role } = request.get_ref().clone();
         let header = self
-            .change(&request, AuthChange::GrantRole { user, role })
+            .change(
+                "Auth/UserGrantRole",
+                &request,
+                AuthChange::GrantRole { user, role },
+            )
             .await?;
         Ok(Response::new(AuthUserGrantRoleResponse { header }))
     }
@@ -222,7 +272,11 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthUserRevokeRoleResponse>, Status> {
         let AuthUserRevokeRoleRequest { name: user, role } = request.get_ref().clone();
         let header = self
-            .change(&request, AuthChange::RevokeRole { user, role })
+            .change(
+                "Auth/UserRevokeRole",
+                &request,
+                AuthChange::RevokeRole { user, role },
+            )
             .await?;
         Ok(Response::new(AuthUserRevokeRoleResponse { header }))
     }
@@ -232,7 +286,9 @@ impl Auth for AuthService {
         request: Request<AuthRoleAddRequest>,
     ) -> Result<Response<AuthRoleAddResponse>, Status> {
         let AuthRoleAddRequest { name } = request.get_ref().clone();
-        let header = self.change(&request, AuthChange::AddRole(name)).await?;
+        let header = self
+            .change("Auth/RoleAdd", &request, AuthChange::AddRole(name))
+            .await?;
         Ok(Response::new(AuthRoleAddResponse { header }))
     }
 
@@ -245,7 +301,9 @@ impl Auth for AuthService {
             let user = auth.user(own);
             user.is_ok_and(|user| user.roles.contains(role))
         };
-        let permissions = self.read(&request, has_role, |auth| auth.permissions(role));
+        let permissions = self.read("Auth/RoleGet", &request, has_role, |auth| {
+            auth.permissions(role)
+        });
         let permissions = permissions.await?.into_iter();
         Ok(Response::new(AuthRoleGetResponse {
             header: self.header(),
@@ -258,6 +316,7 @@ impl Auth for AuthService {
         request: Request<AuthRoleListRequest>,
     ) -> Result<Response<AuthRoleListResponse>, Status> {
         let roles = self.read(
+            "Auth/RoleList",
             &request,
             |_, _| false,
             |auth| Ok(auth.roles().cloned().collect()),
@@ -272,7 +331,9 @@ impl Auth for AuthService {
         request: Request<AuthRoleDeleteRequest>,
     ) -> Result<Response<AuthRoleDeleteResponse>, Status> {
         let AuthRoleDeleteRequest { role } = request.get_ref().clone();
-        let header = self.change(&request, AuthChange::DeleteRole(role)).await?;
+        let header = self
+            .change("Auth/RoleDelete", &request, AuthChange::DeleteRole(role))
+            .await?;
         Ok(Response::new(AuthRoleDeleteResponse { header }))
     }
 
@@ -284,9 +345,11 @@ impl Auth for AuthService {
         let permission = perm.ok_or_else(|| errors::of_auth(AuthError::PermissionNotGiven))?;
         let change = AuthChange::GrantPermission {
             role: name,
-            permission: permission_of(permission),
+            permission: permission_of(permission)?,
         };
-        let header = self.change(&request, change).await?;
+        let header = self
+            .change("Auth/RoleGrantPermission", &request, change)
+            .await?;
         Ok(Response::new(AuthRoleGrantPermissionResponse { header }))
     }
 
@@ -304,21 +367,28 @@ impl Auth for AuthService {
             key,
             range_end,
         };
-        let header = self.change(&request, change).await?;
+        let header = self
+            .change("Auth/RoleRevokePermission", &request, change)
+            .await?;
         Ok(Response::new(AuthRoleRevokePermissionResponse { header }))
     }
 }
 
-fn permission_of(permission: Permission) -> machine::Permission {
-    machine::Permission {
-        access: match permission.perm_type() {
-            Type::Read => Access::Read,
-            Type::Write => Access::Write,
-            Type::Readwrite => Access::ReadWrite,
+fn permission_of(permission: Permission) -> Result<machine::Permission, Status> {
+    Ok(machine::Permission {
+        access: match Type::try_from(permission.perm_type) {
+            Ok(Type::Read) => Access::Read,
+            Ok(Type::Write) => Access::Write,
+            Ok(Type::Readwrite) => Access::ReadWrite,
+            Err(_) => {
+                return Err(errors::invalid(
+                    "invalid permType: use READ, WRITE or READWRITE",
+                ));
+            }
         },
         key: permission.key,
         range_end: permission.range_end,
-    }
+    })
 }
 
 fn encode_permission(permission: machine::Permission) -> Permission {

@@ -52,17 +52,14 @@ fn encode_member(member: &Member, roster: &Roster) -> pb::Member {
 }
 
 impl ClusterService {
-    /// Executes an administrative command with the deadline of its request. Errors: the caller is no administrator. Members
-    /// introduce themselves without one.
+    /// Executes an administrative command with the deadline of its request. Errors: the caller is no administrator.
     async fn execute<T: Sync>(
         &self,
+        method: &'static str,
         request: &Request<T>,
         command: AdminCommand,
     ) -> Result<Roster, Status> {
-        let context = match command {
-            AdminCommand::Introduce { .. } => self.frontend.anonymous_context(request.metadata()),
-            _ => self.frontend.cluster_admin_context(request).await?,
-        };
+        let context = self.frontend.admit(method, request).await?;
         let roster = self.frontend.gateway.admin(&command, &context).await;
         roster.map_err(errors::of_request)
     }
@@ -98,6 +95,11 @@ fn addition(request: &MemberAddRequest) -> Result<AdminCommand, Status> {
             peer,
             learner: request.is_learner,
         },
+        _ if request.is_learner => {
+            return Err(errors::invalid(
+                "a replacement gets the role of the old member: omit isLearner",
+            ));
+        }
         old => AdminCommand::Replace {
             old: NodeId(old),
             name,
@@ -136,7 +138,7 @@ impl Cluster for ClusterService {
     ) -> Result<Response<MemberAddResponse>, Status> {
         let peer = endpoint(&request.get_ref().peer_urls)?;
         let command = addition(request.get_ref())?;
-        let roster = self.execute(&request, command).await?;
+        let roster = self.execute("Cluster/MemberAdd", &request, command).await?;
         let added = roster
             .members
             .iter()
@@ -153,7 +155,9 @@ impl Cluster for ClusterService {
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
         let command = AdminCommand::Remove(NodeId(request.get_ref().id));
-        let roster = self.execute(&request, command).await?;
+        let roster = self
+            .execute("Cluster/MemberRemove", &request, command)
+            .await?;
         Ok(Response::new(MemberRemoveResponse {
             header: self.header(),
             members: members(&roster),
@@ -165,7 +169,9 @@ impl Cluster for ClusterService {
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let command = update(request.get_ref())?;
-        let roster = self.execute(&request, command).await?;
+        let roster = self
+            .execute("Cluster/MemberUpdate", &request, command)
+            .await?;
         Ok(Response::new(MemberUpdateResponse {
             header: self.header(),
             members: members(&roster),
@@ -177,7 +183,9 @@ impl Cluster for ClusterService {
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
         let command = AdminCommand::Promote(NodeId(request.get_ref().id));
-        let roster = self.execute(&request, command).await?;
+        let roster = self
+            .execute("Cluster/MemberPromote", &request, command)
+            .await?;
         Ok(Response::new(MemberPromoteResponse {
             header: self.header(),
             members: members(&roster),
@@ -188,7 +196,7 @@ impl Cluster for ClusterService {
         &self,
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
-        let context = self.frontend.anonymous_context(request.metadata());
+        let context = self.frontend.admit("Cluster/MemberList", &request).await?;
         let consistency = match request.get_ref().linearizable {
             true => Consistency::Linearizable,
             false => Consistency::Stale(0),

@@ -1,17 +1,14 @@
 //! etcd's Lock and Election services.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, metadata::MetadataMap};
 
-use super::{Frontend, errors, watch_session::stopped};
+use super::{Frontend, errors, frontend::client_timeout};
 use crate::{
     env::task::{Sender, channel, select, sleep, spawn, watch},
     gateway::{QueuePlace, RequestContext},
-    machine::{Caller, Compare, KeyRange, Op, Refusal, Relation, Target, Txn},
-    node::RequestError,
+    machine::{Caller, Compare, KeyRange, Op, Relation, Target, Txn},
     rpc::{
         etcd::{key_value, not_done, signed},
         proto::{
@@ -29,15 +26,6 @@ use crate::{
     types::Revision,
 };
 
-/// The longest time for which a request waits in a queue. Clients repeat it then, and keep their place.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// The duration of the lease of a client that names none, in seconds, as in etcd.
-const DEFAULT_TTL_S: u64 = 60;
-
-/// The interval at which such a lease is renewed while the client waits.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(DEFAULT_TTL_S / 3);
-
 /// Implementation of etcd's Lock and Election services.
 #[derive(Clone)]
 pub struct ConcurrencyService {
@@ -51,47 +39,23 @@ impl ConcurrencyService {
         ConcurrencyService { frontend, stopping }
     }
 
-    /// Waits for the head of a queue. A client without a lease gets one, which nobody renews afterwards. Returns the place
-    /// and the lease.
+    /// Waits for the head of a queue, as long as the client does. Returns the place and the lease.
     async fn wait(
         &self,
+        metadata: &MetadataMap,
         name: &Bytes,
         lease: i64,
         value: Bytes,
-        caller: Caller,
+        caller: &Caller,
     ) -> Result<(QueuePlace, i64), Status> {
-        let gateway = &self.frontend.gateway;
-        let context = gateway.context(QUEUE_TIMEOUT).for_caller(caller);
-        let waiting = async {
-            let is_new = lease == 0;
-            let lease = match lease {
-                0 => gateway.grant_lease(0, DEFAULT_TTL_S, &context).await?.0,
-                lease => lease,
-            };
-            let place = gateway.enqueue(name, lease, value, &context).await?;
-            select! {
-                biased;
-                place = gateway.await_head(name, place, &context) => Ok((place?, lease)),
-                error = self.renew(lease, &context.caller), if is_new => Err(error),
-            }
-        };
-        let mut stopping = self.stopping.clone();
+        let patience = client_timeout(metadata);
         select! {
             biased;
-            () = stopped(&mut stopping) => Err(errors::stopping()),
-            place = waiting => place.map_err(errors::of_request),
-        }
-    }
-
-    /// Renews a lease until that fails.
-    async fn renew(&self, lease: i64, caller: &Caller) -> RequestError {
-        loop {
-            sleep(RENEWAL_INTERVAL).await;
-            let context = self.frontend.step_context(caller);
-            match self.frontend.gateway.keep_alive(lease, &context).await {
-                Ok(Some(_)) => {}
-                Ok(None) => return Refusal::LeaseNotFound(lease).into(),
-                Err(error) => return error,
+            status = self.frontend.interruption(metadata, self.stopping.clone()) => Err(status),
+            turn = self.frontend.gateway.await_turn(name, lease, value, caller) => turn.map_err(errors::of_request),
+            // A client that has lost its connection cannot cancel the call.
+            () = sleep(patience.unwrap_or_default()), if patience.is_some() => {
+                Err(Status::deadline_exceeded("context deadline exceeded"))
             }
         }
     }
@@ -136,7 +100,7 @@ impl ConcurrencyService {
         self,
         name: Bytes,
         caller: Caller,
-        responses: Sender<Result<LeaderResponse, Status>>,
+        responses: &Sender<Result<LeaderResponse, Status>>,
     ) {
         let gateway = &self.frontend.gateway;
         let mut last = None;
@@ -161,14 +125,7 @@ impl ConcurrencyService {
                     return;
                 }
             }
-            let mut stopping = self.stopping.clone();
-            let changed = select! {
-                biased;
-                () = stopped(&mut stopping) => return,
-                () = responses.closed() => return,
-                changed = gateway.await_queue_change(&name, revision, &caller) => changed,
-            };
-            if let Err(error) = changed {
+            if let Err(error) = gateway.await_queue_change(&name, revision, &caller).await {
                 let _ = responses.send(Err(errors::of_request(error))).await;
                 return;
             }
@@ -179,9 +136,11 @@ impl ConcurrencyService {
 #[tonic::async_trait]
 impl Lock for ConcurrencyService {
     async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
-        let caller = self.frontend.context(&request).await?.caller;
-        let LockRequest { name, lease } = request.into_inner();
-        let (place, _) = self.wait(&name, lease, Bytes::new(), caller).await?;
+        let caller = self.frontend.admit("Lock/Lock", &request).await?.caller;
+        let (metadata, _, LockRequest { name, lease }) = request.into_parts();
+        let (place, _) = self
+            .wait(&metadata, &name, lease, Bytes::new(), &caller)
+            .await?;
         Ok(Response::new(LockResponse {
             header: self.header(place.revision),
             key: place.key,
@@ -192,7 +151,7 @@ impl Lock for ConcurrencyService {
         &self,
         request: Request<UnlockRequest>,
     ) -> Result<Response<UnlockResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Lock/Unlock", &request).await?;
         let txn = Txn::of(Op::delete(KeyRange::single(request.into_inner().key)));
         let written = self.frontend.gateway.write(txn, &context).await;
         let written = written.map_err(errors::of_request)?;
@@ -208,9 +167,13 @@ impl Election for ConcurrencyService {
         &self,
         request: Request<CampaignRequest>,
     ) -> Result<Response<CampaignResponse>, Status> {
-        let caller = self.frontend.context(&request).await?.caller;
-        let CampaignRequest { name, lease, value } = request.into_inner();
-        let (place, lease) = self.wait(&name, lease, value, caller).await?;
+        let caller = self
+            .frontend
+            .admit("Election/Campaign", &request)
+            .await?
+            .caller;
+        let (metadata, _, CampaignRequest { name, lease, value }) = request.into_parts();
+        let (place, lease) = self.wait(&metadata, &name, lease, value, &caller).await?;
         Ok(Response::new(CampaignResponse {
             header: self.header(place.revision),
             leader: Some(LeaderKey {
@@ -226,7 +189,7 @@ impl Election for ConcurrencyService {
         &self,
         request: Request<ProclaimRequest>,
     ) -> Result<Response<ProclaimResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Election/Proclaim", &request).await?;
         let ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or_else(no_leader_key)?;
         let put = Op::PutLeased {
@@ -245,7 +208,7 @@ impl Election for ConcurrencyService {
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<LeaderResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Election/Leader", &request).await?;
         let name = request.into_inner().name;
         let head = self.frontend.gateway.queue_head(&name, &context).await;
         match head.map_err(errors::of_request)? {
@@ -263,10 +226,24 @@ impl Election for ConcurrencyService {
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
-        let caller = self.frontend.context(&request).await?.caller;
-        let name = request.into_inner().name;
+        let caller = self
+            .frontend
+            .admit("Election/Observe", &request)
+            .await?
+            .caller;
+        let interruption = self
+            .frontend
+            .interruption(request.metadata(), self.stopping.clone());
+        let (service, name) = (self.clone(), request.into_inner().name);
         let (responses, stream) = channel(1);
-        spawn(self.clone().observe_leader(name, caller, responses));
+        spawn(async move {
+            select! {
+                biased;
+                status = interruption => drop(responses.send(Err(status)).await),
+                () = responses.closed() => {}
+                () = service.observe_leader(name, caller, &responses) => {}
+            }
+        });
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 
@@ -274,7 +251,7 @@ impl Election for ConcurrencyService {
         &self,
         request: Request<ResignRequest>,
     ) -> Result<Response<ResignResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Election/Resign", &request).await?;
         let leader = request.into_inner().leader.ok_or_else(no_leader_key)?;
         let delete = Op::delete(KeyRange::single(leader.key.clone()));
         // Whoever is not the leader any more has resigned.

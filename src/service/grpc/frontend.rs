@@ -13,10 +13,11 @@ use super::errors;
 use crate::{
     config::Limits,
     gateway::{Gateway, RequestContext},
-    machine::Caller,
+    machine::{AuthError, Caller},
     node::Behind,
     rpc::etcd::{BEHIND_ENTRIES, HeaderFields, LEADER_HEARD_MS, MIN_REVISION},
     service::{
+        access::Need,
         auth::{Authenticator, Credentials},
         write_identity,
     },
@@ -87,62 +88,40 @@ impl Frontend {
         )
     }
 
-    /// Creates the context of a request for its caller, without an identity. The deadline is the client's, but at most the
-    /// configured timeout. Errors: the client's token is invalid.
-    pub(super) fn context<'s, T>(
+    /// Creates the context of a call of `method`, with its caller and without an identity. The deadline is the client's, but
+    /// at most the configured timeout. Errors: the client requires a leader and there is none, or may not call the method.
+    pub(super) fn admit<'s, T>(
         &'s self,
+        method: &'static str,
         request: &Request<T>,
     ) -> impl Future<Output = Result<RequestContext, Status>> + Send + use<'s, T> {
         let credentials = credentials(request);
-        let context = self.anonymous_context(request.metadata());
+        let context = self.gateway.context(self.timeout(request.metadata()));
+        let lacks_leader = requires_leader(request.metadata()) && !self.gateway.has_leader();
         async move {
-            let caller = self.auth.caller(&credentials, &context).await;
-            Ok(context.for_caller(caller.map_err(errors::of_auth)?))
+            if lacks_leader && !self.gateway.await_leader(&context).await {
+                return Err(errors::no_leader());
+            }
+            let need = Need::of(method).map_err(errors::of_request)?;
+            let admitted = need.admit((&self.gateway, &self.auth), &credentials, context);
+            admitted.await.map_err(errors::of_request)
         }
     }
 
-    /// Creates the context of a request that needs no user.
-    pub(super) fn anonymous_context(&self, metadata: &MetadataMap) -> RequestContext {
-        self.gateway.context(self.timeout(metadata))
-    }
-
-    /// Creates the context of an administrator's request to this node alone. Errors: the caller is not an administrator.
-    pub(super) fn admin_context<'s, T>(
-        &'s self,
-        request: &Request<T>,
-    ) -> impl Future<Output = Result<RequestContext, Status>> + Send + use<'s, T> {
-        let context = self.context(request);
-        async move {
-            let context = context.await?;
-            let checked = self.gateway.check_root(&context);
-            checked.map_err(errors::of_request)?;
-            Ok(context)
-        }
-    }
-
-    /// Creates the context of a change of members or leadership. Errors: the caller is not an administrator.
-    pub(super) async fn cluster_admin_context<T: Sync>(
+    /// Creates the context of one message of a stream. Errors: the token of the stream is not valid any more.
+    pub(super) async fn message_context(
         &self,
-        request: &Request<T>,
-    ) -> Result<RequestContext, Status> {
-        let context = self.context(request).await?;
-        let confirmed = self.gateway.confirm_root(&context).await;
-        confirmed.map_err(errors::of_request)?;
-        Ok(context)
+        credentials: &Credentials,
+    ) -> Result<RequestContext, AuthError> {
+        let context = self.gateway.context(self.timeout);
+        let caller = self.auth.caller(credentials, &context).await?;
+        Ok(context.for_caller(caller))
     }
 
     /// Creates the context of one step of a long request. Each step has the configured timeout.
     pub(super) fn step_context(&self, caller: &Caller) -> RequestContext {
         let context = self.gateway.context(self.timeout);
         context.for_caller(caller.clone())
-    }
-
-    /// Errors: the client requires a leader, and this node knows none.
-    pub(super) fn check_leader(&self, metadata: &MetadataMap) -> Result<(), Status> {
-        match requires_leader(metadata) && !self.gateway.has_leader() {
-            true => Err(errors::no_leader()),
-            false => Ok(()),
-        }
     }
 
     /// Parses the exactly-once identity in a request's metadata.
@@ -157,14 +136,14 @@ impl Frontend {
     }
 
     fn timeout(&self, metadata: &MetadataMap) -> Duration {
-        match header(metadata, "grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?))
-        {
-            Some(asked) => self
-                .timeout
-                .min(asked - (asked / RESPONSE_SHARE).min(RESPONSE_TIME_MAX)),
-            None => self.timeout,
-        }
+        client_timeout(metadata).map_or(self.timeout, |asked| asked.min(self.timeout))
     }
+}
+
+/// Returns the time that a client waits for a response, without that for sending it; `None` if it names none.
+pub(super) fn client_timeout(metadata: &MetadataMap) -> Option<Duration> {
+    let asked = parse_timeout(header(metadata, "grpc-timeout")?.to_str().ok()?)?;
+    Some(asked - (asked / RESPONSE_SHARE).min(RESPONSE_TIME_MAX))
 }
 
 /// Returns the value of a name in lower case. A request has few headers, and comparing them all costs less than parsing
@@ -176,7 +155,7 @@ pub(super) fn header<'a>(metadata: &'a MetadataMap, name: &str) -> Option<&'a He
 }
 
 /// Returns the proof of the caller's identity in a request.
-fn credentials<T>(request: &Request<T>) -> Credentials {
+pub(super) fn credentials<T>(request: &Request<T>) -> Credentials {
     let metadata = request.metadata();
     let token = TOKENS.iter().find_map(|name| header(metadata, name));
     let token = token.map(|token| {

@@ -35,12 +35,12 @@ impl KvService {
     /// Executes a transaction with the identity and the deadline of its request.
     async fn write<T: Sync>(
         &self,
+        method: &'static str,
         request: &Request<T>,
         txn: Txn,
     ) -> Result<(HeaderFields, WriteReply), Status> {
-        self.frontend.check_leader(request.metadata())?;
         let identity = self.frontend.identity(request.metadata())?;
-        let context = self.frontend.context(request).await?;
+        let context = self.frontend.admit(method, request).await?;
         let context = context.identified_by(identity);
         let written = self.frontend.gateway.write(txn, &context).await;
         let written = written.map_err(errors::of_request)?;
@@ -103,8 +103,7 @@ impl Kv for KvService {
         &self,
         request: Request<RangeRequest>,
     ) -> Result<Response<RangeResponse>, Status> {
-        self.frontend.check_leader(request.metadata())?;
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("KV/Range", &request).await?;
         let least = min_revision(request.metadata())?;
         let skip_count = header(request.metadata(), SKIP_COUNT).is_some();
         let mut read = etcd::range(request.into_inner()).map_err(errors::of_invalid_request)?;
@@ -114,13 +113,15 @@ impl Kv for KvService {
             _ => Consistency::Stale(least.unwrap_or(0)),
         };
         let gateway = &self.frontend.gateway;
-        // Clients that skip the count read page by page, and a single key is one page.
-        let reply = match skip_count || read.query.keys.end == RangeEnd::Single {
-            true => gateway.read(read.query, consistency, &context).await,
-            false => {
-                let read = gateway.read_whole(read.query, consistency, &context);
-                Box::pin(read).await
+        let reply = match read.post.delegate(&read.query) {
+            Some((query, selection)) => {
+                Box::pin(gateway.read_selected(query, &selection, consistency, &context)).await
             }
+            // Clients that skip the count read page by page, and a single key is one page.
+            None if skip_count || read.query.keys.end == RangeEnd::Single => {
+                gateway.read(read.query, consistency, &context).await
+            }
+            None => Box::pin(gateway.read_whole(read.query, consistency, &context)).await,
         };
         let reply = reply.map_err(errors::of_request)?;
         let header = self.frontend.header(reply.revision, reply.term);
@@ -136,8 +137,11 @@ impl Kv for KvService {
         &self,
         request: Request<RangeRequest>,
     ) -> Result<Response<Self::RangeStreamStream>, Status> {
-        self.frontend.check_leader(request.metadata())?;
-        let caller = self.frontend.context(&request).await?.caller;
+        let caller = self
+            .frontend
+            .admit("KV/RangeStream", &request)
+            .await?
+            .caller;
         let read = etcd::range(request.into_inner()).map_err(errors::of_invalid_request)?;
         if read.post.needs_all() {
             let unsupported = InvalidRequest::Unsupported("a sorted or filtered stream");
@@ -150,7 +154,7 @@ impl Kv for KvService {
 
     async fn put(&self, mut request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
         let put = etcd::put(take(&mut request)).map_err(errors::of_invalid_request)?;
-        let (header, written) = self.write(&request, put.txn).await?;
+        let (header, written) = self.write("KV/Put", &request, put.txn).await?;
         let response =
             etcd::put_response(header, written.reply).map_err(errors::of_invalid_request)?;
         Ok(Response::new(response))
@@ -161,23 +165,26 @@ impl Kv for KvService {
         mut request: Request<DeleteRangeRequest>,
     ) -> Result<Response<DeleteRangeResponse>, Status> {
         let delete = etcd::delete_range(take(&mut request)).map_err(errors::of_invalid_request)?;
-        let (header, written) = self.write(&request, delete.txn).await?;
+        let (header, written) = self.write("KV/DeleteRange", &request, delete.txn).await?;
         let response = etcd::delete_range_response(header, written.reply);
         Ok(Response::new(response.map_err(errors::of_invalid_request)?))
     }
 
     async fn txn(&self, mut request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        let txn = etcd::txn(take(&mut request)).map_err(errors::of_invalid_request)?;
-        let (header, written) = self.write(&request, txn.txn).await?;
+        let mut txn = etcd::txn(take(&mut request)).map_err(errors::of_invalid_request)?;
+        if self.frontend.gateway.has_whole_ranges() || !txn.txn.writes() {
+            txn.delegate_selections();
+        }
+        let (header, written) = self.write("KV/Txn", &request, txn.txn).await?;
         let response = etcd::txn_response(header, &txn.steps, written.reply);
-        Ok(Response::new(response.map_err(errors::of_invalid_request)?))
+        Ok(Response::new(response.map_err(errors::of_applied_request)?))
     }
 
     async fn compact(
         &self,
         request: Request<CompactionRequest>,
     ) -> Result<Response<CompactionResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("KV/Compact", &request).await?;
         let CompactionRequest { revision, physical } = request.into_inner();
         let revision = etcd::or_zero(revision);
         let gateway = &self.frontend.gateway;

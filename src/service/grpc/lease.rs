@@ -3,11 +3,11 @@
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Frontend, errors, watch_session::stopped};
+use super::{Frontend, errors, frontend::credentials};
 use crate::{
     env::task::{channel, oneshot, select, spawn, watch},
     gateway::LEASE_TTL_MAX,
-    machine::{Access, Caller},
+    machine::Access,
     rpc::{
         etcd::{not_done, signed},
         proto::etcdserverpb::{
@@ -16,6 +16,7 @@ use crate::{
             LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, lease_server::Lease,
         },
     },
+    service::auth::Credentials,
 };
 
 /// The number of keep-alives of a stream that are in progress at a time.
@@ -40,8 +41,9 @@ impl LeaseService {
     }
 
     /// Renews a lease. A duration of 0 in the response tells that it has ended.
-    async fn renew(&self, id: i64, caller: &Caller) -> Renewal {
-        let context = self.frontend.step_context(caller);
+    async fn renew(&self, id: i64, credentials: &Credentials) -> Renewal {
+        let context = self.frontend.message_context(credentials).await;
+        let context = context.map_err(errors::of_auth)?;
         let renewed = self.frontend.gateway.keep_alive(id, &context).await;
         let renewed = renewed.map_err(errors::of_request)?;
         Ok(LeaseKeepAliveResponse {
@@ -58,7 +60,7 @@ impl Lease for LeaseService {
         &self,
         request: Request<LeaseGrantRequest>,
     ) -> Result<Response<LeaseGrantResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Lease/LeaseGrant", &request).await?;
         let LeaseGrantRequest { ttl, id } = request.into_inner();
         // As in etcd, a negative duration is the shortest one.
         let ttl_s = u64::try_from(ttl).unwrap_or(0);
@@ -81,7 +83,7 @@ impl Lease for LeaseService {
         &self,
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Lease/LeaseRevoke", &request).await?;
         let id = request.into_inner().id;
         let revoked = self.frontend.gateway.revoke_lease(id, &context).await;
         let written = revoked.map_err(errors::of_request)?;
@@ -97,43 +99,47 @@ impl Lease for LeaseService {
         &self,
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        let caller = self.frontend.context(&request).await?.caller;
+        self.frontend
+            .admit("Lease/LeaseKeepAlive", &request)
+            .await?;
+        let credentials = credentials(&request);
+        let interruption = self
+            .frontend
+            .interruption(request.metadata(), self.stopping.clone());
         let mut requests = request.into_inner();
         let (responses, stream) = channel(1);
         // Renewals run side by side. Their responses keep the order of the requests.
         let (renewals, mut renewed) = channel::<oneshot::Receiver<Renewal>>(RENEWALS_MAX);
         let service = self.clone();
         spawn(async move {
-            while let Ok(Some(request)) = requests.message().await {
+            while let Some(request) = requests.message().await.transpose() {
                 let (done, renewal) = oneshot::channel();
                 if renewals.send(renewal).await.is_err() {
                     return;
                 }
-                let (service, caller) = (service.clone(), caller.clone());
-                spawn(async move { drop(done.send(service.renew(request.id, &caller).await)) });
+                let id = match request {
+                    Ok(request) => request.id,
+                    Err(status) => return drop(done.send(Err(status))),
+                };
+                let (service, credentials) = (service.clone(), credentials.clone());
+                spawn(async move { drop(done.send(service.renew(id, &credentials).await)) });
             }
         });
-        let mut stopping = self.stopping.clone();
         spawn(async move {
-            loop {
-                let renewal = select! {
-                    biased;
-                    () = stopped(&mut stopping) => {
-                        let _ = responses.send(Err(errors::stopping())).await;
+            let respond = async {
+                while let Some(renewal) = renewed.recv().await
+                    && let Ok(response) = renewal.await
+                {
+                    let has_failed = response.is_err();
+                    if responses.send(response).await.is_err() || has_failed {
                         return;
                     }
-                    renewal = renewed.recv() => renewal,
-                };
-                let Some(renewal) = renewal else {
-                    return;
-                };
-                let Ok(response) = renewal.await else {
-                    return;
-                };
-                let has_failed = response.is_err();
-                if responses.send(response).await.is_err() || has_failed {
-                    return;
                 }
+            };
+            select! {
+                biased;
+                status = interruption => drop(responses.send(Err(status)).await),
+                () = respond => {}
             }
         });
         Ok(Response::new(ReceiverStream::new(stream)))
@@ -143,7 +149,10 @@ impl Lease for LeaseService {
         &self,
         request: Request<LeaseTimeToLiveRequest>,
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self
+            .frontend
+            .admit("Lease/LeaseTimeToLive", &request)
+            .await?;
         let LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         let gateway = &self.frontend.gateway;
         let time = gateway.lease_time(id, &context).await;
@@ -165,7 +174,7 @@ impl Lease for LeaseService {
         &self,
         request: Request<LeaseLeasesRequest>,
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
-        let context = self.frontend.context(&request).await?;
+        let context = self.frontend.admit("Lease/LeaseLeases", &request).await?;
         let leases = self.frontend.gateway.leases(&context).await;
         let leases = leases.map_err(errors::of_request)?.into_iter();
         Ok(Response::new(LeaseLeasesResponse {

@@ -8,8 +8,11 @@ use super::{Frontend, backup, errors};
 use crate::{
     cluster::AdminCommand,
     env::task::Semaphore,
+    gateway::RequestContext,
     rpc::{
-        etcd::{ETCD_VERSION, InvalidRequest, WALL_MS, not_done, signed, space_alarm},
+        etcd::{
+            ETCD_VERSION, InvalidRequest, WALL_MS, corruption_alarm, not_done, signed, space_alarm,
+        },
         proto::etcdserverpb::{
             AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest,
             DefragmentResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
@@ -41,17 +44,46 @@ impl MaintenanceService {
         }
     }
 
-    /// Raises or ends an alarm by hand. Returns true if that changed anything.
+    /// Returns the active alarms.
+    fn alarms(&self) -> Vec<(NodeId, AlarmType)> {
+        let gateway = &self.frontend.gateway;
+        let space = gateway
+            .space_alarms()
+            .into_iter()
+            .map(|member| (member, AlarmType::Nospace));
+        let corruption = gateway.corruption_alarms().into_iter();
+        space
+            .chain(corruption.map(|member| (member, AlarmType::Corrupt)))
+            .collect()
+    }
+
+    /// Raises or ends an alarm by hand. Returns it, unless one is ended that was not active.
     async fn set_alarm(
         &self,
-        member: NodeId,
+        (member, kind): (NodeId, AlarmType),
         is_active: bool,
-        request: &Request<AlarmRequest>,
-    ) -> Result<bool, Status> {
-        let context = self.frontend.context(request).await?;
+        context: &RequestContext,
+    ) -> Result<Option<(NodeId, AlarmType)>, Status> {
         let gateway = &self.frontend.gateway;
-        let set = gateway.set_alarm(member, is_active, &context).await;
-        Ok(set.map_err(errors::of_request)?.reply.succeeded)
+        let (kind, set) = match kind {
+            AlarmType::Corrupt if is_active => {
+                return Err(errors::of_invalid_request(InvalidRequest::Unsupported(
+                    "this alarm",
+                )));
+            }
+            AlarmType::Corrupt => (
+                kind,
+                gateway.set_corruption_alarm(member, false, context).await,
+            ),
+            AlarmType::None | AlarmType::Nospace => (
+                AlarmType::Nospace,
+                gateway.set_alarm(member, is_active, context).await,
+            ),
+        };
+        let has_changed = set.map_err(errors::of_request)?.reply.succeeded;
+        // An alarm of the disk ends by itself when there is space.
+        let is_there = is_active || has_changed || self.alarms().contains(&(member, kind));
+        Ok(is_there.then_some((member, kind)))
     }
 }
 
@@ -61,44 +93,31 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<AlarmRequest>,
     ) -> Result<Response<AlarmResponse>, Status> {
+        let context = self.frontend.admit("Maintenance/Alarm", &request).await?;
         let AlarmRequest {
             action,
             member_id,
             alarm,
-        } = *request.get_ref();
-        let is_known = [AlarmType::None, AlarmType::Nospace]
-            .map(i32::from)
-            .contains(&alarm);
+        } = request.into_inner();
+        let action =
+            AlarmAction::try_from(action).map_err(|_| errors::invalid("invalid action"))?;
+        let kind = AlarmType::try_from(alarm).map_err(|_| errors::invalid("invalid alarm"))?;
         let member = NodeId(member_id);
-        let alarms: Vec<NodeId> = match AlarmAction::try_from(action) {
-            Ok(AlarmAction::Activate) => {
-                if !is_known {
-                    let unsupported = InvalidRequest::Unsupported("this alarm");
-                    return Err(errors::of_invalid_request(unsupported));
-                }
-                self.set_alarm(member, true, &request).await?;
-                vec![member]
-            }
-            Ok(AlarmAction::Deactivate) => {
-                let changed = self.set_alarm(member, false, &request).await?;
-                // An alarm of the disk ends by itself when there is space.
-                let gateway = &self.frontend.gateway;
-                let is_low = gateway.space_alarms().contains(&member);
-                [member]
-                    .into_iter()
-                    .filter(|_| is_known && (changed || is_low))
-                    .collect()
+        let alarms = match action {
+            AlarmAction::Get => {
+                let mut alarms = self.alarms();
+                alarms.retain(|(of, _)| member_id == 0 || *of == member);
+                alarms.retain(|(_, of)| kind == AlarmType::None || *of == kind);
+                alarms
             }
             _ => {
-                let alarms = self.frontend.gateway.space_alarms().into_iter();
-                alarms
-                    .filter(|alarm| is_known && (member_id == 0 || member == *alarm))
-                    .collect()
+                let is_active = action == AlarmAction::Activate;
+                Vec::from_iter(self.set_alarm((member, kind), is_active, &context).await?)
             }
         };
-        let alarms = alarms.into_iter().map(|member| AlarmMember {
+        let alarms = alarms.into_iter().map(|(member, kind)| AlarmMember {
             member_id: member.0,
-            alarm: AlarmType::Nospace.into(),
+            alarm: kind.into(),
         });
         Ok(Response::new(AlarmResponse {
             header: self.frontend.local_header().encode(),
@@ -110,7 +129,10 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<MoveLeaderRequest>,
     ) -> Result<Response<MoveLeaderResponse>, Status> {
-        let context = self.frontend.cluster_admin_context(&request).await?;
+        let context = self
+            .frontend
+            .admit("Maintenance/MoveLeader", &request)
+            .await?;
         let target = Some(NodeId(request.get_ref().target_id)).filter(|id| id.0 != 0);
         let command = AdminCommand::Lead(target);
         let moved = self.frontend.gateway.admin(&command, &context).await;
@@ -120,7 +142,11 @@ impl Maintenance for MaintenanceService {
         }))
     }
 
-    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
+    async fn status(
+        &self,
+        request: Request<StatusRequest>,
+    ) -> Result<Response<StatusResponse>, Status> {
+        self.frontend.admit("Maintenance/Status", &request).await?;
         let status = self.frontend.gateway.status();
         let header = self.frontend.local_header().encode();
         let mut response = StatusResponse {
@@ -142,6 +168,8 @@ impl Maintenance for MaintenanceService {
             let alarms = shard.space_alarms().into_iter().map(space_alarm);
             response.errors.extend(alarms);
         }
+        let corrupt = self.frontend.gateway.corruption_alarms().into_iter();
+        response.errors.extend(corrupt.map(corruption_alarm));
         if response.leader == 0 {
             response.errors.push("etcdserver: no leader".to_owned());
         }
@@ -155,7 +183,9 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
-        self.frontend.admin_context(&request).await?;
+        self.frontend
+            .admit("Maintenance/Defragment", &request)
+            .await?;
         // etcd sends no header either.
         Ok(Response::new(DefragmentResponse { header: None }))
     }
@@ -166,7 +196,10 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let context = self.frontend.admin_context(&request).await?;
+        let context = self
+            .frontend
+            .admit("Maintenance/Snapshot", &request)
+            .await?;
         let Ok(permit) = self.backups.clone().try_acquire_owned() else {
             let reason =
                 format!("etcdserver: {BACKUPS_MAX} backups are in progress: wait for them");
@@ -180,7 +213,7 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
-        self.frontend.admin_context(&request).await?;
+        self.frontend.admit("Maintenance/Hash", &request).await?;
         let hashed = self.frontend.gateway.key_hash(0).await;
         let (hash, ..) = hashed.map_err(errors::of_request)?;
         Ok(Response::new(HashResponse {
@@ -193,7 +226,7 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<HashKvRequest>,
     ) -> Result<Response<HashKvResponse>, Status> {
-        self.frontend.admin_context(&request).await?;
+        self.frontend.admit("Maintenance/HashKV", &request).await?;
         let revision = u64::try_from(request.get_ref().revision).unwrap_or(0);
         let hashed = self.frontend.gateway.key_hash(revision).await;
         let (hash, revision, compacted) = hashed.map_err(errors::of_request)?;

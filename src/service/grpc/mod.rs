@@ -21,14 +21,17 @@ mod backup;
 mod cluster;
 #[cfg(not(feature = "simulated"))]
 mod concurrency;
-mod errors;
+pub(super) mod errors;
 mod frontend;
+#[cfg(not(feature = "simulated"))]
+mod interruption;
 mod kv;
 #[cfg(not(feature = "simulated"))]
 mod lease;
 mod maintenance;
 #[cfg(not(feature = "simulated"))]
 mod watch;
+mod watch_events;
 mod watch_pace;
 mod watch_session;
 

@@ -3,7 +3,10 @@
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Frontend, WatchSession, WatchStreams, frontend::requires_leader};
+use super::{
+    Frontend, WatchSession, WatchStreams, errors,
+    frontend::{credentials, requires_leader},
+};
 use crate::{
     env::task::{channel, spawn, watch},
     rpc::proto::etcdserverpb::{WatchRequest, WatchResponse, watch_server::Watch},
@@ -42,23 +45,40 @@ impl Watch for WatchService {
         request: Request<Streaming<WatchRequest>>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let requires_leader = requires_leader(request.metadata());
-        let caller = self.frontend.context(&request).await?.caller;
+        let context = self.frontend.admit("Watch/Watch", &request).await?;
+        let ready = self.frontend.gateway.await_local_state(&context).await;
+        ready.map_err(errors::of_request)?;
         let (responses, stream) = channel(RESPONSES_AHEAD);
         let session = WatchSession::new(
             self.frontend.clone(),
-            caller,
+            context.caller,
             requires_leader,
-            responses,
+            responses.clone(),
             self.streams.clone(),
             self.stopping.clone(),
-        )?;
+        )?
+        .with_credentials(credentials(&request));
         let mut requests = request.into_inner();
         let (sender, received) = channel(REQUESTS_AHEAD);
         spawn(session.run(received));
+        // The stream of responses ends with the session.
+        let responses = responses.downgrade();
         spawn(async move {
-            while let Ok(Some(request)) = requests.message().await {
-                if sender.send(request).await.is_err() {
-                    return;
+            loop {
+                match requests.message().await {
+                    Ok(Some(request)) => {
+                        if sender.send(request).await.is_err() {
+                            return;
+                        }
+                    }
+                    Ok(None) => return,
+                    // Otherwise the client would wait for answers to requests that nobody reads.
+                    Err(status) => {
+                        if let Some(responses) = responses.upgrade() {
+                            let _ = responses.send(Err(status)).await;
+                        }
+                        return;
+                    }
                 }
             }
         });

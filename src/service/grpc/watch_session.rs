@@ -18,11 +18,12 @@ use tonic::Status;
 
 use super::{
     Frontend, errors,
+    watch_events::{PAGE_BYTES, encode, fragment_len},
     watch_pace::{WatchPace, WatchStreams},
 };
 use crate::{
     env::task::{Receiver, Sender, now, select, sleep, watch},
-    machine::{Caller, ChangeEvent, QueryError, Reader, Refusal},
+    machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal},
     rpc::{
         etcd::{self, WatchRange},
         proto::{
@@ -32,21 +33,15 @@ use crate::{
             mvccpb::Event,
         },
     },
+    service::auth::Credentials,
     types::Revision,
 };
-
-/// The size of the events in one response, in bytes. All events of a revision are sent together, if need be in
-/// fragments of about this size.
-const PAGE_BYTES: usize = 1 << 20;
 
 /// The interval at which watches that request it receive their progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The interval at which the stream checks that there is a leader, if the client requires one.
 const LEADER_INTERVAL: Duration = Duration::from_millis(500);
-
-/// The number of checks without a leader after which the stream ends.
-const LEADERLESS_MAX: u32 = 2;
 
 /// The id in responses that concern no single watch.
 const NO_WATCH: i64 = -1;
@@ -59,6 +54,8 @@ pub struct WatchSession {
     frontend: Frontend,
     reader: Reader,
     caller: Caller,
+    /// The proof of the caller's identity, which must still be valid for each new watch.
+    credentials: Option<Credentials>,
     watches: BTreeMap<i64, Watch>,
     next_id: i64,
     /// All watches have received their events up to this revision.
@@ -98,7 +95,7 @@ impl WatchSession {
         streams: WatchStreams,
         stopping: watch::Receiver<bool>,
     ) -> Result<WatchSession, Status> {
-        if requires_leader && !frontend.gateway.has_leader() {
+        if requires_leader && frontend.gateway.is_leader_absent() {
             return Err(errors::no_leader());
         }
         let reader = frontend.gateway.event_reader(&caller);
@@ -108,6 +105,7 @@ impl WatchSession {
             frontend,
             reader,
             caller,
+            credentials: None,
             watches: BTreeMap::new(),
             next_id: 0,
             sent: 0,
@@ -118,10 +116,17 @@ impl WatchSession {
         })
     }
 
+    /// Has the caller identified again for each new watch.
+    pub fn with_credentials(self, credentials: Credentials) -> WatchSession {
+        WatchSession {
+            credentials: Some(credentials),
+            ..self
+        }
+    }
+
     /// Serves the stream until its client has gone. One that sends no more requests still receives events.
     pub async fn run(mut self, mut requests: Receiver<WatchRequest>) {
         let mut has_requests = true;
-        let mut leaderless = 0;
         let mut until_progress = PROGRESS_INTERVAL;
         let mut stopping = self.stopping.clone();
         let mut tick = Box::pin(sleep(LEADER_INTERVAL));
@@ -140,11 +145,7 @@ impl WatchSession {
                 () = &mut tick => {
                     tick = Box::pin(sleep(LEADER_INTERVAL));
                     until_progress = until_progress.saturating_sub(LEADER_INTERVAL);
-                    leaderless = match self.frontend.gateway.has_leader() {
-                        true => 0,
-                        false => leaderless + 1,
-                    };
-                    if self.requires_leader && leaderless > LEADERLESS_MAX {
+                    if self.requires_leader && self.frontend.gateway.is_leader_absent() {
                         self.end(errors::no_leader()).await
                     } else if until_progress.is_zero() {
                         until_progress = PROGRESS_INTERVAL;
@@ -189,8 +190,7 @@ impl WatchSession {
             Ok(range) => range,
             Err(error) => return self.refuse(NO_WATCH, &error.to_string()).await,
         };
-        let auth = &self.reader.settings().auth;
-        if let Err(error) = auth.check_read(&self.caller, &range.keys) {
+        if let Err(error) = self.check_caller(&range.keys).await {
             let reason = errors::watch_denial(error);
             return self.refuse(create.watch_id, &reason).await;
         }
@@ -233,6 +233,14 @@ impl WatchSession {
         self.deliver_to(id, through).await
     }
 
+    /// Errors: the caller may not begin to watch these keys.
+    async fn check_caller(&self, keys: &KeyRange) -> Result<(), AuthError> {
+        if let Some(credentials) = &self.credentials {
+            self.frontend.message_context(credentials).await?;
+        }
+        self.reader.settings().auth.check_read(&self.caller, keys)
+    }
+
     fn free_id(&mut self) -> i64 {
         while self.watches.contains_key(&self.next_id) {
             self.next_id += 1;
@@ -272,10 +280,11 @@ impl WatchSession {
                 }
                 Err(error) => return self.fail(error).await,
             };
-            let events = match self.encode(watch, page.events).await {
-                Ok(events) => events,
-                Err(error) => return self.fail(error.into()).await,
-            };
+            let events =
+                match encode(&self.reader, &watch.range, watch.has_previous, page.events).await {
+                    Ok(events) => events,
+                    Err(error) => return self.fail(error.into()).await,
+                };
             let has_fragments = watch.has_fragments;
             if let Some(watch) = self.watches.get_mut(&id) {
                 watch.next = page.through + 1;
@@ -285,29 +294,6 @@ impl WatchSession {
                 .await?;
         }
         Ok(())
-    }
-
-    async fn encode(
-        &self,
-        watch: &Watch,
-        events: Vec<ChangeEvent>,
-    ) -> Result<Vec<Event>, crate::machine::MachineError> {
-        let mut encoded = Vec::with_capacity(events.len());
-        for event in events {
-            let is_wanted = match event.kv {
-                Some(_) => watch.range.puts,
-                None => watch.range.deletions,
-            };
-            if !is_wanted {
-                continue;
-            }
-            let previous = match watch.has_previous {
-                true => self.reader.before(&event).await?,
-                false => None,
-            };
-            encoded.push(etcd::event(event, previous));
-        }
-        Ok(encoded)
     }
 
     async fn send_events(
@@ -430,14 +416,4 @@ impl WatchSession {
 /// Waits until the server stops.
 pub(super) async fn stopped(stopping: &mut watch::Receiver<bool>) {
     let _ = stopping.wait_for(|stopping| *stopping).await;
-}
-
-/// Returns the number of events that fit into one response, at least one.
-fn fragment_len(events: &[Event]) -> usize {
-    let mut bytes = 0;
-    let fits = |event: &&Event| {
-        bytes += event.encoded_len();
-        bytes <= PAGE_BYTES
-    };
-    events.iter().take_while(fits).count().max(1)
 }

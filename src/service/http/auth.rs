@@ -1,10 +1,9 @@
-//! Authentication of HTTP requests: a name and a password, or a token.
+//! Admission of HTTP requests, by a name and a password or by a token.
 
 use axum::{
-    extract::{Request, State},
-    http::{HeaderValue, StatusCode, header},
+    extract::{MatchedPath, Request, State},
+    http::{HeaderValue, header},
     middleware::Next,
-    response::{IntoResponse, Response},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
@@ -12,44 +11,58 @@ use bytes::Bytes;
 use super::{
     App,
     error::{HttpError, HttpResult},
+    request::timeout,
 };
 use crate::{
-    machine::{AuthError, Caller},
-    service::auth::{CommonName, Credentials},
+    gateway::RequestContext,
+    machine::Caller,
+    service::{
+        access::Need,
+        auth::{CommonName, Credentials},
+    },
 };
 
-/// Middleware that adds the [`Caller`] to the extensions of a request.
-pub(super) async fn authenticate(
+/// Middleware that refuses callers who may not use a route, and adds the [`Caller`] to the extensions of the others.
+pub(super) async fn admit(
     State(app): State<App>,
+    route: MatchedPath,
     mut request: Request,
     next: Next,
-) -> Response {
-    let authorization = request.headers().get(header::AUTHORIZATION).cloned();
-    let name = request.extensions().get().cloned();
-    match app.caller(authorization, name).await {
-        Ok(caller) => {
-            request.extensions_mut().insert(caller);
-            next.run(request).await
-        }
-        Err(error) => error.into_response(),
+) -> HttpResult {
+    let need = Need::of(route.as_str())?;
+    if need != Need::Nothing {
+        let authorization = request.headers().get(header::AUTHORIZATION).cloned();
+        let name = request.extensions().get().cloned();
+        let context = app
+            .gateway
+            .context(timeout(request.headers(), app.timeout)?);
+        let caller = app.caller(need, authorization, name, context).await?;
+        request.extensions_mut().insert(caller);
     }
+    Ok(next.run(request).await)
 }
 
 impl App {
     async fn caller(
         &self,
+        need: Need,
         authorization: Option<HeaderValue>,
         common_name: Option<CommonName>,
+        context: RequestContext,
     ) -> HttpResult<Caller> {
-        let context = self.gateway.context(self.timeout);
         let authorization = authorization.as_ref().map(HeaderValue::as_bytes);
         let basic = authorization.and_then(|value| value.strip_prefix(b"Basic "));
+        if basic.is_some() {
+            self.gateway.await_local_state(&context).await?;
+        }
         // A cluster without users serves clients that send a password.
         if let Some(basic) = basic.filter(|_| self.gateway.settings().auth.is_enabled()) {
             let (name, password) = name_and_password(basic)
                 .ok_or_else(|| HttpError::bad_request("invalid user name and password"))?;
             let user = self.auth.login(&name, password, &context).await?;
-            return Ok(Caller::User(user.into()));
+            let context = context.for_caller(Caller::User(user.into()));
+            need.check(&self.gateway, &context).await?;
+            return Ok(context.caller);
         }
         let token = authorization.filter(|_| basic.is_none());
         let token = token.map(|token| token.strip_prefix(b"Bearer ").unwrap_or(token));
@@ -57,9 +70,8 @@ impl App {
             token: token.map(Bytes::copy_from_slice),
             common_name,
         };
-        let caller = self.auth.caller(&credentials, &context).await;
-        caller
-            .map_err(|error: AuthError| HttpError::new(StatusCode::UNAUTHORIZED, error.to_string()))
+        let admitted = need.admit((&self.gateway, &self.auth), &credentials, context);
+        Ok(admitted.await?.caller)
     }
 }
 

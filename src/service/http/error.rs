@@ -11,7 +11,7 @@ use crate::{node::RequestError, service::request::expired_session_help};
 
 /// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HttpError {
+pub(in crate::service) struct HttpError {
     status: StatusCode,
     error: String,
 }

@@ -6,7 +6,7 @@
 //! | `GET /v1/kv/{key}` | returns the value verbatim, or 404 if the key does not exist (an empty value is not 404) |
 //! | `DELETE /v1/kv/{key}` | deletes the key; 404 if it does not exist |
 //! | `GET /v1/kv?prefix=&limit=` | streams keys and values of one revision as JSON lines |
-//! | any method: `/put?key=&val=` `/get?key=` `/delete?key=` | the same for simple clients |
+//! | `/put?key=&val=` `/get?key=` `/delete?key=` | the same for simple clients, with any method; `HEAD`, `OPTIONS` and `TRACE` never write |
 //! | `GET /livez /readyz /startupz` | probes, see `probes` |
 //! | `GET /metrics` `GET /v1/status` | Prometheus metrics; the node's state as JSON |
 //! | `GET /v1/members/{id}/metrics` `GET /v1/members/{id}/status` | the same of another member, see `members` |
@@ -47,7 +47,7 @@ mod auth;
 mod browser;
 mod bytes;
 mod config;
-mod error;
+pub(super) mod error;
 mod kv;
 mod list;
 mod members;
@@ -58,8 +58,10 @@ mod simple;
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    Router, middleware,
-    routing::{any, get},
+    Router,
+    handler::Handler,
+    middleware,
+    routing::{MethodFilter, MethodRouter, any, get, on},
 };
 
 use self::members::MemberReports;
@@ -112,19 +114,19 @@ impl App {
     /// Returns all routes, with metrics and those of `others`.
     pub fn router(self, others: Router<App>) -> Router {
         let key = get(kv::get).put(kv::put).delete(kv::delete);
-        let authenticate = middleware::from_fn_with_state(self.clone(), auth::authenticate);
+        let admit = middleware::from_fn_with_state(self.clone(), auth::admit);
         Router::new()
             .route("/v1/kv/{*key}", key)
             .route("/v1/kv", get(list::list))
-            .route("/put", any(simple::put))
+            .route("/put", writing(simple::put))
             .route("/get", any(simple::get))
-            .route("/delete", any(simple::delete))
+            .route("/delete", writing(simple::delete))
             .route("/v1/config", get(config::show))
-            .route_layer(authenticate)
             .merge(probe_routes())
             .route("/v1/members/{id}/status", get(members::status))
             .route("/v1/members/{id}/metrics", get(members::metrics))
             .merge(others)
+            .route_layer(admit)
             .fallback(error::unknown_path)
             .method_not_allowed_fallback(error::unsupported_method)
             .layer(middleware::from_fn_with_state(
@@ -143,6 +145,15 @@ impl App {
         let unknown = error::unknown_path;
         probe_routes().fallback(unknown).with_state(self)
     }
+}
+
+/// Returns the route of a simple write. Link checkers and browsers send `HEAD` and `OPTIONS` to look at a URL, so these
+/// must not write.
+fn writing<T: 'static>(handler: impl Handler<T, App>) -> MethodRouter<App> {
+    let looks = MethodFilter::HEAD
+        .or(MethodFilter::OPTIONS)
+        .or(MethodFilter::TRACE);
+    on(looks, error::unsupported_method).fallback(handler)
 }
 
 /// The endpoints for operators, none of which shows or changes keys.

@@ -75,6 +75,7 @@ async fn execute(services: &GrpcServices, request: Request) -> Result<Response, 
     let messages = method.parse(&json).map_err(Status::invalid_argument)?;
     let call = grpc_request(&method, &parts, encode_messages(&messages))?;
     let mut responses = GrpcMessages::new(services.call(call).await);
+    responses.check_accepted()?;
     if method.returns_stream() {
         let (lines, stream) = channel(1);
         spawn(send_lines(method, responses, lines));

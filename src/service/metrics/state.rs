@@ -49,6 +49,12 @@ impl Collector for StateCollector {
                 store(shard, &mut encoder)?;
                 levels(shard, &mut encoder)?;
                 members::encode(shard, &mut encoder)?;
+                gauge(
+                    &mut encoder,
+                    "sisyphus_corruption_alarms",
+                    "Members whose state was wrong and was replaced, until an operator ends the alarm",
+                    self.gateway.corruption_alarms().len() as u64,
+                )?;
                 former::encode(shard, &mut encoder)?;
                 let failed_writes = self.gateway.failed_writes();
                 etcd::encode(&status, shard, failed_writes, &mut encoder)

@@ -2,6 +2,7 @@
 //! the tests are skipped, or fail in CI.
 //!
 //! * `random_requests`: random requests of every kind are answered alike;
+//! * `large_ranges`: so are ranges beyond each internal bound;
 //! * `command_lines`: `etcdctl` prints the same and exits with the same code.
 //!
 //! * `migration`: its data can be moved to this server, and back.
@@ -10,6 +11,7 @@
 
 mod command_lines;
 mod generate;
+mod large_ranges;
 mod migration;
 mod process;
 mod random_requests;

@@ -1,0 +1,50 @@
+//! The events of a watch as responses carry them.
+
+use prost::Message;
+
+use crate::{
+    machine::{ChangeEvent, MachineError, Reader},
+    rpc::{
+        etcd::{self, WatchRange},
+        proto::mvccpb::Event,
+    },
+};
+
+/// The size of the events in one response, in bytes. All events of a revision are sent together, if need be in
+/// fragments of about this size.
+pub(super) const PAGE_BYTES: usize = 1 << 20;
+
+/// Encodes the events that a watch asks for, each with the previous version of its key if `has_previous`.
+pub(super) async fn encode(
+    reader: &Reader,
+    range: &WatchRange,
+    has_previous: bool,
+    events: Vec<ChangeEvent>,
+) -> Result<Vec<Event>, MachineError> {
+    let mut encoded = Vec::with_capacity(events.len());
+    for event in events {
+        let is_wanted = match event.kv {
+            Some(_) => range.puts,
+            None => range.deletions,
+        };
+        if !is_wanted {
+            continue;
+        }
+        let previous = match has_previous {
+            true => reader.before(&event).await?,
+            false => None,
+        };
+        encoded.push(etcd::event(event, previous));
+    }
+    Ok(encoded)
+}
+
+/// Returns the number of events that fit into one response, at least one.
+pub(super) fn fragment_len(events: &[Event]) -> usize {
+    let mut bytes = 0;
+    let fits = |event: &&Event| {
+        bytes += event.encoded_len();
+        bytes <= PAGE_BYTES
+    };
+    events.iter().take_while(fits).count().max(1)
+}

@@ -1,0 +1,115 @@
+//! Restored clusters differ from their originals, and from each other.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use super::{CHEAP_HASHES, Caller, b64, eventually};
+use crate::{robustness::run, support::Cluster};
+
+fn restore(cluster: &Cluster, at: usize, place: &Path, flags: &[&str]) {
+    run(cluster
+        .sicli()
+        .args(["backup", "restore"])
+        .arg(place)
+        .args(flags)
+        .args(cluster.arguments(at)));
+}
+
+/// Starts a cluster of one node with a backup.
+async fn restored(name: &str, place: &Path, flags: &[&str]) -> (Cluster, Caller) {
+    let mut cluster = Cluster::reserve(name, 1);
+    restore(&cluster, 0, place, flags);
+    cluster.restart(0);
+    let node = Caller::of(&cluster, 0).await;
+    (cluster, node)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_restore_lowers_revisions_or_shares_tokens() {
+    let original = Cluster::start_with("restore-original", 1, &[CHEAP_HASHES]);
+    let root = Caller::of(&original, 0)
+        .await
+        .ready()
+        .await
+        .enable_users()
+        .await;
+    let saved = root.put("k", "saved").await;
+    let save = |cluster: &Cluster, place: &Path| {
+        run(cluster
+            .sicli()
+            .args(["--user=root:pw", "backup", "save"])
+            .arg(place));
+    };
+    let [first, second] = ["first", "second"].map(|name| original.dir().join(name));
+    save(&original, &first);
+    let mut highest = saved + 1_000_000_000;
+    // The same backup twice, then one of a restored cluster twice, then the oldest one again.
+    for (round, place) in [&first, &first, &second, &second, &first]
+        .into_iter()
+        .enumerate()
+    {
+        let (copy, nobody) = restored("restore-copy", place, &[]).await;
+        let own = nobody.login("root").await;
+        let read = own.must("kv/range", json!({ "key": b64("k") })).await;
+        assert!(
+            super::number(&read["header"]["revision"]) > highest,
+            "round {round}"
+        );
+        if round == 1 {
+            save(&copy, &second);
+        }
+        highest = own.put("k", "lost").await;
+        for (token, node) in [(&own, &root), (&root, &own)] {
+            let foreign = node.with_header(&token.headers[0]);
+            assert_eq!(
+                foreign
+                    .call("kv/put", json!({ "key": b64("k") }))
+                    .await
+                    .status,
+                401
+            );
+        }
+    }
+    let (_copy, nobody) = restored("restore-copy", &first, &["--bump-revision=5"]).await;
+    assert_eq!(nobody.login("root").await.put("k", "next").await, saved + 6);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_with_different_data_form_no_cluster() {
+    let original = Cluster::start("origins-original", 1);
+    let node = Caller::of(&original, 0).await.ready().await;
+    let places = ["a", "b"].map(|name| original.dir().join(name));
+    for (place, value) in places.iter().zip(["a", "b"]) {
+        node.put("k", value).await;
+        run(original.sicli().args(["backup", "save"]).arg(place));
+    }
+    let mut cluster = Cluster::reserve("origins", 3);
+    for (at, place) in [&places[0], &places[0], &places[1]].into_iter().enumerate() {
+        restore(&cluster, at, place, &[]);
+    }
+    (0..3).for_each(|at| cluster.restart(at));
+    let read = json!({ "key": b64("k") });
+    let majority = Caller::of(&cluster, 0).await.ready().await;
+    assert_eq!(
+        majority.must("kv/range", read.clone()).await["kvs"][0]["value"],
+        b64("a")
+    );
+    eventually("the reason is logged", async || {
+        cluster.log(2).contains("restore the same data")
+    })
+    .await;
+    let odd = Caller::of(&cluster, 2)
+        .await
+        .with_header("grpc-timeout: 500m");
+    assert_eq!(odd.call("kv/range", read.clone()).await.status, 503);
+
+    // Without any data it receives that of the others.
+    cluster.wipe(2);
+    cluster.restart(2);
+    let late = Caller::of(&cluster, 2).await.ready().await;
+    assert_eq!(
+        late.must("kv/range", read).await["kvs"][0]["value"],
+        b64("a")
+    );
+}
