@@ -91,8 +91,6 @@ use sisyphus_raft as raft;
 use sisyphus_wal as wal;
 use sisyphus_wire as rpc;
 
-#[doc(hidden)]
-pub use data_dir::identity::write_identity;
 pub use data_dir::{
     LOG_DIR,
     force_new_cluster::{Recovery, force_new_cluster},
@@ -102,6 +100,8 @@ pub use data_dir::{
     removal::{discard, must_return},
     restore::{DataDirRestore, RestoredDataDir},
 };
+#[doc(hidden)]
+pub use data_dir::{identity::write_identity, survivor::read_survivor};
 pub use disk_space::SpaceStatus;
 pub use error::{RequestError, StartError};
 pub use failure::Failure;

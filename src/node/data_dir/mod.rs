@@ -5,6 +5,7 @@
 //! * [`replacement`]: a state machine whose files are damaged is replaced by a snapshot.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
 //! * [`force_new_cluster`]: the last resort of an operator if the majority is permanently lost.
+//! * [`survivor`]: the data of such a node is read for a backup, with its whole log.
 //! * [`new_state`]: a new cluster begins with a state from elsewhere: the history of an etcd ([`import`]), or a backup
 //!   ([`restore`]).
 
@@ -17,6 +18,7 @@ pub(super) mod quarantine;
 pub(super) mod removal;
 pub(super) mod replacement;
 pub(super) mod restore;
+pub(super) mod survivor;
 
 use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
 
