@@ -48,6 +48,12 @@ impl SnapshotAudit {
         self.0.add_piece(piece).await
     }
 
+    /// Returns [`SnapshotSummary::data_dir_ids`] ahead of the keys; `None` until the beginning of the stream has arrived.
+    #[doc(hidden)]
+    pub fn data_dir_ids(&self) -> Option<BTreeSet<u64>> {
+        Some(self.0.announced()?.members.data_dir_ids().collect())
+    }
+
     /// Returns the contents. Errors: the snapshot is incomplete.
     pub fn finish(self) -> Result<SnapshotSummary, MachineError> {
         let (state, hash) = self.0.finish_audit()?;

@@ -208,6 +208,11 @@ impl Install {
         }
     }
 
+    /// Returns the state at the beginning of the stream; `None` until it has arrived.
+    pub(super) fn announced(&self) -> Option<&State> {
+        self.state.as_ref().map(|(_, state)| state)
+    }
+
     fn new(destination: Destination) -> Self {
         Install {
             destination,
