@@ -1,5 +1,5 @@
 //! Files of the user: histories, values in an editor, the lines of the shell. They bypass `env::Disk`, because they exist
-//! in production only.
+//! in production only. New ones are for this user alone: they contain keys and values.
 
 #![allow(
     clippy::disallowed_methods,
@@ -8,9 +8,9 @@
 )]
 
 use std::{
-    fs::File,
+    fs::{DirBuilder, File, OpenOptions},
     io::{self, BufWriter, Write},
-    os::unix::fs::OpenOptionsExt,
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::Path,
 };
 
@@ -19,7 +19,7 @@ pub(super) fn create_dir(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent)?;
     }
-    std::fs::create_dir(path)
+    DirBuilder::new().mode(0o700).create(path)
 }
 
 /// Creates the directory of a file, if there is none.
@@ -29,9 +29,7 @@ pub(super) fn create_parent(path: &Path) -> io::Result<()> {
 
 /// Creates a file that only this user can read. It must not exist.
 pub(super) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut options = File::options();
-    let options = options.write(true).create_new(true).mode(0o600);
-    options.open(path)?.write_all(content)
+    private().create_new(true).open(path)?.write_all(content)
 }
 
 /// Reads a file.
@@ -46,15 +44,23 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
 
 /// Opens a file to append to it.
 pub(super) fn append(path: &Path) -> io::Result<File> {
-    File::options().create(true).append(true).open(path)
+    private().create(true).append(true).open(path)
 }
 
 /// Creates a file whose content is complete after each write; truncates an existing one.
 pub(super) fn create_unbuffered(path: &Path) -> io::Result<impl Write + Send + 'static> {
-    File::create(path)
+    private().create(true).truncate(true).open(path)
 }
 
 /// Creates a file for writing; truncates an existing one.
 pub(super) fn create(path: &Path) -> io::Result<impl Write + Send + 'static> {
-    File::create(path).map(BufWriter::new)
+    let file = private().create(true).truncate(true).open(path);
+    file.map(BufWriter::new)
+}
+
+/// Returns the options to write a file that only this user can read, if it is new.
+fn private() -> OpenOptions {
+    let mut options = File::options();
+    options.write(true).mode(0o600);
+    options
 }
