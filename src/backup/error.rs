@@ -3,6 +3,12 @@
 use super::explain::explain;
 use crate::{env::DiskError, machine::MachineError, node::StartError, types::Revision};
 
+/// The name of the store in errors whose text needs no explanation.
+pub(super) const PLAIN: &str = "backup";
+
+/// The name of the store in errors about a variable of the environment.
+pub(super) const SETTING: &str = "environment";
+
 /// The reason why a backup cannot be saved, read or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -89,4 +95,57 @@ pub enum BackupError {
     /// The process is ending.
     #[error("the process is ending")]
     Stopped,
+    /// Nothing proves that the archived log has all writes up to the time to be restored.
+    #[error(
+        "{backup} does not reach {until}, so writes may be missing: use {}`--until latest` for everything that was archived",
+        .last.as_ref().map_or_else(String::new, |last| format!("`--until {last}`, the last time that can be restored, or "))
+    )]
+    NotCovered {
+        /// The backup.
+        backup: String,
+        /// The wanted time, in UTC.
+        until: String,
+        /// The last time that can be restored; `None` if the backup is that of a survivor.
+        last: Option<String>,
+    },
+}
+
+impl BackupError {
+    /// Creates the error about something that has failed.
+    pub(super) fn plain(file: String, what: String) -> BackupError {
+        let (store, source) = (PLAIN, what.into());
+        let error = object_store::Error::Generic { store, source };
+        BackupError::Store { file, error }
+    }
+
+    /// Creates the error about a variable of the environment.
+    pub(super) fn setting(place: &str, what: String) -> BackupError {
+        let (file, store, source) = (place.to_owned(), SETTING, what.into());
+        let error = object_store::Error::Generic { store, source };
+        BackupError::Store { file, error }
+    }
+
+    /// Returns true if a variable of the environment must be corrected.
+    pub(crate) fn is_setting(&self) -> bool {
+        use object_store::Error::Generic;
+        matches!(
+            self,
+            BackupError::Store {
+                error: Generic { store: SETTING, .. },
+                ..
+            }
+        )
+    }
+
+    /// Returns true if a file does not exist.
+    pub(super) fn is_absent(&self) -> bool {
+        use object_store::Error::NotFound;
+        matches!(
+            self,
+            BackupError::Store {
+                error: NotFound { .. },
+                ..
+            }
+        )
+    }
 }

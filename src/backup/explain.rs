@@ -2,12 +2,25 @@
 
 use object_store::Error;
 
+use super::error::{PLAIN, SETTING};
+
 /// The addresses at which machines of a cloud ask for the credentials of their role.
 const ROLE_SERVICE: &str = "//169.254.";
 
 /// Returns the cause of an error in one sentence.
 pub(super) fn explain(error: &Error) -> String {
-    explain_text(&error.to_string())
+    match error {
+        Error::Generic {
+            store: PLAIN | SETTING,
+            source,
+        } => source.to_string(),
+        // The errors of a directory have no path of an object.
+        Error::NotFound { path, source } if path.is_empty() => source.to_string(),
+        Error::PermissionDenied { path, source } if path.is_empty() => {
+            format!("{source}: run this as the user who owns the backups")
+        }
+        _ => explain_text(&error.to_string()),
+    }
 }
 
 fn explain_text(text: &str) -> String {

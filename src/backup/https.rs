@@ -1,111 +1,181 @@
-//! Requests to an object store, through the HTTP client that the server contains for gRPC anyway.
+//! Requests to an object store, through the client of `object_store`, which knows proxies and timeouts.
 //!
-//! Servers need a certificate of a public authority, whose names are part of the program: the image has no files. Or
-//! `AWS_CA_BUNDLE` names a file with other authorities.
+//! That client repeats every kind of failure equally long. A store that is overloaded or restarts deserves minutes. One that
+//! has never responded has a wrong address, and the operator should learn that at once. [`HttpsClient`] tells them apart.
 
-use std::{env, error::Error, ffi::OsStr, io, sync::Arc, time::Duration};
+use std::{
+    error::Error,
+    io,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use async_trait::async_trait;
-use http_body_util::BodyExt;
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper::StatusCode;
 use object_store::{
-    ClientOptions,
+    Certificate, ClientOptions,
     client::{
-        HttpClient, HttpConnector as ObjectStoreConnector, HttpError, HttpErrorKind, HttpRequest,
-        HttpRequestBody, HttpResponse, HttpService,
+        HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
+        HttpService, ReqwestConnector,
     },
 };
 use tokio_rustls::rustls::{
-    ClientConfig, RootCertStore,
-    crypto::{CryptoProvider, ring},
+    RootCertStore,
+    crypto::ring,
     pki_types::{CertificateDer, pem::PemObject},
 };
 
-use crate::{env::task::timeout, rpc::tls::explain};
+use super::bucket::Variables;
+use crate::{env::task::sleep, rpc::tls::explain};
 
-/// The time for a request with its response. The largest object has 16 MiB.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The time to connect. Without credentials, the first address is that of a service which exists in Amazon's cloud alone.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The variable with the path of a PEM file, as for Amazon's own programs.
+/// The variable with the path of a PEM file of all authorities, as for Amazon's own programs.
 const AUTHORITIES: &str = "AWS_CA_BUNDLE";
+
+/// The number of attempts at a server that has never responded, and the pause between them.
+const FIRST_ATTEMPTS: u32 = 3;
+const FIRST_PAUSE: Duration = Duration::from_millis(300);
+
+/// The time to connect to the service with the credentials of a role, which exists in a cloud alone, and for its response.
+const ROLE_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const ROLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates clients for an object store.
 #[derive(Debug)]
 pub(super) struct HttpsConnector;
 
 #[derive(Debug)]
-struct HttpsClient(Client<hyper_rustls::HttpsConnector<HttpConnector>, HttpRequestBody>);
+struct HttpsClient {
+    usual: HttpClient,
+    /// The client for the credentials of a role. A proxy must not see them, and would ask for those of its own machine.
+    direct: HttpClient,
+    has_responded: AtomicBool,
+}
 
-impl ObjectStoreConnector for HttpsConnector {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+impl HttpConnector for HttpsConnector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         #[expect(deprecated, reason = "as for all connections (`rpc/tls/files`)")]
         let provider = ring::default_provider();
-        let builder = hyper_rustls::HttpsConnectorBuilder::new();
-        let builder = match env::var_os(AUTHORITIES) {
-            Some(file) => builder.with_tls_config(trusting(&file, provider).map_err(|error| {
-                failed(format!("{AUTHORITIES}={}: {error}", file.display()).into())
-            })?),
-            None => {
-                let builder = builder.with_provider_and_webpki_roots(provider);
-                builder.map_err(|error| failed(error.into()))?
-            }
-        };
-        let mut connector = HttpConnector::new();
-        connector.enforce_http(false);
-        connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let builder = builder.https_or_http().enable_http1();
-        let connector = builder.wrap_connector(connector);
-        let client = Client::builder(TokioExecutor::new()).build(connector);
-        Ok(HttpClient::new(HttpsClient(client)))
+        // An error means that the process has one already.
+        let _ = provider.install_default();
+        let direct = reqwest::Client::builder()
+            .no_proxy()
+            .tls_certs_only([])
+            .connect_timeout(ROLE_CONNECT_TIMEOUT)
+            .timeout(ROLE_TIMEOUT);
+        let direct = direct.build().map_err(|error| {
+            let (store, source) = ("HTTP", error.into());
+            object_store::Error::Generic { store, source }
+        })?;
+        Ok(HttpClient::new(HttpsClient {
+            usual: ReqwestConnector::default().connect(options)?,
+            direct: HttpClient::new(direct),
+            has_responded: AtomicBool::new(false),
+        }))
     }
 }
 
-fn failed(source: Box<dyn Error + Send + Sync>) -> object_store::Error {
-    let store = "TLS";
-    object_store::Error::Generic { store, source }
+/// Adds the authorities to the options: those of `AWS_CA_BUNDLE` alone, or else the public ones besides those of the system
+/// and of `SSL_CERT_FILE`. The public ones are part of the program, because the image has no files.
+pub(super) fn trusting(
+    options: ClientOptions,
+    variables: &Variables,
+) -> Result<ClientOptions, String> {
+    let bundle = variables.get(AUTHORITIES)?;
+    let authorities = match bundle {
+        Some(file) => authorities_in(file).map_err(|error| {
+            format!("{AUTHORITIES}={file}: {error}; name a PEM file with authorities")
+        })?,
+        None => {
+            // It is set for all programs of a machine, which ignore a missing file as well.
+            let file = variables.get("SSL_CERT_FILE").unwrap_or_default();
+            let further = file.and_then(|file| authorities_in(file).ok());
+            let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned();
+            public.chain(further.unwrap_or_default()).collect()
+        }
+    };
+    let options = options.with_no_system_certificates(bundle.is_some());
+    let certificates = authorities
+        .iter()
+        .flat_map(|der| Certificate::from_der(der));
+    Ok(certificates.fold(options, ClientOptions::with_root_certificate))
 }
 
-/// Returns the settings for servers with a certificate of an authority in a file.
-fn trusting(
-    file: &OsStr,
-    provider: CryptoProvider,
-) -> Result<ClientConfig, Box<dyn Error + Send + Sync>> {
-    let mut authorities = RootCertStore::empty();
+fn authorities_in(file: &str) -> Result<Vec<CertificateDer<'static>>, Box<dyn Error>> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_file_iter(file)?.collect();
+    let mut certificates = certificates?;
     // Bundles of operating systems contain old ones that cannot be used.
-    authorities.add_parsable_certificates(certificates?);
-    if authorities.is_empty() {
-        return Err("it contains no certificate".into());
+    certificates.retain(|der| RootCertStore::empty().add(der.clone()).is_ok());
+    match certificates.is_empty() {
+        true => Err("it contains no certificate".into()),
+        false => Ok(certificates),
     }
-    let config = ClientConfig::builder_with_provider(Arc::new(provider))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(authorities);
-    Ok(config.with_no_client_auth())
+}
+
+/// Returns true for the hosts at which machines and pods of a cloud receive the credentials of their role.
+fn is_role_service(host: &str) -> bool {
+    let is_link_local = |address: std::net::Ipv4Addr| address.is_link_local();
+    host.parse().is_ok_and(is_link_local) || host.starts_with("[fd00:ec2:")
+}
+
+/// Returns an error that `object_store` does not repeat.
+fn last_error(cause: String) -> HttpError {
+    HttpError::new(HttpErrorKind::Unknown, io::Error::other(cause))
+}
+
+/// Returns the innermost cause of an error, which its own text omits.
+fn cause(error: &HttpError) -> String {
+    match error.kind() {
+        HttpErrorKind::Timeout => {
+            "timed out; check the address, or raise AWS_TIMEOUT or AWS_CONNECT_TIMEOUT".to_owned()
+        }
+        _ => explain(error).replace("trusted_ca_file", AUTHORITIES),
+    }
 }
 
 #[async_trait]
 impl HttpService for HttpsClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let exchange = async {
-            let response = self.0.request(request).await.map_err(|error| {
-                let kind = match error.is_connect() {
-                    true => HttpErrorKind::Connect,
-                    false => HttpErrorKind::Request,
-                };
-                HttpError::new(kind, io::Error::other(explain(&error)))
-            })?;
-            let (head, body) = response.into_parts();
-            let body = body.collect().await;
-            let body = body.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error))?;
-            Ok(HttpResponse::from_parts(head, body.to_bytes().into()))
+        let client = match request.uri().host().is_some_and(is_role_service) {
+            true => &self.direct,
+            false => &self.usual,
         };
-        let late = |late| HttpError::new(HttpErrorKind::Timeout, late);
-        timeout(REQUEST_TIMEOUT, exchange).await.map_err(late)?
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            match client.execute(request.clone()).await {
+                // The only error of a server that waiting does not cure.
+                Ok(response) if response.status() == StatusCode::NOT_IMPLEMENTED => {
+                    let cause = "the store does not implement this request (501)";
+                    return Err(last_error(cause.to_owned()));
+                }
+                Ok(response) => {
+                    self.has_responded.store(true, Ordering::Relaxed);
+                    return Ok(response);
+                }
+                Err(error) if self.has_responded.load(Ordering::Relaxed) => {
+                    let cause = io::Error::other(cause(&error));
+                    return Err(HttpError::new(error.kind(), cause));
+                }
+                Err(error)
+                    if attempts == FIRST_ATTEMPTS || error.kind() == HttpErrorKind::Timeout =>
+                {
+                    return Err(last_error(cause(&error)));
+                }
+                Err(_) => sleep(FIRST_PAUSE).await,
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_services_for_roles_bypass_a_proxy() {
+        let direct = ["169.254.0.1", "[fd00:ec2::1]"];
+        assert!(direct.into_iter().all(is_role_service));
+        let usual = ["169.254.example", "127.0.0.1", "s3.example", "[::1]"];
+        assert!(!usual.into_iter().any(is_role_service));
     }
 }

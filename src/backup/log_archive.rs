@@ -1,37 +1,14 @@
-//! The archived log of a backup, by which every later moment can be restored.
+//! Adding to the archived log of a backup, by which every later moment can be restored.
 //!
-//! Its segments lie beside the parts of the backup. Two leaders may archive the same entries for a moment, so segments can
-//! overlap.
-
-use std::collections::VecDeque;
+//! Its segments lie beside the parts of the backup. Two nodes may archive the same entries, so segments can overlap.
 
 use super::{
-    BackupError, BackupStore,
+    BackupError, BackupStore, LogMark,
+    contain::blocking,
     log_segment::{LogSegment, SegmentName},
+    names::LOG_MARK,
 };
-use crate::{
-    env::run_blocking,
-    types::{LogPosition, Revision},
-};
-
-/// Reads the archived log of a backup in order.
-pub struct ArchivedLog<'a> {
-    store: &'a BackupStore,
-    backup: &'a str,
-    segments: VecDeque<SegmentName>,
-    last: LogPosition,
-}
-
-/// A moment to which a cluster is restored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestorePoint {
-    /// Immediately after this revision was written.
-    Revision(Revision),
-    /// A time in milliseconds since 1970. Later writes are left out.
-    Time(u64),
-    /// The end of the archived log.
-    Latest,
-}
+use crate::types::LogPosition;
 
 impl BackupStore {
     /// Adds entries to the log of a backup. Returns the position of the last one.
@@ -41,56 +18,90 @@ impl BackupStore {
         segment: LogSegment,
     ) -> Result<LogPosition, BackupError> {
         let name = segment.name();
-        let encoded = run_blocking(move || segment.encode()).await;
-        let encoded = encoded.ok_or(BackupError::Stopped)?;
+        let encoded = blocking(move || segment.encode()).await?;
         self.put(backup, &name.to_string(), encoded.into()).await?;
         Ok(name.end())
     }
 
-    /// Returns the position after which the log of a backup at `at` continues. If it has none yet, the entries after `at` are
-    /// copied from the log of the backup `before`.
+    /// Returns the position after which the log of a backup at `at` continues. The entries that the log of the backup `before`
+    /// has beyond it are copied first.
     pub async fn continue_log(
         &self,
         backup: &str,
         at: LogPosition,
         before: Option<&str>,
     ) -> Result<LogPosition, BackupError> {
-        let mut segments = self.segments(backup).await?;
-        if let Some(before) = before.filter(|_| segments.is_empty()) {
-            segments = self.segments(before).await?;
-            segments.retain(|segment| segment.last > at.index);
-            for segment in &segments {
+        Ok(self.resume_log(backup, at, before).await?.at)
+    }
+
+    /// Does the same, and returns the mark that the log deserves.
+    pub(crate) async fn resume_log(
+        &self,
+        backup: &str,
+        at: LogPosition,
+        before: Option<&str>,
+    ) -> Result<LogMark, BackupError> {
+        let (segments, mut proofs) = self.segments_and_proofs(backup).await?;
+        let mut mark = LogMark {
+            at: end(&segments, at),
+            ..LogMark::default()
+        };
+        if let Some(before) = before {
+            let (segments, further) = self.segments_and_proofs(before).await?;
+            for segment in segments {
                 let name = &segment.to_string()[..];
-                if !self.copy((before, name), (backup, name)).await {
-                    // The log behind the hole is of no use.
-                    return Ok(end(&self.segments(backup).await?, at));
+                if segment.continues(mark.at) && self.copy((before, name), (backup, name)).await {
+                    mark.at = segment.end();
                 }
             }
+            proofs.extend(further);
         }
-        Ok(end(&segments, at))
+        proofs.into_iter().for_each(|proof| mark.absorb(proof));
+        Ok(mark)
     }
 
-    /// Returns the time until which the log of a backup reaches, in milliseconds since 1970; `None` if it has none.
-    pub async fn log_time_ms(&self, backup: &str) -> Result<Option<u64>, BackupError> {
-        let segments = self.segments(backup).await?;
-        Ok(segments.iter().map(|segment| segment.time_ms).max())
-    }
-
-    /// Reads the log of a backup at `at`.
-    pub async fn log<'a>(
-        &'a self,
-        backup: &'a str,
+    /// Copies the entries that the log of the backup `before` has beyond that of a backup at `at`, with their mark.
+    pub(super) async fn take_over_log(
+        &self,
+        backup: &str,
         at: LogPosition,
-    ) -> Result<ArchivedLog<'a>, BackupError> {
-        Ok(ArchivedLog {
-            store: self,
-            backup,
-            segments: self.segments(backup).await?.into(),
-            last: at,
-        })
+        before: &str,
+    ) -> Result<(), BackupError> {
+        let mark = self.resume_log(backup, at, Some(before)).await?;
+        match mark.at == at {
+            true => Ok(()),
+            false => self.advance_mark(backup, mark).await,
+        }
     }
 
-    async fn segments(&self, backup: &str) -> Result<Vec<SegmentName>, BackupError> {
+    /// Deletes the log of a backup if the backup is gone. Whoever has added to a log calls this afterwards: a node that deleted
+    /// the backup meanwhile may have missed the new files.
+    pub(crate) async fn remove_orphaned_log(&self, backup: &str) -> Result<(), BackupError> {
+        match self.manifest(backup).await {
+            Err(BackupError::Incomplete(_)) => {}
+            manifest => return manifest.map(drop),
+        }
+        for segment in self.segments(backup).await? {
+            self.delete(backup, &segment.to_string()).await?;
+        }
+        self.delete(backup, LOG_MARK).await?;
+        self.remove_empty_folder(backup).await
+    }
+
+    /// Returns the segments of a backup's log, and the marks that it has reached.
+    pub(super) async fn segments_and_proofs(
+        &self,
+        backup: &str,
+    ) -> Result<(Vec<SegmentName>, Vec<LogMark>), BackupError> {
+        // The mark first: it is written after its segments.
+        let mark = self.valid_mark(backup).await?;
+        let segments = self.segments(backup).await?;
+        let proofs = proofs(mark, &segments);
+        Ok((segments, proofs))
+    }
+
+    /// Returns the segments of a backup's log, in order.
+    pub(super) async fn segments(&self, backup: &str) -> Result<Vec<SegmentName>, BackupError> {
         let files = self.files(backup).await?;
         let names = files.iter().filter_map(|name| SegmentName::parse(name));
         let mut segments: Vec<SegmentName> = names.collect();
@@ -99,48 +110,27 @@ impl BackupStore {
     }
 }
 
-/// Returns the position up to which segments continue a log without a hole.
-fn end(segments: &[SegmentName], at: LogPosition) -> LogPosition {
-    segments.iter().fold(at, |end, segment| {
-        match segment.after <= end.index && segment.last > end.index {
-            true => segment.end(),
-            false => end,
-        }
-    })
+/// Returns the marks that a log has reached. One without a stored mark counts as complete until each of its segments.
+pub(super) fn proofs(stored: Option<LogMark>, segments: &[SegmentName]) -> Vec<LogMark> {
+    let implied = |segment: &SegmentName| LogMark {
+        at: segment.end(),
+        time_ms: segment.time_ms,
+        clocks: None,
+    };
+    match stored {
+        Some(mark) => vec![mark],
+        None => segments.iter().map(implied).collect(),
+    }
 }
 
-impl ArchivedLog<'_> {
-    /// Returns the next entries, or `None` after the last ones. Errors: a segment is damaged or missing.
-    pub async fn next(&mut self) -> Result<Option<LogSegment>, BackupError> {
-        while let Some(name) = self.segments.pop_front() {
-            if name.last <= self.last.index {
-                continue;
-            }
-            let file = name.to_string();
-            let damaged =
-                |what: &dyn ToString| self.store.damaged(self.backup, &file, what.to_string());
-            if name.after > self.last.index {
-                return Err(damaged(&"the log before it is missing"));
-            }
-            let stored = self.store.get(self.backup, &file).await?;
-            let decoded = run_blocking(move || LogSegment::decode(&stored)).await;
-            let decoded = decoded.ok_or(BackupError::Stopped)?;
-            let mut segment = decoded.map_err(|error| damaged(&error))?;
-            segment
-                .skip_to(self.last)
-                .map_err(|error| damaged(&error.what))?;
-            if segment.last() != name.end() {
-                return Err(damaged(&"its name does not fit"));
-            }
-            self.last = segment.last();
-            return Ok(Some(segment));
-        }
-        Ok(None)
-    }
-
-    /// Returns the error about the last segment that was read.
-    pub(super) fn invalid(&self, what: impl ToString) -> BackupError {
-        let file = format!("the log up to entry {}", self.last.index);
-        self.store.damaged(self.backup, &file, what)
-    }
+/// Returns the position up to which segments continue a log without a hole.
+pub(super) fn end<'a>(
+    segments: impl IntoIterator<Item = &'a SegmentName>,
+    at: LogPosition,
+) -> LogPosition {
+    let segments = segments.into_iter();
+    segments.fold(at, |end, segment| match segment.continues(end) {
+        true => segment.end(),
+        false => end,
+    })
 }

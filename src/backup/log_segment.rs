@@ -70,6 +70,12 @@ impl SegmentName {
         })
     }
 
+    /// Returns true if the segment has the entry after a position. An earlier term is another history: that before a forced
+    /// new cluster.
+    pub fn continues(&self, at: LogPosition) -> bool {
+        self.after <= at.index && self.last > at.index && self.term >= at.term
+    }
+
     /// Returns the position of the last entry.
     pub fn end(&self) -> LogPosition {
         LogPosition {

@@ -7,10 +7,13 @@ use std::time::SystemTime;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use crate::{cluster::Members, machine::SnapshotSummary};
+use crate::{cluster::Members, machine::SnapshotSummary, types::NodeId};
 
-/// The format that is written, and the only one that is read.
-pub(super) const FORMAT: u32 = 1;
+/// The format of the backup of a cluster.
+const FORMAT: u32 = 1;
+
+/// The format of the backup of a survivor, which adds the field `survivor`. Release 0.2 refuses it.
+const SURVIVOR_FORMAT: u32 = 2;
 
 /// The description of a complete backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +28,9 @@ pub struct BackupManifest {
     pub contents: SnapshotSummary,
     /// True if the cluster has computed the same checksum of all keys. It cannot if the revision was compacted meanwhile.
     pub confirmed: bool,
+    /// The node from whose data directory the backup was read, without a cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    survivor: Option<u64>,
     /// The size of the snapshot in bytes.
     pub bytes: u64,
     /// The size of the parts in bytes, compressed.
@@ -55,14 +61,16 @@ impl BackupManifest {
         time: String,
         contents: SnapshotSummary,
         confirmed: bool,
+        survivor: Option<NodeId>,
         parts: Vec<BackupPart>,
     ) -> BackupManifest {
         BackupManifest {
-            format: FORMAT,
+            format: survivor.map_or(FORMAT, |_| SURVIVOR_FORMAT),
             cluster: format!("{cluster:x}"),
             time,
             contents,
             confirmed,
+            survivor: survivor.map(|node| node.0),
             bytes: parts.iter().map(|part| part.bytes).sum(),
             stored_bytes: parts.iter().map(|part| part.stored_bytes).sum(),
             unchanged_bytes: 0,
@@ -75,6 +83,12 @@ impl BackupManifest {
     pub fn is_of(&self, members: &Members) -> bool {
         let known = &self.contents.data_dir_ids;
         members.data_dir_ids().any(|id| known.contains(&id))
+    }
+
+    /// Returns the node from whose data directory the backup was read, if no cluster has sent it. Such a backup may lack the
+    /// last acknowledged writes, and contain some that were never acknowledged.
+    pub fn survivor(&self) -> Option<NodeId> {
+        self.survivor.map(NodeId)
     }
 
     /// The time at which the backup began, in milliseconds since 1970.
@@ -102,9 +116,9 @@ impl BackupManifest {
         }
         let invalid = |error: serde_json::Error| error.to_string();
         let Format { format } = serde_json::from_slice(text).map_err(invalid)?;
-        if format != FORMAT {
+        if format != FORMAT && format != SURVIVOR_FORMAT {
             return Err(format!(
-                "it has the format {format}, and this release reads {FORMAT}"
+                "it has the format {format}, and this release reads {FORMAT} and {SURVIVOR_FORMAT}"
             ));
         }
         let manifest: BackupManifest = serde_json::from_slice(text).map_err(invalid)?;

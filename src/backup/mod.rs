@@ -1,10 +1,12 @@
 //! Backups in a directory or an object store.
 //!
 //! ```text
-//! PLACE/2026-12-23T074844.120Z/part-00000     a part of the snapshot's stream, compressed
+//! PLACE/2026-12-23T074844.120Z/owner.json      the ids of the cluster; written first, deleted last
+//!                              part-00000      a part of the snapshot's stream, compressed
 //!                              part-00001
-//!                              manifest.json  what the backup contains, and the checksum of each part; written last
-//!                              log-…          segments of the log after the backup
+//!                              manifest.json   what the backup contains, and the checksum of each part; written last
+//!                              log-…           segments of the log after the backup
+//!                              archived-until  the position and the time up to which that log is complete
 //! ```
 //!
 //! A backup is a snapshot as nodes send it to each other ([`machine::Snapshot`](crate::machine::Snapshot)): all keys with
@@ -16,6 +18,15 @@
 //! A [`BackupWriter`] receives the stream from a node's gRPC service, or from the node itself (`service/backups`). It
 //! checks every version on the way ([`SnapshotAudit`](crate::machine::SnapshotAudit)). At the end it compares the checksum
 //! of all keys with the one that the cluster computes for the same revision by reading its store.
+//!
+//! Without a majority nothing can be confirmed. The data directory of a [`survivor`] can then be saved, with a label in its
+//! manifest and in its name. The name hides it from release 0.2, which would delete a manifest that it cannot read.
+//!
+//! # Several clusters at a place
+//!
+//! A cluster that starts on empty disks has the settings of its predecessor, and so its place. The [`catalog`] groups backups by
+//! the ids of data directories. Pruning, the schedule and the archive see only their own group. A restore never guesses between
+//! groups. Within a group the log position orders backups, because clocks can be wrong.
 //!
 //! # Unchanged data
 //!
@@ -38,43 +49,70 @@
 //! The leader adds what the cluster applies to the latest backup, every few seconds (`service/log_archiver`). A restore
 //! applies these entries to the snapshot, as a replica does, up to the wanted moment. Since replicas are deterministic, this
 //! leads to the state that the cluster had; hashes in the segments prove it. When a later backup appears, the entries after it
-//! are copied to it.
+//! are copied to it. Until then a restore reads them from the earlier backup. A node that stops archives what it has applied.
+//!
+//! A restore up to a time needs a proof that no write before it is missing ([`log_reader`]). The archiver provides it by a
+//! [mark](log_mark), which it rewrites also without writes.
+//!
+//! # Faults
+//!
+//! No fault of a backup stops a server. Settings are checked at their first use ([`bucket`]), an overloaded store is waited for
+//! ([`https`]), and panics become errors ([`contain`]).
 //!
 //! # Invariants
 //!
 //! * A backup without a manifest is incomplete, and never read.
 //! * No byte of a backup is trusted. Damage is an error that names the file.
-//! * A backup is deleted manifest first, and only after a later one was verified.
+//! * A backup is deleted manifest first, and only after a later one of the same cluster was verified.
+//! * Only files with our [`names`] are deleted, and only if a manifest or an owner file names this cluster.
+//! * A restore reaches the wanted moment, or fails.
+//! * Only the owner can read a backup in a [`directory`].
 //! * The parts of a backup are in memory one at a time.
 //!
 //! # Left out
 //!
+//! * Panics in the tasks that the HTTP client starts for its connections. They see no settings, and abort as any other.
 //! * Encryption: object stores encrypt, and so do file systems.
 
+mod bucket;
+mod catalog;
+mod contain;
 mod cut;
+mod directory;
 mod error;
 mod explain;
 mod https;
 mod log_archive;
+mod log_mark;
+mod log_reader;
 mod log_segment;
 mod manifest;
+mod names;
 mod prune;
 mod reader;
 mod restore;
 mod sent_snapshot;
 mod store;
+mod survivor;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod tests_of_log;
+#[cfg(test)]
+mod tests_of_places;
 mod writer;
 
+pub(crate) use catalog::{BackupCatalog, CompleteBackup, DefaultBackup, ManifestCache};
+pub(crate) use contain::{contained, is_panic_contained};
 pub use error::BackupError;
-pub use log_archive::{ArchivedLog, RestorePoint};
+pub(crate) use log_mark::{LeaderClocks, LogMark};
+pub use log_reader::{ArchivedLog, RestorePoint};
 pub use log_segment::LogSegment;
 pub use manifest::BackupManifest;
+pub(crate) use names::time_text;
 pub use reader::BackupReader;
 pub use restore::{RestoreOptions, RestoreResult, restore};
 pub use sent_snapshot::SentSnapshot;
 pub use store::{BackupStore, StoredBackup};
+pub(crate) use survivor::save_survivor;
 pub use writer::{BackupWriter, UnconfirmedBackup};

@@ -1,43 +1,115 @@
-//! Deleting old backups.
+//! Deleting old backups. A backup is deleted only if its manifest, or else its owner file, proves that this cluster wrote it.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
+
+use serde::{Deserialize, Serialize};
 
 use super::{
-    BackupError, BackupStore,
-    store::{MANIFEST, name_at},
+    BackupCatalog, BackupError, BackupStore,
+    names::{MANIFEST, OWNER, is_own_file, name_at},
 };
 
 /// An interrupted backup is deleted after this time. Until then it may be in progress.
 const INCOMPLETE_AGE: Duration = Duration::from_secs(24 * 3_600);
 
+/// The content of the owner file.
+#[derive(Default, Serialize, Deserialize)]
+struct BackupOwner {
+    /// The ids of the data directories of the cluster, as in a manifest.
+    data_dir_ids: BTreeSet<u64>,
+}
+
 impl BackupStore {
     /// Deletes all but the `keep` latest backups up to `verified`, which the caller has just verified, and interrupted
-    /// ones that began a day before. Returns the number of deleted backups.
+    /// ones that began a day before. Only those of the same cluster are counted and deleted, and none of a survivor. Returns
+    /// the number of deleted backups.
     pub async fn prune(&self, verified: &str, keep: usize) -> Result<usize, BackupError> {
         let manifest = self.manifest(verified).await?;
-        let day_ms = INCOMPLETE_AGE.as_millis() as u64;
-        let abandoned = name_at(manifest.time_ms().saturating_sub(day_ms)).0;
-        let backups = self.list().await?;
-        let (complete, others): (Vec<_>, Vec<_>) = backups
-            .into_iter()
-            .filter(|backup| *backup.name <= *verified)
-            .partition(|backup| backup.manifest.is_ok());
-        let old = complete.iter().rev().skip(keep.max(1));
-        let others = others.iter().filter(|backup| backup.name < abandoned);
-        let mut deleted = 0;
-        for backup in old.chain(others) {
+        if manifest.survivor().is_some() {
+            return Ok(0);
+        }
+        let (at, ids) = (manifest.contents.at, &manifest.contents.data_dir_ids);
+        let catalog = BackupCatalog::read(self).await?;
+        let mut earlier = catalog.series(ids);
+        earlier.retain(|backup| {
+            // After a forced new cluster, an earlier term can have entries that this one has lost.
+            (backup.at(), &backup.name[..]) < (at, verified)
+                && backup.at().index <= at.index
+                // Otherwise it is a copy that somebody has made.
+                && backup.name == name_at(backup.manifest.time_ms())
+        });
+        let old = &earlier[..earlier.len().saturating_sub(keep.max(1) - 1)];
+        if let Some(before) = old.last().filter(|_| old.len() == earlier.len()) {
+            // Its log may reach beyond the only backup that remains.
+            self.take_over_log(verified, at, &before.name).await?;
+        }
+        // The oldest first: the later ones connect its ids with those of today.
+        for backup in old {
+            if self.owner(&backup.name).await?.is_empty() {
+                // It lets an interrupted deletion continue. A full disk must not prevent the deletion.
+                let _ = self.put_owner(&backup.name, backup.ids().clone()).await;
+            }
             self.remove(&backup.name).await?;
-            deleted += 1;
+        }
+        let abandoned = self.remove_abandoned(&catalog, ids, manifest.time_ms());
+        Ok(old.len() + abandoned.await?)
+    }
+
+    /// Deletes the backups that the cluster began long before `now_ms` and has not completed. Returns their number.
+    async fn remove_abandoned(
+        &self,
+        catalog: &BackupCatalog,
+        ids: &BTreeSet<u64>,
+        now_ms: u64,
+    ) -> Result<usize, BackupError> {
+        let (ids, now) = (catalog.lineage(ids), name_at(now_ms));
+        let long_ago = name_at(now_ms.saturating_sub(INCOMPLETE_AGE.as_millis() as u64));
+        let mut deleted = 0;
+        for (name, error) in &catalog.unusable {
+            if !matches!(error, BackupError::Incomplete(_)) || *name > now {
+                continue;
+            }
+            if *name < long_ago && !self.owner(name).await?.is_disjoint(&ids) {
+                self.remove(name).await?;
+                deleted += 1;
+            }
+            // Release 0.2 leaves the folders of deleted backups.
+            self.remove_empty_folder(name).await?;
         }
         Ok(deleted)
     }
 
-    /// Deletes a backup. The manifest is the first to go, so that an interruption leaves nothing that looks complete.
+    /// Deletes a backup. The manifest is the first to go, so that an interruption leaves nothing that looks complete. Files that
+    /// others have put into its folder stay.
     pub async fn remove(&self, name: &str) -> Result<(), BackupError> {
         self.delete(name, MANIFEST).await?;
         for file in self.files(name).await? {
-            self.delete(name, &file).await?;
+            if file != OWNER && is_own_file(&file) {
+                self.delete(name, &file).await?;
+            }
         }
-        Ok(())
+        self.delete(name, OWNER).await?;
+        self.remove_empty_folder(name).await
+    }
+
+    /// Records the cluster that writes a backup.
+    pub(super) async fn put_owner(
+        &self,
+        backup: &str,
+        data_dir_ids: BTreeSet<u64>,
+    ) -> Result<(), BackupError> {
+        let text = serde_json::to_string(&BackupOwner { data_dir_ids });
+        let text = text.expect("it consists of numbers");
+        self.put(backup, OWNER, text.into()).await
+    }
+
+    /// Returns the ids of the cluster that began a backup; none if that is unknown.
+    async fn owner(&self, backup: &str) -> Result<BTreeSet<u64>, BackupError> {
+        let text = match self.get(backup, OWNER).await {
+            Err(error) if self.concerns_one_file(&error) => return Ok(BTreeSet::new()),
+            text => text?,
+        };
+        let owner: BackupOwner = serde_json::from_slice(&text).unwrap_or_default();
+        Ok(owner.data_dir_ids)
     }
 }

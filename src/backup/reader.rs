@@ -5,13 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    ArchivedLog, BackupError, BackupManifest, BackupStore, RestorePoint, SentSnapshot,
+    ArchivedLog, BackupCatalog, BackupError, BackupManifest, BackupStore, RestorePoint,
+    SentSnapshot,
+    contain::blocking,
     cut::PartSizes,
     manifest::sha256,
-    store::{MANIFEST, part_name},
+    names::{MANIFEST, part_name},
 };
 use crate::{
-    env::{File, run_blocking, task::yield_now},
+    env::{File, task::yield_now},
     machine::{MachineError, SnapshotAudit, SnapshotSummary},
 };
 
@@ -69,8 +71,9 @@ impl<'a> BackupReader<'a> {
         }
     }
 
-    /// Returns the archived log after the backup. Errors: there is none, or the backup is later than `until`.
-    pub(super) async fn log_until(
+    /// Returns the archived log after the backup. Errors: there is none, the backup is later than `until`, or the log does not
+    /// reach it.
+    pub(crate) async fn log_until(
         &self,
         until: RestorePoint,
     ) -> Result<ArchivedLog<'a>, BackupError> {
@@ -83,10 +86,13 @@ impl<'a> BackupReader<'a> {
             } => (*store, *name, *manifest),
             BackupSource::File { .. } => return Err(BackupError::NoLog(self.file.clone())),
         };
-        match until.includes(manifest) {
-            true => store.log(name, manifest.contents.at).await,
-            false => Err(BackupError::Later(format!("{}/{name}", store.place()))),
+        if !until.includes(manifest) {
+            return Err(BackupError::Later(format!("{}/{name}", store.place())));
         }
+        let catalog = BackupCatalog::read(store).await?;
+        let log = store.whole_log(name, manifest, &catalog).await?;
+        log.check_reaches(until).await?;
+        Ok(log)
     }
 
     /// Returns the number of bytes that were read, as stored.
@@ -116,12 +122,12 @@ impl<'a> BackupReader<'a> {
                 let stored = store.get(name, &file).await?;
                 self.read_bytes += stored.len() as u64;
                 let expected = part.clone();
-                let read = run_blocking(move || {
+                let read = blocking(move || {
                     let bytes = usize::try_from(expected.bytes).unwrap_or(usize::MAX);
                     let part = zstd::bulk::decompress(&stored, bytes.min(PartSizes::USUAL.max));
                     part.ok().filter(|part| sha256(part) == expected.sha256)
                 });
-                let read = read.await.ok_or(BackupError::Stopped)?;
+                let read = read.await?;
                 let wrong = || store.damaged(name, &file, "its checksum does not fit");
                 self.rest = read.ok_or_else(wrong)?.into();
                 self.file = file;

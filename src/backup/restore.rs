@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{BackupError, BackupManifest, BackupReader, RestorePoint, log_archive::ArchivedLog};
+use super::{ArchivedLog, BackupError, BackupManifest, BackupReader, RestorePoint};
 use crate::{
     env::Disk,
     machine::RestoredState,

@@ -6,9 +6,13 @@ use bytes::Bytes;
 use object_store::{ObjectStore, memory::InMemory, path::Path};
 use ring::digest::{SHA256, digest};
 
-use super::{cut::PartSizes, store::MANIFEST, *};
+use super::{
+    cut::PartSizes,
+    names::{MANIFEST, OWNER},
+    *,
+};
 use crate::{
-    cluster::Members,
+    cluster::{Member, Members},
     config::{HistoryLimit, Limits},
     env::{Clock, Disk, MemDisk, task::block_on},
     machine::{
@@ -50,6 +54,16 @@ fn config(node: u64) -> NodeConfig {
 
 /// Returns a state machine with [`KEYS`] keys, of which the first `changed` were written once more.
 pub(super) async fn machine(changed: u64) -> Machine {
+    machine_of(&[11, 12, 13], changed).await
+}
+
+/// Does the same for a cluster whose data directories have these ids.
+pub(super) async fn machine_of(ids: &[u64], changed: u64) -> Machine {
+    let members = (1..).zip(ids).map(|(node, id)| Member {
+        data_dir_id: *id,
+        ..Member::new(NodeId(node))
+    });
+    let members = Members::founding(members);
     let disk: Arc<dyn Disk> = Arc::new(MemDisk::new());
     let limits = Limits::test_min();
     let import = StateImport::begin(disk.clone(), "source", &limits, 1).await;
@@ -79,7 +93,7 @@ pub(super) async fn machine(changed: u64) -> Machine {
         remaining_s: 0,
     };
     import.add_lease(5, lease).unwrap();
-    import.finish(&founders(), b"digest").await.unwrap();
+    import.finish(&members, b"digest").await.unwrap();
     Machine::open(disk, "source", &limits).await.unwrap()
 }
 
@@ -208,7 +222,8 @@ fn damage_of_any_file_is_an_error_that_names_it() {
     block_on(async {
         let (_, store) = store();
         let (name, _) = save(&machine(0).await, &store).await;
-        for file in store.files(&name).await.unwrap() {
+        let files = store.files(&name).await.unwrap();
+        for file in files.into_iter().filter(|file| file != OWNER) {
             let good = store.get(&name, &file).await.unwrap();
             let mut flipped = good.to_vec();
             flipped[good.len() / 2] ^= 1;
@@ -263,6 +278,7 @@ fn old_and_abandoned_backups_are_deleted_after_a_later_one() {
         let (objects, store) = store();
         let source = machine(0).await;
         let abandoned = "2020-01-01T000000.000Z";
+        store.put_owner(abandoned, [11].into()).await.unwrap();
         store
             .put(abandoned, "part-00000", Bytes::from_static(b"x"))
             .await

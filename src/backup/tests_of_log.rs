@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::{
+    names::LOG_MARK,
     tests::{hash, machine, restore_with, save, store},
     *,
 };
@@ -19,7 +20,7 @@ use crate::{
 const ENTRIES: u64 = 10;
 
 /// Applies puts, and archives them in a segment. The time of the entry that leads to the revision R is R seconds after `since_ms`.
-async fn write(
+pub(super) async fn write(
     machine: &mut Machine,
     store: &BackupStore,
     backup: &str,
@@ -112,7 +113,7 @@ fn every_moment_after_a_backup_can_be_restored() {
             let expected = (revision, hash(&source, revision).await);
             let found = restored(&store, &backup, RestorePoint::Revision(revision)).await;
             assert_eq!(found.unwrap(), expected);
-            let time_ms = since_ms + revision * 1_000 + 999;
+            let time_ms = since_ms + revision * 1_000 + 299;
             let found = restored(&store, &backup, RestorePoint::Time(time_ms)).await;
             assert_eq!(found.unwrap(), expected, "at its time");
         }
@@ -212,5 +213,136 @@ fn a_wrong_or_missing_segment_is_an_error() {
         restored(&store, &backup, RestorePoint::Latest)
             .await
             .unwrap();
+    });
+}
+
+async fn mark(store: &BackupStore, backup: &str, at: LogPosition, time_ms: u64) {
+    let clocks = None;
+    let mark = LogMark {
+        at,
+        time_ms,
+        clocks,
+    };
+    store.advance_mark(backup, mark).await.unwrap();
+}
+
+#[test]
+fn a_time_is_restored_only_with_a_proof_that_no_write_is_missing() {
+    block_on(async {
+        let (mut source, (_, store)) = (machine(0).await, store());
+        let backup = save(&source, &store).await;
+        let since_ms = backup.1.time_ms();
+        let ends_at = async |last_ms: u64| {
+            restored(&store, &backup, RestorePoint::Time(last_ms))
+                .await
+                .unwrap();
+            let beyond = restored(&store, &backup, RestorePoint::Time(last_ms + 1)).await;
+            let error = beyond.unwrap_err().to_string();
+            let remedy = format!("`--until {}`, the last time", time_text(last_ms));
+            assert!(
+                error.contains(&remedy) && error.contains("--until latest"),
+                "{error}"
+            );
+        };
+        ends_at(since_ms).await;
+        // Release 0.2 writes no mark.
+        let segment = write(&mut source, &store, &backup.0, since_ms).await;
+        ends_at(segment.time_ms).await;
+        // With a mark that lags, the last entry counts.
+        mark(&store, &backup.0, backup.1.contents.at, since_ms).await;
+        ends_at(since_ms + source.revision() * 1_000 - 1).await;
+        let idle_ms = segment.time_ms + 60_000;
+        mark(&store, &backup.0, source.applied(), idle_ms).await;
+        mark(&store, &backup.0, backup.1.contents.at, since_ms).await;
+        ends_at(idle_ms).await;
+        assert_eq!(store.log_time_ms(&backup.0).await.unwrap(), Some(idle_ms));
+    });
+}
+
+#[test]
+fn a_later_backup_proves_a_time_only_if_the_log_reaches_it() {
+    block_on(async {
+        let (mut source, (_, store)) = (machine(0).await, store());
+        let backup = save(&source, &store).await;
+        let unchanged = RestorePoint::Time(save(&source, &store).await.1.time_ms() - 1);
+        let found = restored(&store, &backup, unchanged).await.unwrap();
+        assert_eq!(found.0, source.revision());
+        write(&mut source, &store, "elsewhere", 0).await;
+        let changed = RestorePoint::Time(save(&source, &store).await.1.time_ms() - 1);
+        let error = restored(&store, &backup, changed).await.unwrap_err();
+        assert!(matches!(error, BackupError::NotCovered { .. }), "{error}");
+    });
+}
+
+#[test]
+fn a_missing_last_segment_or_a_damaged_mark_is_an_error() {
+    block_on(async {
+        let (mut source, (_, store)) = (machine(0).await, store());
+        let backup = save(&source, &store).await;
+        write(&mut source, &store, &backup.0, 0).await;
+        let before = RestorePoint::Revision(source.revision());
+        let last = write(&mut source, &store, &backup.0, 0).await;
+        mark(&store, &backup.0, source.applied(), u64::MAX).await;
+        let file = last.name().to_string();
+        store.delete(&backup.0, &file).await.unwrap();
+        let later = RestorePoint::Time(backup.1.time_ms() + 1);
+        for until in [RestorePoint::Latest, later] {
+            let error = restored(&store, &backup, until).await.unwrap_err();
+            assert!(error.to_string().contains("the end of its log"), "{error}");
+        }
+        restored(&store, &backup, before).await.unwrap();
+        store
+            .put(&backup.0, LOG_MARK, "{}\n0".into())
+            .await
+            .unwrap();
+        let error = restored(&store, &backup, before).await.unwrap_err();
+        assert!(
+            error.to_string().contains("archived-until is damaged"),
+            "{error}"
+        );
+    });
+}
+
+#[test]
+fn the_log_that_an_earlier_backup_has_beyond_a_later_one_is_not_lost() {
+    block_on(async {
+        let (mut source, (_, store)) = (machine(0).await, store());
+        let (earlier, _) = save(&source, &store).await;
+        write(&mut source, &store, &earlier, 0).await;
+        let later = save(&source, &store).await;
+        write(&mut source, &store, &earlier, 0).await;
+        for deleted in [1, 0] {
+            let found = restored(&store, &later, RestorePoint::Latest).await;
+            assert_eq!(found.unwrap().0, source.revision());
+            assert_eq!(store.prune(&later.0, 1).await.unwrap(), deleted);
+        }
+        // The leader has not noticed the deletion.
+        write(&mut source, &store, &earlier, 0).await;
+        store.remove_orphaned_log(&earlier).await.unwrap();
+        assert_eq!(store.names().await.unwrap(), [later.0]);
+    });
+}
+
+#[test]
+fn writes_before_an_outage_keep_their_time() {
+    block_on(async {
+        let (mut source, (_, store)) = (machine(0).await, store());
+        let applied = write(&mut source, &store, "any", 0).await.applied;
+        let first = applied.entries[0].clone();
+        let clocks = Some(LeaderClocks {
+            term: first.at.term,
+            time_ms: 5_000,
+            log_time_ms: first.payload.log_time_ms() - 70,
+        });
+        let mark = LogMark {
+            clocks,
+            ..LogMark::default()
+        };
+        let segment = mark.segment(applied, source.applied().term, 3_600_000);
+        assert_eq!(segment.time_of(&first), Some(5_070));
+        assert_eq!(
+            (segment.last(), segment.applied.states.len()),
+            (first.at, 0)
+        );
     });
 }

@@ -6,14 +6,15 @@ use bytes::Bytes;
 
 use super::{
     BackupError, BackupManifest, BackupStore,
+    contain::blocking,
     cut::{Cutter, PartSizes},
     manifest::{BackupPart, sha256},
-    store::{MANIFEST, name_at, part_name},
+    names::{MANIFEST, SURVIVOR, name_at, part_name, time_text},
 };
 use crate::{
-    env::{Clock, run_blocking, task::yield_now},
+    env::{Clock, task::yield_now},
     machine::{SnapshotAudit, SnapshotSummary},
-    types::Revision,
+    types::{NodeId, Revision},
 };
 
 /// The level of compression. Higher ones take several times as long for a few percent.
@@ -24,6 +25,10 @@ pub struct BackupWriter<'a> {
     store: &'a BackupStore,
     name: String,
     time: String,
+    /// The node whose data directory is read, if no cluster sends the snapshot.
+    survivor: Option<NodeId>,
+    /// True until the owner file is written. The backup of a survivor gets none, so that it is never deleted.
+    lacks_owner: bool,
     /// The parts of the latest backup, by their checksums: its name, and the number and size of the part.
     known: BTreeMap<String, (String, usize, u64)>,
     audit: SnapshotAudit,
@@ -37,6 +42,7 @@ pub struct UnconfirmedBackup<'a> {
     store: &'a BackupStore,
     name: String,
     time: String,
+    survivor: Option<NodeId>,
     contents: SnapshotSummary,
     parts: Vec<BackupPart>,
     unchanged_bytes: u64,
@@ -58,6 +64,8 @@ impl<'a> BackupWriter<'a> {
         full: bool,
         sizes: PartSizes,
     ) -> Result<BackupWriter<'a>, BackupError> {
+        // Before any request, which may take minutes: the time must be that of the snapshot.
+        let time_ms = clock.wall_ms();
         let latest = match full {
             true => None,
             false => store.latest().await?,
@@ -66,11 +74,12 @@ impl<'a> BackupWriter<'a> {
             let parts = manifest.parts.into_iter().enumerate();
             parts.map(move |(at, part)| (part.sha256, (name.clone(), at, part.stored_bytes)))
         });
-        let (name, time) = name_at(clock.wall_ms());
         Ok(BackupWriter {
             store,
-            name,
-            time,
+            name: name_at(time_ms),
+            time: time_text(time_ms),
+            survivor: None,
+            lacks_owner: true,
             known: known.collect(),
             audit: SnapshotAudit::default(),
             cutter: Cutter::new(sizes),
@@ -79,9 +88,27 @@ impl<'a> BackupWriter<'a> {
         })
     }
 
+    /// Labels the backup as that of a survivor.
+    pub(super) fn of_survivor(mut self, node: NodeId) -> Self {
+        self.name.push_str(SURVIVOR);
+        (self.survivor, self.lacks_owner) = (Some(node), false);
+        self
+    }
+
+    /// Deletes what was written.
+    pub(crate) async fn abandon(self) -> Result<(), BackupError> {
+        self.store.remove(&self.name).await
+    }
+
     /// Checks and writes the next piece of a snapshot's stream.
     pub async fn add_piece(&mut self, mut piece: Bytes) -> Result<(), BackupError> {
         self.audit.add_piece(&piece).await?;
+        if self.lacks_owner
+            && let Some(ids) = self.audit.data_dir_ids()
+        {
+            self.store.put_owner(&self.name, ids).await?;
+            self.lacks_owner = false;
+        }
         while let Some(part) = self.cutter.next(&mut piece) {
             self.write(part).await?;
         }
@@ -100,6 +127,7 @@ impl<'a> BackupWriter<'a> {
             store: self.store,
             name: self.name,
             time: self.time,
+            survivor: self.survivor,
             contents: self.audit.finish()?,
             parts: self.parts,
             unchanged_bytes: self.unchanged_bytes,
@@ -110,8 +138,7 @@ impl<'a> BackupWriter<'a> {
         let number = self.parts.len();
         let (bytes, name) = (part.len() as u64, part_name(number));
         let hashed = part.clone();
-        let digest = run_blocking(move || sha256(&hashed)).await;
-        let digest = digest.ok_or(BackupError::Stopped)?;
+        let digest = blocking(move || sha256(&hashed)).await?;
         if let Some((backup, at, stored_bytes)) = self.known.get(&digest) {
             let from = (&backup[..], &part_name(*at)[..]);
             if self.store.copy(from, (&self.name, &name)).await {
@@ -124,8 +151,7 @@ impl<'a> BackupWriter<'a> {
                 return Ok(());
             }
         }
-        let compressed = run_blocking(move || zstd::bulk::compress(&part, ZSTD_LEVEL)).await;
-        let compressed = compressed.ok_or(BackupError::Stopped)?;
+        let compressed = blocking(move || zstd::bulk::compress(&part, ZSTD_LEVEL)).await?;
         let compressed = compressed.expect("the buffer is as large as a part can become");
         self.parts.push(BackupPart {
             bytes,
@@ -158,8 +184,14 @@ impl UnconfirmedBackup<'_> {
             });
         }
         let confirmed = key_hash.is_some();
-        let mut manifest =
-            BackupManifest::new(cluster, self.time, self.contents, confirmed, self.parts);
+        let mut manifest = BackupManifest::new(
+            cluster,
+            self.time,
+            self.contents,
+            confirmed,
+            self.survivor,
+            self.parts,
+        );
         manifest.unchanged_bytes = self.unchanged_bytes;
         let text = manifest.encode().into();
         self.store.put(&self.name, MANIFEST, text).await?;

@@ -2,6 +2,10 @@
 //!
 //! The leader adds what was applied to the latest backup, every few seconds. Without a leader there are no writes, and the log
 //! of a leader contains every acknowledged one. If two nodes lead for a moment, both archive the same entries, which is harmless.
+//! A node that stops does the same once, leader or not: it may be the last one with a leader's final writes.
+//!
+//! Each step ends with a mark, also without writes. Its time is taken before a linearizable read, so that a deposed leader
+//! cannot declare the archive complete.
 //!
 //! The log in memory reaches back for `limits.log_bytes_kept`. If more was written since the last segment, for example because
 //! the store could not be reached, the archive ends, and the leader takes a new backup early.
@@ -16,10 +20,14 @@ use std::{
 
 use super::metrics::BackupMetrics;
 use crate::{
-    backup::{BackupError, BackupManifest, BackupStore, LogSegment},
-    env::Clock,
+    backup::{
+        BackupCatalog, BackupError, BackupStore, CompleteBackup, LeaderClocks, LogMark,
+        ManifestCache, contained,
+    },
+    env::{Clock, task::timeout},
     gateway::Gateway,
-    types::{Index, LogPosition},
+    node::RaftStatus,
+    types::Index,
 };
 
 /// The size of the log entries in a segment, in bytes.
@@ -31,10 +39,20 @@ const SEGMENT_MS_MAX: u64 = 10_000;
 /// The number of segments between two backups, if those are frequent.
 const SEGMENTS_PER_BACKUP_MIN: u64 = 20;
 
+/// The number of earlier backups whose logs are completed up to the backup after them.
+const EARLIER_MAX: usize = 3;
+
+/// The time for the read that proves that this node has all acknowledged writes.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The time that a node which stops spends on the archive.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(4);
+
 /// The task that archives the log while this node leads.
 pub(super) struct LogArchiver {
     pub gateway: Gateway,
     pub store: BackupStore,
+    pub manifests: ManifestCache,
     /// The time between two backups.
     pub every_ms: u64,
     pub clock: Clock,
@@ -43,94 +61,177 @@ pub(super) struct LogArchiver {
     pub is_cut: Arc<AtomicBool>,
 }
 
-/// The backup to which the log is added, and the last entry there.
-type Continued = Option<(String, LogPosition)>;
+/// A log to which entries are added.
+struct OpenLog {
+    backup: String,
+    mark: LogMark,
+    /// True if this node has written its mark.
+    is_marked: bool,
+}
+
+/// The end of a step. Without one, a step would follow the clients with a segment for each of their writes.
+#[derive(Clone, Copy)]
+struct StepEnd {
+    /// The last entry that this node had applied.
+    index: Index,
+    /// A time before which no later entry was acknowledged, in milliseconds since 1970. `None` without a quorum.
+    time_ms: Option<u64>,
+}
 
 impl LogArchiver {
     /// Archives the log as long as the node runs.
     pub async fn run(self) {
         let pause_ms = (self.every_ms / SEGMENTS_PER_BACKUP_MIN).clamp(50, SEGMENT_MS_MAX);
-        let mut continued = None;
+        let mut open = None;
         loop {
             self.clock.sleep(Duration::from_millis(pause_ms)).await;
-            let step = Box::pin(self.step(&mut continued));
-            if let Err(error) = step.await {
-                self.metrics.failures.inc();
-                tracing::warn!("the log is not archived: {error}");
+            if !self.leads() {
+                // Others may continue meanwhile.
+                open = None;
+                self.is_cut.store(false, Ordering::Relaxed);
+            } else if let Err(error) = contained(self.step(&mut open)).await {
+                self.report(&error);
             }
         }
     }
 
-    async fn step(&self, continued: &mut Continued) -> Result<(), BackupError> {
-        let status = self.gateway.status();
-        let shard = status.shards.first();
-        let Some(shard) = shard.filter(|shard| shard.raft.leader == Some(status.node)) else {
-            // Others may continue meanwhile.
-            *continued = None;
-            self.is_cut.store(false, Ordering::Relaxed);
-            return Ok(());
-        };
-        // Without an end, a step would follow the clients with a segment for each of their writes.
-        let until = shard.raft.applied;
-        let is_own = |manifest: &BackupManifest| manifest.is_of(&shard.roster.members);
-        let recent = self.store.recent(2, is_own).await?;
-        let Some((latest, manifest)) = recent.first() else {
-            return Ok(());
-        };
-        if let Some((earlier, end)) = continued.take_if(|(backup, _)| backup != latest)
-            && recent.iter().any(|(backup, _)| *backup == earlier)
-        {
-            // No moment between the two backups shall be missing.
-            self.archive(&earlier, end, until).await?;
-        }
-        let end = match continued {
-            Some((_, end)) => *end,
-            None => {
-                let earlier = recent.get(1).map(|(name, _)| &name[..]);
-                let at = manifest.contents.at;
-                self.store.continue_log(latest, at, earlier).await?
-            }
-        };
-        let now_s = self.clock.wall_ms() / 1_000;
-        let archived = self.archive(latest, end, until).await?;
-        match archived {
-            Some(_) => {
-                self.metrics.log.set(now_s.cast_signed());
-            }
-            None if self.is_cut.load(Ordering::Relaxed) => {}
-            None => tracing::warn!(
-                "the log does not reach back to entry {end}, the last archived one: moments after it can be restored from the \
-                 next backup on; if this repeats, raise `limits.log_bytes_kept`"
+    /// Archives what this node has applied, within a bounded time.
+    pub async fn finish(self) {
+        match timeout(FINISH_TIMEOUT, contained(self.step(&mut None))).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => self.report(&error),
+            Err(_) => tracing::warn!(
+                "the last writes were not archived within {FINISH_TIMEOUT:?}; stopping anyway"
             ),
         }
-        self.is_cut.store(archived.is_none(), Ordering::Relaxed);
-        *continued = Some((latest.clone(), archived.unwrap_or(end)));
+    }
+
+    async fn step(&self, open: &mut Option<OpenLog>) -> Result<(), BackupError> {
+        let catalog = BackupCatalog::read_cached(&self.store, &self.manifests).await?;
+        let end = self.step_end().await;
+        let mut series = catalog.series(&self.gateway.members().data_dir_ids().collect());
+        series.retain(|backup| backup.at().index <= end.index);
+        let Some((latest, earlier)) = series.split_last() else {
+            return Ok(());
+        };
+        let mut log = match open.take().filter(|log| log.backup == latest.name) {
+            Some(log) => log,
+            None => self.open(latest, earlier.last().map(Arc::as_ref)).await?,
+        };
+        let is_new = !log.is_marked;
+        let is_whole = self.archive(&mut log, end).await?;
+        if let Some(time_ms) = end.time_ms.filter(|_| is_whole && self.leads()) {
+            self.metrics.log.set((time_ms / 1_000).cast_signed());
+        }
+        let is_cut = !is_whole && self.leads();
+        let was_cut = self.is_cut.swap(is_cut, Ordering::Relaxed);
+        if is_cut && !was_cut {
+            tracing::warn!(
+                "the log does not reach back to entry {}, the last archived one: moments after it can be restored from the \
+                 next backup on; if this repeats, raise `limits.log_bytes_kept`",
+                log.mark.at
+            );
+        }
+        *open = Some(log);
+        if is_new && is_whole {
+            for pair in series.windows(2).rev().take(EARLIER_MAX) {
+                self.close_gap(&pair[0], &pair[1], end).await?;
+            }
+        }
         Ok(())
     }
 
-    /// Adds the entries after `end` to the log of a backup, at least up to `until`. Returns the position of the last one, or
-    /// `None` if the log of this node does not reach back.
-    async fn archive(
+    /// Continues the log of a backup up to the next backup, so that no moment between them is missing.
+    async fn close_gap(
         &self,
-        backup: &str,
-        mut end: LogPosition,
-        until: Index,
-    ) -> Result<Option<LogPosition>, BackupError> {
-        loop {
-            let applied = self.gateway.applied_after(end, SEGMENT_BYTES).await;
+        backup: &CompleteBackup,
+        next: &CompleteBackup,
+        end: StepEnd,
+    ) -> Result<(), BackupError> {
+        let mut log = self.open(backup, None).await?;
+        if log.mark.at.index < next.at().index {
+            self.archive(&mut log, end).await?;
+        }
+        Ok(())
+    }
+
+    async fn open(
+        &self,
+        backup: &CompleteBackup,
+        before: Option<&CompleteBackup>,
+    ) -> Result<OpenLog, BackupError> {
+        let before = before.map(|before| &before.name[..]);
+        let mark = self.store.resume_log(&backup.name, backup.at(), before);
+        Ok(OpenLog {
+            mark: mark.await?,
+            backup: backup.name.clone(),
+            is_marked: false,
+        })
+    }
+
+    async fn step_end(&self) -> StepEnd {
+        let time_ms = self.clock.wall_ms();
+        let context = self.gateway.context(CONFIRM_TIMEOUT);
+        let is_current = self.gateway.latest_settings(&context).await.is_ok();
+        StepEnd {
+            index: self.raft().map_or(0, |raft| raft.applied),
+            time_ms: is_current.then_some(time_ms),
+        }
+    }
+
+    /// Adds entries to a log, at least up to `end`, and marks it. Returns false if the log of this node does not reach back.
+    async fn archive(&self, log: &mut OpenLog, end: StepEnd) -> Result<bool, BackupError> {
+        if log.mark.at.index > end.index {
+            // Another node is further.
+            return Ok(true);
+        }
+        let clocks = loop {
+            let applied = self.gateway.applied_after(log.mark.at, SEGMENT_BYTES).await;
             let applied = applied.map_err(|error| BackupError::Unavailable(error.to_string()))?;
             let Some(applied) = applied else {
-                return Ok(None);
+                return Ok(false);
             };
+            let now = LeaderClocks {
+                term: self.gateway.term(),
+                time_ms: self.clock.wall_ms(),
+                log_time_ms: applied.log_time_ms,
+            };
+            // Only the log time of an established leader is that of its term.
+            let clocks = (end.time_ms.is_some() && self.leads()).then_some(now);
             if applied.entries.is_empty() {
-                return Ok(Some(end));
+                break clocks;
             }
-            let time_ms = self.clock.wall_ms();
-            let segment = LogSegment { applied, time_ms };
-            end = self.store.archive(backup, segment).await?;
-            if end.index >= until {
-                return Ok(Some(end));
+            if !log.is_marked {
+                // Segments without a mark would count as complete until the time at which they were written.
+                self.store.advance_mark(&log.backup, log.mark).await?;
+                log.is_marked = true;
             }
-        }
+            let segment = log.mark.segment(applied, now.term, now.time_ms);
+            log.mark.at = self.store.archive(&log.backup, segment).await?;
+            if log.mark.at.index >= end.index {
+                break clocks;
+            }
+        };
+        log.mark.time_ms = end.time_ms.unwrap_or(log.mark.time_ms);
+        log.mark.clocks = clocks.or(log.mark.clocks);
+        self.store.advance_mark(&log.backup, log.mark).await?;
+        log.is_marked = true;
+        self.store.remove_orphaned_log(&log.backup).await?;
+        Ok(true)
+    }
+
+    fn report(&self, error: &BackupError) {
+        self.metrics.failures.inc();
+        tracing::warn!("the log is not archived: {error}");
+    }
+
+    fn leads(&self) -> bool {
+        let node = self.gateway.status().node;
+        self.raft().is_some_and(|raft| raft.leader == Some(node))
+    }
+
+    fn raft(&self) -> Option<RaftStatus> {
+        let shards = self.gateway.status().shards;
+        shards.into_iter().next().map(|shard| shard.raft)
     }
 }

@@ -6,6 +6,7 @@
 //! So nothing has to be agreed on. Two nodes that disagree for a moment take two backups, which is harmless.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -15,7 +16,10 @@ use std::{
 
 use super::{log_archiver::LogArchiver, metrics::BackupMetrics};
 use crate::{
-    backup::{BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter},
+    backup::{
+        BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter,
+        ManifestCache, contained,
+    },
     config::BackupSchedule,
     env::Clock,
     gateway::Gateway,
@@ -35,10 +39,17 @@ const BACKUPS_PER_INTERVAL_MAX: u64 = 10;
 /// The longest time between two checks, in milliseconds.
 const CHECK_MS_MAX: u64 = 300_000;
 
+/// The time until the next attempt after a first failure, in milliseconds. It doubles with each further one.
+const RETRY_MS_MIN: u64 = 5_000;
+
+/// The interval at which a node without a leader looks whether it has one, in milliseconds.
+const POLL_MS: u64 = 100;
+
 /// The task that takes backups when this node has the duty.
 pub(super) struct ScheduledBackups {
     pub gateway: Gateway,
     pub store: BackupStore,
+    pub manifests: ManifestCache,
     pub schedule: BackupSchedule,
     pub clock: Clock,
     pub metrics: BackupMetrics,
@@ -70,6 +81,7 @@ impl ScheduledBackups {
         LogArchiver {
             gateway: self.gateway.clone(),
             store: self.store.clone(),
+            manifests: self.manifests.clone(),
             every_ms: self.schedule.every_ms,
             clock: self.clock.clone(),
             metrics: self.metrics.clone(),
@@ -80,17 +92,34 @@ impl ScheduledBackups {
     /// Takes backups as long as the node runs.
     pub async fn run(self) {
         let every_ms = self.schedule.every_ms;
-        let pause = Duration::from_millis((every_ms / CHECKS_PER_BACKUP).clamp(50, CHECK_MS_MAX));
+        let pause_ms = (every_ms / CHECKS_PER_BACKUP).clamp(50, CHECK_MS_MAX);
         // After a failure, nothing is taken over from earlier backups, which may be the reason.
-        let mut full = false;
+        let (mut full, mut retry_ms) = (false, RETRY_MS_MIN);
         loop {
-            let checked = Box::pin(self.check(full)).await;
+            self.await_cluster(pause_ms).await;
+            let checked = contained(self.check(full)).await;
             full = checked.is_err();
+            let wait_ms = if full {
+                retry_ms.min(pause_ms)
+            } else {
+                pause_ms
+            };
+            retry_ms = if full { 2 * wait_ms } else { RETRY_MS_MIN };
             if let Err(error) = checked {
                 self.metrics.failures.inc();
                 tracing::warn!("no backup: {error}");
             }
-            self.clock.sleep(pause).await;
+            self.clock.sleep(Duration::from_millis(wait_ms)).await;
+        }
+    }
+
+    /// Waits until the cluster has a leader and ids, for at most `within_ms`. So its first backup follows its start at once.
+    async fn await_cluster(&self, within_ms: u64) {
+        for _ in 0..within_ms / POLL_MS {
+            if self.gateway.has_leader() && self.gateway.members().data_dir_ids().next().is_some() {
+                return;
+            }
+            self.clock.sleep(Duration::from_millis(POLL_MS)).await;
         }
     }
 
@@ -101,10 +130,18 @@ impl ScheduledBackups {
         let Some(shard) = status.shards.first() else {
             return Ok(());
         };
-        // The place may also contain those of a cluster from which this one was restored.
-        let is_own = |manifest: &BackupManifest| manifest.is_of(&shard.roster.members);
-        let latest = self.store.recent(1, is_own).await?;
-        let age_ms = match latest.first().map(|(_, manifest)| manifest.time_ms()) {
+        let ids: BTreeSet<u64> = shard.roster.members.data_dir_ids().collect();
+        if ids.is_empty() {
+            // Nobody could tell whose backup it is.
+            return Ok(());
+        }
+        // The place may also contain those of a predecessor of this cluster.
+        let catalog = BackupCatalog::read_cached(&self.store, &self.manifests).await?;
+        let series = catalog.series(&ids);
+        // A backup from a clock that was far ahead must not suspend the schedule.
+        let horizon_ms = self.clock.wall_ms().saturating_add(every_ms);
+        let times = series.iter().map(|backup| backup.manifest.time_ms());
+        let age_ms = match times.filter(|time_ms| *time_ms <= horizon_ms).max() {
             Some(taken_ms) => {
                 self.metrics.latest.set((taken_ms / 1_000).cast_signed());
                 self.clock.wall_ms().saturating_sub(taken_ms)

@@ -11,6 +11,7 @@ use super::{
     bootstrap::{Dialer, bootstrap, known_members, others},
     certificates::Certificates,
     listen::{Addresses, FurtherListeners, Listeners},
+    log_archiver::LogArchiver,
     membership_sync::{MembershipSync, cluster_view, load_members, node_config},
     metrics::Metrics,
     ports::Ports,
@@ -19,7 +20,7 @@ use super::{
     stateful_set::StatefulSet,
 };
 use crate::{
-    backup::BackupStore,
+    backup::{BackupStore, ManifestCache},
     cluster::Directory,
     config::{BackupSchedule, Config, ConfigError},
     env::{
@@ -55,6 +56,8 @@ pub struct Server {
     /// peers.
     peers: ListenerGroup,
     stateful_set: Option<StatefulSet>,
+    /// Archives the last writes at shutdown.
+    archiver: Option<LogArchiver>,
     tasks: Tasks,
     disk: Weak<dyn Disk>,
 }
@@ -147,10 +150,12 @@ impl Server {
         if let Some(stateful_set) = stateful_set.clone() {
             tasks.spawn(stateful_set.remove_absent(host.clone(), gateway.clone()));
         }
+        let mut archiver = None;
         if let Some((store, schedule)) = backups {
             let backups = ScheduledBackups {
                 gateway: gateway.clone(),
                 store,
+                manifests: ManifestCache::default(),
                 clock: clock.clone(),
                 metrics: metrics.measure_backups(&schedule),
                 is_log_cut: Arc::default(),
@@ -158,6 +163,7 @@ impl Server {
             };
             if backups.schedule.archive_log {
                 tasks.spawn(backups.log_archiver().run());
+                archiver = Some(backups.log_archiver());
             }
             tasks.spawn(backups.run());
         }
@@ -185,6 +191,7 @@ impl Server {
             clients,
             peers,
             stateful_set,
+            archiver,
             tasks,
             disk: weak,
         })
@@ -218,8 +225,8 @@ impl Server {
     }
 
     /// Stops gracefully within a bounded time: transfers leadership, rejects new requests, completes current
-    /// ones, leaves the cluster if it was scaled down, and releases the data directory. Acknowledged writes do not
-    /// depend on this: they are on disk.
+    /// ones, archives the last writes, leaves the cluster if it was scaled down, and releases the data directory.
+    /// Acknowledged writes do not depend on this: they are on disk.
     pub async fn stop(self) {
         let Server {
             gateway,
@@ -228,6 +235,7 @@ impl Server {
             peers,
             disk,
             stateful_set,
+            archiver,
             tasks,
             ..
         } = self;
@@ -239,6 +247,11 @@ impl Server {
             );
         }
         clients.close(&clock).await;
+        if let Some(archiver) = archiver
+            && host.failure().reason().is_none()
+        {
+            archiver.finish().await;
+        }
         if let Some(stateful_set) = stateful_set
             && host.failure().reason().is_none()
         {
@@ -290,7 +303,7 @@ pub async fn has_started(config: &Config) -> Result<bool, StartError> {
     Ok(members.any(|member| member.started))
 }
 
-/// Opens the place of scheduled backups.
+/// Opens the place of scheduled backups. Errors: it is malformed. All other faults are failures of single backups.
 fn open_backups(schedule: &BackupSchedule) -> Result<BackupStore, ConfigError> {
     BackupStore::open(&schedule.to).map_err(|error| {
         let remedy = "use s3://BUCKET/PATH, or a directory that all nodes share";

@@ -18,7 +18,6 @@ const PRODUCTION_ONLY: [&str; 38] = [
     "http-body-util",
     "humantime",
     "hyper",
-    "hyper-rustls",
     "hyper-util",
     "indicatif",
     "jsonwebtoken",
@@ -31,6 +30,7 @@ const PRODUCTION_ONLY: [&str; 38] = [
     "rand",
     "rcgen",
     "redis-protocol",
+    "reqwest",
     "ring",
     "rustix",
     "rustyline",
@@ -42,6 +42,7 @@ const PRODUCTION_ONLY: [&str; 38] = [
     "toml",
     "tonic-health",
     "tracing-subscriber",
+    "webpki-root-certs",
     "x509-parser",
     "zstd",
 ];

@@ -1,12 +1,15 @@
 //! `sicli backup`: saves, lists, verifies and restores backups.
 
 use std::{
-    path::Path,
-    time::{Duration, UNIX_EPOCH},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
 };
 
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
+use sisyphus_env::{ReadOnlyDisk, resolve_path};
+use tonic::Streaming;
 
 use super::{
     CommandError, CommandResult, NO, UNKNOWN, USAGE,
@@ -16,8 +19,9 @@ use super::{
 };
 use crate::{
     backup::{
-        BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter, RestorePoint,
-        SentSnapshot,
+        BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter,
+        CompleteBackup, DefaultBackup, RestorePoint, SentSnapshot, UnconfirmedBackup,
+        save_survivor, time_text,
     },
     cli::progress::ForegroundBar,
     client::Connections,
@@ -25,7 +29,7 @@ use crate::{
     rpc::{
         etcd::signed,
         proto::etcdserverpb::{
-            HashKvRequest, SnapshotRequest, maintenance_client::MaintenanceClient,
+            HashKvRequest, SnapshotRequest, SnapshotResponse, maintenance_client::MaintenanceClient,
         },
     },
     types::Revision,
@@ -36,6 +40,12 @@ const PART_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time in which a node must compute the checksum of all keys.
 const HASH_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A node may end a snapshot that was not read for this time, in microseconds.
+const STALL_US: u64 = 5_000_000;
+
+/// The number of snapshots that are requested if waiting for the store makes a node end them.
+const SNAPSHOTS_MAX: u32 = 3;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {
@@ -65,22 +75,26 @@ pub(super) struct SaveArgs {
     /// Transfer everything, including what the latest backup contains
     #[arg(long)]
     full: bool,
-    /// Verify the backup, then delete all but this many
+    /// Verify the backup, then delete all but this many of this cluster
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
+    /// Save the data directory of a node whose cluster has lost its majority, with its whole log, and ask no cluster
+    #[arg(long, value_name = "DATA_DIR", conflicts_with = "keep")]
+    pub survivor: Option<PathBuf>,
 }
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct BackupArgs {
     /// Place of the backups: s3://BUCKET/PATH or a directory; or a file of `etcdctl snapshot save`
     pub place: String,
-    /// Name of the backup [default: the latest one]
+    /// Name of the backup [default: the latest one, if all are of one cluster]
     pub backup: Option<String>,
 }
 
 impl From<BackupError> for CommandError {
     fn from(error: BackupError) -> CommandError {
         let code = match error {
+            _ if error.is_setting() => USAGE,
             BackupError::Place { .. }
             | BackupError::Node(_)
             | BackupError::Later(_)
@@ -102,7 +116,10 @@ pub(super) async fn run(
     output: &Output,
 ) -> CommandResult {
     match command {
-        BackupCommand::Save(args) => save(connections, within, &args, output).await,
+        BackupCommand::Save(args) => match &args.survivor {
+            Some(dir) => Box::pin(save_data_dir(&args.place.place, dir, output)).await,
+            None => Box::pin(save(connections, within, &args, output)).await,
+        },
         BackupCommand::List(args) => list(&args, output).await,
         BackupCommand::Verify(args) => verify(&args, output).await,
         BackupCommand::Restore(args) => Box::pin(restore::run(*args, output)).await,
@@ -117,43 +134,18 @@ async fn save(
 ) -> CommandResult {
     let store = BackupStore::open(&args.place.place)?;
     let mut endpoints = Endpoints::new(connections, within);
-    let mut failures = Vec::new();
-    let mut responses = loop {
-        let sent = endpoints.call(SnapshotRequest {}, |channel, request| async move {
-            MaintenanceClient::new(channel).snapshot(request).await
-        });
-        match sent.await {
-            Ok(responses) => break responses,
-            Err(status) => failures.push(format!("{}: {}", endpoints.address(), status.message())),
+    let mut snapshots = 1;
+    let (backup, cluster) = loop {
+        let mut waited_us = 0;
+        match transfer(&mut endpoints, &store, args.full, &mut waited_us).await {
+            Err(BackupError::Unavailable(_))
+                if waited_us >= STALL_US && snapshots < SNAPSHOTS_MAX =>
+            {
+                snapshots += 1;
+            }
+            transferred => break transferred?,
         }
-        if failures.len() == endpoints.len() {
-            return Err(BackupError::Unavailable(failures.join("; ")).into());
-        }
-        endpoints.advance().await;
     };
-    let mut writer = BackupWriter::begin(&store, &Clock::system(), args.full).await?;
-    let (mut snapshot, mut cluster) = (SentSnapshot::default(), 0);
-    let bar = progress(None);
-    loop {
-        let next = timeout(PART_TIMEOUT, responses.message()).await;
-        let late = |_| BackupError::Unavailable(format!("nothing arrived for {PART_TIMEOUT:?}"));
-        let failed = |status: tonic::Status| BackupError::Unavailable(status.message().to_owned());
-        let Some(response) = next.map_err(late)?.map_err(failed)? else {
-            break;
-        };
-        cluster = response.header.map_or(cluster, |header| header.cluster_id);
-        bar.advance(response.blob.len() as u64);
-        snapshot.push(&response.blob);
-        while let Some(piece) = snapshot.next_piece().map_err(BackupError::from)? {
-            writer.add_piece(piece).await?;
-        }
-    }
-    bar.finish();
-    if !snapshot.is_intact() {
-        let reason = "the snapshot was damaged or cut off on the way".to_owned();
-        return Err(BackupError::Unavailable(reason).into());
-    }
-    let backup = writer.finish().await?;
     let key_hash = key_hash(&mut endpoints, backup.revision()).await;
     let (name, manifest) = backup.commit(cluster, key_hash).await?;
     let mut text = format!("saved {name}: {}", describe(&manifest));
@@ -162,6 +154,105 @@ async fn save(
         let deleted = store.prune(&name, keep as usize).await?;
         text.push_str(&format!("; verified, {deleted} older ones deleted"));
     }
+    output.answer(&text, &json!({ "name": name, "manifest": manifest }))?;
+    Ok(0)
+}
+
+/// Writes the parts of a backup. Returns it, and the id of the cluster. Sets `waited_us` to the longest wait for the store.
+async fn transfer<'a>(
+    endpoints: &mut Endpoints<'_>,
+    store: &'a BackupStore,
+    full: bool,
+    waited_us: &mut u64,
+) -> Result<(UnconfirmedBackup<'a>, u64), BackupError> {
+    let mut responses = request_snapshot(endpoints).await?;
+    let clock = Clock::system();
+    let mut read_us = clock.now_us();
+    let mut writer = BackupWriter::begin(store, &clock, full).await?;
+    let (mut snapshot, mut cluster) = (SentSnapshot::default(), 0);
+    let bar = progress(None);
+    let failure = loop {
+        *waited_us = (clock.now_us() - read_us).max(*waited_us);
+        let response = match timeout(PART_TIMEOUT, responses.message()).await {
+            Ok(Ok(Some(response))) => response,
+            Ok(Ok(None)) if snapshot.is_intact() => break None,
+            Ok(Ok(None)) => {
+                break Some("the snapshot was damaged or cut off on the way".to_owned());
+            }
+            Ok(Err(status)) => break Some(status.message().to_owned()),
+            Err(_) => break Some(format!("nothing arrived for {PART_TIMEOUT:?}")),
+        };
+        read_us = clock.now_us();
+        cluster = response.header.map_or(cluster, |header| header.cluster_id);
+        bar.advance(response.blob.len() as u64);
+        snapshot.push(&response.blob);
+        while let Some(piece) = snapshot.next_piece()? {
+            writer.add_piece(piece).await?;
+        }
+    };
+    bar.finish();
+    if let Some(reason) = failure {
+        // After an error, pruning deletes the rest.
+        let _ = writer.abandon().await;
+        return Err(BackupError::Unavailable(reason));
+    }
+    Ok((writer.finish().await?, cluster))
+}
+
+/// Returns the snapshot of the first node that sends one.
+async fn request_snapshot(
+    endpoints: &mut Endpoints<'_>,
+) -> Result<Streaming<SnapshotResponse>, BackupError> {
+    let mut failures = Vec::new();
+    loop {
+        let sent = endpoints.call(SnapshotRequest {}, |channel, request| async move {
+            MaintenanceClient::new(channel).snapshot(request).await
+        });
+        match sent.await {
+            Ok(responses) => return Ok(responses),
+            Err(status) => failures.push(format!("{}: {}", endpoints.address(), status.message())),
+        }
+        if failures.len() == endpoints.len() {
+            let failures = failures.join("; ");
+            return Err(BackupError::Unavailable(format!(
+                "{failures}; if the majority is lost, save the data of one node with --survivor DATA_DIR"
+            )));
+        }
+        endpoints.advance().await;
+    }
+}
+
+/// Saves and verifies the data directory of a survivor.
+async fn save_data_dir(place: &str, dir: &Path, output: &Output) -> CommandResult {
+    let store = BackupStore::open(place)?;
+    let unusable = |error: &dyn ToString| {
+        CommandError::usage(format!("{}: {}", dir.display(), error.to_string()))
+    };
+    let root = resolve_path(dir).map_err(|error| unusable(&error))?;
+    if !root.is_dir() {
+        return Err(unusable(
+            &"no such directory: name the `data_dir` of a node",
+        ));
+    }
+    let is_inside = resolve_path(Path::new(place)).is_ok_and(|place| place.starts_with(&root));
+    if is_inside && !place.contains("://") {
+        return Err(unusable(
+            &"it must not change: save to a place outside of it",
+        ));
+    }
+    let (disk, bar) = (Arc::new(ReadOnlyDisk::unlocked(&root)), progress(None));
+    let saved = save_survivor(&store, disk, &Clock::system(), |bytes| bar.advance(bytes)).await;
+    bar.finish();
+    let (name, manifest) = saved.map_err(|error| match error {
+        BackupError::Node(_) | BackupError::Snapshot(_) => unusable(&error),
+        other => other.into(),
+    })?;
+    check(&store, &name, &manifest).await?;
+    let text = format!(
+        "saved {name}: {}; verified{}",
+        describe(&manifest),
+        caveat(&manifest)
+    );
     output.answer(&text, &json!({ "name": name, "manifest": manifest }))?;
     Ok(0)
 }
@@ -199,7 +290,10 @@ async fn list(args: &PlaceArgs, output: &Output) -> CommandResult {
                 ];
                 figures = numbers.map(|number| number.to_string());
                 changes_until = store.log_time_ms(&backup.name).await?.map(time_text);
-                "complete".to_owned()
+                match manifest.survivor() {
+                    Some(node) => format!("survivor: node {} alone, not confirmed", node.0),
+                    None => "complete".to_owned(),
+                }
             }
             Err(BackupError::Incomplete(_)) => "incomplete: interrupted or in progress".to_owned(),
             Err(error) => error.to_string(),
@@ -224,7 +318,7 @@ async fn list(args: &PlaceArgs, output: &Output) -> CommandResult {
 }
 
 async fn verify(args: &BackupArgs, output: &Output) -> CommandResult {
-    let mut changes_until = None;
+    let (mut changes_until, mut survivor, mut note) = (None, None, String::new());
     let (name, contents) = if Path::new(&args.place).is_file() {
         let file = open_file(Path::new(&args.place)).await;
         let reader = BackupReader::file(file.map_err(BackupError::from)?, args.place.clone());
@@ -234,9 +328,9 @@ async fn verify(args: &BackupArgs, output: &Output) -> CommandResult {
         let (name, manifest) = find(&store, args.backup.as_deref(), None).await?;
         check(&store, &name, &manifest).await?;
         let mut log = store.log(&name, manifest.contents.at).await?;
-        while let Some(segment) = log.next().await? {
-            changes_until = Some(time_text(segment.time_ms));
-        }
+        while log.next().await?.is_some() {}
+        changes_until = log.proven_ms().map(time_text);
+        (survivor, note) = (manifest.survivor().map(|node| node.0), caveat(&manifest));
         (name, manifest.contents)
     };
     let mut text = format!(
@@ -246,7 +340,10 @@ async fn verify(args: &BackupArgs, output: &Output) -> CommandResult {
     if let Some(until) = &changes_until {
         text.push_str(&format!(", and all changes until {until}"));
     }
-    let value = json!({ "name": name, "contents": contents, "changes_until": changes_until });
+    text.push_str(&note);
+    let value = json!({
+        "name": name, "contents": contents, "changes_until": changes_until, "survivor": survivor,
+    });
     output.answer(&text, &value)?;
     Ok(0)
 }
@@ -263,26 +360,54 @@ async fn check(
     checked.map(drop)
 }
 
-/// Returns a backup by its name, or the latest one that has no later data than `until`.
+/// Returns a backup by its name, or the latest one that has no later data than `until`. Errors: several clusters have one.
 pub(super) async fn find(
     store: &BackupStore,
     name: Option<&str>,
     until: Option<RestorePoint>,
-) -> Result<(String, BackupManifest), BackupError> {
-    match name {
-        Some(name) => Ok((name.to_owned(), store.manifest(name).await?)),
-        None => {
-            let is_wanted =
-                |manifest: &BackupManifest| until.is_none_or(|until| until.includes(manifest));
-            let latest = store.recent(1, is_wanted).await?.pop();
-            latest.ok_or_else(|| BackupError::Nothing(store.place().to_owned()))
-        }
+) -> Result<(String, BackupManifest), CommandError> {
+    if let Some(name) = name {
+        return Ok((name.to_owned(), store.manifest(name).await?));
+    }
+    match BackupCatalog::read(store)
+        .await?
+        .choose(store, until)
+        .await?
+    {
+        DefaultBackup::One(backup) => Ok((backup.name.clone(), backup.manifest.clone())),
+        DefaultBackup::Several(clusters) => Err(CommandError::usage(ask(store.place(), &clusters))),
     }
 }
 
-/// Returns a time, in milliseconds since 1970, as text in UTC.
-pub(super) fn time_text(time_ms: u64) -> String {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms)).to_string()
+/// Returns the request to name the backup of one of these clusters.
+fn ask(place: &str, clusters: &[(usize, Arc<CompleteBackup>)]) -> String {
+    let rows = clusters.iter().map(|(backups, latest)| {
+        let contents = &latest.manifest.contents;
+        let numbers = [contents.revision, contents.keys, *backups as u64];
+        [
+            vec![latest.name.clone()],
+            numbers.map(|it| it.to_string()).to_vec(),
+        ]
+        .concat()
+    });
+    let head = ["name", "revision", "keys", "backups of its cluster"];
+    format!(
+        "{place} has backups of {} clusters, for example because one was restored or began on empty disks. Name a backup \
+         after the place. These are the best of each cluster:\n{}",
+        clusters.len(),
+        table(&head, &rows.collect::<Vec<_>>())
+    )
+}
+
+/// Returns a further line for the backup of a survivor, and nothing for others.
+pub(super) fn caveat(manifest: &BackupManifest) -> String {
+    manifest.survivor().map_or_else(String::new, |node| {
+        format!(
+            "\nThis is the data of a lone survivor, node {}. It may lack the last acknowledged writes, and contain some that \
+             were never acknowledged.",
+            node.0
+        )
+    })
 }
 
 fn describe(manifest: &BackupManifest) -> String {
@@ -295,6 +420,7 @@ fn describe(manifest: &BackupManifest) -> String {
     } = manifest;
     let confirmed = match confirmed {
         true => "as the cluster confirms",
+        false if manifest.survivor().is_some() => "which no cluster has confirmed",
         false => "which the cluster could not confirm, because the revision was compacted",
     };
     format!(

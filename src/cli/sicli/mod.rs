@@ -236,12 +236,10 @@ fn execute_locally(
 /// Returns true if the endpoints can be the cause of a command's error. Only `backup save` needs them among the commands for
 /// backups.
 fn uses_endpoints(command: &ClientCommand) -> bool {
-    let is_offline = matches!(
-        command,
-        ClientCommand::Backup(
-            BackupCommand::List(_) | BackupCommand::Verify(_) | BackupCommand::Restore(_)
-        )
-    );
+    let is_offline = match command {
+        ClientCommand::Backup(BackupCommand::Save(args)) => args.survivor.is_some(),
+        other => matches!(other, ClientCommand::Backup(_)),
+    };
     !is_offline && !is_local(command)
 }
 

@@ -7,13 +7,13 @@ use serde_json::json;
 
 use super::{
     CommandError, CommandResult,
-    backup::{BackupArgs, find, progress, time_text},
+    backup::{BackupArgs, caveat, find, progress},
     output::Output,
 };
 use crate::{
     backup::{
         BackupError, BackupReader, BackupStore, RestoreOptions, RestorePoint, RestoreResult,
-        restore,
+        restore, time_text,
     },
     cli::sisyphus::ConfigSource,
     config::Config,
@@ -50,8 +50,9 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     } = args;
     let config = source.load();
     let config = config.map_err(|error| CommandError::usage(error.to_string()))?;
-    let disk = OsDisk::open(&config.data_dir).map_err(BackupError::from)?;
+    let open_disk = || OsDisk::open(&config.data_dir).map_err(BackupError::from);
     if if_needed {
+        let disk = open_disk()?;
         let has_data = node::look(&disk).await.is_ok_and(|owner| owner.is_some());
         let started = has_started(&config).await;
         if has_data || started.map_err(|error| CommandError::usage(error.to_string()))? {
@@ -69,6 +70,7 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     let local = founding_member(&config, &machine_rng());
     let node = node_config(&config, &local);
     let (store, name, manifest);
+    let (mut survivor, mut note) = (None, String::new());
     let (reader, bytes, source) = if Path::new(&place).is_file() {
         let file = open_file(Path::new(&place))
             .await
@@ -83,9 +85,15 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         store = BackupStore::open(&place)?;
         (name, manifest) = find(&store, backup.as_deref(), until).await?;
         options.key_hash = Some(manifest.contents.key_hash);
+        (survivor, note) = (manifest.survivor().map(|node| node.0), caveat(&manifest));
         let reader = BackupReader::stored(&store, &name, &manifest);
         (reader, manifest.stored_bytes, format!("{place} {name}"))
     };
+    if let Some(until) = until {
+        // Before the data directory is created.
+        reader.log_until(until).await?;
+    }
+    let disk = open_disk()?;
     let bar = progress(Some(bytes));
     let on_progress = |bytes| bar.set_position(bytes);
     let restored = restore(reader, node, Arc::new(disk), options, on_progress).await;
@@ -102,11 +110,12 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         (None, None) => String::new(),
     };
     let text = format!(
-        "restored {source}{changes}: revision {revision}; new revisions begin after {continues_at}\n{}",
+        "restored {source}{changes}: revision {revision}; new revisions begin after {continues_at}{note}\n{}",
         next_step(&config, &source, options)
     );
     let value = json!({
         "restored": true, "revision": revision, "continues_at": continues_at, "last_write": last_write,
+        "survivor": survivor,
     });
     output.answer(&text, &value)?;
     Ok(0)

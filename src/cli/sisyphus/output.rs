@@ -105,6 +105,10 @@ pub(super) fn abort_on_panic() {
     });
     let message = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        if crate::backup::is_panic_contained() {
+            // It only fails a backup. The log never blocks.
+            return tracing::error!("{panic}");
+        }
         let _ = panicked.try_send(());
         message(panic);
         std::process::abort();

@@ -1,9 +1,17 @@
 //! Backups of real processes: saved under load, restored after the loss of everything, and taken by the servers themselves.
+//!
+//! The modules test places that are shared, the ends of an archive, survivors, and object stores with faults.
 
 #![allow(
     clippy::disallowed_methods,
     reason = "the tests delete and damage files"
 )]
+
+mod archive;
+mod mock_store;
+mod object_stores;
+mod places;
+mod survivors;
 
 use std::{
     fs,
@@ -35,6 +43,77 @@ fn run(command: &mut Command) -> String {
     let (out, error) = (text(output.stdout), text(output.stderr));
     assert!(output.status.success(), "{command:?}: {out}{error}");
     out
+}
+
+/// Runs a command that must fail with this exit code. Returns its standard error.
+fn refused(command: &mut Command, code: i32) -> String {
+    let output = command.output().unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {error}");
+    error
+}
+
+/// Waits until a condition holds.
+async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < PATIENCE, "not in time: {what}");
+        Clock::system().sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Waits until all members are introduced, so that backups have their ids.
+async fn introduced(cluster: &Cluster) {
+    let (began, mut client) = (Instant::now(), cluster.client(0));
+    while !client
+        .members()
+        .await
+        .unwrap()
+        .members
+        .iter()
+        .all(|it| it.started)
+    {
+        assert!(began.elapsed() < PATIENCE, "a member is not introduced");
+        Clock::system().sleep(Duration::from_millis(50)).await;
+    }
+    cluster.caught_up().await;
+}
+
+/// Starts a cluster that takes backups at an interval. Returns it and their place.
+fn scheduled(name: &str, size: usize, every: &str) -> (Cluster, String) {
+    let mut cluster = Cluster::reserve(name, size);
+    let place = cluster.dir().join("backups").display().to_string();
+    let flags = [
+        "--backup-to",
+        &place,
+        "--backup-every",
+        every,
+        "--backup-keep",
+        "1",
+    ];
+    cluster.launch.arguments = flags.map(str::to_owned).into();
+    (0..size).for_each(|at| cluster.restart(at));
+    (cluster, place)
+}
+
+/// Returns the names of the complete backups at a place.
+fn complete(cluster: &Cluster, place: &str) -> Vec<String> {
+    let listed = backup(cluster, &["list", place]);
+    let listed = listed.as_array().unwrap().iter();
+    let complete = listed.filter(|backup| backup["state"] == "complete");
+    complete
+        .map(|it| it["name"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+/// Returns the command that restores a backup on the first node.
+fn restore(cluster: &Cluster, args: &[&str]) -> Command {
+    let mut command = cluster.sicli();
+    command
+        .args(["backup", "restore"])
+        .args(args)
+        .args(cluster.arguments(0));
+    command
 }
 
 /// Runs `sicli backup` with JSON output.
@@ -143,18 +222,7 @@ async fn a_cluster_continues_from_its_backup_after_the_loss_of_everything() {
     );
 
     // Once the cluster knows that a member has started, it receives the present data if it loses its disk, and not the backup.
-    let began = Instant::now();
-    while !client
-        .members()
-        .await
-        .unwrap()
-        .members
-        .iter()
-        .all(|member| member.started)
-    {
-        assert!(began.elapsed() < PATIENCE, "a member is not introduced");
-        Clock::system().sleep(Duration::from_millis(50)).await;
-    }
+    introduced(&cluster).await;
     cluster.wipe(2);
     let restore = ["backup", "restore", "--if-needed", &place];
     let text = run(cluster.sicli().args(restore).args(cluster.arguments(2)));
