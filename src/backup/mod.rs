@@ -111,6 +111,7 @@ pub use log_segment::LogSegment;
 pub use manifest::BackupManifest;
 pub(crate) use names::time_text;
 pub use reader::BackupReader;
+pub(crate) use restore::restore_with;
 pub use restore::{RestoreOptions, RestoreResult, restore};
 pub use sent_snapshot::SentSnapshot;
 pub use store::{BackupStore, StoredBackup};

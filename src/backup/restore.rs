@@ -47,10 +47,24 @@ impl RestorePoint {
 /// Restores a backup into the empty data directory of a founding member. `on_progress` receives the number of bytes that were
 /// read. After an error the restore can be repeated.
 pub async fn restore(
+    backup: BackupReader<'_>,
+    config: NodeConfig,
+    disk: Arc<dyn Disk>,
+    options: RestoreOptions,
+    on_progress: impl Fn(u64),
+) -> Result<RestoreResult, BackupError> {
+    let ahead = Some(options.revisions_ahead);
+    restore_with(backup, config, disk, options, ahead, on_progress).await
+}
+
+/// Does the same with this number of revisions instead of that in the options. With `None` the first leader chooses a
+/// revision above those of all earlier restores; the result then has only a lower bound.
+pub(crate) async fn restore_with(
     mut backup: BackupReader<'_>,
     config: NodeConfig,
     disk: Arc<dyn Disk>,
     options: RestoreOptions,
+    revisions_ahead: Option<u64>,
     on_progress: impl Fn(u64),
 ) -> Result<RestoreResult, BackupError> {
     let log = match options.until {
@@ -74,7 +88,10 @@ pub async fn restore(
     let revision = restored.state.revision();
     Ok(RestoreResult {
         revision,
-        continues_at: restored.accept(options.revisions_ahead).await?,
+        continues_at: match revisions_ahead {
+            Some(ahead) => restored.accept(ahead).await?,
+            None => restored.accept_sealed().await.map(|()| revision)?,
+        },
         last_write_ms,
     })
 }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     backup::{
         BackupError, BackupReader, BackupStore, RestoreOptions, RestorePoint, RestoreResult,
-        restore, time_text,
+        restore_with, time_text,
     },
     cli::sisyphus::ConfigSource,
     config::Config,
@@ -31,8 +31,9 @@ pub(super) struct RestoreArgs {
     #[arg(long, value_name = "MOMENT", value_parser = moment)]
     until: Option<RestorePoint>,
     /// Revisions to leave out after the backup: more than were lost. 0 if none were lost; old revisions then stay readable
-    #[arg(long, value_name = "NUMBER", default_value_t = 1_000_000_000)]
-    bump_revision: u32,
+    /// [default: up to the time of the first start, in microseconds]
+    #[arg(long, value_name = "NUMBER")]
+    bump_revision: Option<u64>,
     /// Do nothing if the data directory has data, or if this member belongs to a running cluster, which has its data
     #[arg(long)]
     if_needed: bool,
@@ -64,7 +65,7 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     }
     let mut options = RestoreOptions {
         until,
-        revisions_ahead: bump_revision.into(),
+        revisions_ahead: bump_revision.unwrap_or_default(),
         key_hash: None,
     };
     let local = founding_member(&config, &machine_rng());
@@ -96,7 +97,15 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     let disk = open_disk()?;
     let bar = progress(Some(bytes));
     let on_progress = |bytes| bar.set_position(bytes);
-    let restored = restore(reader, node, Arc::new(disk), options, on_progress).await;
+    let restored = restore_with(
+        reader,
+        node,
+        Arc::new(disk),
+        options,
+        bump_revision,
+        on_progress,
+    )
+    .await;
     bar.finish();
     let RestoreResult {
         revision,
@@ -109,9 +118,13 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         (None, Some(_)) => ", after which there were no changes".to_owned(),
         (None, None) => String::new(),
     };
+    let continuation = match bump_revision {
+        Some(_) => format!("new revisions begin after {continues_at}"),
+        None => "the first leader chooses a much higher one".to_owned(),
+    };
     let text = format!(
-        "restored {source}{changes}: revision {revision}; new revisions begin after {continues_at}{note}\n{}",
-        next_step(&config, &source, options)
+        "restored {source}{changes}: revision {revision}; {continuation}{note}\n{}",
+        next_step(&config, &source, until, bump_revision)
     );
     let value = json!({
         "restored": true, "revision": revision, "continues_at": continues_at, "last_write": last_write,
@@ -136,24 +149,31 @@ fn moment(text: &str) -> Result<RestorePoint, String> {
     Ok(RestorePoint::Time(since.as_millis() as u64))
 }
 
-fn next_step(config: &Config, source: &str, options: RestoreOptions) -> String {
+fn next_step(
+    config: &Config,
+    source: &str,
+    until: Option<RestorePoint>,
+    bump: Option<u64>,
+) -> String {
     let own = config.member().name;
     let others = config.members.iter().filter(|member| member.name != own);
     let others: Vec<&str> = others.map(|member| &member.name[..]).collect();
     match others.is_empty() {
         true => "Start this node with `sisyphus serve` and the same flags.".to_owned(),
         false => {
-            let until = match options.until {
+            let until = match until {
                 Some(RestorePoint::Revision(revision)) => format!(" --until {revision}"),
                 Some(RestorePoint::Time(time_ms)) => format!(" --until {}", time_text(time_ms)),
                 Some(RestorePoint::Latest) => " --until latest".to_owned(),
                 None => String::new(),
             };
+            let bump = bump
+                .map(|bump| format!(" --bump-revision {bump}"))
+                .unwrap_or_default();
             format!(
-                "Restore the same on {} before you start any node: `sicli backup restore {source}{until} --bump-revision {}` \
+                "Restore the same on {} before you start any node: `sicli backup restore {source}{until}{bump}` \
                  and the flags of that node. Then start all with `sisyphus serve`.",
-                others.join(", "),
-                options.revisions_ahead
+                others.join(", ")
             )
         }
     }

@@ -1,6 +1,8 @@
 //! Restored clusters differ from their originals, and from each other.
 
-use std::path::Path;
+#![expect(clippy::disallowed_types, reason = "a test unpacks a sample")]
+
+use std::{path::Path, process::Command};
 
 use serde_json::json;
 
@@ -112,4 +114,26 @@ async fn members_with_different_data_form_no_cluster() {
         late.must("kv/range", read).await["kvs"][0]["value"],
         b64("a")
     );
+}
+
+/// The sample is a restored node whose log has an unsealing, tags, a selection and an alarm for corruption.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_on_the_sample_of_cluster_version_4() {
+    let sample = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/data/cluster-version-4.tar.gz"
+    );
+    let cluster = Cluster::start_on("cluster-version-4", 1, |dir| {
+        let parent = dir.parent().unwrap();
+        let rename = "tar -xzf \"$0\" && mv data \"$1\"";
+        run(Command::new("sh")
+            .args(["-c", rename, sample])
+            .arg(dir)
+            .current_dir(parent));
+    });
+    let all = json!({ "key": b64("s"), "range_end": b64("u") });
+    let read = Caller::of(&cluster, 0).await.must("kv/range", all).await;
+    let kvs = read["kvs"].as_array().unwrap().iter();
+    let revisions: Vec<u64> = kvs.map(|kv| super::number(&kv["mod_revision"])).collect();
+    assert_eq!(revisions, [2, 1_798_238_866_893_002, 1_798_238_866_893_001]);
 }
