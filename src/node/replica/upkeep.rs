@@ -85,9 +85,9 @@ impl Replica {
     /// Returns true if a member replicates and has not announced its version yet, which may be an older one.
     fn awaits_announcement(&self) -> bool {
         let roster = self.roster.borrow();
-        let is_new = |id| roster.members.get(id).is_some_and(|member| !member.started);
+        let version_of = |id| roster.members.get(id).map(|it| it.supported_version);
         let mut peers = self.raft.status().progress.into_iter();
-        peers.any(|(id, peer)| peer.active && peer.matched > 0 && is_new(id))
+        peers.any(|(id, peer)| peer.active && peer.matched > 0 && version_of(id) == Some(0))
     }
 
     /// Lets the applier look for history to compact, when it is time to.

@@ -123,6 +123,7 @@ async fn a_minority_rejects_requests_without_effect() {
         .filter(|id| *id != leader)
         .collect();
     let alone = others[0];
+    cluster.gateways[&alone].clone().catch_up().await;
     cluster.power_loss(leader);
     cluster.power_loss(others[1]);
     // Wait until the node has noticed the loss of its leader.

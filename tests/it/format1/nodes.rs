@@ -211,12 +211,9 @@ async fn an_uncommitted_entry_takes_effect_only_when_a_majority_has_it() {
         assert!(began.elapsed() < PATIENCE, "the node does not start");
         Clock::system().sleep(Duration::from_millis(20)).await;
     }
-    let alone = keys_at(cluster.address(LEADER), 0);
-    assert!(
-        history(&sample)
-            .values()
-            .any(|acknowledged| *acknowledged == alone)
-    );
+    let read = json!({"key": "AA==", "range_end": "AA==", "serializable": true});
+    let alone = call(cluster.address(LEADER), "kv/range", read);
+    assert!(alone.to_string().contains("has not caught up"), "{alone}");
 
     // Only the old leader has the writes that were acknowledged after the end of the other node.
     cluster.restart(SHORTEST);
