@@ -67,7 +67,9 @@ impl LogTime {
         };
         self.latest = Some(stamp);
         let passed_us = stamp.made_us.saturating_sub(before.made_us);
-        if advanced_ms * 1_000 <= passed_us + passed_us * drift_ppm / 1_000_000 + ROUNDING_US {
+        // Drift scales the true length of what a clock measures.
+        let least_us = (advanced_ms * 1_000).saturating_sub(ROUNDING_US);
+        if least_us.saturating_sub(least_us * drift_ppm / 1_000_000) <= passed_us {
             return Ok(());
         }
         let passed_ms = passed_us / 1_000;
