@@ -147,7 +147,7 @@ pub(super) async fn restore_with(
     options: RestoreOptions,
 ) -> Result<Machine, BackupError> {
     let disk: Arc<dyn Disk> = Arc::new(MemDisk::new());
-    let restored = restore(reader, config(node), disk.clone(), options, |_| ()).await?;
+    let restored = Box::pin(restore(reader, config(node), disk.clone(), options, |_| ())).await?;
     let owner = node::look(disk.as_ref()).await.unwrap();
     assert_eq!(owner.map(|owner| owner.node), Some(NodeId(node)));
     let machine = Machine::open(disk, "shard-0", &Limits::test_min())

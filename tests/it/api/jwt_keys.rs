@@ -1,7 +1,5 @@
 //! Tests of the keys of JSON web tokens, in all forms that OpenSSL writes.
 
-#![expect(clippy::disallowed_methods, reason = "the tests write key files")]
-
 use std::process::Command;
 
 use sisyphus::{

@@ -1,7 +1,5 @@
 //! Restored clusters differ from their originals, and from each other.
 
-#![expect(clippy::disallowed_types, reason = "a test unpacks a sample")]
-
 use std::{path::Path, process::Command};
 
 use serde_json::json;
