@@ -33,6 +33,8 @@ pub mod since {
     pub const CORRUPTION_ALARMS: u32 = 4;
     /// The state records the data with which its cluster began.
     pub const ORIGINS: u32 = 4;
+    /// The stored reply to a request shows a caller only keys that it may read.
+    pub const PRIVATE_REPLIES: u32 = 4;
     /// The one version that does not wait for members that have never started.
     pub const MAJORITY_SUFFICES: u32 = 4;
 }

@@ -14,8 +14,8 @@ use crate::{
     env::rare,
     lsm::Db,
     machine::{
-        Command, KeyRange, Machine, MachineError, Op, Outcome, Refusal, Request, Txn,
-        leases::attached_keys, reader::View, txn::Stop,
+        Command, KeyRange, Machine, MachineError, Op, OpResult, Outcome, Refusal, Request, Txn,
+        leases::attached_keys, reader::View, since, txn::Stop,
     },
 };
 
@@ -66,7 +66,9 @@ impl Machine {
         outcome: Outcome,
         command: &Command,
     ) -> Result<Outcome, MachineError> {
-        match (self.authorise(command).await, command.id, outcome) {
+        let authorised = self.authorise(command).await;
+        let authorised = authorised.and_then(|()| self.check_reply(&command.caller, &outcome));
+        match (authorised, command.id, outcome) {
             (Err(Stop::Failed(error)), ..) => Err(error),
             (Err(Stop::Refused(_)), Some(request), Ok(reply)) => {
                 let revision = reply.revision;
@@ -75,6 +77,34 @@ impl Machine {
             (.., outcome) => Ok(outcome),
         }
     }
+
+    /// Errors: the caller may not read the keys in an outcome, which may be that of another user with the same client id.
+    fn check_reply(&self, caller: &Caller, outcome: &Outcome) -> Result<(), Stop> {
+        if self.state.version >= since::PRIVATE_REPLIES
+            && let (Ok(reply), Some(user)) = (outcome, self.state.settings.auth.user_of(caller)?)
+        {
+            check_results(user, &reply.results)?;
+        }
+        Ok(())
+    }
+}
+
+fn check_results(user: &User, results: &[OpResult]) -> Result<(), Stop> {
+    for result in results {
+        let kvs = match result {
+            OpResult::Put(previous) => previous.as_slice(),
+            OpResult::Delete { previous, .. } => previous,
+            OpResult::Range(page) => &page.kvs,
+            OpResult::Txn { results, .. } => {
+                check_results(user, results)?;
+                continue;
+            }
+        };
+        for kv in kvs {
+            user.check(Access::Read, &KeyRange::single(kv.key.clone()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks the keys of a transaction, and those of the leases that it uses.

@@ -180,6 +180,25 @@ fn a_repeated_request_shows_its_answer_to_those_who_may_see_it() {
 }
 
 #[test]
+fn the_identity_of_another_user_does_not_show_its_keys() {
+    block_on(async {
+        let mut bench = Bench::with_users().await;
+        let mut apply = async |caller, key| {
+            let read = Txn {
+                success: vec![put(key, "1"), Op::Range(Query::of(single(key)))],
+                ..Txn::default()
+            };
+            let mut request = command(Some((7, 1)), Txn::of(Op::Txn(read)));
+            request.caller = caller;
+            bench.apply(request.encode()).await
+        };
+        assert!(apply(Caller::Cluster, "secret").await.is_ok());
+        let hidden = apply(user("u", 9), "b").await;
+        assert!(matches!(hidden, Err(Refusal::ReplyNotKept { .. })));
+    });
+}
+
+#[test]
 fn an_alarm_that_is_raised_by_hand_stops_puts_until_it_is_ended() {
     block_on(async {
         let mut bench = Bench::with_users().await;
