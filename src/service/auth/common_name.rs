@@ -4,10 +4,11 @@ use x509_parser::parse_x509_certificate;
 
 use super::CommonName;
 
-/// Returns the common name of the subject of a certificate (DER), which must be verified. `None` if it has none.
+/// Returns the common name of the subject of a certificate (DER), which must be verified. `None` if it has none. Of several
+/// the last one counts, as in etcd.
 pub fn common_name(certificate: &[u8]) -> Option<CommonName> {
     let (_, certificate) = parse_x509_certificate(certificate).ok()?;
-    let name = certificate.subject().iter_common_name().next()?.as_str();
+    let name = certificate.subject().iter_common_name().last()?.as_str();
     let name = name.ok().filter(|name| !name.is_empty())?;
     Some(CommonName(name.into()))
 }
@@ -29,6 +30,9 @@ mod tests {
         let name = &mut params.distinguished_name;
         name.push(rcgen::DnType::CommonName, "alice");
         assert_eq!(name_of(&params).as_deref(), Some("alice"));
+        let second = rcgen::DnType::CustomDnType(vec![2, 5, 4, 3]);
+        params.distinguished_name.push(second, "joe");
+        assert_eq!(name_of(&params).as_deref(), Some("joe"));
         assert!(common_name(b"no certificate").is_none());
     }
 }
