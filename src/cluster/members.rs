@@ -16,8 +16,13 @@ use serde::Serialize;
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     config::{ADDRESS_BYTES_MAX, Config, NAME_BYTES_MAX},
-    types::{Endpoint, NodeId},
+    types::{Endpoint, NodeId, Scheme},
 };
+
+/// The reason for refusing a peer URL that [`Members::admits`] does not.
+#[doc(hidden)]
+pub const CERTIFICATE_REQUIRED: &str =
+    "all members use TLS between peers: start the new one with --peer-cert-file";
 
 /// Maximum number of members: the voters on both sides of a joint change, and learners.
 pub const MEMBERS_MAX: usize = 16;
@@ -168,6 +173,15 @@ impl Members {
     pub fn supported_version(&self) -> u32 {
         let supported = self.iter().map(|member| member.supported_version);
         supported.min().unwrap_or(0)
+    }
+
+    /// Returns true if a new member may start with this peer URL. It needs a certificate once all others have one.
+    #[doc(hidden)]
+    pub fn admits(&self, peer: &Endpoint) -> bool {
+        let started = self.iter().filter(|member| member.started);
+        let mut urls = started.filter_map(|member| member.peer.as_ref()).peekable();
+        let is_plain = |url: &Endpoint| url.scheme == Scheme::Http;
+        !is_plain(peer) || urls.peek().is_none() || urls.any(is_plain)
     }
 
     /// Returns true if this id was assigned and its member has been removed. False for an id that was

@@ -68,7 +68,7 @@ pub use admin::{AdminCommand, AdminError, AdminErrorKind};
 pub use admission::{Hello, PeerRejected};
 pub use announcements::Announcements;
 pub use directory::{AcceptedStream, Directory};
-pub use members::{MEMBERS_MAX, Member, Members, MembersError};
+pub use members::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Member, Members, MembersError};
 #[doc(hidden)]
 pub use origin::ClusterOrigin;
 pub use plan::{LeaderView, MembershipPlan, plan};

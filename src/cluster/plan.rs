@@ -3,7 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AdminCommand, AdminError, AdminErrorKind, Member, Members, MembersError, Roster};
+use super::{
+    AdminCommand, AdminError, AdminErrorKind, CERTIFICATE_REQUIRED, Member, Members, MembersError,
+    Roster,
+};
 use crate::{
     raft::{Aim, MembershipChange},
     types::{Endpoint, Index, NodeId},
@@ -72,6 +75,10 @@ pub fn plan(command: AdminCommand, leader: &LeaderView<'_>) -> Result<Membership
             let known = find(&members, id)?;
             check_data_dir(known, first, data_dir_id)?;
             check_version(id, supported_version, leader.cluster_version)?;
+            if !known.started && !members.admits(&peer) {
+                let kind = AdminErrorKind::Impossible;
+                return Err(AdminError::new(kind, CERTIFICATE_REQUIRED));
+            }
             let member = Member {
                 id,
                 name,

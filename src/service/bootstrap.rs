@@ -28,36 +28,23 @@ use std::{
     time::Duration,
 };
 
-use super::start_error::StartError;
+use super::{join::join, start_error::StartError};
 use crate::{
-    client::{Client, ClientError, ClientSecurity, Connections},
+    client::{Client, ClientSecurity, Connections},
     cluster::{MEMBERS_MAX, Member, Members},
     config::{self, Config},
     env::{
         Clock, Disk,
         task::{spawn, timeout},
     },
-    machine::AuthError,
     node::{self, Identity, IdentityError},
     rng::Rng,
-    rpc::proto::etcdserverpb::{
-        self as pb, Introduction, MemberAddRequest, MemberListResponse, MemberUpdateRequest,
-    },
+    rpc::proto::etcdserverpb::{self as pb, MemberListResponse},
     types::{Endpoint, NodeId},
 };
 
-/// The timeout of a request to the cluster.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// The time that other nodes have to report the members that they know.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_millis(600);
-
-/// Maximum number of attempts to join. After that the process ends, and its supervisor restarts it.
-const ATTEMPTS_MAX: u32 = 60;
-
-/// The pause between two attempts. Most obstacles are temporary: another membership change, or the recent activity
-/// of the member to replace.
-const PAUSE: Duration = Duration::from_secs(1);
 
 /// The member that a node is.
 #[derive(Clone, Debug)]
@@ -193,7 +180,7 @@ fn founding(node: NodeId, founders: Members, rng: &Rng) -> LocalMember {
 }
 
 /// Draws the id of an empty data directory; never 0.
-fn new_data_dir_id(rng: &Rng) -> u64 {
+pub(super) fn new_data_dir_id(rng: &Rng) -> u64 {
     rng.fork("mark").between(1, u64::MAX)
 }
 
@@ -274,109 +261,6 @@ pub(super) async fn known_members(
     lists
 }
 
-/// Joins the cluster of the members at `addresses`.
-async fn join(
-    config: &Config,
-    own: &config::InitialMember,
-    addresses: &[String],
-    dialer: &Dialer,
-) -> Result<LocalMember, StartError> {
-    let failed = |reason: String| StartError::Join {
-        addresses: addresses.join(","),
-        reason,
-    };
-    let mut client = dialer.client(addresses, REQUEST_TIMEOUT).map_err(failed)?;
-    let mut last = String::new();
-    for _ in 0..ATTEMPTS_MAX {
-        match try_join(&mut client, config, own, &dialer.rng).await {
-            Ok(Some(member)) => return Ok(member),
-            // The members have changed: the next step follows at once.
-            Ok(None) => continue,
-            Err(error) => {
-                if error.to_string() != last {
-                    last = error.to_string();
-                    tracing::warn!("not a member yet: {last}");
-                }
-            }
-        }
-        dialer.clock.sleep(PAUSE).await;
-    }
-    Err(failed(last))
-}
-
-/// Performs the next step of joining: reads the member list, then adds or introduces this node. Every step can be
-/// repeated safely, even if the result of the previous one is unknown.
-async fn try_join(
-    client: &mut Client,
-    config: &Config,
-    own: &config::InitialMember,
-    rng: &Rng,
-) -> Result<Option<LocalMember>, ClientError> {
-    let list = client.members().await?;
-    let cluster = list.header.map_or(0, |header| header.cluster_id);
-    if cluster != config.cluster_id() {
-        return Err(ClientError::Refused {
-            endpoint: config.join.join(","),
-            reason: format!(
-                "it belongs to cluster {cluster:x}, and `cluster` = {:?} is {:x}",
-                config.cluster,
-                config.cluster_id()
-            ),
-        });
-    }
-    let urls = config.urls(&own.peer, &own.client);
-    let (peer, client_url) = urls
-        .map(|(peer, client)| (peer.to_string(), client.to_string()))
-        .unwrap_or_default();
-    let addition = |replaces| MemberAddRequest {
-        peer_urls: vec![peer.clone()],
-        is_learner: false,
-        name: own.name.clone(),
-        replaces,
-    };
-    match list.members.iter().find(|member| is_own(member, own)) {
-        None => client.add_member(&addition(0)).await.map(|_| None),
-        Some(old) if old.started => client.add_member(&addition(old.id)).await.map(|_| None),
-        Some(prepared) => {
-            let introduction = MemberUpdateRequest {
-                id: prepared.id,
-                peer_urls: vec![peer.clone()],
-                introduction: Some(Introduction {
-                    name: own.name.clone(),
-                    client_url: client_url.clone(),
-                    first: true,
-                }),
-            };
-            let members = match client.update_member(&introduction).await {
-                // An administrator has prepared the place. The node introduces itself as a peer, like a founder.
-                Err(error) if needs_login(&error) => list.members.clone(),
-                introduced => introduced?,
-            };
-            Ok(Some(LocalMember {
-                node: NodeId(prepared.id),
-                data_dir_id: new_data_dir_id(rng),
-                founders: Members::default(),
-                members: Members::founding(members.iter().map(decode_member)),
-            }))
-        }
-    }
-}
-
-/// Returns true if a request was refused because this node has no user who is an administrator.
-fn needs_login(error: &ClientError) -> bool {
-    let text = error.to_string();
-    let refusals = [AuthError::UserEmpty, AuthError::PermissionDenied];
-    refusals
-        .iter()
-        .any(|refusal| text.contains(&refusal.to_string()))
-}
-
-/// Returns true if a listed member is this node: it has its name, or it has its peer URL and no name yet.
-fn is_own(member: &pb::Member, own: &config::InitialMember) -> bool {
-    let peer = first_endpoint(&member.peer_urls).map(|peer| peer.authority());
-    member.name == own.name || (member.name.is_empty() && peer.as_ref() == Some(&own.peer))
-}
-
 /// Asks the nodes at `addresses` for the members, with or without a leader. Returns the newest list, with the URLs that
 /// the nodes state about themselves: after a restart of all nodes, no list contains them.
 pub(super) async fn ask_members(
@@ -404,7 +288,7 @@ fn own_entry(list: &MemberListResponse) -> Option<(u64, &pb::Member)> {
 
 /// Converts a member of a response. The response lacks the data directory and the supported version; the log
 /// contains them.
-fn decode_member(member: &pb::Member) -> Member {
+pub(super) fn decode_member(member: &pb::Member) -> Member {
     Member {
         name: member.name.clone(),
         peer: first_endpoint(&member.peer_urls),
@@ -414,13 +298,13 @@ fn decode_member(member: &pb::Member) -> Member {
     }
 }
 
-fn first_endpoint(urls: &[String]) -> Option<Endpoint> {
+pub(super) fn first_endpoint(urls: &[String]) -> Option<Endpoint> {
     urls.first()?.parse().ok()
 }
 
 impl Dialer {
     /// Creates a client of the members at `addresses`.
-    fn client(&self, addresses: &[String], timeout: Duration) -> Result<Client, String> {
+    pub(super) fn client(&self, addresses: &[String], timeout: Duration) -> Result<Client, String> {
         let connections = Connections::secured(addresses, self.security.clone())?;
         let rng = self.rng.fork("session");
         Ok(Client::new(connections, timeout, self.clock.clone(), rng))

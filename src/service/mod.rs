@@ -19,7 +19,7 @@
 //! | `auth` | identification of callers by tokens, passwords and certificates | yes |
 //! | `access` | the permission that each method and route needs | yes |
 //! | `connections` | limits, timeouts and encryption of connections | no |
-//! | `bootstrap`, `membership_sync` | determines which member a node is; keeps members up to date | yes |
+//! | `bootstrap`, `join`, `membership_sync` | determines which member a node is; keeps members up to date | yes |
 //!
 //! Common to all protocols:
 //! * Every request has a *deadline*: the client's or the configured one, whichever is earlier.
@@ -45,6 +45,7 @@ pub mod grpc;
 mod health;
 #[cfg(not(feature = "simulated"))]
 pub mod http;
+mod join;
 #[cfg(not(feature = "simulated"))]
 mod json;
 #[cfg(not(feature = "simulated"))]

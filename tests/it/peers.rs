@@ -360,6 +360,11 @@ async fn a_cluster_with_certificates_accepts_nobody_without_one() {
         })
         .await;
     }
+    cluster.launch.arguments.clear();
+    let at = cluster.reserve_node();
+    cluster.restart(at);
+    let is_told = async || cluster.log(at).contains("all members use TLS");
+    wait_until("the node that joins is refused", is_told).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

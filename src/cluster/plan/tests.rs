@@ -185,6 +185,32 @@ fn a_member_starts_with_an_empty_data_directory_only_once() {
 }
 
 #[test]
+fn a_member_without_a_certificate_is_rejected_once_all_have_one() {
+    let introduce = |id, name: &str, peer: &str| AdminCommand::Introduce {
+        id: NodeId(id),
+        name: name.into(),
+        peer: url(peer),
+        client: url("x:2"),
+        first: false,
+        data_dir_id: id,
+        supported_version: 3,
+    };
+    let mut roster = roster();
+    let mut start = |id, name, peer| {
+        let planned = plan_at(introduce(id, name, peer), &roster, &[1, 2, 3], &[]);
+        planned.map(|plan| roster.members = plan.members)
+    };
+    start(1, "a", "http://a:1").unwrap();
+    start(2, "b", "https://b:1").unwrap();
+    start(3, "c", "http://c:1").expect("the changeover is not complete");
+    start(1, "a", "https://a:1").unwrap();
+    start(3, "c", "https://c:1").unwrap();
+    let refused = start(4, "d", "http://d:1").unwrap_err();
+    assert_eq!(refused.text, CERTIFICATE_REQUIRED);
+    start(4, "d", "https://d:1").unwrap();
+}
+
+#[test]
 fn a_member_whose_release_is_too_old_for_the_cluster_is_rejected() {
     let introduce = |supported_version| AdminCommand::Introduce {
         id: NodeId(2),

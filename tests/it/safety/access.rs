@@ -316,6 +316,23 @@ async fn a_node_without_a_login_takes_the_place_that_an_administrator_has_prepar
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_login_does_not_take_a_place_at_another_address() {
+    let mut cluster = Cluster::start_with("prepared-elsewhere", 1, &[CHEAP_HASHES]);
+    let nobody = Caller::of(&cluster, 0).await.ready().await;
+    let root = nobody.enable_users().await;
+    let at = cluster.reserve_node();
+    let place = json!({ "name": "node-2", "peerURLs": ["http://127.0.0.1:1"] });
+    root.must("cluster/member/add", place).await;
+    cluster.restart(at);
+    eventually("it is told the remedy", async || {
+        cluster.log(at).contains("--join-user-file")
+    })
+    .await;
+    let list = root.must("cluster/member/list", json!({})).await;
+    assert_eq!(list["members"][1]["peerURLs"][0], "http://127.0.0.1:1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_field_sets_the_empty_password_by_mistake() {
     let cluster = Cluster::start_with("hashed-password", 1, &[CHEAP_HASHES]);
     let nobody = Caller::of(&cluster, 0).await.ready().await;
