@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 
-use super::{ClusterOrigin, ClusterView, Hello, Member, Members, PeerRejected};
+use super::{ClusterOrigin, ClusterView, Hello, Member, Members, PeerRejected, StatedOrigin};
 use crate::{
     env::{Clock, LogLimit, task::watch},
     types::{Endpoint, NodeId, Scheme},
@@ -85,7 +85,7 @@ impl Directory {
 
     /// Checks the origin that the sender of an accepted stream states. Errors: the reason for rejecting it.
     #[doc(hidden)]
-    pub fn admit_origin(&self, from: NodeId, stated: Option<u64>) -> Result<(), String> {
+    pub fn admit_origin(&self, from: NodeId, stated: Option<StatedOrigin>) -> Result<(), String> {
         let mut admitted = Ok(());
         self.shared
             .origin

@@ -70,7 +70,7 @@ pub use announcements::Announcements;
 pub use directory::{AcceptedStream, Directory};
 pub use members::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Member, Members, MembersError};
 #[doc(hidden)]
-pub use origin::ClusterOrigin;
+pub use origin::{ClusterOrigin, StatedOrigin};
 pub use plan::{LeaderView, MembershipPlan, plan};
 pub use roster::Roster;
 pub use view::ClusterView;

@@ -4,7 +4,7 @@ use tonic::{Request, metadata::MetadataMap};
 
 use super::ClusterSecret;
 use crate::{
-    cluster::Hello,
+    cluster::{Hello, StatedOrigin},
     rpc::proto::peer,
     types::{InvalidEndpoint, NodeId},
 };
@@ -12,18 +12,27 @@ use crate::{
 /// The metadata with the digest of the data with which the sender began. Release 0.2 neither sends nor reads it.
 const ORIGIN: &str = "sisyphus-origin";
 
+/// The metadata that is present if the sender waits for that data.
+const LACKS_DATA: &str = "sisyphus-lacks-data";
+
 /// Returns the request for a stream of a sender with this origin.
-pub(super) fn with_origin<T>(stream: T, origin: Option<u64>) -> Request<T> {
+pub(super) fn with_origin<T>(stream: T, origin: Option<StatedOrigin>) -> Request<T> {
     let mut request = Request::new(stream);
-    if let Some(digest) = origin {
+    if let Some(StatedOrigin { digest, lacks_data }) = origin {
         request.metadata_mut().insert(ORIGIN, digest.into());
+        if lacks_data {
+            request.metadata_mut().insert(LACKS_DATA, 1.into());
+        }
     }
     request
 }
 
 /// Returns the origin that the sender of a stream states.
-pub(super) fn origin(metadata: &MetadataMap) -> Option<u64> {
-    metadata.get(ORIGIN)?.to_str().ok()?.parse().ok()
+pub(super) fn origin(metadata: &MetadataMap) -> Option<StatedOrigin> {
+    Some(StatedOrigin {
+        digest: metadata.get(ORIGIN)?.to_str().ok()?.parse().ok()?,
+        lacks_data: metadata.contains_key(LACKS_DATA),
+    })
 }
 
 /// Converts a hello for sending, and signs it if there is a secret.

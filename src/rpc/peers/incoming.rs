@@ -6,7 +6,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{ClusterSecret, MESSAGE_BYTES_MAX, PeerSecurity, PeerTraffic, hello, secret::REMEDY};
 use crate::{
-    cluster::{AcceptedStream, Directory, Hello, PeerRejected},
+    cluster::{AcceptedStream, Directory, Hello, PeerRejected, StatedOrigin},
     env::{
         Inbound,
         task::{select, watch},
@@ -62,7 +62,7 @@ impl PeerService {
         &self,
         mut stream: Streaming<Batch>,
         security: Security,
-        origin: Option<u64>,
+        origin: Option<StatedOrigin>,
     ) -> Result<(), StreamEnd> {
         let mut stopping = self.stopping.clone();
         let mut changes = self.directory.watch();

@@ -17,7 +17,7 @@ use super::{
     url_rotation::UrlRotation,
 };
 use crate::{
-    cluster::{ClusterView, Directory, Hello},
+    cluster::{ClusterView, Directory, Hello, StatedOrigin},
     env::{
         Clock, Lane, Transport,
         task::{Tasks, select, timeout, watch},
@@ -174,11 +174,11 @@ impl LaneTask {
         loop {
             urls.update(changes.borrow().urls(self.to));
             let began_us = self.dialer.clock.now_us();
-            let origin = origins.borrow().digest();
+            let origin = origins.borrow().stated();
             let ended = select! {
                 biased;
                 () = self.is_outdated(&mut changes, &urls) => None,
-                _ = origins.wait_for(|now| now.digest() != origin) => None,
+                _ = origins.wait_for(|now| now.stated() != origin) => None,
                 ended = self.connect_and_send(urls.current(), origin) => Some(ended),
             };
             *self.queue.lock() = None;
@@ -231,7 +231,11 @@ impl LaneTask {
     }
 
     /// Connects and sends until the stream ends. Returns the reason of its end.
-    async fn connect_and_send(&self, url: Option<&Endpoint>, origin: Option<u64>) -> String {
+    async fn connect_and_send(
+        &self,
+        url: Option<&Endpoint>,
+        origin: Option<StatedOrigin>,
+    ) -> String {
         let Some(url) = url else {
             return "its address is unknown".to_owned();
         };
