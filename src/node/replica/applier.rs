@@ -146,7 +146,7 @@ impl Applier {
         &mut self,
         entries: Vec<(Entry, Option<Waiter>)>,
     ) -> Result<StageCompletion, MachineError> {
-        let mut states = Vec::new();
+        let (mut states, mut has_stamp) = (Vec::new(), false);
         let stalled_us = self.machine.stalled_us();
         let commands = entries
             .iter()
@@ -167,6 +167,7 @@ impl Applier {
                 }
                 continue;
             }
+            has_stamp |= matches!(entry.payload, Payload::Command { .. });
             self.apply(entry, waiter).await?;
             if index.is_multiple_of(consistency_check::EVERY) {
                 let hash = self.machine.hash();
@@ -180,7 +181,7 @@ impl Applier {
             durable,
             states,
             stalled_us: self.machine.stalled_us() - stalled_us,
-            log_time_ms: self.machine.log_time_ms(),
+            log_time_ms: has_stamp.then(|| self.machine.log_time_ms()),
             version: self.machine.version(),
             leases: self.machine.take_lease_changes(),
         })

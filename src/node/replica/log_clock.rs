@@ -1,8 +1,8 @@
 //! Log time: milliseconds since the cluster was founded, as the leader stamps them on commands.
 //!
 //! It drives everything in the state machine that depends on time. A wall clock that is wrong cannot
-//! disturb it: only durations of monotonic clocks are added up. A leader continues from the last time that
-//! it applied, so log time may lag behind real time by what a change of leaders takes, and never runs ahead
+//! disturb it: only durations of monotonic clocks are added up. A leader continues from the last stamp that
+//! it applied, and the time since then. So log time may lag behind real time by what a change of leaders takes, and never runs ahead
 //! of it by more than the drift of the leaders' clocks.
 //!
 //! A node's clock is valid only if it was set by the last command in its log. The author of that command may have

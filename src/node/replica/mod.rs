@@ -89,8 +89,8 @@ pub(super) enum StageCompletion {
         states: Vec<StateHash>,
         /// The time that the batch waited for flushes and compactions, in microseconds.
         stalled_us: u64,
-        /// The log time of the last entry, in milliseconds.
-        log_time_ms: u64,
+        /// The log time of the last entry, in milliseconds; `None` if no entry had a stamp.
+        log_time_ms: Option<u64>,
         /// The cluster version after the last entry.
         version: u32,
         /// The leases that have changed.
@@ -297,7 +297,9 @@ impl Replica {
                 leases,
             } => {
                 self.applying = false;
-                self.take_log_time(log_time_ms);
+                if let Some(log_time_ms) = log_time_ms {
+                    self.take_log_time(log_time_ms);
+                }
                 self.cluster_version = version;
                 self.leases.update(leases, self.clock.now_us());
                 self.durable = durable;

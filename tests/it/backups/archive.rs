@@ -71,6 +71,30 @@ async fn idle_times_and_times_during_an_outage_are_restored_with_all_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn idle_time_before_changes_of_leader_does_not_postdate_a_write() {
+    let (mut cluster, place) = scheduled("backup-transfers", 3, "200s");
+    let transfer = async || {
+        let next = format!("node-{}", (cluster.leader().await + 1) % 3 + 1);
+        run(cluster.sicli().args(["cluster", "transfer-leader", &next]));
+    };
+    eventually("a backup", || !complete(&cluster, &place).is_empty()).await;
+    archived(&cluster, &place).await;
+    // No leader marks the archive in the next ten seconds.
+    transfer().await;
+    let written = cluster.client(0).put("k".into(), "v".into()).await.unwrap();
+    Clock::system().sleep(Duration::from_secs(2)).await;
+    let idle = now();
+    Clock::system().sleep(Duration::from_secs(1)).await;
+    transfer().await;
+    transfer().await;
+    archived(&cluster, &place).await;
+    (0..3).for_each(|at| cluster.wipe(at));
+    let text = run(&mut restore(&cluster, &[&place, "--until", &idle]));
+    let revision = format!("revision {};", written.revision);
+    assert!(text.contains(&revision), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_clean_stop_archives_the_last_writes_also_on_a_follower() {
     let (mut cluster, place) = scheduled("backup-stop", 3, "6h");
     eventually("a backup", || !complete(&cluster, &place).is_empty()).await;
