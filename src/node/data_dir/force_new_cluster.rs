@@ -9,6 +9,9 @@
 //! Entries that this node received and that were never committed take effect. Both are reported, and recorded in
 //! the data directory.
 //!
+//! The data directory gets a new id. By that the backups of the old cluster, which may have the lost entries, are told from
+//! those of the new one and never pruned.
+//!
 //! The other nodes must never start again with their old data. The new cluster would reject them as removed
 //! members, but among themselves they could still form a majority.
 
@@ -21,11 +24,14 @@ use crate::{
     machine::Machine,
     node::{
         LogStore, StartError,
-        data_dir::{LOG_DIR, look, quarantine, removal, replacement, shard_dir},
+        data_dir::{
+            LOG_DIR, identity::write_identity, look, quarantine, removal, replacement, shard_dir,
+        },
         host::SHARDS,
         replica::{membership::last_members, open::reconcile},
     },
     raft::{Entry, HardState, Membership, Payload, Persist, Restored},
+    rng::Rng,
     types::{Index, LogPosition, NodeId, ShardId},
 };
 
@@ -63,7 +69,8 @@ pub async fn force_new_cluster(
         false => Arc::new(Overlay::new(disk)),
     };
     let known = look(disk.as_ref()).await?;
-    let node = known.ok_or(StartError::NothingToRecover)?.node;
+    let mut identity = known.ok_or(StartError::NothingToRecover)?;
+    let node = identity.node;
     if removal::reason(&disk).await?.is_some() {
         return Err(StartError::Removed(node.0));
     }
@@ -96,6 +103,10 @@ pub async fn force_new_cluster(
             record(&disk, &line(recovery, clock)).await?;
         }
         store.commit().await?;
+        // After it: the old cluster would reject the node with another id.
+        identity.data_dir_id =
+            Rng::new(identity.data_dir_id ^ clock.wall_ms()).between(1, u64::MAX);
+        write_identity(disk.as_ref(), &identity).await?;
     }
     Ok(recoveries)
 }
@@ -121,6 +132,13 @@ impl Survivor {
         }
         let last = self.last();
         self.members.retain(|id| id == node);
+        if let Some(mut own) = self.members.get(node).cloned() {
+            // It publishes its new one when it starts.
+            own.data_dir_id = 0;
+            self.members
+                .put(own)
+                .expect("its name and URL are as before");
+        }
         let term = self.restored.hard_state.term.max(last.term) + 1;
         let entry = Entry {
             at: LogPosition {

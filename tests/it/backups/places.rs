@@ -57,6 +57,36 @@ async fn a_cluster_on_empty_disks_neither_hides_nor_deletes_the_backups_of_its_p
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_forced_cluster_keeps_the_backup_with_the_writes_that_it_has_lost() {
+    let mut cluster = Cluster::start("backup-forced", 3);
+    introduced(&cluster).await;
+    cluster.caught_up().await;
+    cluster.kill(0);
+    cluster.leader().await;
+    let place = cluster.dir().join("backups").display().to_string();
+    let mut client = cluster.client(1);
+    client.put("lost".into(), "v".into()).await.unwrap();
+    let good = backup(&cluster, &["save", &place])["name"].clone();
+    (1..3).for_each(|at| cluster.kill(at));
+    let mut force = Command::new(env!("CARGO_BIN_EXE_sisyphus"));
+    force.args(["force-new-cluster", "--discard-other-members"]);
+    run(force.args(cluster.arguments(0)));
+    cluster.restart(0);
+    let mut client = cluster.client_of(0);
+    for _ in 0..20 {
+        client.put("other".into(), "v".into()).await.unwrap();
+    }
+    eventually("the new cluster prunes", || {
+        let save = ["backup", "save", "--keep=1", &place];
+        run(cluster.sicli_at(0).args(save)).contains("1 older ones deleted")
+    })
+    .await;
+    assert_eq!(good, complete(&cluster, &place)[0]);
+    let error = refused(cluster.sicli().args(["backup", "verify", &place]), 2);
+    assert!(error.contains("2 clusters"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn files_are_private_and_pruning_leaves_no_folders() {
     let cluster = Cluster::start("backup-private", 1);
     introduced(&cluster).await;
