@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BackupCatalog, BackupError, BackupStore,
+    BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore,
     names::{MANIFEST, OWNER, is_own_file, name_at},
 };
 
@@ -20,6 +20,23 @@ struct BackupOwner {
 }
 
 impl BackupStore {
+    /// Reads a backup that was just saved, and deletes it if that fails. Otherwise it would pass for the latest one, and
+    /// displace a good one. `progress` is told the bytes read so far.
+    pub(crate) async fn verify_or_remove(
+        &self,
+        name: &str,
+        manifest: &BackupManifest,
+        progress: impl Fn(u64),
+    ) -> Result<(), BackupError> {
+        let verified = BackupReader::stored(self, name, manifest)
+            .verify(progress)
+            .await;
+        if verified.is_err() {
+            self.remove(name).await?;
+        }
+        verified.map(drop)
+    }
+
     /// Deletes all but the `keep` latest backups up to `verified`, which the caller has just verified, and interrupted
     /// ones that began a day before. Only those of the same cluster are counted and deleted, and none of a survivor. Returns
     /// the number of deleted backups.
@@ -32,7 +49,7 @@ impl BackupStore {
         let catalog = BackupCatalog::read(self).await?;
         let mut earlier = catalog.series(ids);
         earlier.retain(|backup| {
-            // After a forced new cluster, an earlier term can have entries that this one has lost.
+            // After a new cluster that release 0.2 has forced, an earlier term can have entries that this one has lost.
             (backup.at(), &backup.name[..]) < (at, verified)
                 && backup.at().index <= at.index
                 // Otherwise it is a copy that somebody has made.

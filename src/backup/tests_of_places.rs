@@ -65,6 +65,21 @@ fn a_backup_with_later_data_is_the_latest_and_outlives_later_times() {
 }
 
 #[test]
+fn a_backup_that_fails_its_verification_displaces_no_other() {
+    block_on(async {
+        let (mut source, (_, store)) = (machine(0).await, store());
+        let (good, _) = save(&source, &store).await;
+        write(&mut source, &store, "elsewhere", 0).await;
+        let (damaged, manifest) = save(&source, &store).await;
+        let cut = Bytes::from_static(b"x");
+        store.put(&damaged, "part-00000", cut).await.unwrap();
+        let verified = store.verify_or_remove(&damaged, &manifest, |_| ()).await;
+        assert!(matches!(verified, Err(BackupError::Damaged { .. })));
+        assert_eq!(offered(&store, None).await, Ok(vec![good]));
+    });
+}
+
+#[test]
 fn files_without_a_proof_of_their_origin_stay() {
     block_on(async {
         let (source, (_, store)) = (machine(0).await, store());

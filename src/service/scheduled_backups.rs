@@ -17,8 +17,8 @@ use std::{
 use super::{log_archiver::LogArchiver, metrics::BackupMetrics};
 use crate::{
     backup::{
-        BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter,
-        ManifestCache, contained,
+        BackupCatalog, BackupError, BackupManifest, BackupStore, BackupWriter, ManifestCache,
+        contained,
     },
     config::BackupSchedule,
     env::Clock,
@@ -159,12 +159,9 @@ impl ScheduledBackups {
         }
         let began_us = self.clock.now_us();
         let (name, manifest) = self.save(full).await?;
-        let verified = BackupReader::stored(&self.store, &name, &manifest);
-        if let Err(error) = verified.verify(|_| ()).await {
-            // Otherwise it would pass for the latest one.
-            self.store.remove(&name).await?;
-            return Err(error);
-        }
+        self.store
+            .verify_or_remove(&name, &manifest, |_| ())
+            .await?;
         let deleted = self.store.prune(&name, self.schedule.keep).await?;
         let taken_s = manifest.time_ms() / 1_000;
         self.metrics.latest.set(taken_s.cast_signed());

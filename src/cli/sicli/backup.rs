@@ -150,7 +150,11 @@ async fn save(
     let (name, manifest) = backup.commit(cluster, key_hash).await?;
     let mut text = format!("saved {name}: {}", describe(&manifest));
     if let Some(keep) = args.keep {
-        check(&store, &name, &manifest).await?;
+        let bar = progress(Some(manifest.stored_bytes));
+        let verified = store.verify_or_remove(&name, &manifest, |bytes| bar.set_position(bytes));
+        let verified = verified.await;
+        bar.finish();
+        verified?;
         let deleted = store.prune(&name, keep as usize).await?;
         text.push_str(&format!("; verified, {deleted} older ones deleted"));
     }
