@@ -213,7 +213,7 @@ async fn an_uncommitted_entry_takes_effect_only_when_a_majority_has_it() {
     }
     let read = json!({"key": "AA==", "range_end": "AA==", "serializable": true});
     let alone = call(cluster.address(LEADER), "kv/range", read);
-    assert!(alone.to_string().contains("has not caught up"), "{alone}");
+    assert_eq!(alone["code"], 14, "{alone}");
 
     // Only the old leader has the writes that were acknowledged after the end of the other node.
     cluster.restart(SHORTEST);
