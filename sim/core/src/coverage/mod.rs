@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 48] = [
+pub const PROBES: [&str; 50] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -67,6 +67,8 @@ pub const PROBES: [&str; 48] = [
     "the log was opened again after the disk had been full",
     "two nodes were leader at the same time",
     "a lease expired",
+    "a caller left a queue before its turn",
+    "a forwarded write was found to be lost with its leader",
 ];
 
 /// Rare events that may need more than 2,000 runs.
