@@ -73,7 +73,8 @@ impl ClusterOrigin {
             }
             _ => {}
         }
-        self.is_settled = self.digest.is_some();
+        // A peer that is still opening its data directory states none.
+        self.is_settled |= stated.is_some();
         match self.lacks_data && stated.is_some_and(|stated| stated.lacks_data) {
             true => Err(
                 "both wait for the imported or restored data: start a member that has it".into(),
@@ -125,6 +126,7 @@ mod tests {
         for blank in [ClusterOrigin::default(), ClusterOrigin::of_empty_founder()] {
             for (first, second) in [(7, EMPTY), (EMPTY, 7)] {
                 let mut origin = blank;
+                origin.admit(None).unwrap();
                 origin.admit(having(first)).unwrap();
                 assert!(origin.admit(having(second)).is_err());
                 assert_eq!(origin.stated().unwrap().digest, first);

@@ -96,7 +96,7 @@ async fn members_with_different_data_form_no_cluster() {
         b64("a")
     );
     eventually("the reason is logged", async || {
-        cluster.log(2).contains("restore the same data")
+        cluster.log(2).contains("empty its data directory")
     })
     .await;
     let odd = Caller::of(&cluster, 2)
