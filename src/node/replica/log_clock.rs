@@ -2,8 +2,8 @@
 //!
 //! It drives everything in the state machine that depends on time. A wall clock that is wrong cannot
 //! disturb it: only durations of monotonic clocks are added up. A leader continues from the last stamp that
-//! it applied, and the time since then. So log time may lag behind real time by what a change of leaders takes, and never runs ahead
-//! of it by more than the drift of the leaders' clocks.
+//! it applied, and the time since then. So log time may lag behind real time by what a change of leaders takes, and
+//! never runs ahead of it by more than the drift of the leaders' clocks.
 //!
 //! A node's clock is valid only if it was set by the last command in its log. The author of that command may have
 //! lagged far behind, for example after a restart in an idle cluster. So a new leader with such a command still to
@@ -68,8 +68,10 @@ impl Replica {
         self.log_clock.now_ms(now_us)
     }
 
-    /// Takes over the log time of the applied state, before Raft learns what is applied.
-    pub(super) fn take_log_time(&mut self, applied_ms: u64) {
+    /// Takes over the log time of the applied state, before Raft learns what is applied. Without a new stamp the clock
+    /// runs on, so that idle time counts.
+    pub(super) fn take_log_time(&mut self, applied_ms: Option<u64>) {
+        let Some(applied_ms) = applied_ms else { return };
         // A new leader still finds these entries among those that are not applied.
         self.log_time_ms();
         let (now_us, is_leader) = (self.clock.now_us(), self.is_leader());

@@ -297,9 +297,7 @@ impl Replica {
                 leases,
             } => {
                 self.applying = false;
-                if let Some(log_time_ms) = log_time_ms {
-                    self.take_log_time(log_time_ms);
-                }
+                self.take_log_time(log_time_ms);
                 self.cluster_version = version;
                 self.leases.update(leases, self.clock.now_us());
                 self.durable = durable;
@@ -318,7 +316,7 @@ impl Replica {
                 log_time_ms,
                 leases,
             } => {
-                self.take_log_time(log_time_ms);
+                self.take_log_time(Some(log_time_ms));
                 self.cluster_version = version;
                 self.leases.update(leases, self.clock.now_us());
                 self.installed(base);
