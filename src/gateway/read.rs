@@ -154,7 +154,9 @@ impl Gateway {
         rare::probe("the leader executed a read for a node with a stalled disk");
         let txn = Txn::of(Op::Range(query));
         let unavailable = |reason| RequestError::Unavailable(reason);
-        match self.execute(Request::Txn(txn), context).await {
+        // A read must not use up a sequence number: after "not done" the client may send a write with it.
+        let context = context.clone().identified_by(None);
+        match self.execute(Request::Txn(txn), &context).await {
             Ok(WriteReply { mut reply, term }) => match reply.results.pop() {
                 Some(OpResult::Range(page)) => Ok(ReadReply {
                     page,
