@@ -101,6 +101,11 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
     one.must("lease/grant", json!({ "TTL": 600 })).await;
     cluster.kill(0);
     two.put("key", MARK).await;
+    // The others will use the next term again. If their last entry had the index and term of one of node 3, only the
+    // comparison of hashes could tell the logs apart.
+    for _ in 0..10 {
+        two.put("key", "in the same term").await;
+    }
     // The log of node 3 ends in a later term than any that the others will have.
     for target in [2, 3].repeat(4) {
         two.call(
