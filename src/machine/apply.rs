@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     Bounds, Command, MachineError, Members, Outcome, Reader, Refusal, Reply, Request, Txn, VERSION,
-    command::version_of_command,
+    command::{is_carried_over, version_of_command},
     encode_outcome,
     events::RecentEvents,
     latest_keys::LatestKeys,
@@ -24,7 +24,7 @@ use crate::{
     config::Limits,
     env::{Disk, rare, task::watch},
     lsm::{Batch, Db, Options},
-    raft::{Membership, NewMembership},
+    raft::{Entry, Membership, NewMembership, Payload},
     types::{LogPosition, RequestId, Revision},
 };
 
@@ -181,6 +181,20 @@ impl Machine {
             self.bounds,
             self.recent.clone(),
         )
+    }
+
+    /// Applies an entry of the log, whatever its payload.
+    #[doc(hidden)]
+    pub async fn apply_entry(&mut self, entry: &Entry) -> Result<Outcome, MachineError> {
+        let at = entry.at;
+        match &entry.payload {
+            Payload::Command { data, .. } if is_carried_over(data) => {
+                self.apply_carried_over(at, data).await
+            }
+            Payload::Command { log_time_ms, data } => self.apply(at, *log_time_ms, data).await,
+            Payload::Noop => self.apply(at, 0, &Bytes::new()).await,
+            Payload::Membership(new) => self.reconfigure(at, new).map(Ok),
+        }
     }
 
     /// Applies the entry at `at`, which must follow the last one (panics otherwise). An entry without

@@ -15,13 +15,11 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
-use super::{Install, Machine, MachineError, Members, is_carried_over, since};
+use super::{Install, Machine, MachineError, Members, since};
 use crate::{
     config::Limits,
     env::Disk,
-    raft::{Base, Entry, Membership, Payload},
+    raft::{Base, Entry, Membership},
     types::{LogPosition, Revision},
 };
 
@@ -91,18 +89,8 @@ impl RestoredState {
 
     /// Applies the next entry of the lost cluster's log. Panics if it does not follow the last one.
     pub async fn apply(&mut self, entry: &Entry) -> Result<(), MachineError> {
-        let machine = &mut self.machine;
-        match &entry.payload {
-            Payload::Command { data, .. } if is_carried_over(data) => {
-                drop(machine.apply_carried_over(entry.at, data).await?);
-            }
-            Payload::Command { log_time_ms, data } => {
-                drop(machine.apply(entry.at, *log_time_ms, data).await?);
-            }
-            Payload::Noop => drop(machine.apply(entry.at, 0, &Bytes::new()).await?),
-            Payload::Membership(new) => drop(machine.reconfigure(entry.at, new)?),
-        }
-        machine.settle().await
+        drop(self.machine.apply_entry(entry).await?);
+        self.machine.settle().await
     }
 
     /// Makes the state that of a new cluster of these founders, durably. Its revision is `revisions_ahead` after the last one.

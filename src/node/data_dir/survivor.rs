@@ -6,16 +6,13 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::{LOG_DIR, look, quarantine, removal, replacement, shard_dir};
 use crate::{
     cluster::Members,
     config::Limits,
     env::{Disk, Overlay},
-    machine::{Machine, MachineError, is_carried_over},
+    machine::Machine,
     node::{Identity, LogStore, StartError, host::SHARDS, replica::open::reconcile},
-    raft::{Entry, Payload},
 };
 
 /// Returns the owner of a data directory, and its state after the last entry of its log. Nothing is written to `disk`.
@@ -46,7 +43,8 @@ pub async fn read_survivor(
     }
     for entry in &log.entries {
         if entry.at.index > log.applied {
-            apply(&mut machine, entry).await.map_err(failed)?;
+            drop(machine.apply_entry(entry).await.map_err(failed)?);
+            machine.settle().await.map_err(failed)?;
         }
     }
     match machine.applied().index {
@@ -68,18 +66,4 @@ async fn usable_owner(disk: &Arc<dyn Disk>) -> Result<Identity, StartError> {
     }
     super::check_log_is_there(disk.as_ref()).await?;
     Ok(owner)
-}
-
-async fn apply(machine: &mut Machine, entry: &Entry) -> Result<(), MachineError> {
-    match &entry.payload {
-        Payload::Command { data, .. } if is_carried_over(data) => {
-            drop(machine.apply_carried_over(entry.at, data).await?);
-        }
-        Payload::Command { log_time_ms, data } => {
-            drop(machine.apply(entry.at, *log_time_ms, data).await?);
-        }
-        Payload::Noop => drop(machine.apply(entry.at, 0, &Bytes::new()).await?),
-        Payload::Membership(new) => drop(machine.reconfigure(entry.at, new)?),
-    }
-    machine.settle().await
 }

@@ -12,7 +12,7 @@ use crate::{
         Disk, rare,
         task::{Receiver, Sender, Tasks, oneshot, watch},
     },
-    machine::{Machine, MachineError, Snapshot, is_carried_over, members_of_command},
+    machine::{Machine, MachineError, Snapshot, members_of_command},
     node::{
         Event, Failure, StartError,
         data_dir::{quarantine, removal, replacement},
@@ -216,16 +216,10 @@ impl Applier {
 
     async fn apply(&mut self, entry: Entry, waiter: Option<Waiter>) -> Result<(), MachineError> {
         let nothing = Bytes::new();
-        let (at, machine) = (entry.at, &mut self.machine);
-        let (data, outcome) = match &entry.payload {
-            Payload::Command { data, .. } if is_carried_over(data) => {
-                (data, machine.apply_carried_over(at, data).await?)
-            }
-            Payload::Command { log_time_ms, data } => {
-                (data, machine.apply(at, *log_time_ms, data).await?)
-            }
-            Payload::Noop => (&nothing, machine.apply(at, 0, &nothing).await?),
-            Payload::Membership(new) => (&nothing, Ok(machine.reconfigure(at, new)?)),
+        let (at, outcome) = (entry.at, self.machine.apply_entry(&entry).await?);
+        let data = match &entry.payload {
+            Payload::Command { data, .. } => data,
+            Payload::Noop | Payload::Membership(_) => &nothing,
         };
         let hash = self.machine.hash();
         self.outbox.observe(Event::Applied {
