@@ -7,11 +7,10 @@
 
 use std::{convert::Infallible, pin::Pin, sync::Arc, time::Duration};
 
-use axum::{BoxError, Json, Router, response::IntoResponse};
+use axum::{BoxError, Router, response::IntoResponse};
 use bytes::Bytes;
-use hyper::{Request, Response, StatusCode, header::RETRY_AFTER};
+use hyper::{Request, Response};
 use prost::Message;
-use serde_json::json;
 use tonic::{
     body::Body,
     codegen::{BoxFuture, Service},
@@ -23,11 +22,13 @@ use tonic::{
 use super::{
     connections::{Handler, InflatedBody, PendingResponse, RequestBody, is_grpc},
     grpc::KvService,
+    http::error::HttpError,
     metrics::{GrpcCall, Metrics},
     unary::respond,
 };
 use crate::{
     env::task::{Semaphore, timeout},
+    node::RequestError,
     rpc::{
         framing,
         proto::etcdserverpb::kv_server::{Kv, KvServer},
@@ -156,9 +157,8 @@ impl ClientHandler {
         Box::pin(async move {
             let Ok(_socket) = timeout(REPORT_WAIT, sockets.acquire_owned()).await else {
                 let error = "too many reports are being requested: try again";
-                let body = Json(json!({ "error": error, "outcome": "not done" }));
-                let response = (StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, "1")], body);
-                return response.into_response().map(Body::new);
+                let error = HttpError::from(RequestError::Unavailable(error.to_owned()));
+                return error.into_response().map(Body::new);
             };
             http.call(request).await
         })
