@@ -17,6 +17,9 @@ use crate::cluster::harness::*;
 /// The number of keys, which fill several tables.
 const KEYS: usize = 60;
 
+/// The least number of damages. A node that starts answers only after its election, so a few seconds may allow too few.
+const ROUNDS_MIN: u32 = 100;
+
 /// The time that a damaged node has to answer.
 const ANSWER_TIME: Duration = Duration::from_millis(300);
 
@@ -89,7 +92,7 @@ async fn damaged_files_cause_errors_and_never_wrong_values() {
     let duration = Duration::from_secs(seconds.unwrap_or(3));
     let (began, mut rng) = (now(), machine_rng());
     let (mut refused, mut served) = (0, 0);
-    while began.elapsed() < duration {
+    while began.elapsed() < duration || refused + served < ROUNDS_MIN {
         let disk = intact.restart();
         let damaged = damage(&disk, &files, &mut rng);
         cluster.disks.insert(id, disk);
