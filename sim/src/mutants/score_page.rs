@@ -19,15 +19,25 @@ const CLASSES: [(Class, &str); 5] = [
     (Class::Simulator, "Bugs of the simulator itself"),
 ];
 
-/// Writes the page.
+/// Writes the page, unless that would drop a mutant from it: results are not kept in the repository.
 pub(super) fn write(
     root: &Path,
     mutants: &[Mutant],
     results: &Results,
     first_sight: &FirstSight,
 ) -> Result<(), String> {
+    let present = std::fs::read_to_string(root.join(PAGE)).unwrap_or_default();
+    if drops_a_row(&present, mutants, results) {
+        return Ok(());
+    }
     let page = page(mutants, results, first_sight);
     files::write(&root.join(PAGE), page.as_bytes())
+}
+
+/// Returns true if a page lists one of these mutants for which there is no result.
+fn drops_a_row(page: &str, mutants: &[Mutant], results: &Results) -> bool {
+    let is_listed = |id: &str| page.contains(&format!("\n| {id} |"));
+    (mutants.iter()).any(|mutant| !results.0.contains_key(&mutant.id) && is_listed(&mutant.id))
 }
 
 /// Generates the page from the results of these mutants.
@@ -192,5 +202,8 @@ mod tests {
         assert!(page.contains(total), "{page}");
         assert!(page.contains("| B | t | **survives 9 seeds**"));
         assert!(page.contains("1 mutants have not been tested yet"));
+        assert!(!drops_a_row(&page, &mutants, &results));
+        results.0.remove("B");
+        assert!(drops_a_row(&page, &mutants, &results));
     }
 }
