@@ -17,7 +17,10 @@ use crate::{
         Event, Failure, StartError,
         data_dir::{quarantine, removal, replacement},
         replica::{
-            StageCompletion, consistency_check, membership::applied_roster, outbox::Outbox,
+            StageCompletion,
+            consistency_check::{self, BatchHashes},
+            membership::applied_roster,
+            outbox::Outbox,
             waiter::Waiter,
         },
         snapshot::{
@@ -146,7 +149,7 @@ impl Applier {
         &mut self,
         entries: Vec<(Entry, Option<Waiter>)>,
     ) -> Result<StageCompletion, MachineError> {
-        let (mut states, mut has_stamp) = (Vec::new(), false);
+        let (mut due, mut has_stamp) = (Vec::new(), false);
         let stalled_us = self.machine.stalled_us();
         let commands = entries
             .iter()
@@ -156,7 +159,6 @@ impl Applier {
             });
         self.machine.prefetch(commands);
         for (entry, waiter) in entries {
-            let index = entry.at.index;
             // A snapshot contains the entry already: after a restart, or because it was installed after the
             // entry was committed. The outcome is no longer known.
             if entry.at.index <= self.machine.applied().index {
@@ -168,10 +170,10 @@ impl Applier {
                 continue;
             }
             has_stamp |= matches!(entry.payload, Payload::Command { .. });
-            self.apply(entry, waiter).await?;
-            if index.is_multiple_of(consistency_check::EVERY) {
-                let hash = self.machine.hash();
-                states.push(StateHash { index, hash });
+            let before_ms = self.machine.log_time_ms();
+            self.apply(&entry, waiter).await?;
+            if consistency_check::is_due(&entry, before_ms, self.machine.log_time_ms()) {
+                due.push(self.state_hash());
             }
         }
         self.forget_overtaken();
@@ -179,12 +181,23 @@ impl Applier {
         Ok(StageCompletion::Applied {
             applied,
             durable,
-            states,
+            states: BatchHashes {
+                due,
+                last: self.state_hash(),
+            },
             stalled_us: self.machine.stalled_us() - stalled_us,
             log_time_ms: has_stamp.then(|| self.machine.log_time_ms()),
             version: self.machine.version(),
             leases: self.machine.take_lease_changes(),
         })
+    }
+
+    /// Returns the hash of the present state.
+    pub(super) fn state_hash(&self) -> StateHash {
+        StateHash {
+            index: self.machine.applied().index,
+            hash: self.machine.hash(),
+        }
     }
 
     /// Marks the data directory, so that the node never serves this state again, and ends the node's service.
@@ -214,9 +227,9 @@ impl Applier {
         }
     }
 
-    async fn apply(&mut self, entry: Entry, waiter: Option<Waiter>) -> Result<(), MachineError> {
+    async fn apply(&mut self, entry: &Entry, waiter: Option<Waiter>) -> Result<(), MachineError> {
         let nothing = Bytes::new();
-        let (at, outcome) = (entry.at, self.machine.apply_entry(&entry).await?);
+        let (at, outcome) = (entry.at, self.machine.apply_entry(entry).await?);
         let data = match &entry.payload {
             Payload::Command { data, .. } => data,
             Payload::Noop | Payload::Membership(_) => &nothing,

@@ -1,9 +1,12 @@
 //! The consistency check: replicas that have applied the same entries must have the same state.
 //!
-//! Every replica keeps a rolling hash of the applied entries and their outcomes. At every [`EVERY`]th index it
-//! sends the hash to all members and compares theirs. A replica is corrupt if it differs from a quorum of voters
-//! that agree with each other. The cause does not matter: memory, disk, operator or software. The replica then
-//! quarantines itself, and never serves this state again.
+//! Every replica keeps a rolling hash of the applied entries and their outcomes. After certain entries ([`is_due`]) it
+//! sends the hash to all members and compares theirs. While no entries come, it repeats its last hash, for a member that
+//! has restarted. A replica is corrupt if it differs from a quorum of voters that agree with each other. The cause does
+//! not matter: memory, disk, operator or software. The replica then quarantines itself, and never serves this state again.
+//!
+//! This also finds logs that differ in entries of equal index and term, which Raft takes for equal. They arise when a
+//! majority loses synced data and uses a term twice.
 //!
 //! Every replica judges only itself. So a corrupt peer cannot quarantine a healthy one, and the leader is
 //! treated like any other. If no quorum agrees, for example because two voters differ, it is unknown which
@@ -13,14 +16,17 @@ use std::collections::BTreeMap;
 
 use crate::{
     node::replica::{Replica, applier::ApplierJob},
-    raft::Membership,
+    raft::{Entry, Membership, Payload},
     rpc::{PeerBody, StateHash},
     types::{Index, NodeId},
 };
 
 /// Hashes are compared at the multiples of this index. It limits the number of entries that are applied to a
 /// corrupt state, at a negligible cost.
-pub(crate) const EVERY: Index = 64;
+const EVERY: Index = 64;
+
+/// Hashes are also compared at this interval, in milliseconds. It limits the time for which a corrupt state is served.
+const INTERVAL_MS: u64 = 1_000;
 
 /// The number of hashes that are kept per replica, for the comparison with slower replicas.
 const KEPT: usize = 8;
@@ -28,10 +34,33 @@ const KEPT: usize = 8;
 /// Maximum number of replicas whose hashes are kept; more than a cluster has.
 const REPLICAS_MAX: usize = 64;
 
+/// Returns true if hashes are compared after an entry that has moved the log time from `before_ms` to `after_ms`. All
+/// replicas choose the same entries. A leader begins its term with a no-op.
+pub(super) fn is_due(entry: &Entry, before_ms: u64, after_ms: u64) -> bool {
+    entry.at.index.is_multiple_of(EVERY)
+        || entry.payload == Payload::Noop
+        || before_ms / INTERVAL_MS != after_ms / INTERVAL_MS
+}
+
+/// The hashes of a batch of applied entries.
+#[derive(Debug)]
+pub(in crate::node) struct BatchHashes {
+    /// After the entries that are [due](is_due).
+    pub(super) due: Vec<StateHash>,
+    /// After the last entry.
+    pub(super) last: StateHash,
+}
+
 /// The hashes of all replicas.
 #[derive(Debug, Default)]
 pub(crate) struct ConsistencyCheck {
     told: BTreeMap<NodeId, BTreeMap<Index, u64>>,
+    /// The present state of this replica; `None` if it is empty or unknown.
+    present: Option<StateHash>,
+    /// The time at which that hash is sent unless the state has changed, in microseconds.
+    repeat_us: u64,
+    /// The last entry after which a difference was logged.
+    logged: Index,
 }
 
 /// A difference between replicas.
@@ -49,6 +78,26 @@ pub(crate) enum Difference {
 }
 
 impl ConsistencyCheck {
+    /// Creates the check of a replica that starts with this state.
+    pub(super) fn new(state: StateHash, now_us: u64) -> Self {
+        let mut check = ConsistencyCheck::default();
+        check.changed(state, now_us);
+        check
+    }
+
+    /// Records the present state of this replica.
+    pub(super) fn changed(&mut self, state: StateHash, now_us: u64) {
+        self.present = Some(state).filter(|state| state.index > 0);
+        self.repeat_us = now_us + INTERVAL_MS * 1_000;
+    }
+
+    /// Returns the present state once in each interval in which it has not changed.
+    fn repetition(&mut self, now_us: u64) -> Option<StateHash> {
+        let state = self.present.filter(|_| now_us >= self.repeat_us)?;
+        self.changed(state, now_us);
+        Some(state)
+    }
+
     /// Stores a hash. If there is no room, it is dropped, and a later one is compared.
     pub(crate) fn note(&mut self, replica: NodeId, state: StateHash) {
         if self.told.len() >= REPLICAS_MAX && !self.told.contains_key(&replica) {
@@ -108,8 +157,24 @@ impl ConsistencyCheck {
 }
 
 impl Replica {
+    /// Publishes the hashes of a batch of entries.
+    pub(super) fn publish_states(&mut self, BatchHashes { due, last }: BatchHashes) {
+        self.consistency.changed(last, self.clock.now_us());
+        // Nobody would keep the earlier ones.
+        for state in &due[due.len().saturating_sub(KEPT)..] {
+            self.publish_state(*state);
+        }
+    }
+
+    /// Publishes the hash of a state that has not changed for a while.
+    pub(super) fn tick_consistency(&mut self) {
+        if let Some(state) = self.consistency.repetition(self.clock.now_us()) {
+            self.publish_state(state);
+        }
+    }
+
     /// Sends a hash of this replica to all members, and compares it.
-    pub(crate) fn publish_state(&mut self, state: StateHash) {
+    fn publish_state(&mut self, state: StateHash) {
         let own = self.outbox.node;
         self.consistency.note(own, state);
         for member in self.raft.membership().members() {
@@ -133,7 +198,9 @@ impl Replica {
         let verdict = self.consistency.judge(own, index, self.raft.membership());
         match verdict {
             None => {}
+            Some(Difference::Undecided) if index <= self.consistency.logged => {}
             Some(Difference::Undecided) => {
+                self.consistency.logged = index;
                 tracing::error!(
                     "{shard}: replicas differ after entry {index}, and no majority agrees"
                 );
@@ -193,6 +260,19 @@ mod tests {
         assert_eq!(judge(1, 3, &[(2, 9), (3, 9)]), None, "not there yet");
         let five = [(1, 7), (2, 9), (3, 9), (4, 8)];
         assert_eq!(judge(1, 5, &five), None, "the fifth decides");
+    }
+
+    #[test]
+    fn a_hash_is_repeated_while_the_state_does_not_change() {
+        const SECOND: u64 = 1_000_000;
+        let state = |index| StateHash { index, hash: 7 };
+        let mut consistency = ConsistencyCheck::new(state(0), 0);
+        assert_eq!(consistency.repetition(SECOND), None, "it is empty");
+        consistency.changed(state(5), SECOND);
+        assert_eq!(consistency.repetition(2 * SECOND - 1), None);
+        assert_eq!(consistency.repetition(2 * SECOND), Some(state(5)));
+        assert_eq!(consistency.repetition(2 * SECOND + 1), None);
+        assert_eq!(consistency.repetition(3 * SECOND), Some(state(5)));
     }
 
     #[test]

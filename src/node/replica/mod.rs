@@ -23,18 +23,31 @@ use crate::{
         Event, Failure,
         log_store::writer::WriterJob,
         replica::{
-            applier::ApplierJob, commit_notice::CommitNotice, consistency_check::ConsistencyCheck,
-            damage::StateDamage, forwards::Forwards, inbox::InboxReceiver, leases::LeaseTimers,
-            log_clock::LogClock, log_loss::ReportedLosses, membership::last_members,
-            outbox::Outbox, pending::Pending, reads::Reads, requests::LocalRequest,
-            slow_disk::DiskWatch, slow_writes::WriteTimes, space::ClusterSpace,
-            step_down::StepDown, waiter::Waiter,
+            applier::ApplierJob,
+            commit_notice::CommitNotice,
+            consistency_check::{BatchHashes, ConsistencyCheck},
+            damage::StateDamage,
+            forwards::Forwards,
+            inbox::InboxReceiver,
+            leases::LeaseTimers,
+            log_clock::LogClock,
+            log_loss::ReportedLosses,
+            membership::last_members,
+            outbox::Outbox,
+            pending::Pending,
+            reads::Reads,
+            requests::LocalRequest,
+            slow_disk::DiskWatch,
+            slow_writes::WriteTimes,
+            space::ClusterSpace,
+            step_down::StepDown,
+            waiter::Waiter,
         },
         snapshot::schedule::SnapshotSchedule,
         status::StatusCell,
     },
     raft::{Base, Body, Capacity, Membership, Message, Raft, Ready},
-    rpc::{LeaderResult, PeerBody, StateHash},
+    rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Revision, Term},
 };
 
@@ -86,7 +99,7 @@ pub(super) enum StageCompletion {
         /// The last entry whose effect is durable in the state machine.
         durable: LogPosition,
         /// The hashes of the state machine for the consistency check.
-        states: Vec<StateHash>,
+        states: BatchHashes,
         /// The time that the batch waited for flushes and compactions, in microseconds.
         stalled_us: u64,
         /// The log time of the last entry, in milliseconds; `None` if no entry had a stamp.
@@ -260,16 +273,8 @@ impl Replica {
         self.tick_slow_writes();
         self.send_snapshots();
         self.pending.sweep();
-        if self.is_stalled() {
-            self.stop_tracing();
-        }
-        for waiter in self.forwards.sweep(self.clock.now_us()) {
-            self.refuse(Waiter::Local(waiter), "there is no leader");
-        }
-        for (leader, forward) in self.forwards.repeat(self.raft.term(), self.clock.now_us()) {
-            rare::probe("a forwarded request was repeated");
-            self.outbox.send(leader, PeerBody::Forward(forward));
-        }
+        self.tick_forwards();
+        self.tick_consistency();
         for id in self.reads.tick(self.limits.election_ticks) {
             self.ask(id);
         }
@@ -305,9 +310,7 @@ impl Replica {
                 self.record_applied(applied, stalled_us);
                 self.reads.applied(applied);
                 self.forwards.applied(applied);
-                for state in states {
-                    self.publish_state(state);
-                }
+                self.publish_states(states);
                 self.compact();
             }
             StageCompletion::Installed {
@@ -334,13 +337,7 @@ impl Replica {
         match body {
             PeerBody::Raft(message) => self.step(message),
             PeerBody::Forward(forward) => self.take_forward(from, forward),
-            PeerBody::ForwardReply(reply) => {
-                if let LeaderResult::Applied { at, .. } = reply.result {
-                    self.raft.learn_commit(at);
-                }
-                let (applied, now_us) = (self.applied(), self.clock.now_us());
-                self.forwards.replied(reply, applied, now_us);
-            }
+            PeerBody::ForwardReply(reply) => self.take_reply(reply),
             // If the queue is full, these are dropped, and the sender repeats them.
             PeerBody::SnapshotOffer(offer) if self.leads(from, offer.term, offer.at) => {
                 self.applier_job(ApplierJob::Offer(from, offer));

@@ -155,7 +155,10 @@ impl ReplicaParts<'_> {
                 self.environment.clock.now_us(),
             ),
             damage: StateDamage::new(applier_task.machine.reader(), replaces),
-            consistency: ConsistencyCheck::default(),
+            consistency: ConsistencyCheck::new(
+                applier_task.state_hash(),
+                self.environment.clock.now_us(),
+            ),
             losses: ReportedLosses::default(),
             failure: self.failure,
             board: StatusCell::new(origin, self.environment.clock.now_us()),

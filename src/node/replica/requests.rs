@@ -6,7 +6,7 @@ use crate::{
     machine::{Caller, Snapshot, since},
     node::replica::{Replica, applied_log::AppliedEntries, applier::ApplierJob, waiter::Waiter},
     raft::Entry,
-    rpc::{Forward, LeaderRequest, LeaderResult, PeerBody},
+    rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
     types::{LogPosition, NodeId},
 };
 
@@ -226,6 +226,33 @@ impl Replica {
             RequestStep::Settled(result) => self.outbox.answer(waiter, result),
             RequestStep::Busy(reason) => self.refuse(waiter, reason),
             RequestStep::NotLeader(_) => self.refuse(waiter, "the leader changed"),
+        }
+    }
+
+    /// Processes the leader's reply to a forwarded request.
+    pub(super) fn take_reply(&mut self, reply: ForwardReply) {
+        if let LeaderResult::Applied { at, .. } = reply.result {
+            // Replies get lost, and this node then finds the outcome in its log.
+            if rare::buggify("miss the reply to a forwarded write") {
+                return;
+            }
+            self.raft.learn_commit(at);
+        }
+        let (applied, now_us) = (self.applied(), self.clock.now_us());
+        self.forwards.replied(reply, applied, now_us);
+    }
+
+    /// Ends the requests that have waited too long for a leader, and repeats those that it has not answered.
+    pub(super) fn tick_forwards(&mut self) {
+        if self.is_stalled() {
+            self.stop_tracing();
+        }
+        for waiter in self.forwards.sweep(self.clock.now_us()) {
+            self.refuse(Waiter::Local(waiter), "there is no leader");
+        }
+        for (leader, forward) in self.forwards.repeat(self.raft.term(), self.clock.now_us()) {
+            rare::probe("a forwarded request was repeated");
+            self.outbox.send(leader, PeerBody::Forward(forward));
         }
     }
 
