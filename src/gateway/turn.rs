@@ -174,6 +174,9 @@ impl Gateway {
     /// Removes a lease with its key, or else a key. Both can be repeated. If the node fails first, the end of the lease
     /// removes the key.
     async fn leave(&self, Created { lease, place }: Created) {
+        if rare::buggify("leave a queue late") {
+            self.clock.sleep(Duration::from_secs(1)).await;
+        }
         // The caller's login may have ended.
         let context = self.step(&Caller::Cluster);
         loop {
