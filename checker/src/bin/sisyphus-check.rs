@@ -40,7 +40,7 @@ fn main() -> ExitCode {
     let mut out = io::stdout().lock();
     // A closed pipe does not change the verdict.
     let _ = match args.output {
-        AnswerFormat::Text => writeln!(out, "{}", answer.text),
+        AnswerFormat::Text => writeln!(out, "{}\n{}", answer.text, answer.reading()),
         AnswerFormat::Json => writeln!(out, "{}", answer.json),
     };
     ExitCode::from(answer.code)

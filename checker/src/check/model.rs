@@ -37,6 +37,8 @@ pub(super) enum ModelStep {
         succeeded: bool,
         revision: Option<Revision>,
     },
+    /// A delete whose answer does not say whether the key existed.
+    Clear,
     /// A put with an unknown outcome.
     MaybePut { value: ValueId },
     /// A delete with an unknown outcome.
@@ -84,6 +86,7 @@ impl RegisterState {
                 }
             }
             ModelStep::Delete { .. } | ModelStep::CompareAndSet { .. } => None,
+            ModelStep::Clear => self.change(None, None),
             ModelStep::MaybePut { value } => self.maybe(Some(value)),
             ModelStep::MaybeDelete => self.value.and_then(|_| self.maybe(None)),
             ModelStep::MaybeCompareAndSet { expected, new } => (self.value == expected)
@@ -152,7 +155,9 @@ impl ModelStep {
     pub fn without_answer(self) -> Option<ModelStep> {
         match self {
             ModelStep::Put { value, .. } => Some(ModelStep::MaybePut { value }),
-            ModelStep::Delete { deleted: true, .. } => Some(ModelStep::MaybeDelete),
+            ModelStep::Delete { deleted: true, .. } | ModelStep::Clear => {
+                Some(ModelStep::MaybeDelete)
+            }
             ModelStep::CompareAndSet {
                 expected,
                 new,
@@ -177,7 +182,9 @@ impl ModelStep {
                 ..
             }
             | ModelStep::MaybeCompareAndSet { new: value, .. } => Some(Some(value)),
-            ModelStep::Delete { deleted: true, .. } | ModelStep::MaybeDelete => Some(None),
+            ModelStep::Delete { deleted: true, .. } | ModelStep::Clear | ModelStep::MaybeDelete => {
+                Some(None)
+            }
             _ => None,
         }
     }
@@ -189,6 +196,7 @@ impl ModelStep {
             ModelStep::Put { .. }
                 | ModelStep::MaybePut { .. }
                 | ModelStep::Delete { deleted: true, .. }
+                | ModelStep::Clear
                 | ModelStep::MaybeDelete
         )
     }

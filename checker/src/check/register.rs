@@ -84,7 +84,12 @@ impl Register {
                     at,
                     invoked,
                     completed: *completed,
-                    step: values.step(&operation.call, outcome),
+                    step: match outcome {
+                        Outcome::Delete { .. } if history.blind_deletes.contains(&invoked) => {
+                            ModelStep::Clear
+                        }
+                        _ => values.step(&operation.call, outcome),
+                    },
                     revision: touched(outcome),
                 }),
                 Completion::Unknown => {
@@ -185,7 +190,8 @@ impl Register {
 fn retain_needed(known: &[CompletedOperation], maybe: &mut Vec<UncertainWrite>, values: usize) {
     // A failed comparison or a deletion needs any other value.
     let needs_any = |known: &CompletedOperation| {
-        known.step.needs().is_none() && !matches!(known.step, ModelStep::Put { .. })
+        known.step.needs().is_none()
+            && !matches!(known.step, ModelStep::Put { .. } | ModelStep::Clear)
     };
     if known.iter().any(needs_any) {
         return;
@@ -249,7 +255,7 @@ impl<'a> Values<'a> {
     ) -> Values<'a> {
         let mut ids = FxHashMap::default();
         for operation in operations {
-            for value in mentioned(operation) {
+            for value in operation.mentioned() {
                 let next = ids.len() as ValueId + 1;
                 ids.entry(&history.text[value.range()]).or_insert(next);
             }
@@ -312,22 +318,4 @@ impl<'a> Values<'a> {
             }),
         }
     }
-}
-
-/// Returns the values that an operation reads or expects.
-fn mentioned(operation: &Operation<TextSpan>) -> impl Iterator<Item = TextSpan> {
-    let seen = match operation.end {
-        Completion::Ok {
-            outcome: Outcome::Get {
-                seen: Some(seen), ..
-            },
-            ..
-        } => Some(seen.value),
-        _ => None,
-    };
-    let expected = match operation.call {
-        Call::CompareAndSet { expected, .. } => expected,
-        _ => None,
-    };
-    seen.into_iter().chain(expected)
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::limits::Limit;
-use crate::history::{Call, Completion, Operation, Outcome};
+use crate::history::{Call, Completion, Operation, Outcome, Shown};
 
 /// The number of operations and keys that are shown. The value contains all.
 const SHOWN_MAX: usize = 12;
@@ -134,7 +134,7 @@ fn reason(operations: &[Operation]) -> String {
 
 fn shown(value: &Option<Bytes>) -> String {
     match value {
-        Some(value) => format!("\"{}\"", value.escape_ascii()),
+        Some(value) => Shown(value).to_string(),
         None => "(absent)".to_owned(),
     }
 }

@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use crate::{
     history::InitialState,
     input::{FailedCas, NilRead},
-    models::StandardModel,
+    models::{StandardModel, SystemKind},
 };
 
 /// The arguments of the checker.
@@ -26,7 +26,7 @@ pub struct CheckArgs {
     /// Meaning of Jepsen's `:fail :cas` without an error
     #[arg(long, value_name = "MEANING", default_value = "refused")]
     pub failed_cas: FailedCasArg,
-    /// Meaning of a read of nil in Jepsen's files; by default `absent`, or `nothing` if --initial is a value
+    /// Meaning of a read of nil; by default `absent`, or `nothing` in Jepsen's files if --initial is a value
     #[arg(long, value_name = "MEANING")]
     pub nil_read: Option<NilReadArg>,
     /// System that the history is about; by default recognised by its functions
@@ -79,6 +79,18 @@ pub enum ModelArg {
     Mutex,
     /// Accounts with transfer and read
     Bank,
+    /// Counters with add and read
+    Counter,
+}
+
+impl ModelArg {
+    /// Returns the system that the argument selects.
+    pub(super) fn system(self) -> SystemKind {
+        match self {
+            ModelArg::Counter => SystemKind::Counter,
+            other => SystemKind::Standard(other.into()),
+        }
+    }
 }
 
 impl From<ModelArg> for StandardModel {
@@ -87,7 +99,8 @@ impl From<ModelArg> for StandardModel {
             ModelArg::Registers => StandardModel::Registers,
             ModelArg::Text => StandardModel::Text,
             ModelArg::Transactions => StandardModel::Transactions,
-            ModelArg::Set => StandardModel::Set,
+            // Counters have the functions of sets.
+            ModelArg::Set | ModelArg::Counter => StandardModel::Set,
             ModelArg::Queue => StandardModel::Queue,
             ModelArg::FifoQueue => StandardModel::FifoQueue,
             ModelArg::Mutex => StandardModel::Mutex,

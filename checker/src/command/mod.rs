@@ -6,13 +6,14 @@
 //! |---|---|
 //! | 0 | linearizable |
 //! | 1 | not linearizable |
-//! | 2 | the arguments or the history cannot be understood |
+//! | 2 | the arguments or the history cannot be understood, or no operation succeeded |
 //! | 3 | undecided within the time and memory |
 
 mod arguments;
 mod files;
 mod json;
 mod other_systems;
+mod reading;
 mod registers;
 
 use std::{
@@ -27,8 +28,8 @@ pub use arguments::{CheckArgs, duration};
 
 use crate::{
     check::CheckLimits,
-    input::{HistoryFile, ReadOptions},
-    models::StandardModel,
+    input::{FailedCas, HistoryFile, NilRead, ReadOptions},
+    models::{Premises, StandardModel, SystemKind, guess},
 };
 
 /// The answer of the checker.
@@ -40,6 +41,13 @@ pub struct Answer {
     pub text: String,
     /// The answer for programs.
     pub json: Value,
+}
+
+impl Answer {
+    /// Returns a line that names the model, the reason for it, and the numbers of events that were read and ignored.
+    pub fn reading(&self) -> &str {
+        self.json["reading"]["summary"].as_str().unwrap_or_default()
+    }
 }
 
 /// The exit code of a linearizable history.
@@ -89,30 +97,90 @@ pub fn run_with_steps(args: &CheckArgs, steps: u64) -> Result<Answer, String> {
     let input = files::open(&args.file).map_err(|error| format!("{place}: {error}"))?;
     let in_file = |problem: &dyn std::fmt::Display| format!("{place}: {problem}");
     let file = HistoryFile::open(input, &options).map_err(|error| in_file(&error))?;
-    let model = args.model.map(StandardModel::from);
-    let model = model.unwrap_or_else(|| StandardModel::of_functions(&file.functions()));
-    let began = Instant::now();
-    let read;
-    let (mut answer, page) = match model {
-        StandardModel::Registers => {
-            let history = file.registers(&options).map_err(|error| in_file(&error))?;
-            read = began.elapsed();
-            registers::judge(&history, resources, args.html.is_some())
-        }
-        model => {
-            let actions = file.actions(&options).map_err(|error| in_file(&error))?;
-            read = began.elapsed();
-            let initial = args.initial.clone().unwrap_or_default();
-            other_systems::judge(model, &actions, &initial, resources, args.html.is_some())
-                .map_err(|problem| in_file(&problem))?
-        }
-    };
-    answer.json["reading_ms"] = (read.as_millis() as u64).into();
-    answer.json["checking_ms"] = ((began.elapsed() - read).as_millis() as u64).into();
+    let judged = judge(file, args, &options, resources);
+    let (answer, page) = judged.map_err(|problem| in_file(&problem))?;
     if let (Some(path), Some(page)) = (&args.html, page) {
         files::write(path, &page).map_err(|error| format!("{}: {error}", path.display()))?;
     }
     Ok(answer)
+}
+
+/// Reads and judges a history. Also returns the page if it is wanted.
+fn judge(
+    file: HistoryFile<'_>,
+    args: &CheckArgs,
+    options: &ReadOptions,
+    resources: CheckResources,
+) -> Result<(Answer, Option<String>), String> {
+    const REGISTERS: SystemKind = SystemKind::Standard(StandardModel::Registers);
+    let functions = file.functions();
+    let mut chosen = args
+        .model
+        .map(|model| (model.system(), "chosen with --model".to_owned()));
+    if chosen.is_none() && StandardModel::of_functions(&functions) == StandardModel::Registers {
+        chosen = Some((
+            REGISTERS,
+            "the history calls no function of another model".to_owned(),
+        ));
+    }
+    let (began, with_page) = (Instant::now(), args.html.is_some());
+    let (read, account);
+    let (mut answer, page) = match chosen {
+        Some((REGISTERS, reason)) => {
+            let (history, facts) = file
+                .registers_with_facts(options)
+                .map_err(|error| error.to_string())?;
+            read = began.elapsed();
+            require_success(
+                history
+                    .operations
+                    .iter()
+                    .map(|operation| operation.completed()),
+            )?;
+            account = reading::account(REGISTERS, &reason, &facts, history.failed);
+            registers::judge(&history, resources, with_page)
+        }
+        chosen => {
+            let (actions, facts, failed) = file
+                .actions_with_facts(options)
+                .map_err(|error| error.to_string())?;
+            read = began.elapsed();
+            require_success(actions.all.iter().map(|action| action.completed))?;
+            let (system, reason) = chosen.map_or_else(|| guess(&functions, &actions.all), Ok)?;
+            refuse_foreign_options(system, options)?;
+            account = reading::account(system, &reason, &facts, failed);
+            let premises = Premises {
+                initial: facts.initial.as_ref(),
+                skips_nil: options.skips_nil(facts.is_jepsen),
+            };
+            other_systems::judge(system, &actions, premises, resources, with_page)?
+        }
+    };
+    answer.json["reading"] = account;
+    answer.json["reading_ms"] = (read.as_millis() as u64).into();
+    answer.json["checking_ms"] = ((began.elapsed() - read).as_millis() as u64).into();
+    Ok((answer, page))
+}
+
+/// Errors: no operation has a completion. Any system could have produced such a history.
+fn require_success(mut completions: impl Iterator<Item = Option<u32>>) -> Result<(), String> {
+    let problem = "no operation succeeded, so the history proves nothing; check that the clients reached the system";
+    completions
+        .find_map(|completed| completed.map(drop))
+        .ok_or_else(|| problem.to_owned())
+}
+
+/// Errors: an option has no meaning for a system that is no register.
+fn refuse_foreign_options(system: SystemKind, options: &ReadOptions) -> Result<(), String> {
+    let (option, missing) = match options.nil_read {
+        _ if options.failed_cas == FailedCas::Compared => ("--failed-cas", "cas"),
+        Some(NilRead::Nothing) if !system.has_reads() => ("--nil-read", "read"),
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "the model {} has no `{missing}`; omit {option}",
+        system.name()
+    ))
 }
 
 fn as_us(duration: &Duration) -> u64 {

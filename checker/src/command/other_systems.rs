@@ -7,21 +7,20 @@ use super::{
     times,
 };
 use crate::{
-    history::InitialState,
     input::{Actions, RecordedAction},
-    models::{ModelVerdict, StandardModel, check_actions},
+    models::{ModelVerdict, Premises, SystemKind},
     page::{Picture, ShownOperation},
 };
 
 /// Judges a history. Also returns the page if it is wanted. Errors: an operation does not belong to the system.
 pub(super) fn judge(
-    model: StandardModel,
+    system: SystemKind,
     actions: &Actions,
-    initial: &InitialState,
+    premises: Premises<'_>,
     resources: CheckResources,
     with_page: bool,
 ) -> Result<(Answer, Option<String>), String> {
-    let report = check_actions(model, &actions.all, initial, resources.limits)?;
+    let report = system.check(&actions.all, premises, resources.limits)?;
     let count = report.operations;
     let (code, verdict, places) = match &report.verdict {
         ModelVerdict::Linearizable => (LINEARIZABLE, "linearizable", &[][..]),
@@ -32,7 +31,7 @@ pub(super) fn judge(
         .iter()
         .map(|at| describe(&actions.all[*at]))
         .collect();
-    let text = match &report.verdict {
+    let mut text = match &report.verdict {
         ModelVerdict::Linearizable => format!("linearizable: {count} operations"),
         ModelVerdict::Violation { partition, .. } => {
             let lines = (1..).zip(&contradiction);
@@ -51,6 +50,9 @@ pub(super) fn judge(
             )
         }
     };
+    if actions.truncated {
+        text += "\nThe last event is incomplete and was left out.";
+    }
     let page = with_page.then(|| {
         let (verdict, title) = match &report.verdict {
             ModelVerdict::Linearizable => ("linearizable", EXPLAINED),

@@ -107,6 +107,18 @@ pub struct Seen<T = Bytes> {
     pub mod_revision: Option<Revision>,
 }
 
+impl<T> EventKind<T> {
+    /// Converts the key and the values.
+    pub(crate) fn map<U>(self, convert: impl FnMut(T) -> U) -> EventKind<U> {
+        match self {
+            EventKind::Invoke(call) => EventKind::Invoke(call.map(convert)),
+            EventKind::Ok(outcome) => EventKind::Ok(outcome.map(convert)),
+            EventKind::Fail(reason) => EventKind::Fail(reason),
+            EventKind::Unknown(reason) => EventKind::Unknown(reason),
+        }
+    }
+}
+
 impl<T> Call<T> {
     /// Returns the key of the request.
     pub fn key(&self) -> &T {
@@ -190,12 +202,18 @@ impl<T> Outcome<T> {
     }
 }
 
+/// The first bytes of a value that is a list or a map. They are not UTF-8, so no string equals such a value.
+pub(crate) const COMPOSED: &[u8] = b"\xffcomposed\xff";
+
 /// Formats bytes for people: printable ASCII as it is, the rest escaped.
-struct Shown<'a>(&'a [u8]);
+pub(crate) struct Shown<'a>(pub &'a [u8]);
 
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{}\"", self.0.escape_ascii())
+        match self.0.strip_prefix(COMPOSED) {
+            Some(composed) => write!(f, "{}", String::from_utf8_lossy(composed)),
+            None => write!(f, "\"{}\"", self.0.escape_ascii()),
+        }
     }
 }
 

@@ -40,6 +40,7 @@
 //!
 //! * Scans and transactions over several keys. The model is one register per key.
 
+mod clock;
 mod event;
 mod line;
 mod operation;
@@ -57,8 +58,10 @@ pub use pairing::PairError;
 pub use recorder::Recorder;
 pub use table::{FaultMark, History, InitialState};
 
+pub(crate) use clock::{EventClock, EventHead};
+pub(crate) use event::{COMPOSED, Shown};
 pub(crate) use line::Text;
 #[cfg(test)]
 pub(crate) use line::encode;
-pub(crate) use pairing::{HistoryBuilder, LooseEvent};
+pub(crate) use pairing::HistoryBuilder;
 pub(crate) use text::{TextBuffer, TextSpan};

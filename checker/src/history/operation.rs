@@ -80,6 +80,26 @@ impl<T> Operation<T> {
     }
 }
 
+impl Operation<TextSpan> {
+    /// Returns the values that the operation reads or expects.
+    pub(crate) fn mentioned(&self) -> impl Iterator<Item = TextSpan> + use<> {
+        let seen = match self.end {
+            Completion::Ok {
+                outcome: Outcome::Get {
+                    seen: Some(seen), ..
+                },
+                ..
+            } => Some(seen.value),
+            _ => None,
+        };
+        let expected = match self.call {
+            Call::CompareAndSet { expected, .. } => expected,
+            _ => None,
+        };
+        seen.into_iter().chain(expected)
+    }
+}
+
 /// Operations refer to the text of their history, which keeps a million of them within 200 MB.
 impl History {
     /// Returns the operations with their keys and values, in the order of their invocations.

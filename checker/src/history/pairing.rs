@@ -1,9 +1,7 @@
 //! Pairing of events: each operation has one invocation and at most one completion.
 
-use rustc_hash::{FxHashMap, FxHashSet};
-
 use super::{
-    Call, Completion, Event, EventKind, FaultMark, History, OpId, Operation, Outcome, TextSpan,
+    Completion, Event, EventClock, EventHead, EventKind, History, OpId, Operation, TextSpan,
     text::TextBuffer,
 };
 
@@ -38,57 +36,16 @@ pub enum PairError {
     },
 }
 
-/// An event that is to be paired.
-#[derive(Debug)]
-pub(crate) struct LooseEvent<T> {
-    /// The client.
-    pub process: u64,
-    /// The operation. `None` if the process has one operation at a time and so identifies it.
-    pub op: Option<OpId>,
-    /// The time in microseconds, if it is known.
-    pub time_us: Option<u64>,
-    /// The observation.
-    pub kind: EventKind<T>,
-}
-
-/// The identity of an operation in progress.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum OpenId {
-    Op(OpId),
-    Process(u64),
-}
-
-/// An operation in progress.
-#[derive(Clone, Copy)]
-struct OpenOperation {
-    /// Its index in `HistoryBuilder::operations`.
-    at: usize,
-    /// The latest invocation time of the operations that were over before it began.
-    predecessor_us: u64,
-}
-
-/// A history that is being read.
+/// A history of registers that is being read.
 #[derive(Default)]
 pub(crate) struct HistoryBuilder {
     /// The keys and values of the operations.
     pub texts: TextBuffer,
-    /// The faults that were injected.
-    pub faults: Vec<FaultMark>,
-    /// Ids may be used again after the completion, because several logs were joined.
-    pub joined: bool,
-    /// The number of operations that contradict the order of the events by their timestamps.
-    pub misplaced: usize,
-    /// An event has a timestamp.
-    pub has_times: bool,
-    /// The number of events so far, which is the time within the history.
-    events: u32,
+    /// The order of the events.
+    pub clock: EventClock,
+    /// The indexes of the deletions whose answers do not say whether the key existed.
+    pub blind_deletes: Vec<usize>,
     operations: Vec<Operation<TextSpan>>,
-    open: FxHashMap<OpenId, OpenOperation>,
-    used: UsedIds,
-    /// The latest invocation time of all operations that are over.
-    latest_invocation_us: u64,
-    /// The time of the latest event.
-    now_us: u64,
     /// The indexes of the operations that certainly had no effect, to be left out.
     failed: Vec<usize>,
 }
@@ -99,136 +56,87 @@ impl HistoryBuilder {
         self.texts.len() + self.operations.capacity() * size_of::<Operation<TextSpan>>()
     }
 
-    /// Returns whether no event was added.
-    pub fn is_empty(&self) -> bool {
-        self.events == 0
+    /// Returns the key of an operation.
+    pub fn key(&self, operation: usize) -> &[u8] {
+        self.texts.get(*self.operations[operation].call.key())
     }
 
     /// Adds the next event. Its texts must be in `texts`.
-    pub fn add(&mut self, event: LooseEvent<TextSpan>) -> Result<(), PairError> {
-        self.has_times |= event.time_us.is_some();
-        self.now_us = event.time_us.unwrap_or(self.now_us);
-        let LooseEvent { process, op, .. } = event;
-        let id = op.map_or(OpenId::Process(process), OpenId::Op);
-        match event.kind {
-            EventKind::Invoke(call) => self.invoke(process, id, call)?,
-            EventKind::Ok(outcome) => self.ok(id, outcome)?,
-            EventKind::Fail(_) => {
-                let at = self.complete(id)?;
-                self.failed.push(at);
+    pub fn add(&mut self, head: EventHead, kind: EventKind<TextSpan>) -> Result<(), PairError> {
+        match kind {
+            EventKind::Invoke(call) => {
+                let place = self.clock.invoke(head)?;
+                self.operations.push(Operation {
+                    id: head.op.unwrap_or(place.operation as OpId),
+                    process: head.process,
+                    call,
+                    invoked: place.index,
+                    invoked_us: place.time_us,
+                    end: Completion::Unknown,
+                });
             }
-            // The operation remains as it was invoked, without a known completion. A process without an operation
-            // may report its own end.
-            EventKind::Unknown(_) => match self.complete(id) {
-                Err(PairError::Idle(_)) | Ok(_) => {}
-                Err(error) => return Err(error),
-            },
+            EventKind::Ok(outcome) => {
+                let place = self.clock.answer(head)?;
+                let operation = &mut self.operations[place.operation];
+                let (invoked, answered) = (operation.call.name(), outcome.name());
+                if invoked != answered {
+                    return Err(PairError::OtherCall {
+                        op: operation.id,
+                        invoked,
+                        answered,
+                    });
+                }
+                operation.end = Completion::Ok {
+                    completed: place.index,
+                    completed_us: place.time_us,
+                    outcome,
+                };
+            }
+            EventKind::Fail(_) => self.failed.push(self.clock.fail(head)?.operation),
+            // The operation remains as it was invoked, without a known completion.
+            EventKind::Unknown(_) => drop(self.clock.give_up(head)?),
         }
-        self.events += 1;
         Ok(())
     }
 
-    fn invoke(&mut self, process: u64, id: OpenId, call: Call<TextSpan>) -> Result<(), PairError> {
-        let at = self.operations.len();
-        let open = OpenOperation {
-            at,
-            predecessor_us: self.latest_invocation_us,
-        };
-        let previous = self.open.insert(id, open);
-        let number = match id {
-            OpenId::Op(op) if !self.joined && !self.used.insert(op, &self.operations) => {
-                return Err(PairError::InvokedTwice(op));
+    /// Returns the history of all events. With `clock_error_us` they are ordered by time instead of by their lines, and
+    /// the operations are numbered anew.
+    pub fn finish(mut self, clock_error_us: Option<u64>) -> History {
+        let mut operations = self.operations;
+        let spans = clock_error_us.map(|error_us| self.clock.order_by_time(error_us));
+        for (operation, (invoked, answered)) in
+            operations.iter_mut().zip(spans.into_iter().flatten())
+        {
+            operation.invoked = invoked;
+            if let Completion::Ok { completed, .. } = &mut operation.end {
+                *completed = answered;
             }
-            OpenId::Process(process) if !self.joined && previous.is_some() => {
-                return Err(PairError::Busy(process));
-            }
-            OpenId::Op(op) => op,
-            OpenId::Process(_) => at as OpId,
-        };
-        self.operations.push(Operation {
-            id: number,
-            process,
-            call,
-            invoked: self.events,
-            invoked_us: self.now_us,
-            end: Completion::Unknown,
-        });
-        Ok(())
-    }
-
-    fn ok(&mut self, id: OpenId, outcome: Outcome<TextSpan>) -> Result<(), PairError> {
-        let at = self.complete(id)?;
-        let operation = &mut self.operations[at];
-        let (invoked, answered) = (operation.call.name(), outcome.name());
-        if invoked != answered {
-            return Err(PairError::OtherCall {
-                op: operation.id,
-                invoked,
-                answered,
-            });
         }
-        operation.end = Completion::Ok {
-            completed: self.events,
-            completed_us: self.now_us,
-            outcome,
-        };
-        Ok(())
-    }
-
-    /// Ends an operation. Returns its index.
-    fn complete(&mut self, id: OpenId) -> Result<usize, PairError> {
-        let open = self.open.remove(&id).ok_or(match id {
-            OpenId::Op(op) => PairError::NotUnderWay(op),
-            OpenId::Process(process) => PairError::Idle(process),
-        })?;
-        self.misplaced += usize::from(self.now_us < open.predecessor_us);
-        let invoked_us = self.operations[open.at].invoked_us;
-        self.latest_invocation_us = self.latest_invocation_us.max(invoked_us);
-        Ok(open.at)
-    }
-
-    /// Returns the history of all events.
-    pub fn finish(self) -> History {
+        let blind_deletes = self
+            .blind_deletes
+            .iter()
+            .map(|at| operations[*at].invoked)
+            .collect();
         let mut failed = self.failed;
         failed.sort_unstable();
-        let mut operations = self.operations;
         let (mut place, mut next_failed) = (0, failed.iter().peekable());
         operations.retain(|_| {
             let keep = next_failed.next_if_eq(&&place).is_none();
             place += 1;
             keep
         });
+        if clock_error_us.is_some() {
+            operations.sort_unstable_by_key(|operation| operation.invoked);
+            for (id, operation) in (0..).zip(&mut operations) {
+                operation.id = id;
+            }
+        }
         History {
             operations,
             text: self.texts.into_bytes().into(),
+            blind_deletes,
             failed: failed.len(),
-            faults: self.faults,
             ..History::default()
-        }
-    }
-}
-
-/// The ids that were used. As long as they grow, the last one is enough.
-#[derive(Default)]
-struct UsedIds {
-    latest: Option<OpId>,
-    all: Option<FxHashSet<OpId>>,
-}
-
-impl UsedIds {
-    /// Adds an id. Returns `false` if it was used before, by one of `operations`.
-    fn insert(&mut self, id: OpId, operations: &[Operation<TextSpan>]) -> bool {
-        let grows = self.latest.is_none_or(|latest| id > latest);
-        self.latest = self.latest.max(Some(id));
-        match &mut self.all {
-            None if grows => true,
-            None => {
-                let mut all: FxHashSet<OpId> = operations.iter().map(|other| other.id).collect();
-                let is_new = all.insert(id);
-                self.all = Some(all);
-                is_new
-            }
-            Some(all) => all.insert(id),
         }
     }
 }
@@ -241,47 +149,15 @@ impl History {
         // Each operation has two events if the history is complete.
         builder.operations.reserve(events.size_hint().0 / 2);
         for event in events {
-            let mut add = |text: bytes::Bytes| builder.texts.add(&text);
-            let kind = match event.kind {
-                EventKind::Invoke(call) => EventKind::Invoke(call.map(&mut add)),
-                EventKind::Ok(outcome) => EventKind::Ok(outcome.map(&mut add)),
-                EventKind::Fail(reason) => EventKind::Fail(reason),
-                EventKind::Unknown(reason) => EventKind::Unknown(reason),
-            };
-            builder.add(LooseEvent {
+            let head = EventHead {
                 process: event.process,
                 op: Some(event.op),
                 time_us: Some(event.time_us),
-                kind,
-            })?;
+                extra_ns: 0,
+            };
+            let kind = event.kind.map(|text| builder.texts.add(&text));
+            builder.add(head, kind)?;
         }
-        Ok(builder.finish())
-    }
-
-    /// Orders the events by time instead of by their lines, and numbers the operations anew. Every operation is
-    /// extended at both ends by `clock_error_us`.
-    pub(crate) fn order_by_time(&mut self, clock_error_us: u64) {
-        let mut moments = Vec::with_capacity(2 * self.operations.len());
-        for (at, operation) in self.operations.iter().enumerate() {
-            moments.push((operation.invoked_us, false, at));
-            if let Some(completed_us) = operation.completed_us() {
-                // Twice at the end is the same as once at both ends.
-                moments.push((completed_us.saturating_add(2 * clock_error_us), true, at));
-            }
-        }
-        // At equal times invocations come first: such operations may have overlapped.
-        moments.sort_unstable();
-        for (index, (_, completes, at)) in (0..).zip(moments) {
-            let operation = &mut self.operations[at];
-            match &mut operation.end {
-                Completion::Ok { completed, .. } if completes => *completed = index,
-                _ => operation.invoked = index,
-            }
-        }
-        self.operations
-            .sort_unstable_by_key(|operation| operation.invoked);
-        for (id, operation) in (0..).zip(&mut self.operations) {
-            operation.id = id;
-        }
+        Ok(builder.finish(None))
     }
 }

@@ -1,6 +1,7 @@
 //! A history as the checker reads it.
 
 use bytes::Bytes;
+use rustc_hash::FxHashSet;
 
 use super::{Operation, TextSpan};
 
@@ -23,6 +24,8 @@ pub struct History {
     pub(crate) operations: Vec<Operation<TextSpan>>,
     /// All keys and values.
     pub(crate) text: Bytes,
+    /// The invocation indexes of the deletions that appear as `deleted`, although their answers did not say so.
+    pub(crate) blind_deletes: FxHashSet<u32>,
     /// The number of other operations, which certainly had no effect.
     pub failed: usize,
     /// The faults that were injected during the recording, ordered by time.

@@ -1,21 +1,12 @@
 //! Operations of systems that are no registers: the function, its argument and the answer as they were written.
 
-use std::collections::BTreeSet;
-
-use rustc_hash::FxHashMap;
-
 use super::{
-    ReadError, ReadOptions,
+    HistoryFile, ReadError, ReadOptions,
+    batch::{self, FileFacts, Mismatch, OperationSink},
     datum::Datum,
     fields::{EventPhase, Fields},
-    layout::{Layout, read_events},
-    registers,
-    source::{Source, TextBlock, position},
 };
-use crate::history::FaultMark;
-
-/// The number of events that are read to recognise the system.
-const SAMPLE: usize = 2_000;
+use crate::history::{EventClock, EventHead, FaultMark, TextBuffer};
 
 /// An operation that took effect or may have.
 #[derive(Clone, Debug, PartialEq)]
@@ -65,138 +56,150 @@ pub struct Actions {
     pub truncated: bool,
 }
 
-/// Returns the functions that the events at the beginning call.
-pub(super) fn functions(block: &TextBlock, layout: Layout) -> BTreeSet<String> {
-    let (mut functions, mut events) = (BTreeSet::new(), 0);
-    // An error is reported when the events are read.
-    let _ = read_events(&block.text, layout, |fields| {
-        if fields
-            .process
-            .as_ref()
-            .is_some_and(|process| process.number().is_some())
+impl HistoryFile<'_> {
+    /// Reads the history of a system that is no register. Also returns the number of operations without effect.
+    pub(crate) fn actions_with_facts(
+        self,
+        options: &ReadOptions,
+    ) -> Result<(Actions, FileFacts, usize), ReadError> {
+        let mut reader = ActionReader::default();
+        let facts = batch::read(self, options, &mut reader)?;
+        let spans = options
+            .clock_error_us
+            .map(|error_us| reader.clock.order_by_time(error_us));
+        for (action, (invoked, answered)) in reader.all.iter_mut().zip(spans.into_iter().flatten())
         {
-            functions.extend(fields.function.take().map(|function| function.into_owned()));
+            if let Some(action) = action {
+                action.invoked = invoked;
+                action.completed = action.completed.and(Some(answered));
+            }
         }
-        events += 1;
-        match events < SAMPLE {
-            true => Ok(()),
-            false => Err("the sample is complete".to_owned()),
-        }
-    });
-    functions
-}
-
-/// Reads all operations.
-pub(super) fn read(
-    mut source: Source<'_>,
-    layout: Layout,
-    first: TextBlock,
-    options: &ReadOptions,
-) -> Result<Actions, ReadError> {
-    let mut reader = ActionReader::default();
-    let mut next = Some(first);
-    let mut bytes = 0;
-    while let Some(block) = next {
-        // A value in memory takes several times the space of its text.
-        bytes += 8 * block.text.len();
-        if bytes > options.memory_bytes {
-            return Err(ReadError::TooLarge);
-        }
-        let (mut line, mut counted) = (block.lines_before + 1, 0);
-        let read = read_events(&block.text, layout, |fields| {
-            let skipped = &block.text.as_bytes()[counted..fields.at];
-            line += skipped.iter().filter(|byte| **byte == b'\n').count();
-            counted = fields.at;
-            reader.add(fields, line)
-        });
-        let at = |at| position(block.text.as_bytes(), block.lines_before, at);
-        let truncated = read.map_err(|error| ReadError::syntax(at(error.at), error.problem))?;
-        if truncated && !block.is_last {
-            return Err(ReadError::split_event(at(usize::MAX)));
-        }
-        reader.actions.truncated = truncated;
-        next = source.next()?;
+        let invoked = reader.all.len();
+        let mut all: Vec<RecordedAction> = reader.all.into_iter().flatten().collect();
+        all.sort_unstable_by_key(|action| action.invoked);
+        let failed = invoked - all.len();
+        let actions = Actions {
+            all,
+            faults: facts.faults.clone(),
+            truncated: facts.truncated,
+        };
+        Ok((actions, facts, failed))
     }
-    reader.finish()
 }
 
 #[derive(Default)]
 struct ActionReader {
-    actions: Actions,
-    events: u32,
-    /// The index of the operation in progress of each process, or of each id.
-    open: FxHashMap<(bool, u64), usize>,
-    failed: BTreeSet<usize>,
+    clock: EventClock,
+    /// The operations in the order of their lines; `None` if one certainly had no effect.
+    all: Vec<Option<RecordedAction>>,
+    /// The estimated memory of the operations.
+    bytes: usize,
 }
 
-impl ActionReader {
-    fn add(&mut self, fields: &mut Fields<'_>, line: usize) -> Result<(), String> {
-        let phase = fields.phase.ok_or("field `kind`: is missing")?;
-        let process = fields
-            .process
-            .as_ref()
-            .ok_or("field `process`: is missing")?;
-        let Some(process) = process.number() else {
-            self.actions.faults.push(registers::fault(fields));
-            return Ok(());
-        };
-        let id = fields.op.map_or((false, process), |op| (true, op));
-        match phase {
-            EventPhase::Begin => return Ok(()),
-            EventPhase::Invoke => {
-                if self.open.insert(id, self.actions.all.len()).is_some() {
-                    return Err("the previous operation has not completed yet".to_owned());
-                }
-                let function = fields.function.take().ok_or("field `f`: is missing")?;
-                self.actions.all.push(RecordedAction {
-                    process,
-                    function: function.into_owned(),
-                    key: fields.key.take().map(|key| key.into_text().into_owned()),
-                    argument: fields.value.take().unwrap_or(Datum::Nil).into_owned(),
+/// An event of an operation.
+struct ActionEvent {
+    phase: Option<EventPhase>,
+    function: Option<String>,
+    key: Option<String>,
+    value: Option<Datum<'static>>,
+    revision: Option<u64>,
+}
+
+impl OperationSink for ActionReader {
+    type Body = ActionEvent;
+
+    fn parse(
+        fields: &mut Fields<'_>,
+        _: &ReadOptions,
+        _: &mut TextBuffer,
+    ) -> Result<ActionEvent, String> {
+        if fields.succeeded == Some(false) {
+            return Err("field `succeeded`: only registers have it; write `fail` for a request without effect".to_owned());
+        }
+        Ok(ActionEvent {
+            phase: fields.phase,
+            function: fields.function.take().map(|function| function.into_owned()),
+            key: fields.key.take().map(|key| key.canonical().into_owned()),
+            value: fields.value.take().map(Datum::into_owned),
+            revision: fields.revision,
+        })
+    }
+
+    fn begin_block(&mut self, _: &TextBuffer, block_bytes: usize) -> usize {
+        // A value in memory takes several times the space of its text.
+        self.bytes += 8 * block_bytes;
+        self.bytes
+    }
+
+    fn add(
+        &mut self,
+        head: EventHead,
+        event: ActionEvent,
+        line: impl FnOnce() -> usize,
+    ) -> Result<(), Mismatch> {
+        match event.phase {
+            Some(EventPhase::Invoke) => {
+                let place = self.clock.invoke(head)?;
+                let missing = || Mismatch::Other("field `f`: is missing".to_owned());
+                self.all.push(Some(RecordedAction {
+                    process: head.process,
+                    function: event.function.ok_or_else(missing)?,
+                    key: event.key,
+                    argument: event.value.unwrap_or(Datum::Nil),
                     answer: None,
-                    invoked: self.events,
+                    invoked: place.index,
                     completed: None,
-                    invoked_us: fields.time_us.unwrap_or_default(),
+                    invoked_us: place.time_us,
                     completed_us: None,
                     revision: None,
-                    line,
-                });
+                    line: line(),
+                }));
             }
-            EventPhase::Ok | EventPhase::Fail | EventPhase::Unknown => {
-                let open = self.open.remove(&id);
-                let Some(at) = open else {
-                    // A process may report its own end.
-                    return match phase {
-                        EventPhase::Unknown => Ok(()),
-                        _ => Err("no operation is in progress".to_owned()),
-                    };
-                };
-                let action = &mut self.actions.all[at];
-                action.completed_us = fields.time_us;
-                if phase == EventPhase::Ok {
-                    action.completed = Some(self.events);
-                    action.answer = Some(fields.value.take().unwrap_or(Datum::Nil).into_owned());
-                    action.revision = fields.revision;
-                } else if phase == EventPhase::Fail {
-                    self.failed.insert(at);
+            Some(EventPhase::Ok) => {
+                let place = self.clock.answer(head)?;
+                if let Some(action) = &mut self.all[place.operation] {
+                    action.completed = Some(place.index);
+                    action.completed_us = head.time_us;
+                    action.complete(event).map_err(Mismatch::Other)?;
+                }
+            }
+            Some(EventPhase::Fail) => self.all[self.clock.fail(head)?.operation] = None,
+            _ => {
+                let place = self.clock.give_up(head)?;
+                if let Some(action) = place.and_then(|place| self.all[place.operation].as_mut()) {
+                    action.completed_us = head.time_us;
                 }
             }
         }
-        self.events += 1;
         Ok(())
     }
 
-    fn finish(mut self) -> Result<Actions, ReadError> {
-        if self.events == 0 {
-            return Err(ReadError::Empty);
+    fn clock(&mut self) -> &mut EventClock {
+        &mut self.clock
+    }
+}
+
+impl RecordedAction {
+    /// Stores the answer. Errors: it belongs to another request, or lacks the value that was read.
+    fn complete(&mut self, event: ActionEvent) -> Result<(), String> {
+        let (function, line) = (&self.function, self.line);
+        if let Some(other) = event.function.filter(|other| other != function) {
+            return Err(format!(
+                "the operation of line {line} was invoked as {function} and is answered as {other}"
+            ));
         }
-        let mut place = 0..;
-        let all = &mut self.actions.all;
-        all.retain(|_| {
-            place
-                .next()
-                .is_some_and(|place| !self.failed.contains(&place))
-        });
-        Ok(self.actions)
+        if let Some(other) = event.key.filter(|other| Some(other) != self.key.as_ref()) {
+            return Err(format!(
+                "the answer has the key `{other}`, but its invocation on line {line} does not"
+            ));
+        }
+        if event.value.is_none()
+            && matches!(&function[..], "get" | "read" | "r" | "dequeue" | "drain")
+        {
+            return Err("field `value`: is missing".to_owned());
+        }
+        self.answer = Some(event.value.unwrap_or(Datum::Nil));
+        self.revision = event.revision;
+        Ok(())
     }
 }

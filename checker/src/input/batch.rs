@@ -1,4 +1,4 @@
-//! Parsing of blocks on several threads, and the assembly of the history.
+//! The reader of all models: blocks are parsed on several threads, and their events are assembled in order.
 
 use std::{
     sync::mpsc::{Receiver, SyncSender, sync_channel},
@@ -6,54 +6,136 @@ use std::{
 };
 
 use super::{
-    ReadError, ReadOptions,
-    fields::{EventPhase, Fields},
-    layout::{Layout, read_events},
-    registers::{self, Meaning},
-    source::{Source, TextBlock, position},
+    HistoryFile, ReadError, ReadOptions,
+    fields::Fields,
+    layout::{BlockEnd, Layout, read_events},
+    roles::{self, ClientNames, EventRole},
+    source::{TextBlock, position},
 };
-use crate::history::{
-    EventKind, FaultMark, History, HistoryBuilder, InitialState, LooseEvent, TextBuffer, TextSpan,
-};
+use crate::history::{EventClock, EventHead, FaultMark, InitialState, PairError, TextBuffer};
+
+/// A receiver of the events of clients, which builds the operations of one family of models.
+pub(super) trait OperationSink {
+    /// The part of an event that depends on the family.
+    type Body: Send;
+
+    /// Interprets an event, on any thread. It may store texts in the buffer of its block. Errors: the problem with it.
+    fn parse(
+        fields: &mut Fields<'_>,
+        options: &ReadOptions,
+        texts: &mut TextBuffer,
+    ) -> Result<Self::Body, String>;
+
+    /// Takes over the texts of the next block, and returns the memory in use with that block; `usize::MAX` if it is full.
+    fn begin_block(&mut self, texts: &TextBuffer, block_bytes: usize) -> usize;
+
+    /// Adds the next event. `line` returns its line.
+    fn add(
+        &mut self,
+        head: EventHead,
+        body: Self::Body,
+        line: impl FnOnce() -> usize,
+    ) -> Result<(), Mismatch>;
+
+    /// Returns the clock that pairs the events.
+    fn clock(&mut self) -> &mut EventClock;
+}
+
+/// The reason why an event does not fit the ones before it.
+pub(super) enum Mismatch {
+    /// It belongs to no operation.
+    Pair(PairError),
+    /// It has another problem.
+    Other(String),
+}
+
+impl From<PairError> for Mismatch {
+    fn from(error: PairError) -> Mismatch {
+        Mismatch::Pair(error)
+    }
+}
+
+/// Facts about a file apart from its operations.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FileFacts {
+    /// The number of complete events.
+    pub events: usize,
+    /// The number of events by which a process without an operation reported its own end.
+    pub idle_reports: usize,
+    /// The number of lines of a log that are no events.
+    pub other_lines: usize,
+    /// The faults that were injected.
+    pub faults: Vec<FaultMark>,
+    /// The state at the beginning, if the user or the file states it.
+    pub initial: Option<InitialState>,
+    /// The last event was incomplete and is left out.
+    pub truncated: bool,
+    /// The values are the pairs `[key value]` of `jepsen.independent`.
+    pub is_independent: bool,
+    /// The events have Jepsen's names.
+    pub is_jepsen: bool,
+    /// The numbers of the clients that have names.
+    pub names: ClientNames,
+}
 
 /// The events of a block.
-struct EventBatch {
+struct EventBatch<B> {
     block: TextBlock,
     texts: TextBuffer,
     /// The events, with their positions in the block.
-    events: Vec<(u32, LooseEvent<TextSpan>)>,
+    events: Vec<(usize, EventHead, B)>,
+    /// The names of clients, with the indexes of their events.
+    names: Vec<(usize, String)>,
     faults: Vec<FaultMark>,
-    initial: Option<InitialState>,
-    is_truncated: bool,
+    /// The stated beginnings, with their positions in the block.
+    beginnings: Vec<(usize, InitialState)>,
+    end: BlockEnd,
 }
 
 /// A thread that parses blocks. It has at most two in progress.
-struct Parser {
+struct Parser<B> {
     blocks: SyncSender<TextBlock>,
-    batches: Receiver<Result<EventBatch, ReadError>>,
+    batches: Receiver<Result<EventBatch<B>, ReadError>>,
 }
 
-/// Reads the history of registers.
-pub(super) fn read(
-    mut source: Source<'_>,
-    layout: Layout,
-    first: TextBlock,
+/// Passes all events of a file to `sink`.
+pub(super) fn read<S: OperationSink>(
+    file: HistoryFile<'_>,
     options: &ReadOptions,
-) -> Result<History, ReadError> {
-    let mut assembly = Assembly::new(options);
+    sink: &mut S,
+) -> Result<FileFacts, ReadError> {
+    let HistoryFile {
+        mut source,
+        layout,
+        first,
+        survey,
+    } = file;
+    let is_independent = survey.is_independent();
+    let parse = move |block| parse::<S>(block, layout, is_independent, options);
+    sink.clock().joined = options.clock_error_us.is_some();
+    let facts = FileFacts {
+        is_independent,
+        is_jepsen: survey.is_jepsen,
+        ..FileFacts::default()
+    };
+    let mut assembly = Assembly {
+        sink,
+        options,
+        facts,
+    };
     let is_small = first.is_last;
-    assembly.add(parse(first, layout, options)?)?;
+    assembly.add(parse(first)?)?;
     if is_small {
         return assembly.finish();
     }
     thread::scope(|scope| {
-        let parsers: Vec<Parser> = (0..options.threads.max(1))
+        let parsers: Vec<Parser<S::Body>> = (0..options.threads.max(1))
             .map(|_| {
                 let (blocks, incoming) = sync_channel::<TextBlock>(2);
                 let (outgoing, batches) = sync_channel(2);
                 scope.spawn(move || {
                     for block in incoming {
-                        if outgoing.send(parse(block, layout, options)).is_err() {
+                        if outgoing.send(parse(block)).is_err() {
                             return;
                         }
                     }
@@ -87,131 +169,125 @@ pub(super) fn read(
     })
 }
 
-fn parse(block: TextBlock, layout: Layout, options: &ReadOptions) -> Result<EventBatch, ReadError> {
-    let (mut texts, mut events, mut faults) = (TextBuffer::default(), Vec::new(), Vec::new());
-    let mut initial = None;
+fn parse<S: OperationSink>(
+    block: TextBlock,
+    layout: Layout,
+    is_independent: bool,
+    options: &ReadOptions,
+) -> Result<EventBatch<S::Body>, ReadError> {
+    let mut texts = TextBuffer::default();
+    let (mut events, mut names) = (Vec::new(), Vec::new());
+    let (mut faults, mut beginnings) = (Vec::new(), Vec::new());
     let parsed = read_events(&block.text, layout, |fields| {
-        if fields.phase == Some(EventPhase::Begin) && block.lines_before == 0 && events.is_empty() {
-            initial = Some(initial_state(fields)?);
-            return Ok(());
-        }
-        let at = fields.at as u32;
-        match registers::interpret(fields, options)? {
-            Meaning::Fault(fault) => faults.push(fault),
-            Meaning::Event(event) => events.push((at, event.map(|text| texts.add(&text)))),
+        match roles::classify(fields)? {
+            EventRole::Begin(initial) => beginnings.push((fields.at, initial)),
+            EventRole::Fault(fault) => faults.push(fault),
+            EventRole::Client(head, name) => {
+                roles::split_key(fields, is_independent)?;
+                names.extend(name.map(|name| (events.len(), name)));
+                events.push((fields.at, head, S::parse(fields, options, &mut texts)?));
+            }
         }
         Ok(())
     });
-    let is_truncated = parsed.map_err(|error| {
-        let position = position(block.text.as_bytes(), block.lines_before, error.at);
-        ReadError::syntax(position, error.problem)
-    })?;
+    let end = parsed.map_err(|error| ReadError::syntax(block.position(error.at), error.problem))?;
     Ok(EventBatch {
+        block,
         texts,
         events,
+        names,
         faults,
-        initial,
-        is_truncated,
-        block,
+        beginnings,
+        end,
     })
 }
 
-fn initial_state(fields: &Fields<'_>) -> Result<InitialState, String> {
-    match fields.initial.as_deref() {
-        Some("absent") => Ok(InitialState::Absent),
-        Some("unknown") => Ok(InitialState::Unknown),
-        other => {
-            let other = other.unwrap_or_default();
-            Err(format!(
-                "field `initial`: `{other}` is neither absent nor unknown"
-            ))
-        }
+impl TextBlock {
+    /// Returns the line and the column of a byte in the file.
+    fn position(&self, at: usize) -> (usize, usize) {
+        position(self.text.as_bytes(), self.lines_before, at)
     }
 }
 
 /// A history in the making.
-struct Assembly<'a> {
-    builder: HistoryBuilder,
+struct Assembly<'a, S> {
+    sink: &'a mut S,
     options: &'a ReadOptions,
-    initial: Option<InitialState>,
-    is_truncated: bool,
+    facts: FileFacts,
 }
 
-impl Assembly<'_> {
-    fn new(options: &ReadOptions) -> Assembly<'_> {
-        let mut builder = HistoryBuilder::default();
-        builder.joined = options.clock_error_us.is_some();
-        Assembly {
-            builder,
-            options,
-            initial: None,
-            is_truncated: false,
-        }
-    }
-
-    fn add(&mut self, batch: EventBatch) -> Result<(), ReadError> {
-        if self.builder.bytes() + batch.texts.len()
-            > self.options.memory_bytes.min(u32::MAX as usize)
-        {
+impl<S: OperationSink> Assembly<'_, S> {
+    fn add(&mut self, batch: EventBatch<S::Body>) -> Result<(), ReadError> {
+        let block = &batch.block;
+        if self.sink.begin_block(&batch.texts, block.text.len()) >= self.options.memory_bytes {
             return Err(ReadError::TooLarge);
         }
-        let moved = self.builder.texts.append(&batch.texts);
-        for (at, event) in batch.events {
-            let added = self.builder.add(event.map(|span| span.moved(moved)));
-            added.map_err(|problem| {
-                let text = batch.block.text.as_bytes();
-                let (line, _) = position(text, batch.block.lines_before, at as usize);
-                ReadError::Pair { line, problem }
-            })?;
+        for (at, initial) in &batch.beginnings {
+            let is_first =
+                self.facts.events == 0 && batch.events.first().is_none_or(|(first, ..)| at < first);
+            let begun = self.begin(initial, is_first);
+            begun.map_err(|problem| ReadError::syntax(block.position(*at), problem))?;
         }
-        self.builder.faults.extend(batch.faults);
-        self.initial = self.initial.take().or(batch.initial);
-        self.is_truncated = batch.is_truncated;
-        match batch.is_truncated && !batch.block.is_last {
-            true => {
-                let text = batch.block.text.as_bytes();
-                let position = position(text, batch.block.lines_before, usize::MAX);
-                Err(ReadError::split_event(position))
-            }
+        self.facts.events += batch.events.len() + batch.faults.len() + batch.beginnings.len();
+        let mut names = batch.names.into_iter().peekable();
+        let (mut line, mut counted) = (block.lines_before + 1, 0);
+        for (index, (at, mut head, body)) in batch.events.into_iter().enumerate() {
+            let name = names.next_if(|(named, _)| *named == index);
+            let numbered = self
+                .facts
+                .names
+                .number(&mut head, name.map(|(_, name)| name));
+            let line = || {
+                let skipped = &block.text.as_bytes()[counted..at];
+                line += skipped.iter().filter(|byte| **byte == b'\n').count();
+                counted = at;
+                line
+            };
+            let added = numbered.map_err(Mismatch::Other);
+            added
+                .and_then(|()| self.sink.add(head, body, line))
+                .map_err(|mismatch| match mismatch {
+                    Mismatch::Pair(problem) => ReadError::Pair {
+                        line: block.position(at).0,
+                        problem,
+                    },
+                    Mismatch::Other(problem) => ReadError::syntax(block.position(at), problem),
+                })?;
+        }
+        self.facts.faults.extend(batch.faults);
+        self.facts.other_lines += batch.end.other_lines;
+        self.facts.truncated = batch.end.is_truncated;
+        match batch.end.is_truncated && !block.is_last {
+            true => Err(ReadError::split_event(block.position(usize::MAX))),
             false => Ok(()),
         }
     }
 
-    fn finish(self) -> Result<History, ReadError> {
-        if self.builder.is_empty() {
-            return Err(ReadError::Empty);
+    /// Notes a `begin` line. Joined logs may have one each, and keys are absent only if all of them say so.
+    fn begin(&mut self, initial: &InitialState, is_first: bool) -> Result<(), String> {
+        if !is_first && self.options.clock_error_us.is_none() {
+            let problem = "field `kind`: `begin` stands on the first line only; if the file joins several logs, use --clock-error";
+            return Err(problem.to_owned());
         }
-        let (misplaced, has_times) = (self.builder.misplaced, self.builder.has_times);
-        let mut history = self.builder.finish();
+        if self.facts.initial != Some(InitialState::Unknown) {
+            self.facts.initial = Some(initial.clone());
+        }
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<FileFacts, ReadError> {
+        let clock = self.sink.clock();
         match self.options.clock_error_us {
-            Some(_) if !has_times => return Err(ReadError::NoTimes),
-            Some(clock_error_us) => history.order_by_time(clock_error_us),
-            None if misplaced > 0 => {
-                let operations = misplaced;
+            _ if clock.events == 0 => return Err(ReadError::Empty),
+            Some(_) if clock.lacks_times => return Err(ReadError::NoTimes),
+            None if clock.misplaced > 0 => {
+                let operations = clock.misplaced;
                 return Err(ReadError::Misplaced { operations });
             }
-            None => {}
+            _ => {}
         }
-        let initial = self.options.initial.clone().or(self.initial);
-        history.is_initial_assumed = initial.is_none();
-        history.initial = initial.unwrap_or_default();
-        history.truncated = self.is_truncated;
-        Ok(history)
-    }
-}
-
-impl<T> LooseEvent<T> {
-    fn map<U>(self, convert: impl FnMut(T) -> U) -> LooseEvent<U> {
-        LooseEvent {
-            process: self.process,
-            op: self.op,
-            time_us: self.time_us,
-            kind: match self.kind {
-                EventKind::Invoke(call) => EventKind::Invoke(call.map(convert)),
-                EventKind::Ok(outcome) => EventKind::Ok(outcome.map(convert)),
-                EventKind::Fail(reason) => EventKind::Fail(reason),
-                EventKind::Unknown(reason) => EventKind::Unknown(reason),
-            },
-        }
+        self.facts.idle_reports = clock.idle_reports;
+        self.facts.initial = self.options.initial.clone().or(self.facts.initial);
+        Ok(self.facts)
     }
 }

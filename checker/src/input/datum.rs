@@ -15,7 +15,7 @@ pub enum Datum<'a> {
     Text(Cow<'a, str>),
     /// A keyword without its colon, or a symbol.
     Keyword(Cow<'a, str>),
-    /// A list, vector or set.
+    /// A list or vector, or a set with its elements in a canonical order.
     List(Vec<Datum<'a>>),
     /// A map, in the order of the input.
     Map(Vec<(Datum<'a>, Datum<'a>)>),
@@ -59,7 +59,7 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// Returns the value as the text by which it is compared: numbers as they were written, and composed values in a
+    /// Returns the value as text: numbers as they were written, and composed values in a
     /// uniform notation.
     pub fn into_text(self) -> Cow<'a, str> {
         match self {

@@ -2,7 +2,7 @@
 //!
 //! | our name | Jepsen's | content |
 //! |---|---|---|
-//! | `process` | `process` | the client, a number; another name is a source of faults |
+//! | `process` | `process` | the client, a number or a name; `nemesis` is the source of faults |
 //! | `kind` | `type` | `invoke` `ok` `fail` `unknown`, in Jepsen `info` |
 //! | `call` | `f` | the function |
 //! | `key` | `key` | the key; in Jepsen it may also come first in the value: `[key value]` |
@@ -43,6 +43,8 @@ pub(super) struct Fields<'a> {
     pub key: Option<Datum<'a>>,
     pub value: Option<Datum<'a>>,
     pub time_us: Option<u64>,
+    /// The nanoseconds after `time_us`.
+    pub extra_ns: u16,
     pub op: Option<u64>,
     pub reason: Option<Datum<'a>>,
     pub expected: Option<Datum<'a>>,
@@ -63,6 +65,7 @@ impl<'a> Fields<'a> {
         // Newer versions of Jepsen write a type before the map.
         if scanner.peek() == Some(b'#') {
             scanner.skip_tag();
+            scanner.skip_space()?;
         }
         *self = Fields {
             at: scanner.at,
@@ -85,7 +88,8 @@ impl<'a> Fields<'a> {
         Ok(())
     }
 
-    fn set(&mut self, name: &str, value: Datum<'a>) -> Result<(), String> {
+    /// Sets a field by its name. Errors: the value has the wrong type.
+    pub fn set(&mut self, name: &str, value: Datum<'a>) -> Result<(), String> {
         match name {
             "process" => self.process = Some(value),
             "type" => {
@@ -93,15 +97,22 @@ impl<'a> Fields<'a> {
                 self.phase = Some(phase(&value)?);
             }
             "kind" => self.phase = Some(phase(&value)?),
+            // Jepsen writes nil for a missing function, and -1 for a missing time.
+            "f" | "time" | "time_us" if value == Datum::Nil => {}
+            "time" if matches!(&value, Datum::Number(text) if text == "-1") => {}
             "f" | "call" => self.function = Some(value.into_text()),
             "key" => self.key = Some(value),
             "value" => self.value = Some(value),
-            "time" => self.time_us = Some(whole(&value)? / 1_000),
+            "time" => {
+                let time_ns = whole(&value)?;
+                (self.time_us, self.extra_ns) = (Some(time_ns / 1_000), (time_ns % 1_000) as u16);
+            }
             "time_us" => self.time_us = Some(whole(&value)?),
             "op" => self.op = Some(whole(&value)?),
             "reason" | "error" => self.reason = Some(value).filter(|value| *value != Datum::Nil),
             "expected" => self.expected = Some(value),
             "new" => self.new = Some(value),
+            "deleted" if value == Datum::Nil => {}
             "deleted" => self.deleted = Some(flag(&value)?),
             "succeeded" => self.succeeded = Some(flag(&value)?),
             // Not every recorder knows the revisions.

@@ -1,13 +1,19 @@
 //! The formats of history files, and their detection.
 
 use super::{
-    datum::Datum,
-    fields::{self, Fields},
-    scanner::{Notation, Scanner, SyntaxError},
+    fields::Fields,
+    log,
+    scanner::{Notation, Scanner, SyntaxError, begins_event},
 };
 
-/// The name of the logger whose lines contain the events in a log of Jepsen.
-const JEPSEN_LOGGER: &str = "jepsen.util";
+/// The remarks on a block after its events were read.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct BlockEnd {
+    /// The last event is incomplete.
+    pub is_truncated: bool,
+    /// The number of lines that are no events.
+    pub other_lines: usize,
+}
 
 /// The arrangement of the events in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +24,8 @@ pub(super) enum Layout {
     Whole(Notation),
     /// A log of Jepsen, with events on some of its lines.
     Log,
+    /// Jepsen's `history.txt`, with the columns of an event on each line.
+    Columns,
 }
 
 impl Layout {
@@ -50,22 +58,23 @@ impl Layout {
                     _ => Layout::Lines(notation),
                 })
             }
-            _ if start.contains(JEPSEN_LOGGER) => Some(Layout::Log),
+            _ if first.lines().next().is_some_and(log::is_event) => Some(Layout::Columns),
+            _ if log::has_logger(start) => Some(Layout::Log),
             _ => None,
         }
     }
 }
 
-/// Passes every event of `text` to `each`, which may refuse it. Returns `true` if the last event is incomplete.
+/// Passes every event of `text` to `each`, which may refuse it.
 pub(super) fn read_events<'a>(
     text: &'a str,
     layout: Layout,
     mut each: impl FnMut(&mut Fields<'a>) -> Result<(), String>,
-) -> Result<bool, SyntaxError> {
+) -> Result<BlockEnd, SyntaxError> {
     let (notation, is_whole) = match layout {
         Layout::Lines(notation) => (notation, false),
         Layout::Whole(notation) => (notation, true),
-        Layout::Log => return read_log(text, each).map(|()| false),
+        Layout::Log | Layout::Columns => return log::read(text, layout == Layout::Log, each),
     };
     let mut scanner = Scanner::new(text, notation);
     scanner.skip_space()?;
@@ -84,8 +93,15 @@ pub(super) fn read_events<'a>(
             Ok(false) => break,
             // The recorder was killed while it wrote. Only the last line can be incomplete for that reason.
             Err((at, error)) if error.is_incomplete && !is_first => {
-                let is_last = is_whole || !text[at..].trim_end().contains('\n');
-                return if is_last { Ok(true) } else { Err(error) };
+                let rest = text[at..].trim_end();
+                if (!is_whole && rest.contains('\n')) || has_several_events(rest) {
+                    let problem = "the event is incomplete, and others follow it; close its quotes and brackets";
+                    return Err(scanner.error(at, problem));
+                }
+                return Ok(BlockEnd {
+                    is_truncated: true,
+                    other_lines: 0,
+                });
             }
             Err((_, error)) => return Err(error),
         }
@@ -93,7 +109,7 @@ pub(super) fn read_events<'a>(
     }
     scanner.skip_space()?;
     match scanner.peek() {
-        None => Ok(false),
+        None => Ok(BlockEnd::default()),
         Some(_) => Err(scanner.error(scanner.at, "expected the end of the file after the list")),
     }
 }
@@ -118,52 +134,15 @@ fn next_event<'a>(
     read.map_err(|error| (start, error))
 }
 
-/// Reads the lines of Jepsen's logger: process, type, function, value, and sometimes an error.
-///
-/// ```text
-/// INFO  jepsen.util - 3  :invoke  :cas  [1 4]
-/// 2024-01-31 12:00:00,123 INFO [jepsen worker 3] jepsen.util: 3  :ok  :cas  [1 4]
-/// ```
-fn read_log<'a>(
-    text: &'a str,
-    mut each: impl FnMut(&mut Fields<'a>) -> Result<(), String>,
-) -> Result<(), SyntaxError> {
-    let mut start = 0;
-    for line in text.split_inclusive('\n') {
-        if let Some(at) = line.find(JEPSEN_LOGGER) {
-            let rest = &line[at + JEPSEN_LOGGER.len()..];
-            let event = rest.trim_start_matches([':', ' ']);
-            let event = event.strip_prefix("- ").unwrap_or(event);
-            if let Some(mut fields) = logged_event(event) {
-                let at = start + line.len() - event.len();
-                fields.at = at;
-                each(&mut fields).map_err(|problem| SyntaxError {
-                    at,
-                    problem,
-                    is_incomplete: false,
-                })?;
-            }
-        }
-        start += line.len();
-    }
-    Ok(())
-}
-
-/// Reads the event of a line; `None` if the line is another message.
-fn logged_event(text: &str) -> Option<Fields<'_>> {
-    let mut scanner = Scanner::new(text, Notation::Edn);
-    let process = scanner.datum().ok()?;
-    let phase = scanner.datum().ok()?;
-    let phase = fields::phase(&phase).ok()?;
-    let function = scanner.datum().ok()?;
-    let mut rest = std::iter::from_fn(|| scanner.datum().ok());
-    Some(Fields {
-        process: Some(process),
-        phase: Some(phase),
-        function: Some(function.into_text()),
-        value: rest.next(),
-        reason: rest.next().filter(|reason| *reason != Datum::Nil),
-        is_jepsen: true,
-        ..Fields::default()
-    })
+/// Returns whether the text of an incomplete event contains another one, which an open quote or bracket has swallowed.
+fn has_several_events(text: &str) -> bool {
+    let count = |names: [&str; 2]| {
+        names
+            .iter()
+            .map(|name| text.matches(name).count())
+            .sum::<usize>()
+    };
+    count([":process", "\"process\""]) > 1
+        || count(["\"kind\"", "\"type\""]) > 1
+        || text.lines().skip(1).any(begins_event)
 }

@@ -3,22 +3,25 @@
 //! * JSON, one event on each line or a list of events, with our names of the fields or Jepsen's (`fields.rs`);
 //! * EDN, which Jepsen writes: a vector or one map on each line, also with the keys of `jepsen.independent`, and the
 //!   files that Porcupine's tests use;
-//! * the log of a Jepsen test, whose lines of `jepsen.util` are the events;
+//! * Jepsen's `history.txt`, and the log of a test (`log.rs`);
 //! * each of them compressed with gzip.
 //!
-//! The format is recognised by the first bytes. A file with one event on each line is read in blocks, which several
-//! threads parse:
+//! The format is recognised by the first bytes, and lines may end in any way. All models share one reader. A file with one
+//! event on each line is read in blocks, which several threads parse:
 //!
 //! ```text
-//!   source ──► blocks of whole lines ──► layout, scanner, fields ──► registers ──► history
-//!   (gunzip)                             events as their fields      operations    pairs
+//!   source ──► layout, scanner, fields ──► roles ──────────► registers ──► history
+//!   blocks     events as their fields      client and key └► actions   ──► operations of other models
 //! ```
+//!
+//! Values are compared by their canonical form (`canonical.rs`).
 //!
 //! # Invariants
 //!
 //! * Any bytes give a history or an error that names the line, the column and the problem. Input that was not understood
 //!   is never an empty history.
 //! * Only an incomplete last event is left out, as a recorder leaves it when it is killed, and the history says so.
+//! * Every event is part of an operation, or is counted as ignored.
 //! * Memory is limited: an input that needs more is refused.
 //!
 //! # Several logs in one file
@@ -30,12 +33,16 @@
 
 mod actions;
 mod batch;
+mod canonical;
 mod datum;
 mod fields;
 mod layout;
+mod log;
 mod registers;
+mod roles;
 mod scanner;
 mod source;
+mod survey;
 
 #[cfg(test)]
 mod recordings;
@@ -50,9 +57,12 @@ use std::{
 pub use actions::{Actions, RecordedAction};
 pub use datum::Datum;
 
+pub(crate) use batch::FileFacts;
+
 use self::{
     layout::Layout,
     source::{Source, TextBlock},
+    survey::FirstEvents,
 };
 use crate::history::{History, InitialState, PairError};
 
@@ -107,14 +117,12 @@ impl Default for ReadOptions {
 }
 
 impl ReadOptions {
-    fn nil_read(&self) -> NilRead {
-        let has_value = matches!(self.initial, Some(InitialState::Value(_)));
-        let default = if has_value {
-            NilRead::Nothing
-        } else {
-            NilRead::Absent
-        };
-        self.nil_read.unwrap_or(default)
+    /// Returns whether a read of `nil` says nothing. An initial value implies that in Jepsen's files only.
+    pub(crate) fn skips_nil(&self, is_jepsen: bool) -> bool {
+        match self.nil_read {
+            Some(meaning) => meaning == NilRead::Nothing,
+            None => is_jepsen && matches!(self.initial, Some(InitialState::Value(_))),
+        }
     }
 }
 
@@ -127,7 +135,7 @@ pub enum ReadError {
     /// The input is in no known format.
     #[error(
         "begins with `{start}`, which is no known format; expected events as JSON or EDN (`{{…}}` on each line or a list), \
-         or a log with lines of jepsen.util"
+         or Jepsen's history.txt or log"
     )]
     UnknownFormat {
         /// The first bytes.
@@ -174,7 +182,9 @@ pub enum ReadError {
         operations: usize,
     },
     /// The events cannot be ordered by time.
-    #[error("--clock-error orders the events by time, but they have no timestamps")]
+    #[error(
+        "--clock-error orders the events by time, but some have no timestamps; add them, or omit the option"
+    )]
     NoTimes,
 }
 
@@ -201,6 +211,7 @@ pub struct HistoryFile<'a> {
     source: Source<'a>,
     layout: Layout,
     first: TextBlock,
+    survey: FirstEvents,
 }
 
 impl<'a> HistoryFile<'a> {
@@ -211,6 +222,7 @@ impl<'a> HistoryFile<'a> {
     ) -> Result<HistoryFile<'a>, ReadError> {
         let (source, layout, first) = Source::open(input, options.memory_bytes)?;
         Ok(HistoryFile {
+            survey: FirstEvents::of(&first, layout),
             source,
             layout,
             first,
@@ -219,17 +231,17 @@ impl<'a> HistoryFile<'a> {
 
     /// Returns the functions that the first events call.
     pub fn functions(&self) -> BTreeSet<String> {
-        actions::functions(&self.first, self.layout)
+        self.survey.functions.clone()
     }
 
     /// Reads the history of a key-value store.
     pub fn registers(self, options: &ReadOptions) -> Result<History, ReadError> {
-        batch::read(self.source, self.layout, self.first, options)
+        Ok(self.registers_with_facts(options)?.0)
     }
 
     /// Reads the history of another system.
     pub fn actions(self, options: &ReadOptions) -> Result<Actions, ReadError> {
-        actions::read(self.source, self.layout, self.first, options)
+        Ok(self.actions_with_facts(options)?.0)
     }
 }
 

@@ -5,21 +5,125 @@ use std::borrow::Cow;
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use super::{
-    FailedCas, NilRead, ReadOptions,
+    FailedCas, HistoryFile, ReadError, ReadOptions,
+    batch::{self, FileFacts, Mismatch, OperationSink},
     datum::Datum,
     fields::{EventPhase, Fields},
 };
-use crate::history::{Call, EventKind, FaultMark, LooseEvent, Outcome, Seen};
+use crate::history::{
+    COMPOSED, Call, EventClock, EventHead, EventKind, History, HistoryBuilder, InitialState,
+    Operation, Outcome, Seen, Shown, TextBuffer, TextSpan,
+};
 
 /// Bytes of the input, or converted ones.
 pub(super) type Bytes<'a> = Cow<'a, [u8]>;
 
-/// The meaning of an event.
-pub(super) enum Meaning<'a> {
-    /// An event of an operation.
-    Event(LooseEvent<Bytes<'a>>),
-    /// A report of the process that injects faults.
-    Fault(FaultMark),
+impl HistoryFile<'_> {
+    /// Reads the history of a key-value store.
+    pub(crate) fn registers_with_facts(
+        self,
+        options: &ReadOptions,
+    ) -> Result<(History, FileFacts), ReadError> {
+        let mut reader = RegisterReader::default();
+        let facts = batch::read(self, options, &mut reader)?;
+        let mut history = History {
+            faults: facts.faults.clone(),
+            initial: facts.initial.clone().unwrap_or_default(),
+            is_initial_assumed: facts.initial.is_none(),
+            truncated: facts.truncated,
+            ..reader.builder.finish(options.clock_error_us)
+        };
+        if let Some(value) = written_initial(&history) {
+            history.initial = InitialState::Value(value.into());
+        }
+        Ok((history, facts))
+    }
+}
+
+/// Returns the initial value as a number, list or map of the file, unless an operation reads or expects it as a string.
+fn written_initial(history: &History) -> Option<Vec<u8>> {
+    let InitialState::Value(text) = &history.initial else {
+        return None;
+    };
+    let value = bytes("initial", Datum::of_argument(str::from_utf8(text).ok()?)).ok()?;
+    let mut mentioned = history.operations.iter().flat_map(Operation::mentioned);
+    (*value != **text && !mentioned.any(|span| history.text[span.range()] == **text))
+        .then(|| value.into_owned())
+}
+
+#[derive(Default)]
+struct RegisterReader {
+    builder: HistoryBuilder,
+    /// The distance by which the texts of the current block moved.
+    moved: u32,
+}
+
+/// An event of an operation.
+struct RegisterEvent {
+    kind: EventKind<TextSpan>,
+    /// The key that an answer repeats.
+    key: Option<TextSpan>,
+    /// The answer to a deletion does not say whether the key existed.
+    is_blind: bool,
+}
+
+impl OperationSink for RegisterReader {
+    type Body = RegisterEvent;
+
+    fn parse(
+        fields: &mut Fields<'_>,
+        options: &ReadOptions,
+        texts: &mut TextBuffer,
+    ) -> Result<RegisterEvent, String> {
+        let kind = interpret(fields, options)?.map(|text| texts.add(&text));
+        let key = fields
+            .key
+            .take()
+            .filter(|key| matches!(kind, EventKind::Ok(_)) && *key != Datum::Nil);
+        Ok(RegisterEvent {
+            key: key.map(key_bytes).transpose()?.map(|key| texts.add(&key)),
+            is_blind: matches!(kind, EventKind::Ok(Outcome::Delete { .. }))
+                && fields.deleted.is_none(),
+            kind,
+        })
+    }
+
+    fn begin_block(&mut self, texts: &TextBuffer, _: usize) -> usize {
+        let bytes = self.builder.bytes() + texts.len();
+        if bytes > u32::MAX as usize {
+            return usize::MAX;
+        }
+        self.moved = self.builder.texts.append(texts);
+        bytes
+    }
+
+    fn add(
+        &mut self,
+        head: EventHead,
+        event: RegisterEvent,
+        _: impl FnOnce() -> usize,
+    ) -> Result<(), Mismatch> {
+        let builder = &mut self.builder;
+        if (event.key.is_some() || event.is_blind)
+            && let Some(at) = builder.clock.in_progress(head)
+        {
+            let key = event
+                .key
+                .map(|key| builder.texts.get(key.moved(self.moved)));
+            if let Some(key) = key.filter(|key| *key != builder.key(at)) {
+                let (key, invoked) = (Shown(key), Shown(builder.key(at)));
+                return Err(Mismatch::Other(format!(
+                    "the answer has the key {key}, but its invocation has {invoked}"
+                )));
+            }
+            builder.blind_deletes.extend(event.is_blind.then_some(at));
+        }
+        Ok(builder.add(head, event.kind.map(|span| span.moved(self.moved)))?)
+    }
+
+    fn clock(&mut self) -> &mut EventClock {
+        &mut self.builder.clock
+    }
 }
 
 /// The functions of a register.
@@ -44,54 +148,22 @@ impl Function {
 }
 
 /// Interprets an event. Errors: the problem with it.
-pub(super) fn interpret<'a>(
+fn interpret<'a>(
     fields: &mut Fields<'a>,
     options: &ReadOptions,
-) -> Result<Meaning<'a>, String> {
-    let phase = fields.phase.ok_or("field `kind`: is missing")?;
-    let process = fields.process.take().ok_or("field `process`: is missing")?;
-    let Some(process) = process.number() else {
-        return match process {
-            Datum::Keyword(_) | Datum::Text(_) => Ok(Meaning::Fault(fault(fields))),
-            other => Err(format!(
-                "field `process`: {other} is not a whole number from 0"
-            )),
-        };
-    };
-    let (op, time_us) = (fields.op, fields.time_us);
-    let kind = match phase {
-        EventPhase::Invoke => EventKind::Invoke(call(fields)?),
-        EventPhase::Ok => answer(fields, options)?,
-        EventPhase::Fail if is_failed_comparison(fields, options) => {
+) -> Result<EventKind<Bytes<'a>>, String> {
+    Ok(match fields.phase {
+        Some(EventPhase::Invoke) => EventKind::Invoke(call(fields)?),
+        Some(EventPhase::Ok) => answer(fields, options)?,
+        Some(EventPhase::Fail) if is_failed_comparison(fields, options) => {
             EventKind::Ok(Outcome::CompareAndSet {
                 succeeded: false,
                 revision: None,
             })
         }
-        EventPhase::Fail => EventKind::Fail(String::new()),
-        EventPhase::Unknown => EventKind::Unknown(String::new()),
-        EventPhase::Begin => {
-            return Err("field `kind`: `begin` stands on the first line only".to_owned());
-        }
-    };
-    Ok(Meaning::Event(LooseEvent {
-        process,
-        op,
-        time_us,
-        kind,
-    }))
-}
-
-/// Converts an event of the process that injects faults.
-pub(super) fn fault(fields: &mut Fields<'_>) -> FaultMark {
-    FaultMark {
-        time_us: fields.time_us.unwrap_or_default(),
-        name: fields.function.take().unwrap_or_default().into_owned(),
-        detail: match fields.value.take() {
-            None | Some(Datum::Nil) => String::new(),
-            Some(value) => value.into_text().into_owned(),
-        },
-    }
+        Some(EventPhase::Fail) => EventKind::Fail(String::new()),
+        _ => EventKind::Unknown(String::new()),
+    })
 }
 
 /// Returns whether Jepsen's `:fail` means that the comparison failed. The alternative is that the request was refused,
@@ -112,15 +184,18 @@ fn function(fields: &Fields<'_>) -> Result<Function, String> {
         .function
         .as_deref()
         .ok_or("field `call`: is missing")?;
-    let unknown = || format!("field `call`: `{name}` is none of put, get, delete, compare_and_set");
+    let unknown = || {
+        format!(
+            "field `call`: `{name}` is none of put, get, delete, compare_and_set; for another system use --model"
+        )
+    };
     Function::of(name).ok_or_else(unknown)
 }
 
 fn call<'a>(fields: &mut Fields<'a>) -> Result<Call<Bytes<'a>>, String> {
     let function = function(fields)?;
-    split_key(fields, function);
     let key = match fields.key.take() {
-        Some(key) => bytes("key", key)?,
+        Some(key) => key_bytes(key)?,
         // Jepsen's histories of a single register name no key.
         None if fields.is_jepsen => Cow::Borrowed(&b""[..]),
         None => return Err("field `key`: is missing".to_owned()),
@@ -153,22 +228,6 @@ fn call<'a>(fields: &mut Fields<'a>) -> Result<Call<Bytes<'a>>, String> {
     })
 }
 
-/// Splits a value `[key value]`, as `jepsen.independent` writes it. For a compare-and-set it is `[key [old new]]`.
-fn split_key(fields: &mut Fields<'_>, function: Function) {
-    let is_comparison = function == Function::CompareAndSet;
-    let is_split = |value: &mut Datum<'_>| {
-        let pair = value.list().filter(|pair| pair.len() == 2);
-        pair.is_some_and(|pair| !is_comparison || pair[1].list().is_some())
-    };
-    if fields.is_jepsen
-        && fields.key.is_none()
-        && let Some(Datum::List(mut pair)) = fields.value.take_if(is_split)
-    {
-        fields.value = pair.pop();
-        fields.key = pair.pop();
-    }
-}
-
 fn answer<'a>(
     fields: &mut Fields<'a>,
     options: &ReadOptions,
@@ -178,10 +237,7 @@ fn answer<'a>(
     Ok(EventKind::Ok(match function {
         Function::Put => Outcome::Put { revision },
         Function::Delete => Outcome::Delete {
-            deleted: match fields.deleted {
-                None => return Err("field `deleted`: is missing".to_owned()),
-                Some(deleted) => deleted,
-            },
+            deleted: fields.deleted.unwrap_or(true),
             revision,
         },
         Function::CompareAndSet => Outcome::CompareAndSet {
@@ -193,9 +249,8 @@ fn answer<'a>(
             revision,
         },
         Function::Get => {
-            split_key(fields, function);
             let value = fields.value.take().ok_or("field `value`: is missing")?;
-            if value == Datum::Nil && fields.is_jepsen && options.nil_read() == NilRead::Nothing {
+            if value == Datum::Nil && options.skips_nil(fields.is_jepsen) {
                 return Ok(EventKind::Fail(String::new()));
             }
             let mod_revision = fields.mod_revision;
@@ -220,22 +275,36 @@ fn bytes<'a>(name: &str, value: Datum<'a>) -> Result<Bytes<'a>, String> {
 
 /// Converts a value to bytes; `None` if it stands for an absent key.
 fn optional<'a>(name: &str, value: Datum<'a>) -> Result<Option<Bytes<'a>>, String> {
-    match value {
-        Datum::Nil => Ok(None),
-        Datum::Map(entries) => match &entries[..] {
-            [(Datum::Text(key), Datum::Text(text))] if key == "base64" => {
-                let bytes = STANDARD.decode(&text[..]);
-                let bytes =
-                    bytes.map_err(|error| format!("field `{name}`: is not base64: {error}"))?;
-                Ok(Some(Cow::Owned(bytes)))
-            }
-            _ => Ok(Some(Cow::Owned(
-                Datum::Map(entries).to_string().into_bytes(),
-            ))),
-        },
-        value => Ok(Some(match value.into_text() {
-            Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
-            Cow::Owned(text) => Cow::Owned(text.into_bytes()),
-        })),
+    if let Datum::Map(entries) = &value
+        && let [(Datum::Text(key), Datum::Text(text))] = &entries[..]
+        && key == "base64"
+    {
+        let bytes = STANDARD.decode(&text[..]);
+        let bytes = bytes.map_err(|error| format!("field `{name}`: is not base64: {error}"))?;
+        return Ok(Some(Cow::Owned(bytes)));
     }
+    let text = match value {
+        Datum::Nil => return Ok(None),
+        Datum::Text(text) => text,
+        Datum::List(_) | Datum::Map(_) => {
+            return Ok(Some(Cow::Owned(
+                [COMPOSED, value.canonical().as_bytes()].concat(),
+            )));
+        }
+        _ => value.canonical(),
+    };
+    Ok(Some(match text {
+        Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
+        Cow::Owned(text) => Cow::Owned(text.into_bytes()),
+    }))
+}
+
+/// Converts a key. A list or map is named by its canonical text.
+fn key_bytes(key: Datum<'_>) -> Result<Bytes<'_>, String> {
+    let is_composed = key.is_composed();
+    let key = bytes("key", key)?;
+    Ok(match key.strip_prefix(COMPOSED) {
+        Some(text) if is_composed => Cow::Owned(text.to_vec()),
+        _ => key,
+    })
 }

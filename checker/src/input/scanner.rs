@@ -143,12 +143,24 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Reads an EDN value that begins with `#`: a set, a map with a namespace, or a tagged value.
+    /// Reads an EDN value that begins with `#`: a set, a pattern, a map with a namespace, or a tagged value.
     fn dispatch(&mut self) -> Result<Datum<'a>, SyntaxError> {
         let rest = &self.text[self.at + 1..];
         if rest.starts_with('{') {
             self.at += 1;
-            return self.list(b'}');
+            let mut set = self.list(b'}')?;
+            if let Datum::List(elements) = &mut set {
+                elements.sort_by_cached_key(Datum::nested);
+            }
+            return Ok(set);
+        }
+        // `##Inf`, `##NaN` and `#'name` are complete values.
+        if rest.starts_with(['#', '\'']) {
+            return self.token();
+        }
+        if rest.starts_with('"') {
+            self.at += 1;
+            return self.pattern();
         }
         let name = rest.bytes().position(is_delimiter).unwrap_or(rest.len());
         if name == 0 {
@@ -156,6 +168,20 @@ impl<'a> Scanner<'a> {
         }
         self.at += 1 + name;
         self.nested(Scanner::datum)
+    }
+
+    /// Reads a regular expression, whose escapes stay as they are.
+    fn pattern(&mut self) -> Result<Datum<'a>, SyntaxError> {
+        let start = self.at + 1;
+        let mut is_escaped = false;
+        let length = self.text[start..].bytes().position(|byte| {
+            let is_end = byte == b'"' && !is_escaped;
+            is_escaped = byte == b'\\' && !is_escaped;
+            is_end
+        });
+        let end = start + length.ok_or_else(|| self.incomplete())?;
+        self.at = end + 1;
+        Ok(Datum::Text(Cow::Borrowed(&self.text[start..end])))
     }
 
     fn list(&mut self, close: u8) -> Result<Datum<'a>, SyntaxError> {
@@ -240,7 +266,7 @@ impl<'a> Scanner<'a> {
         let bytes = self.text.as_bytes();
         let end = bytes[start..]
             .iter()
-            .position(|byte| matches!(byte, b'"' | b'\\'));
+            .position(|byte| matches!(byte, b'"' | b'\\' | b'\n'));
         let end = start + end.ok_or_else(|| self.incomplete())?;
         if bytes[end] == b'"' {
             self.at = end + 1;
@@ -250,13 +276,28 @@ impl<'a> Scanner<'a> {
         self.at = end;
         loop {
             let rest = &self.text[self.at..];
-            let plain = rest.find(['"', '\\']).ok_or_else(|| self.incomplete())?;
+            let plain = rest
+                .find(['"', '\\', '\n'])
+                .ok_or_else(|| self.incomplete())?;
             text.push_str(&rest[..plain]);
             self.at += plain + 1;
             if rest.as_bytes()[plain] == b'"' {
                 return Ok(Cow::Owned(text));
             }
-            text.push(self.escape()?);
+            match rest.as_bytes()[plain] {
+                b'\\' => text.push(self.escape()?),
+                _ if self.text[self.at..]
+                    .lines()
+                    .next()
+                    .is_some_and(begins_event) =>
+                {
+                    return Err(self.error(
+                        start - 1,
+                        "the string reaches into the next event; close its quote",
+                    ));
+                }
+                _ => text.push('\n'),
+            }
         }
     }
 
@@ -348,17 +389,26 @@ impl<'a> Scanner<'a> {
 }
 
 impl Scanner<'_> {
-    /// Returns whether a token that begins like a number is one. Clojure also writes `1N`, `1.5M` and `1/3`.
+    /// Returns whether a token that begins like a number is one. Clojure also writes `1N`, `0x1f`, `1.5M` and `1/3`.
     fn is_number(&self, token: &str) -> bool {
         match self.notation {
             _ if token.bytes().all(|byte| byte.is_ascii_digit()) => true,
             Notation::Json => token.parse::<f64>().is_ok(),
+            Notation::Edn if token.trim_start_matches('-').starts_with("0x") => {
+                let digits = &token.trim_start_matches('-')[2..];
+                !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+            }
             Notation::Edn => {
                 let token = token.trim_end_matches(['N', 'M']);
                 token.split('/').all(|part| part.parse::<f64>().is_ok())
             }
         }
     }
+}
+
+/// Returns whether a line looks like the beginning of an event.
+pub(super) fn begins_event(line: &str) -> bool {
+    line.trim_start().starts_with(['{', '#']) && line.contains("process")
 }
 
 fn is_start_of_name(token: &str) -> bool {

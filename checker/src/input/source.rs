@@ -93,7 +93,24 @@ impl<'a> Source<'a> {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => self.is_over = true,
             Err(error) => return Err(ReadError::Input(error)),
         }
+        self.unify_line_ends();
         Ok(())
+    }
+
+    /// Turns each carriage return that ends a line by itself into a line feed.
+    fn unify_line_ends(&mut self) {
+        if !self.rest.contains(&b'\r') {
+            return;
+        }
+        for at in 0..self.rest.len() {
+            let is_alone = self
+                .rest
+                .get(at + 1)
+                .map_or(self.is_over, |next| *next != b'\n');
+            if self.rest[at] == b'\r' && is_alone {
+                self.rest[at] = b'\n';
+            }
+        }
     }
 
     /// Returns the next block; `None` at the end.

@@ -1,60 +1,61 @@
-//! Accounts with `transfer` and `read`, as in Jepsen's bank test.
+//! Accounts with `transfer` and `read`, as in Jepsen's bank test. Balances may become negative.
 
 use std::collections::BTreeMap;
 
-use super::Model;
-use crate::input::{Datum, RecordedAction};
+use super::{
+    Model, ModelVerdict,
+    counter::amount,
+    typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
+};
+use crate::{
+    check::CheckLimits,
+    input::{Datum, RecordedAction},
+};
 
-/// A bank. Its accounts may have any balance at the beginning; the first read determines them.
-pub(super) struct BankModel;
+/// The balance of each account.
+type Balances = BTreeMap<ValueNumber, i128>;
 
-/// A request to the bank.
-pub(super) enum BankCall {
-    Read,
-    Transfer {
-        from: String,
-        to: String,
-        amount: i64,
-    },
+/// A bank.
+struct BankModel {
+    /// The balances at the beginning. `None` if the first read determines them.
+    initial: Option<Balances>,
 }
 
-/// The balances, or their changes since the beginning as long as nobody read them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Balances {
-    is_known: bool,
-    of_account: BTreeMap<String, i64>,
+/// A request to the bank.
+enum BankCall {
+    Read,
+    Transfer {
+        from: ValueNumber,
+        to: ValueNumber,
+        amount: i128,
+    },
 }
 
 impl Model for BankModel {
     type Call = BankCall;
-    type Answer = BTreeMap<String, i64>;
-    type State = Balances;
+    type Answer = Option<Balances>;
+    type State = Option<Balances>;
 
-    fn init(&self) -> Balances {
-        Balances::default()
+    fn init(&self) -> Option<Balances> {
+        self.initial.clone()
     }
 
     fn step(
         &self,
-        state: &Balances,
+        state: &Option<Balances>,
         call: &BankCall,
-        answer: Option<&BTreeMap<String, i64>>,
-    ) -> Option<Balances> {
+        answer: Option<&Option<Balances>>,
+    ) -> Option<Option<Balances>> {
         match (call, answer) {
-            (BankCall::Read, None) => Some(state.clone()),
-            (BankCall::Read, Some(answer)) if state.is_known => {
-                (state.of_account == *answer).then(|| state.clone())
+            (BankCall::Read, Some(read @ Some(_))) => {
+                (state.is_none() || state == read).then(|| read.clone())
             }
-            (BankCall::Read, Some(answer)) => Some(Balances {
-                is_known: true,
-                of_account: answer.clone(),
-            }),
-            (BankCall::Transfer { from, to, amount }, _) => {
-                let mut after = state.clone();
-                *after.of_account.entry(from.clone()).or_default() -= amount;
-                *after.of_account.entry(to.clone()).or_default() += amount;
-                Some(after)
-            }
+            (BankCall::Read, _) => Some(state.clone()),
+            (BankCall::Transfer { from, to, amount }, _) => Some(state.clone().map(|mut after| {
+                *after.entry(*from).or_default() -= amount;
+                *after.entry(*to).or_default() += amount;
+                after
+            })),
         }
     }
 
@@ -63,46 +64,69 @@ impl Model for BankModel {
     }
 }
 
-/// Converts an operation of a history.
-pub(super) fn parse(
-    action: &RecordedAction,
-) -> Result<(BankCall, Option<BTreeMap<String, i64>>), String> {
-    let call = match &action.function[..] {
-        "read" => BankCall::Read,
-        "transfer" => {
-            let Datum::Map(entries) = &action.argument else {
-                return Err("expected a transfer as `{from: …, to: …, amount: …}`".to_owned());
-            };
-            let field = |name: &str| {
-                let mut entries = entries.iter();
-                let found = entries.find(|(key, _)| key.clone().into_text() == name);
-                let (_, value) = found.ok_or_else(|| format!("the transfer has no `{name}`"))?;
-                Ok::<_, String>(value.clone().into_text().into_owned())
-            };
-            BankCall::Transfer {
-                from: field("from")?,
-                to: field("to")?,
-                amount: amount(&field("amount")?)?,
-            }
-        }
-        other => return Err(format!("`{other}` is none of read, transfer")),
+/// Judges a history of banks. Unless the beginning is stated, the accounts may have any balance then.
+pub(super) fn check(
+    actions: &[RecordedAction],
+    premises: Premises<'_>,
+    limits: CheckLimits,
+) -> Result<ModelVerdict, String> {
+    let mut accounts = ValueTable::default();
+    let history = TypedHistory::of(actions, |_, action| {
+        let (call, read) = match &action.function[..] {
+            "read" | "get" => (BankCall::Read, premises.read(action.answer.as_ref())),
+            "transfer" => (transfer(&action.argument, &mut accounts)?, None),
+            other => return Err(foreign(other, "read, transfer")),
+        };
+        Ok([(
+            call,
+            Some(read.map(|read| balances(read, &mut accounts)).transpose()?),
+        )])
+    })?;
+    let each = |balance| {
+        let reads = history
+            .operations
+            .iter()
+            .filter_map(|operation| operation.completed.as_ref()?.1.as_ref());
+        reads
+            .flat_map(Balances::keys)
+            .map(|account| (*account, balance))
+            .collect()
     };
-    let answer = match (&call, &action.answer) {
-        (_, None) => None,
-        (BankCall::Transfer { .. }, Some(_)) => Some(BTreeMap::new()),
-        (BankCall::Read, Some(Datum::Map(entries))) => {
-            let balance = |(account, balance): &(Datum<'static>, Datum<'static>)| {
-                let balance = amount(&balance.clone().into_text())?;
-                Ok::<_, String>((account.clone().into_text().into_owned(), balance))
-            };
-            Some(entries.iter().map(balance).collect::<Result<_, _>>()?)
-        }
-        (BankCall::Read, Some(other)) => return Err(format!("{other} is no map of balances")),
+    let initial = match premises
+        .initial_value()?
+        .filter(|_| premises.initial.is_some())
+    {
+        None => None,
+        Some(Datum::Nil) => Some(each(0)),
+        Some(map @ Datum::Map(_)) => Some(balances(&map, &mut accounts).map_err(in_initial)?),
+        Some(balance) => Some(each(amount(&balance).map_err(in_initial)?)),
     };
-    Ok((call, answer))
+    Ok(history.search(&BankModel { initial }, limits))
 }
 
-fn amount(text: &str) -> Result<i64, String> {
-    text.parse()
-        .map_err(|_| format!("`{text}` is no whole amount"))
+fn transfer(argument: &Datum<'_>, accounts: &mut ValueTable) -> Result<BankCall, String> {
+    let wrong =
+        || format!("expected a transfer as `{{from: …, to: …, amount: …}}`, not {argument}");
+    let field = |name| argument.field(name).ok_or_else(wrong);
+    Ok(BankCall::Transfer {
+        from: accounts.number(field("from")?)?,
+        to: accounts.number(field("to")?)?,
+        amount: amount(field("amount")?)?,
+    })
+}
+
+fn balances(map: &Datum<'_>, accounts: &mut ValueTable) -> Result<Balances, String> {
+    let Datum::Map(entries) = map else {
+        return Err(format!("{map} is no map of balances"));
+    };
+    let mut balances = Balances::new();
+    for (account, balance) in entries {
+        if balances
+            .insert(accounts.number(account)?, amount(balance)?)
+            .is_some()
+        {
+            return Err(format!("account {account} has two balances"));
+        }
+    }
+    Ok(balances)
 }

@@ -9,9 +9,12 @@
 //! | `text` | `get`, `put`, `append` on strings, each with a key |
 //! | `transactions` | `txn`: lists of reads, writes and appends on several keys |
 //! | `set` | `add`, `remove`, `read` |
-//! | `queue`, `fifo-queue` | `enqueue`, `dequeue` |
+//! | `counter` | `add`, `read` |
+//! | `queue`, `fifo-queue` | `enqueue`, `dequeue`, `drain` |
 //! | `mutex` | `acquire`, `release` |
 //! | `bank` | `transfer`, `read` |
+//!
+//! Each of them converts the operations of a file to typed ones (`typed.rs`), and compares values exactly.
 //!
 //! Texts and lists that only grow are judged quickly as well: the longest answer shows the order of all appends.
 //!
@@ -23,12 +26,17 @@
 //! * Polynomial methods for sets and queues (Lee and Mathur, 2024). The search decides what ten clients record.
 
 mod bank;
-mod collections;
+mod counter;
+mod guess;
 mod mutex;
+mod queue;
 mod search;
+mod sequences;
+mod set;
 mod standard;
 mod text;
 mod transactions;
+mod typed;
 
 #[cfg(test)]
 mod tests;
@@ -36,6 +44,10 @@ mod tests;
 use std::{collections::BTreeMap, hash::Hash};
 
 pub use standard::{ModelReport, StandardModel, check_actions};
+
+pub(crate) use guess::guess;
+pub(crate) use standard::SystemKind;
+pub(crate) use typed::Premises;
 
 use self::search::{ModelSearch, SearchEnd};
 use crate::check::{CheckLimits, Effort, Limit, reduce};
@@ -125,6 +137,16 @@ pub fn check_model<M: Model>(
         let partition = model.partition(&operation.call);
         partitions.entry(partition).or_default().push(at);
     }
+    check_partitions(model, operations, &partitions, limits)
+}
+
+/// Judges the partitions, each of which is given by the indexes of its operations.
+fn check_partitions<M: Model>(
+    model: &M,
+    operations: &[TimedOperation<M::Call, M::Answer>],
+    partitions: &BTreeMap<String, Vec<usize>>,
+    limits: CheckLimits,
+) -> ModelVerdict {
     // Hard partitions wait until all others are judged, so that the time limit affects them alone.
     let quick = CheckLimits {
         steps: limits.steps.min(QUICK_STEPS),
@@ -132,7 +154,7 @@ pub fn check_model<M: Model>(
     };
     let mut hard = Vec::new();
     for (partition, indexes) in partitions {
-        match judge(model, operations, &partition, &indexes, quick) {
+        match judge(model, operations, partition, indexes, quick) {
             ModelVerdict::Linearizable => {}
             ModelVerdict::Undecided { .. } => hard.push((partition, indexes)),
             violation => return violation,

@@ -1,45 +1,74 @@
 //! A lock with `acquire` and `release`.
 
-use super::Model;
-use crate::input::RecordedAction;
+use super::{
+    Model, ModelVerdict,
+    typed::{Premises, TypedHistory, foreign, in_initial},
+};
+use crate::{
+    check::CheckLimits,
+    input::{Datum, RecordedAction},
+};
 
-/// A lock that one client can hold. The state is `true` while it is held.
-pub(super) struct MutexModel;
+/// A lock that one client can hold.
+struct MutexModel {
+    /// The lock is free at the beginning; otherwise its state is unknown.
+    begins_free: bool,
+}
 
 /// A request to the lock.
-pub(super) enum MutexCall {
+enum MutexCall {
     Acquire,
     Release,
 }
 
 impl Model for MutexModel {
-    type Call = (String, MutexCall);
+    type Call = MutexCall;
     type Answer = ();
-    type State = bool;
+    /// `true` while the lock is held; `None` if that is unknown.
+    type State = Option<bool>;
 
-    fn init(&self) -> bool {
-        false
+    fn init(&self) -> Option<bool> {
+        self.begins_free.then_some(false)
     }
 
-    fn step(&self, is_held: &bool, (_, call): &Self::Call, _: Option<&()>) -> Option<bool> {
-        match call {
-            MutexCall::Acquire => (!is_held).then_some(true),
-            MutexCall::Release => is_held.then_some(false),
-        }
-    }
-
-    fn partition(&self, (key, _): &Self::Call) -> String {
-        key.clone()
+    fn step(
+        &self,
+        is_held: &Option<bool>,
+        call: &MutexCall,
+        _: Option<&()>,
+    ) -> Option<Option<bool>> {
+        let after = Some(matches!(call, MutexCall::Acquire));
+        (*is_held != after).then_some(after)
     }
 }
 
-/// Converts an operation of a history.
-pub(super) fn parse(action: &RecordedAction) -> Result<((String, MutexCall), Option<()>), String> {
-    let call = match &action.function[..] {
-        "acquire" | "lock" => MutexCall::Acquire,
-        "release" | "unlock" => MutexCall::Release,
-        other => return Err(format!("`{other}` is none of acquire, release")),
+/// Judges a history of locks.
+pub(super) fn check(
+    actions: &[RecordedAction],
+    premises: Premises<'_>,
+    limits: CheckLimits,
+) -> Result<ModelVerdict, String> {
+    let begins_free = match premises.initial_value()? {
+        Some(Datum::Nil) => true,
+        None => false,
+        Some(_) => {
+            return Err(in_initial(
+                "a lock has no value; use absent or unknown".to_owned(),
+            ));
+        }
     };
-    let answer = action.answer.as_ref().map(|_| ());
-    Ok(((action.key.clone().unwrap_or_default(), call), answer))
+    let history = TypedHistory::of(actions, |_, action| {
+        let call = match &action.function[..] {
+            "acquire" | "lock" => MutexCall::Acquire,
+            "release" | "unlock" => MutexCall::Release,
+            other => return Err(foreign(other, "acquire, release")),
+        };
+        match action.answer {
+            Some(Datum::Flag(false)) => {
+                Err("the answer is false; write `fail` for a request without effect".to_owned())
+            }
+            _ => Ok([(call, Some(()))]),
+        }
+    })?;
+    Ok(history.search(&MutexModel { begins_free }, limits))
 }

@@ -2,20 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use rustc_hash::FxHashMap;
-
 use super::{
-    Model, ModelVerdict, TimedOperation, bank, check_model,
-    collections::{self, QueueModel, SetModel},
-    mutex::{self, MutexModel},
-    text::{self, Digest, GrowthHistory, TextModel},
-    transactions::{TransactionModel, digest},
+    ModelVerdict, bank, counter, guess::SIGNS, mutex, queue, set, text, transactions,
+    typed::Premises,
 };
-use crate::{
-    check::CheckLimits,
-    history::InitialState,
-    input::{Datum, RecordedAction},
-};
+use crate::{check::CheckLimits, history::InitialState, input::RecordedAction};
 
 /// A system that the program knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,17 +41,7 @@ pub struct ModelReport {
 impl StandardModel {
     /// Recognises a system by the functions that its history calls.
     pub fn of_functions(functions: &BTreeSet<String>) -> StandardModel {
-        let signs = [
-            ("txn", StandardModel::Transactions),
-            ("append", StandardModel::Text),
-            ("transfer", StandardModel::Bank),
-            ("add", StandardModel::Set),
-            ("enqueue", StandardModel::Queue),
-            ("dequeue", StandardModel::Queue),
-            ("acquire", StandardModel::Mutex),
-            ("release", StandardModel::Mutex),
-        ];
-        let found = signs
+        let found = SIGNS
             .iter()
             .find(|(function, _)| functions.contains(*function));
         found.map_or(StandardModel::Registers, |(_, model)| *model)
@@ -75,87 +56,69 @@ pub fn check_actions(
     initial: &InitialState,
     limits: CheckLimits,
 ) -> Result<ModelReport, String> {
-    let queue = |is_ordered| {
-        judge(
-            &QueueModel { is_ordered },
-            actions,
-            collections::parse_queue,
-            limits,
-        )
+    let premises = Premises {
+        initial: Some(initial).filter(|initial| **initial != InitialState::Absent),
+        skips_nil: matches!(initial, InitialState::Value(_)),
     };
-    let verdict = match model {
-        StandardModel::Registers => return Err("registers have a checker of their own".to_owned()),
-        StandardModel::Text => {
-            let model = TextModel::of(actions);
-            let verdict = judge(&model, actions, text::parse, limits);
-            verdict.map(|verdict| with_readers(verdict, &model.longest))
-        }
-        StandardModel::Transactions => {
-            let value = match initial {
-                InitialState::Value(value) => Some(String::from_utf8_lossy(value)),
-                InitialState::Absent | InitialState::Unknown => None,
-            };
-            let mut model = TransactionModel {
-                skips_nil: value.is_some(),
-                initial: value.map_or(Digest::EMPTY, |value| digest(&Datum::Text(value))),
-                longest: FxHashMap::default(),
-            };
-            model.learn(actions)?;
-            let verdict = judge(&model, actions, |action| model.parse(action), limits);
-            verdict.map(|verdict| with_readers(verdict, &model.longest))
-        }
-        StandardModel::Set => judge(&SetModel, actions, collections::parse_set, limits),
-        StandardModel::Queue => queue(false),
-        StandardModel::FifoQueue => queue(true),
-        StandardModel::Mutex => judge(&MutexModel, actions, mutex::parse, limits),
-        StandardModel::Bank => judge(&bank::BankModel, actions, bank::parse, limits),
-    }?;
-    Ok(ModelReport {
-        verdict,
-        operations: actions.len(),
-    })
+    SystemKind::Standard(model).check(actions, premises, limits)
 }
 
-/// Adds the reads whose answers showed the order of the appends to a contradiction: the longest ones of its partition.
-fn with_readers(verdict: ModelVerdict, longest: &FxHashMap<String, GrowthHistory>) -> ModelVerdict {
-    let ModelVerdict::Violation {
-        partition,
-        mut operations,
-    } = verdict
-    else {
-        return verdict;
-    };
-    let of_partition = longest
-        .iter()
-        .filter(|(key, _)| partition.is_empty() || **key == partition);
-    operations.extend(of_partition.map(|(_, longest)| longest.reader));
-    operations.sort_unstable();
-    operations.dedup();
-    ModelVerdict::Violation {
-        partition,
-        operations,
+/// Any system that the program knows. [`StandardModel`] is exhaustive and public, so it cannot grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SystemKind {
+    Standard(StandardModel),
+    Counter,
+}
+
+impl SystemKind {
+    /// Returns the name of the model.
+    pub fn name(self) -> &'static str {
+        match self {
+            SystemKind::Standard(StandardModel::Registers) => "registers",
+            SystemKind::Standard(StandardModel::Text) => "text",
+            SystemKind::Standard(StandardModel::Transactions) => "transactions",
+            SystemKind::Standard(StandardModel::Set) => "set",
+            SystemKind::Standard(StandardModel::Queue) => "queue",
+            SystemKind::Standard(StandardModel::FifoQueue) => "fifo-queue",
+            SystemKind::Standard(StandardModel::Mutex) => "mutex",
+            SystemKind::Standard(StandardModel::Bank) => "bank",
+            SystemKind::Counter => "counter",
+        }
     }
-}
 
-/// The call of an operation, and its answer if it has one.
-type ParsedAction<M> = (<M as Model>::Call, Option<<M as Model>::Answer>);
+    /// Returns whether the system has reads, for which `nil` may mean nothing.
+    pub fn has_reads(self) -> bool {
+        !matches!(
+            self,
+            SystemKind::Standard(
+                StandardModel::Queue | StandardModel::FifoQueue | StandardModel::Mutex
+            )
+        )
+    }
 
-fn judge<M: Model>(
-    model: &M,
-    actions: &[RecordedAction],
-    parse: impl Fn(&RecordedAction) -> Result<ParsedAction<M>, String>,
-    limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
-    let operations = actions.iter().map(|action| {
-        let (call, answer) =
-            parse(action).map_err(|problem| format!("line {}: {problem}", action.line))?;
-        Ok(TimedOperation {
-            call,
-            invoked: action.invoked,
-            completed: action.completed.zip(answer),
-            revision: action.revision,
+    /// Judges the operations. Errors: an operation or a premise does not belong to the system.
+    pub fn check(
+        self,
+        actions: &[RecordedAction],
+        premises: Premises<'_>,
+        limits: CheckLimits,
+    ) -> Result<ModelReport, String> {
+        let verdict = match self {
+            SystemKind::Standard(model) => match model {
+                StandardModel::Registers => Err("registers have a checker of their own".to_owned()),
+                StandardModel::Text => text::check(actions, premises, limits),
+                StandardModel::Transactions => transactions::check(actions, premises, limits),
+                StandardModel::Set => set::check(actions, premises, limits),
+                StandardModel::Queue => queue::check(actions, false, premises, limits),
+                StandardModel::FifoQueue => queue::check(actions, true, premises, limits),
+                StandardModel::Mutex => mutex::check(actions, premises, limits),
+                StandardModel::Bank => bank::check(actions, premises, limits),
+            },
+            SystemKind::Counter => counter::check(actions, premises, limits),
+        }?;
+        Ok(ModelReport {
+            verdict,
+            operations: actions.len(),
         })
-    });
-    let operations = operations.collect::<Result<Vec<_>, String>>()?;
-    Ok(check_model(model, &operations, limits))
+    }
 }

@@ -1,157 +1,149 @@
 //! Transactions over several keys, as in Jepsen's tests of lists and registers: `[[:r x [1 2]] [:append y 3] [:w z 4]]`.
-
-use std::collections::BTreeMap;
+//! An absent key is the empty list.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
-    Model,
-    text::{Digest, GrowthHistory},
+    ModelVerdict,
+    sequences::{self, SequenceReads, SequenceStep},
+    typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
 };
-use crate::input::{Datum, RecordedAction};
+use crate::{
+    check::CheckLimits,
+    input::{Datum, RecordedAction},
+};
 
-/// A store whose transactions read, write and append.
-pub(super) struct TransactionModel {
-    /// The value of every key at the beginning.
-    pub initial: Digest,
-    /// A read of `nil` says nothing.
-    pub skips_nil: bool,
-    /// The longest list that was read from each key that nobody overwrites.
-    pub longest: FxHashMap<String, GrowthHistory>,
+/// The part that ends the content of a single value, so that it differs from every list.
+const NO_LIST: ValueNumber = ValueNumber::MAX;
+
+/// The steps of a transaction, and the answers of its reads if it has an outcome.
+type ParsedTransaction = (
+    Vec<SequenceStep<ValueNumber>>,
+    Option<SequenceReads<ValueNumber>>,
+);
+
+/// Judges a history of transactions.
+pub(super) fn check(
+    actions: &[RecordedAction],
+    premises: Premises<'_>,
+    limits: CheckLimits,
+) -> Result<ModelVerdict, String> {
+    let mut parser = TransactionParser::default();
+    let initial = premises
+        .initial_value()?
+        .map(|value| parser.content(&value));
+    let initial = initial.transpose().map_err(in_initial)?;
+    let history = TypedHistory::of(actions, |_, action| Ok([parser.parse(action, premises)?]))?;
+    if !parser.lists.is_empty()
+        && initial
+            .as_ref()
+            .is_some_and(|parts| parts.ends_with(&[NO_LIST]))
+    {
+        return Err(in_initial(
+            "the history appends to lists, so give a list".to_owned(),
+        ));
+    }
+    let mistyped = parser
+        .single_values
+        .iter()
+        .filter(|(key, _)| parser.lists.contains(key));
+    if let Some(line) = mistyped.map(|(_, line)| line).min() {
+        return Err(format!(
+            "line {line}: expected a list, because the history appends to this key"
+        ));
+    }
+    let keys = (parser.keys.len(), initial.as_deref());
+    Ok(sequences::check(&history, actions, keys, limits))
 }
 
-/// A part of a transaction.
-pub(super) enum TransactionStep {
-    Read(String),
-    Write(String, Digest),
-    Append(String, String),
+#[derive(Default)]
+struct TransactionParser {
+    values: ValueTable,
+    /// The number of each key, by the independent key of its transaction and its own name.
+    keys: FxHashMap<(Option<String>, ValueNumber), usize>,
+    /// The keys that are appended to.
+    lists: FxHashSet<usize>,
+    /// The keys that hold a value that is no list, with the first line that shows it.
+    single_values: FxHashMap<usize, usize>,
 }
 
-/// The value that a read returned; `None` if it says nothing.
-type ReadValue = Option<Digest>;
-
-impl Model for TransactionModel {
-    type Call = Vec<TransactionStep>;
-    /// The values of the reads, in their order.
-    type Answer = Vec<ReadValue>;
-    type State = BTreeMap<String, Digest>;
-
-    fn init(&self) -> BTreeMap<String, Digest> {
-        BTreeMap::new()
-    }
-
-    fn step(
-        &self,
-        state: &BTreeMap<String, Digest>,
-        call: &Vec<TransactionStep>,
-        answer: Option<&Vec<ReadValue>>,
-    ) -> Option<BTreeMap<String, Digest>> {
-        let mut after = state.clone();
-        let mut reads = answer.into_iter().flatten();
-        for step in call {
-            match step {
-                TransactionStep::Read(key) => {
-                    let value = after.get(key).copied().unwrap_or(self.initial);
-                    let read = reads.next().copied().flatten();
-                    if read.is_some_and(|read| read != value) {
-                        return None;
-                    }
-                }
-                TransactionStep::Write(key, value) => drop(after.insert(key.clone(), *value)),
-                TransactionStep::Append(key, element) => {
-                    let value = after.entry(key.clone()).or_insert(self.initial);
-                    *value = value.with_part(element.as_bytes());
-                    if let Some(longest) = self.longest.get(key) {
-                        *value = longest.state(*value)?;
-                    }
-                }
-            }
-        }
-        Some(after)
-    }
-
-    fn is_read(&self, call: &Vec<TransactionStep>) -> bool {
-        let is_read = |step: &TransactionStep| matches!(step, TransactionStep::Read(_));
-        call.iter().all(is_read)
-    }
-}
-
-/// Returns the fingerprint of a value. That of a list is the one of its elements appended to nothing.
-pub(super) fn digest(value: &Datum<'_>) -> Digest {
-    match value {
-        Datum::Nil => Digest::EMPTY,
-        Datum::List(elements) => elements.iter().fold(Digest::EMPTY, |list, element| {
-            list.with_part(element.clone().into_text().as_bytes())
-        }),
-        value => Digest::EMPTY.with_text(&value.clone().into_text()),
-    }
-}
-
-impl TransactionModel {
-    /// Learns the longest list of every key that is only appended to.
-    pub fn learn(&mut self, actions: &[RecordedAction]) -> Result<(), String> {
-        let mut overwritten = FxHashSet::default();
-        for (reader, action) in actions.iter().enumerate() {
-            for (function, key, value) in parts(action.answer.as_ref().unwrap_or(&action.argument))?
-            {
-                match (&function[..], value) {
-                    ("w" | "write", _) => drop(overwritten.insert(key)),
-                    ("r" | "read", Datum::List(elements)) => {
-                        let elements: Vec<_> = elements
-                            .iter()
-                            .map(|element| element.clone().into_text())
-                            .collect();
-                        let history =
-                            GrowthHistory::of(elements.iter().map(|text| text.as_bytes()), reader);
-                        self.longest.entry(key).or_default().extend(history);
-                    }
-                    _ => {}
-                }
-            }
-        }
-        self.longest.retain(|key, _| !overwritten.contains(key));
-        Ok(())
-    }
-
-    /// Converts an operation of a history.
-    pub fn parse(
-        &self,
+impl TransactionParser {
+    fn parse(
+        &mut self,
         action: &RecordedAction,
-    ) -> Result<(Vec<TransactionStep>, Option<Vec<ReadValue>>), String> {
-        if action.function != "txn" {
-            return Err(format!("`{}` is not txn", action.function));
+        premises: Premises<'_>,
+    ) -> Result<ParsedTransaction, String> {
+        let invoked = parts(&action.argument)?;
+        let answered = match &action.answer {
+            // A transaction without reads need not repeat its steps.
+            Some(Datum::Nil) if invoked.iter().all(|(function, ..)| *function != "r") => {
+                Some(invoked.clone())
+            }
+            answer => answer.as_ref().map(parts).transpose()?,
+        };
+        if let Some(answered) = &answered
+            && !(answered.len() == invoked.len()
+                && invoked.iter().zip(answered).all(is_answered_by))
+        {
+            return Err(format!("the answer to {} has other steps", action.argument));
         }
-        let mut steps = Vec::new();
-        for (function, key, value) in parts(&action.argument)? {
-            steps.push(match &function[..] {
-                "r" | "read" => TransactionStep::Read(key),
-                "w" | "write" => TransactionStep::Write(key, digest(value)),
-                "append" => TransactionStep::Append(key, value.clone().into_text().into_owned()),
-                other => return Err(format!("`{other}` is none of r, w, append")),
+        let (mut steps, mut reads) = (Vec::new(), Vec::new());
+        for (function, key, value) in answered.as_ref().unwrap_or(&invoked) {
+            let next = self.keys.len();
+            let key = *self
+                .keys
+                .entry((action.key.clone(), self.values.number(key)?))
+                .or_insert(next);
+            if *function != "append" && !matches!(value, Datum::Nil | Datum::List(_)) {
+                self.single_values.entry(key).or_insert(action.line);
+            }
+            steps.push(match *function {
+                "r" => {
+                    reads.push(
+                        premises
+                            .read(Some(value))
+                            .map(|read| self.content(read))
+                            .transpose()?,
+                    );
+                    SequenceStep::Read(key)
+                }
+                "w" => SequenceStep::Write(key, self.content(value)?),
+                _ => {
+                    self.lists.insert(key);
+                    SequenceStep::Append(key, vec![self.values.number(value)?])
+                }
             });
         }
-        let Some(answer) = &action.answer else {
-            return Ok((steps, None));
-        };
-        let reads = parts(answer)?.into_iter();
-        let reads = reads.filter(|(function, _, _)| matches!(&function[..], "r" | "read"));
-        let says_nothing = |value: &Datum<'_>| self.skips_nil && *value == Datum::Nil;
-        let values = reads.map(|(_, _, value)| (!says_nothing(value)).then(|| digest(value)));
-        Ok((steps, Some(values.collect())))
+        Ok((steps, answered.map(|_| reads)))
+    }
+
+    fn content(&mut self, value: &Datum<'_>) -> Result<Vec<ValueNumber>, String> {
+        match value {
+            Datum::Nil | Datum::List(_) => self.values.numbers(value),
+            value => Ok(vec![self.values.number(value)?, NO_LIST]),
+        }
     }
 }
 
-/// Returns the parts of a transaction: function, key and value.
-fn parts<'a>(
-    transaction: &'a Datum<'static>,
-) -> Result<Vec<(String, String, &'a Datum<'static>)>, String> {
+/// A step as it was written: `r`, `w` or `append`, the key, and the value.
+type WrittenStep<'a> = (&'static str, &'a Datum<'static>, &'a Datum<'static>);
+
+fn is_answered_by((invoked, answered): (&WrittenStep<'_>, &WrittenStep<'_>)) -> bool {
+    invoked.0 == answered.0
+        && invoked.1.canonical() == answered.1.canonical()
+        && (invoked.0 == "r" || invoked.2.canonical() == answered.2.canonical())
+}
+
+fn parts<'a>(transaction: &'a Datum<'static>) -> Result<Vec<WrittenStep<'a>>, String> {
     let wrong = || format!("expected a transaction as `[[:r x nil] …]`, not {transaction}");
     let parts = transaction.list().ok_or_else(wrong)?.iter();
     let parts = parts.map(|part| match part.list() {
-        Some([function, key, value]) => {
-            let text = |datum: &Datum<'static>| datum.clone().into_text().into_owned();
-            Ok((text(function), text(key), value))
-        }
+        Some([function, key, value]) => match &function.canonical()[..] {
+            "r" | "read" => Ok(("r", key, value)),
+            "w" | "write" => Ok(("w", key, value)),
+            "append" => Ok(("append", key, value)),
+            other => Err(foreign(other, "r, w, append")),
+        },
         _ => Err(wrong()),
     });
     parts.collect()

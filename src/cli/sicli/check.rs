@@ -17,5 +17,9 @@ pub(super) struct CheckCommand {
 pub(super) fn run(check: &CheckCommand, output: &Output) -> CommandResult {
     let answer = command::run_with_steps(&check.args, check.steps).map_err(CommandError::usage)?;
     output.answer(&answer.text, &answer.json)?;
+    if !output.is_json() {
+        // Scripts compare the standard output with the verdict.
+        eprintln!("{}", answer.reading());
+    }
     Ok(answer.code)
 }

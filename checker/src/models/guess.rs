@@ -1,0 +1,75 @@
+//! Recognition of a system by its operations.
+
+use std::collections::BTreeSet;
+
+use super::standard::{StandardModel, SystemKind};
+use crate::input::{Datum, RecordedAction};
+
+/// The functions that tell a system from a store of registers. Sets share `add` with counters.
+pub(super) const SIGNS: [(&str, StandardModel); 12] = [
+    ("txn", StandardModel::Transactions),
+    ("append", StandardModel::Text),
+    ("transfer", StandardModel::Bank),
+    ("add", StandardModel::Set),
+    ("remove", StandardModel::Set),
+    ("enqueue", StandardModel::Queue),
+    ("dequeue", StandardModel::Queue),
+    ("drain", StandardModel::Queue),
+    ("acquire", StandardModel::Mutex),
+    ("release", StandardModel::Mutex),
+    ("lock", StandardModel::Mutex),
+    ("unlock", StandardModel::Mutex),
+];
+
+/// Returns the system of a history that is no store of registers, and the reason. `functions` are those of its first events,
+/// which include failed ones. Errors: several systems fit.
+pub(crate) fn guess(
+    functions: &BTreeSet<String>,
+    actions: &[RecordedAction],
+) -> Result<(SystemKind, String), String> {
+    let calls = |name: &str| {
+        functions.contains(name) || actions.iter().any(|action| action.function == name)
+    };
+    let mut signs = SIGNS.iter().filter(|(function, _)| calls(function));
+    let (function, model) = signs
+        .next()
+        .ok_or("no function reveals the system; choose one with --model")?;
+    if let Some((other, _)) = signs.find(|(_, other)| other != model) {
+        return Err(format!(
+            "calls `{function}` and `{other}`, which belong to different systems; choose one with --model"
+        ));
+    }
+    let reason = format!("the history calls `{function}`");
+    match model {
+        StandardModel::Set if !calls("remove") => set_or_counter(actions, reason),
+        StandardModel::Queue => Ok((
+            SystemKind::Standard(*model),
+            format!("{reason}; --model fifo-queue also checks the order"),
+        )),
+        _ => Ok((SystemKind::Standard(*model), reason)),
+    }
+}
+
+fn set_or_counter(
+    actions: &[RecordedAction],
+    reason: String,
+) -> Result<(SystemKind, String), String> {
+    let first = |fits: fn(&Datum<'static>) -> bool| {
+        let mut reads = actions.iter().filter(|action| action.function != "add");
+        reads
+            .find(|read| read.answer.as_ref().is_some_and(fits))
+            .map(|read| read.line)
+    };
+    let set = SystemKind::Standard(StandardModel::Set);
+    match (
+        first(|read| read.list().is_some()),
+        first(|read| read.integer().is_some()),
+    ) {
+        (Some(list), Some(number)) => Err(format!(
+            "the read of line {list} returns a list and that of line {number} a number; choose --model set or --model counter"
+        )),
+        (None, Some(_)) => Ok((SystemKind::Counter, format!("{reason} and reads numbers"))),
+        (Some(_), None) => Ok((set, format!("{reason} and reads lists"))),
+        (None, None) => Ok((set, format!("{reason} and reads no number"))),
+    }
+}

@@ -1,0 +1,146 @@
+//! Typed operations: the form in which every standard model receives a history.
+//!
+//! Each model converts the operations of a file once, into calls and answers whose values are numbers from a
+//! [`ValueTable`]. A [`TypedHistory`] is all that a method of judging needs; the exact search is one such method.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+
+use super::{Model, ModelVerdict, TimedOperation, check_partitions};
+use crate::{
+    check::CheckLimits,
+    history::InitialState,
+    input::{Datum, RecordedAction},
+};
+
+/// The number of a value. Two values are equal exactly if their numbers are.
+pub(super) type ValueNumber = u32;
+
+/// The numbers of all values of a history, from 0.
+#[derive(Default)]
+pub(super) struct ValueTable(FxHashMap<(bool, String), ValueNumber>);
+
+impl ValueTable {
+    /// Returns the number of a value. Errors: it is `nil`.
+    pub fn number(&mut self, value: &Datum<'_>) -> Result<ValueNumber, String> {
+        if *value == Datum::Nil {
+            return Err("expected a value, not nil".to_owned());
+        }
+        let next = self.0.len() as ValueNumber;
+        Ok(*self
+            .0
+            .entry((value.is_composed(), value.canonical().into_owned()))
+            .or_insert(next))
+    }
+
+    /// Returns the numbers of a list's elements; `nil` has none. Errors: the value is no list.
+    pub fn numbers(&mut self, list: &Datum<'_>) -> Result<Vec<ValueNumber>, String> {
+        match list {
+            Datum::Nil => Ok(Vec::new()),
+            Datum::List(elements) => elements
+                .iter()
+                .map(|element| self.number(element))
+                .collect(),
+            other => Err(format!("expected a list of elements, not {other}")),
+        }
+    }
+}
+
+/// Facts about a history that its operations do not contain.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Premises<'a> {
+    /// The state at the beginning. `None` if nobody stated it.
+    pub initial: Option<&'a InitialState>,
+    /// A read of `nil` says nothing.
+    pub skips_nil: bool,
+}
+
+impl<'a> Premises<'a> {
+    /// Returns the value at the beginning: `nil` for an absent one, `None` if it is unknown. Errors: it is not text.
+    pub(super) fn initial_value(&self) -> Result<Option<Datum<'a>>, String> {
+        match self.initial {
+            None | Some(InitialState::Absent) => Ok(Some(Datum::Nil)),
+            Some(InitialState::Unknown) => Ok(None),
+            Some(InitialState::Value(value)) => match str::from_utf8(value) {
+                Ok(text) => Ok(Some(Datum::of_argument(text))),
+                Err(_) => Err(in_initial("is not UTF-8".to_owned())),
+            },
+        }
+    }
+
+    /// Returns the answer of a read, or `None` if it says nothing.
+    pub(super) fn read<'b>(
+        &self,
+        answer: Option<&'b Datum<'static>>,
+    ) -> Option<&'b Datum<'static>> {
+        answer.filter(|answer| !self.skips_nil || **answer != Datum::Nil)
+    }
+}
+
+/// Attributes a problem to the stated beginning.
+pub(super) fn in_initial(problem: String) -> String {
+    format!("--initial: {problem}")
+}
+
+/// The operations of a history as calls and answers of a model.
+pub(super) struct TypedHistory<C, A> {
+    /// The operations. One of the file may have become several.
+    pub operations: Vec<TimedOperation<C, A>>,
+    /// The index of each operation among those of the file.
+    pub origins: Vec<usize>,
+    /// The indexes of the operations of each key. Keys share no state.
+    pub partitions: BTreeMap<String, Vec<usize>>,
+}
+
+impl<C, A> TypedHistory<C, A> {
+    /// Converts the operations of a file. `parse` receives each with its index, and returns its calls with their answers.
+    pub fn of<I: IntoIterator<Item = (C, Option<A>)>>(
+        actions: &[RecordedAction],
+        mut parse: impl FnMut(usize, &RecordedAction) -> Result<I, String>,
+    ) -> Result<TypedHistory<C, A>, String> {
+        let (mut operations, mut origins) = (Vec::new(), Vec::new());
+        let mut partitions: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (at, action) in actions.iter().enumerate() {
+            let parsed =
+                parse(at, action).map_err(|problem| format!("line {}: {problem}", action.line))?;
+            let partition = partitions
+                .entry(action.key.clone().unwrap_or_default())
+                .or_default();
+            for (call, answer) in parsed {
+                partition.push(operations.len());
+                origins.push(at);
+                operations.push(TimedOperation {
+                    call,
+                    invoked: action.invoked,
+                    completed: action.completed.zip(answer),
+                    revision: action.revision,
+                });
+            }
+        }
+        Ok(TypedHistory {
+            operations,
+            origins,
+            partitions,
+        })
+    }
+
+    /// Judges the history by the exact search. A violation names operations of the file.
+    pub fn search<M: Model<Call = C, Answer = A>>(
+        &self,
+        model: &M,
+        limits: CheckLimits,
+    ) -> ModelVerdict {
+        let mut verdict = check_partitions(model, &self.operations, &self.partitions, limits);
+        if let ModelVerdict::Violation { operations, .. } = &mut verdict {
+            operations.iter_mut().for_each(|at| *at = self.origins[*at]);
+            operations.dedup();
+        }
+        verdict
+    }
+}
+
+/// Returns the error for a function that a model does not have.
+pub(super) fn foreign(function: &str, known: &str) -> String {
+    format!("`{function}` is none of {known}; for another system use --model")
+}
