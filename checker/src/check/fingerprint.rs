@@ -7,10 +7,9 @@ use fastrand::Rng;
 pub(crate) struct Fingerprints(Vec<u128>);
 
 impl Fingerprints {
-    /// Draws the numbers of `count` operations.
-    pub fn new(count: usize) -> Fingerprints {
-        // Any seed is suitable. A fixed one makes every run the same.
-        let mut rng = Rng::with_seed(0);
+    /// Draws the numbers of `count` operations. Any seed is suitable, but fingerprints that are combined need different ones.
+    pub fn new(count: usize, seed: u64) -> Fingerprints {
+        let mut rng = Rng::with_seed(seed);
         Fingerprints((0..count).map(|_| rng.u128(..)).collect())
     }
 

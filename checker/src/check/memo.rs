@@ -68,7 +68,7 @@ impl Memo {
     pub fn new(register: &Register) -> Memo {
         Memo {
             bits: bits(&register.known),
-            fingerprints: Fingerprints::new(register.known.len()),
+            fingerprints: Fingerprints::new(register.known.len(), 0),
             tried: FxHashMap::default(),
             count: 0,
         }

@@ -219,6 +219,38 @@ fn history_of(operations: Vec<(Call, Outcome, u8, u8, bool)>) -> History {
     History::pair(events.into_iter().map(|(_, event)| event)).expect("sound events")
 }
 
+#[test]
+fn a_placed_unknown_write_is_not_mistaken_for_an_answered_one() {
+    let (deleted, revision) = (true, None);
+    let deletion = |at, lasts, answered| {
+        (
+            delete(),
+            Outcome::Delete { deleted, revision },
+            at,
+            lasts,
+            answered,
+        )
+    };
+    let mut history = history_of(vec![
+        deletion(4, 6, true),
+        deletion(0, 1, false),
+        deletion(7, 3, true),
+        (
+            get(),
+            Outcome::Get {
+                seen: None,
+                revision,
+            },
+            4,
+            1,
+            true,
+        ),
+        (put("a"), Outcome::Put { revision }, 4, 1, true),
+    ]);
+    history.initial = InitialState::Unknown;
+    assert!(searched(&register_of(&history)));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 

@@ -109,7 +109,8 @@ impl<'a> Search<'a> {
             position: Position::at(RegisterState::default()),
             demand: Demand::new(register),
             fingerprint: 0,
-            fingerprints: Fingerprints::new(register.maybe.len()),
+            // The memo combines these with its own.
+            fingerprints: Fingerprints::new(register.maybe.len(), 1),
             tried: Memo::new(register),
             register,
         }

@@ -71,7 +71,7 @@ impl<'a, M: Model> ModelSearch<'a, M> {
             unplaced: Timeline::new(spans),
             is_used: vec![false; unknown.len()],
             fingerprint: 0,
-            fingerprints: Fingerprints::new(operations.len()),
+            fingerprints: Fingerprints::new(operations.len(), 0),
             states: FxHashMap::default(),
             tried: FxHashSet::default(),
             model,
