@@ -13,7 +13,8 @@
 //! | causal | every client sees an operation after those that it depends on |
 //!
 //! The conditions need to know which write a read saw. So only keys count on which every value was written once, and
-//! nothing was deleted.
+//! nothing was deleted. A read of a value that nobody wrote, and that the key cannot have had at the beginning, violates all
+//! guarantees on any key.
 
 mod causal;
 mod session;
@@ -23,9 +24,9 @@ mod tests;
 
 use std::fmt;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::history::{Call, Completion, History, Operation, Outcome, TextSpan};
+use crate::history::{Call, Completion, History, InitialState, Operation, Outcome, TextSpan};
 
 /// A guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,11 +76,21 @@ struct ClientSessions {
     /// The initial value of each key.
     initial: Vec<WriteId>,
     unclear_keys: usize,
+    /// A read returned a value that its key never had.
+    has_invented_value: bool,
 }
 
 /// Judges all guarantees.
 pub fn guarantees(history: &History) -> GuaranteeReport {
     let sessions = ClientSessions::of(history);
+    if sessions.has_invented_value {
+        let all = session::JUDGED.into_iter().chain([Guarantee::Causal]);
+        return GuaranteeReport {
+            holds: all.map(|guarantee| (guarantee, false)).collect(),
+            keys: sessions.initial.len(),
+            unclear_keys: 0,
+        };
+    }
     let mut holds = session::judge(&sessions);
     holds.extend(causal::judge(&sessions).map(|holds| (Guarantee::Causal, holds)));
     let keys = sessions.initial.len() - sessions.unclear_keys;
@@ -95,7 +106,7 @@ impl ClientSessions {
         let text = |span: TextSpan| &history.text[span.range()];
         let mut keys: FxHashMap<&[u8], usize> = FxHashMap::default();
         let mut writes: FxHashMap<(usize, &[u8]), WriteId> = FxHashMap::default();
-        let mut is_unclear = Vec::new();
+        let (mut is_unclear, mut deleted) = (Vec::new(), FxHashSet::default());
         for operation in &history.operations {
             let next = keys.len();
             let key = *keys.entry(text(*operation.call.key())).or_insert(next);
@@ -104,11 +115,33 @@ impl ClientSessions {
                 WrittenEffect::Value(value) => {
                     let next = writes.len();
                     is_unclear[key] |= writes.insert((key, text(value)), next).is_some();
+                    is_unclear[key] |= matches!(&history.initial, InitialState::Value(initial) if initial == text(value));
                 }
                 WrittenEffect::Nothing => {}
-                WrittenEffect::Deletion => is_unclear[key] = true,
+                WrittenEffect::Deletion => {
+                    is_unclear[key] = true;
+                    deleted.insert(key);
+                }
             }
         }
+        // An unknown beginning is the first value that no write explains.
+        let mut beginnings: FxHashMap<usize, Option<&[u8]>> = FxHashMap::default();
+        let has_invented_value = history.operations.iter().any(|operation| {
+            let Some(found) = read(operation).map(|found| found.map(text)) else {
+                return false;
+            };
+            let key = keys[text(*operation.call.key())];
+            let is_written = found.map_or(deleted.contains(&key), |value| {
+                writes.contains_key(&(key, value))
+            });
+            !is_written
+                && found
+                    != match &history.initial {
+                        InitialState::Absent => None,
+                        InitialState::Value(value) => Some(&value[..]),
+                        InitialState::Unknown => *beginnings.entry(key).or_insert(found),
+                    }
+        });
         // The initial values come after the writes.
         let initial: Vec<WriteId> = (writes.len()..writes.len() + keys.len()).collect();
         let mut numbers: FxHashMap<u64, usize> = FxHashMap::default();
@@ -118,11 +151,10 @@ impl ClientSessions {
             if is_unclear[key] {
                 continue;
             }
-            let find = |value: Option<TextSpan>| match value {
-                Some(value) => writes.get(&(key, text(value))).copied(),
-                None => Some(initial[key]),
+            let find = |value: Option<TextSpan>| {
+                value.and_then(|value| writes.get(&(key, text(value))).copied())
             };
-            let read = read(operation).and_then(find);
+            let read = read(operation).map(|found| find(found).unwrap_or(initial[key]));
             let write = match written(operation) {
                 WrittenEffect::Value(value) => find(Some(value)),
                 _ => None,
@@ -134,6 +166,7 @@ impl ClientSessions {
         }
         ClientSessions {
             steps,
+            has_invented_value,
             writes: writes.len() + initial.len(),
             initial,
             unclear_keys: is_unclear.iter().filter(|unclear| **unclear).count(),

@@ -6,16 +6,18 @@
 
 use super::{ClientSessions, Guarantee, WriteId};
 
+/// The guarantees for a session.
+pub(super) const JUDGED: [Guarantee; 4] = [
+    Guarantee::ReadYourWrites,
+    Guarantee::MonotonicReads,
+    Guarantee::MonotonicWrites,
+    Guarantee::WritesFollowReads,
+];
+
 /// Judges the guarantees.
 pub(super) fn judge(sessions: &ClientSessions) -> Vec<(Guarantee, bool)> {
-    let judged = [
-        Guarantee::ReadYourWrites,
-        Guarantee::MonotonicReads,
-        Guarantee::MonotonicWrites,
-        Guarantee::WritesFollowReads,
-    ];
     let holds = |guarantee| is_acyclic(sessions.writes, &edges(sessions, guarantee));
-    judged
+    JUDGED
         .map(|guarantee| (guarantee, holds(guarantee)))
         .to_vec()
 }
