@@ -21,6 +21,10 @@
 //! An order by revision is tried first. So a history whose answers contain the revisions of a correct store is judged in
 //! linear time, however many clients there are.
 //!
+//! # Invariants
+//!
+//! * `Linearizable` is returned only with an order that was replayed operation by operation (`replay.rs`).
+//!
 //! # What is left out
 //!
 //! * Polynomial methods for sets and queues (Lee and Mathur, 2024). The search decides what ten clients record.
@@ -30,6 +34,7 @@ mod counter;
 mod guess;
 mod mutex;
 mod queue;
+mod replay;
 mod search;
 mod sequences;
 mod set;
@@ -190,7 +195,13 @@ fn judge<M: Model>(
     let mut effort = Effort::new(limits);
     let all = vec![true; of_partition.len()];
     match ModelSearch::new(model, &of_partition, &all).run(&mut effort) {
-        SearchEnd::Possible => ModelVerdict::Linearizable,
+        SearchEnd::Possible(order) => {
+            assert!(
+                replay::holds(model, &of_partition, &order),
+                "the search found a wrong order"
+            );
+            ModelVerdict::Linearizable
+        }
         SearchEnd::Impossible => {
             let facts = smallest(model, &of_partition, &mut effort);
             let operations = facts.into_iter().map(|at| indexes[at]).collect();

@@ -12,8 +12,8 @@ const POSITION_BYTES: usize = 64;
 
 /// The result of a search.
 pub(super) enum SearchEnd {
-    /// There is a valid order.
-    Possible,
+    /// This order of operations, given by their indexes, is valid.
+    Possible(Vec<usize>),
     /// There is none.
     Impossible,
     /// A limit was reached first.
@@ -84,7 +84,7 @@ impl<'a, M: Model> ModelSearch<'a, M> {
     /// Tries the orders until one is valid.
     pub fn run(&mut self, effort: &mut Effort) -> SearchEnd {
         if self.unplaced.is_empty() {
-            return SearchEnd::Possible;
+            return SearchEnd::Possible(Vec::new());
         }
         let mut frames: Vec<ModelFrame<M::State>> = Vec::new();
         let mut state = self.model.init();
@@ -108,7 +108,8 @@ impl<'a, M: Model> ModelSearch<'a, M> {
                 .expect("only what is possible is placed");
             self.toggle(next, true);
             if self.unplaced.is_empty() {
-                return SearchEnd::Possible;
+                let order = frames.iter().map(|frame| frame.done).chain([next]);
+                return SearchEnd::Possible(order.map(|placed| self.index(placed)).collect());
             }
             let count = self.states.len() as u32;
             let number = *self.states.entry(after.clone()).or_insert(count);
