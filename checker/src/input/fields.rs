@@ -82,8 +82,11 @@ impl<'a> Fields<'a> {
             scanner.skip_space()?;
             let at = scanner.at;
             let value = scanner.datum()?;
-            self.set(&name, value)
-                .map_err(|problem| scanner.error(at, format!("field `{name}`: {problem}")))?;
+            self.set(&name, value).map_err(|problem| SyntaxError {
+                // The input may end within a keyword.
+                is_incomplete: scanner.peek().is_none(),
+                ..scanner.error(at, format!("field `{name}`: {problem}"))
+            })?;
         }
         Ok(())
     }
