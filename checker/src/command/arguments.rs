@@ -14,7 +14,8 @@ use crate::{
 /// The arguments of the checker.
 #[derive(Clone, Debug, Args)]
 pub struct CheckArgs {
-    /// History: JSON or EDN events, a Jepsen log, or one of them compressed with gzip; - for standard input
+    /// History: events as JSON, EDN or CSV, Jepsen's history.txt or log, also with gzip, or the directory of a report of
+    /// etcd's robustness tests; - for standard input
     pub file: PathBuf,
     /// State of all keys before the recording: absent, unknown, or a value; by default as the file states, or else absent
     #[arg(long, value_name = "STATE", value_parser = initial_state)]

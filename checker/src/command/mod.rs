@@ -117,6 +117,11 @@ fn judge(
     let mut chosen = args
         .model
         .map(|model| (model.system(), "chosen with --model".to_owned()));
+    if chosen.is_none() && functions.contains("etcd") {
+        let reason =
+            "these are records of etcd's robustness tests; the verdict needs those of all clients";
+        chosen = Some((SystemKind::Etcd, reason.to_owned()));
+    }
     if chosen.is_none() && StandardModel::of_functions(&functions) == StandardModel::Registers {
         chosen = Some((
             REGISTERS,

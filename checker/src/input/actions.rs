@@ -5,6 +5,7 @@ use super::{
     batch::{self, FileFacts, Mismatch, OperationSink},
     datum::Datum,
     fields::{EventPhase, Fields},
+    layout::Layout,
 };
 use crate::history::{EventClock, EventHead, FaultMark, TextBuffer};
 
@@ -62,6 +63,14 @@ impl HistoryFile<'_> {
         self,
         options: &ReadOptions,
     ) -> Result<(Actions, FileFacts, usize), ReadError> {
+        // Records are in the order of their clients, and have the times of one clock.
+        let clock_error_us = options
+            .clock_error_us
+            .or((self.layout == Layout::Records).then_some(0));
+        let options = &ReadOptions {
+            clock_error_us,
+            ..options.clone()
+        };
         let mut reader = ActionReader::default();
         let facts = batch::read(self, options, &mut reader)?;
         let spans = options

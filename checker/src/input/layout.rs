@@ -1,8 +1,9 @@
 //! The formats of history files, and their detection.
 
 use super::{
+    csv,
     fields::Fields,
-    log,
+    log, records,
     scanner::{Notation, Scanner, SyntaxError, begins_event},
 };
 
@@ -26,9 +27,18 @@ pub(super) enum Layout {
     Log,
     /// Jepsen's `history.txt`, with the columns of an event on each line.
     Columns,
+    /// CSV with this separator. A cell may take several lines.
+    Csv(char),
+    /// The operation records of etcd's robustness tests.
+    Records,
 }
 
 impl Layout {
+    /// Returns whether the file cannot be read in parts.
+    pub fn is_whole(self) -> bool {
+        matches!(self, Layout::Whole(_) | Layout::Csv(_) | Layout::Records)
+    }
+
     /// Recognises the format by the beginning of a file. `None` if it is unknown.
     pub fn detect(start: &str) -> Option<Layout> {
         let mut scanner = Scanner::new(start, Notation::Edn);
@@ -46,6 +56,7 @@ impl Layout {
         };
         match first.as_bytes().first() {
             _ if is_blank => Some(Layout::Lines(Notation::Json)),
+            _ if is_json && records::begins_with_record(first) => Some(Layout::Records),
             Some(b'[' | b'(') if inner.starts_with(['{', '#', ']', ')']) => {
                 Some(Layout::Whole(notation))
             }
@@ -60,7 +71,12 @@ impl Layout {
             }
             _ if first.lines().next().is_some_and(log::is_event) => Some(Layout::Columns),
             _ if log::has_logger(start) => Some(Layout::Log),
-            _ => None,
+            _ => start
+                .trim_start()
+                .lines()
+                .next()
+                .and_then(csv::separator)
+                .map(Layout::Csv),
         }
     }
 }
@@ -74,6 +90,8 @@ pub(super) fn read_events<'a>(
     let (notation, is_whole) = match layout {
         Layout::Lines(notation) => (notation, false),
         Layout::Whole(notation) => (notation, true),
+        Layout::Csv(separator) => return csv::read(text, separator, each),
+        Layout::Records => return records::read(text, each),
         Layout::Log | Layout::Columns => return log::read(text, layout == Layout::Log, each),
     };
     let mut scanner = Scanner::new(text, notation);

@@ -4,6 +4,8 @@
 //! * EDN, which Jepsen writes: a vector or one map on each line, also with the keys of `jepsen.independent`, and the
 //!   files that Porcupine's tests use;
 //! * Jepsen's `history.txt`, and the log of a test (`log.rs`);
+//! * CSV with a header (`csv.rs`);
+//! * the operation records of etcd's robustness tests (`records.rs`);
 //! * each of them compressed with gzip.
 //!
 //! The format is recognised by the first bytes, and lines may end in any way. All models share one reader. A file with one
@@ -34,10 +36,12 @@
 mod actions;
 mod batch;
 mod canonical;
+mod csv;
 mod datum;
 mod fields;
 mod layout;
 mod log;
+mod records;
 mod registers;
 mod roles;
 mod scanner;
@@ -135,7 +139,7 @@ pub enum ReadError {
     /// The input is in no known format.
     #[error(
         "begins with `{start}`, which is no known format; expected events as JSON or EDN (`{{…}}` on each line or a list), \
-         or Jepsen's history.txt or log"
+         CSV whose header has `process` and `type`, Jepsen's history.txt or log, or etcd's operations.json"
     )]
     UnknownFormat {
         /// The first bytes.

@@ -115,7 +115,7 @@ impl<'a> Source<'a> {
 
     /// Returns the next block; `None` at the end.
     pub fn next(&mut self) -> Result<Option<TextBlock>, ReadError> {
-        let is_whole = matches!(self.layout, Some(Layout::Whole(_)));
+        let is_whole = self.layout.is_some_and(Layout::is_whole);
         let mut length = if is_whole {
             self.bytes_max
         } else {

@@ -13,6 +13,7 @@
 //! | `queue`, `fifo-queue` | `enqueue`, `dequeue`, `drain` |
 //! | `mutex` | `acquire`, `release` |
 //! | `bank` | `transfer`, `read` |
+//! | `etcd` | the requests in the records of etcd's robustness tests |
 //!
 //! Each of them converts the operations of a file to typed ones (`typed.rs`), and compares values exactly.
 //!
@@ -31,6 +32,7 @@
 
 mod bank;
 mod counter;
+mod etcd;
 mod guess;
 mod mutex;
 mod queue;

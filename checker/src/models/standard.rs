@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ModelVerdict, bank, counter, guess::SIGNS, mutex, queue, set, text, transactions,
+    ModelVerdict, bank, counter, etcd, guess::SIGNS, mutex, queue, set, text, transactions,
     typed::Premises,
 };
 use crate::{check::CheckLimits, history::InitialState, input::RecordedAction};
@@ -68,6 +68,7 @@ pub fn check_actions(
 pub(crate) enum SystemKind {
     Standard(StandardModel),
     Counter,
+    Etcd,
 }
 
 impl SystemKind {
@@ -83,6 +84,7 @@ impl SystemKind {
             SystemKind::Standard(StandardModel::Mutex) => "mutex",
             SystemKind::Standard(StandardModel::Bank) => "bank",
             SystemKind::Counter => "counter",
+            SystemKind::Etcd => "etcd",
         }
     }
 
@@ -92,7 +94,7 @@ impl SystemKind {
             self,
             SystemKind::Standard(
                 StandardModel::Queue | StandardModel::FifoQueue | StandardModel::Mutex
-            )
+            ) | SystemKind::Etcd
         )
     }
 
@@ -114,6 +116,7 @@ impl SystemKind {
                 StandardModel::Mutex => mutex::check(actions, premises, limits),
                 StandardModel::Bank => bank::check(actions, premises, limits),
             },
+            SystemKind::Etcd => etcd::check(actions, premises, limits),
             SystemKind::Counter => counter::check(actions, premises, limits),
         }?;
         Ok(ModelReport {

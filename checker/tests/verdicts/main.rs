@@ -1,9 +1,11 @@
 //! Verdicts on files: every form that is read, and every model against a brute-force checker.
 
 mod brute_force;
+mod etcd;
 mod forms;
 mod meanings;
 mod random;
+mod tables;
 
 use std::{fs, path::Path, thread};
 

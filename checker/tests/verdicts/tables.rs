@@ -1,0 +1,35 @@
+//! Events as CSV.
+
+use crate::{assert_code, assert_refused};
+
+#[test]
+fn the_header_names_the_columns() {
+    let jepsen = "Type,process,f,value,note\ninvoke,0,write,\"[1, 4]\",\"a \"\"b\"\",\nc\"\nok,0,write,[1 4],\n\
+        :invoke,ann,:read,[1 nil],\nok,ann,read,[1 READ],\n";
+    let own = "process;op;kind;call;key;value;expected;new;succeeded\n0;7;invoke;cas;k;;;4;\n0;7;ok;cas;;;;;true\n\
+        1;8;invoke;get;k;;;;\n1;8;ok;get;;READ;;;\n";
+    let counter = "process\ttype\tf\tvalue\n0\tinvoke\tadd\t4\n0\tok\tadd\t4\n0\tinvoke\tread\t\n0\tok\tread\tREAD\n";
+    for text in [jepsen, own, counter] {
+        for end in ["\n", "\r\n", "\r"] {
+            let text = text.replace('\n', end);
+            assert_code(0, &text.replace("READ", "4"), "");
+            assert_code(1, &text.replace("READ", "5"), "");
+        }
+    }
+}
+
+#[test]
+fn a_damaged_row_is_refused() {
+    let header = "process,type,f,value\n";
+    assert_refused(
+        "line 2, column 1: 5 cells",
+        &format!("{header}0,invoke,cas,[1,2]\n"),
+        "",
+    );
+    assert_refused(
+        "never closed",
+        &format!("{header}0,invoke,write,\"a\n0,ok,write,a\n"),
+        "",
+    );
+    assert_refused("column `type`", &format!("{header}0,start,write,1\n"), "");
+}
