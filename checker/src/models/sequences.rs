@@ -12,7 +12,7 @@ use super::{Model, ModelVerdict, typed::TypedHistory};
 use crate::{check::CheckLimits, input::RecordedAction};
 
 /// A part of an operation. Keys are numbered from 0.
-pub(super) enum SequenceStep<T> {
+pub(super) enum ContentStep<T> {
     Read(usize),
     Write(usize, Vec<T>),
     Append(usize, Vec<T>),
@@ -22,7 +22,7 @@ pub(super) enum SequenceStep<T> {
 pub(super) type SequenceReads<T> = Vec<Option<Vec<T>>>;
 
 /// A history of operations on sequences.
-pub(super) type SequenceHistory<T> = TypedHistory<Vec<SequenceStep<T>>, SequenceReads<T>>;
+pub(super) type SequenceHistory<T> = TypedHistory<Vec<ContentStep<T>>, SequenceReads<T>>;
 
 /// The content of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -132,9 +132,9 @@ impl<'a, T: Ord + Clone> SequenceModel<'a, T> {
             let mut reads = operation.completed.iter().flat_map(|(_, reads)| reads);
             for step in &operation.call {
                 match step {
-                    SequenceStep::Write(key, _) => keys[*key].is_overwritten = true,
-                    SequenceStep::Append(..) => {}
-                    SequenceStep::Read(key) => {
+                    ContentStep::Write(key, _) => keys[*key].is_overwritten = true,
+                    ContentStep::Append(..) => {}
+                    ContentStep::Read(key) => {
                         let (key, Some(Some(read))) = (&mut keys[*key], reads.next()) else {
                             continue;
                         };
@@ -163,7 +163,7 @@ impl<'a, T: Ord + Clone> SequenceModel<'a, T> {
 }
 
 impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
-    type Call = Vec<SequenceStep<T>>;
+    type Call = Vec<ContentStep<T>>;
     type Answer = SequenceReads<T>;
     /// The contents that differ from the initial ones, in the order of their keys.
     type State = Vec<(usize, SequenceContent<T>)>;
@@ -186,13 +186,13 @@ impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
             let place = after.binary_search_by_key(&key, |(key, _)| *key);
             let content = place.map_or(initial, |place| &after[place].1);
             let content = match step {
-                SequenceStep::Read(_) => match reads.next() {
+                ContentStep::Read(_) => match reads.next() {
                     Some(Some(read)) => answers.after_read(content, read)?,
                     _ => continue,
                 },
-                SequenceStep::Write(_, parts) => answers.content(parts),
-                SequenceStep::Append(_, parts) if answers.forbids(content, parts) => return None,
-                SequenceStep::Append(_, parts) => answers.appended(content, parts),
+                ContentStep::Write(_, parts) => answers.content(parts),
+                ContentStep::Append(_, parts) if answers.forbids(content, parts) => return None,
+                ContentStep::Append(_, parts) => answers.appended(content, parts),
             };
             match (place, content == *initial) {
                 (Ok(place), true) => drop(after.remove(place)),
@@ -205,14 +205,13 @@ impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
     }
 
     fn is_read(&self, call: &Self::Call) -> bool {
-        call.iter()
-            .all(|step| matches!(step, SequenceStep::Read(_)))
+        call.iter().all(|step| matches!(step, ContentStep::Read(_)))
     }
 }
 
-impl<T> SequenceStep<T> {
+impl<T> ContentStep<T> {
     fn key(&self) -> usize {
-        let (SequenceStep::Read(key) | SequenceStep::Write(key, _) | SequenceStep::Append(key, _)) =
+        let (ContentStep::Read(key) | ContentStep::Write(key, _) | ContentStep::Append(key, _)) =
             self;
         *key
     }

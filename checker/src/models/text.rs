@@ -5,7 +5,7 @@ use rustc_hash::FxHashMap;
 
 use super::{
     ModelVerdict,
-    sequences::{self, SequenceStep},
+    sequences::{self, ContentStep},
     typed::{Premises, TypedHistory, foreign},
 };
 use crate::{
@@ -36,11 +36,11 @@ pub(super) fn check(
                         .map(bytes)
                         .transpose()?,
                 );
-                SequenceStep::Read(key)
+                ContentStep::Read(key)
             }
-            "put" | "write" | "w" => SequenceStep::Write(key, argument()?),
-            "delete" | "del" => SequenceStep::Write(key, Vec::new()),
-            "append" => SequenceStep::Append(key, argument()?),
+            "put" | "write" | "w" => ContentStep::Write(key, argument()?),
+            "delete" | "del" => ContentStep::Write(key, Vec::new()),
+            "append" => ContentStep::Append(key, argument()?),
             other => return Err(foreign(other, "get, put, delete, append")),
         };
         Ok([(vec![step], Some(reads))])

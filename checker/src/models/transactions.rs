@@ -5,7 +5,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     ModelVerdict,
-    sequences::{self, SequenceReads, SequenceStep},
+    sequences::{self, ContentStep, SequenceReads},
     typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
 };
 use crate::{
@@ -18,7 +18,7 @@ const NO_LIST: ValueNumber = ValueNumber::MAX;
 
 /// The steps of a transaction, and the answers of its reads if it has an outcome.
 type ParsedTransaction = (
-    Vec<SequenceStep<ValueNumber>>,
+    Vec<ContentStep<ValueNumber>>,
     Option<SequenceReads<ValueNumber>>,
 );
 
@@ -105,12 +105,12 @@ impl TransactionParser {
                             .map(|read| self.content(read))
                             .transpose()?,
                     );
-                    SequenceStep::Read(key)
+                    ContentStep::Read(key)
                 }
-                "w" => SequenceStep::Write(key, self.content(value)?),
+                "w" => ContentStep::Write(key, self.content(value)?),
                 _ => {
                     self.lists.insert(key);
-                    SequenceStep::Append(key, vec![self.values.number(value)?])
+                    ContentStep::Append(key, vec![self.values.number(value)?])
                 }
             });
         }
