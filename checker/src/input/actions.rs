@@ -128,7 +128,11 @@ impl OperationSink for ActionReader {
         Ok(ActionEvent {
             phase: fields.phase,
             function: fields.function.take().map(|function| function.into_owned()),
-            key: fields.key.take().map(|key| key.canonical().into_owned()),
+            key: fields
+                .key
+                .take()
+                .filter(|key| *key != Datum::Nil)
+                .map(|key| key.canonical().into_owned()),
             value: fields.value.take().map(Datum::into_owned),
             revision: fields.revision,
         })

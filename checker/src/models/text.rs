@@ -39,9 +39,8 @@ pub(super) fn check(
                 ContentStep::Read(key)
             }
             "put" | "write" | "w" => ContentStep::Write(key, argument()?),
-            "delete" | "del" => ContentStep::Write(key, Vec::new()),
             "append" => ContentStep::Append(key, argument()?),
-            other => return Err(foreign(other, "get, put, delete, append")),
+            other => return Err(foreign(other, "get, put, append")),
         };
         Ok([(vec![step], Some(reads))])
     })?;

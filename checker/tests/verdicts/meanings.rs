@@ -106,6 +106,7 @@ fn an_answer_of_the_wrong_type_is_an_error() {
         "--model counter",
     );
     assert_refused("expected a string", &script("append 1; get nil -> [1]"), "");
+    assert_refused("`delete` is none of", &script("append 1; delete nil"), "");
     assert_refused("other steps", &script("txn [[:r x nil]] -> []"), "");
     assert_refused(
         "other steps",
