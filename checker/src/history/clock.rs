@@ -60,8 +60,8 @@ pub(crate) struct EventClock {
     pub events: u32,
     operations: usize,
     open: FxHashMap<OpenId, OpenOperation>,
-    /// The used ids that were greater than all before them, in order.
-    rising_ids: Vec<OpId>,
+    /// The used ids that were greater than all before them, as runs from a first to a last one, in order.
+    rising_ids: Vec<(OpId, OpId)>,
     /// The other used ids.
     other_ids: FxHashSet<OpId>,
     /// The latest invocation time of all operations that are over.
@@ -149,6 +149,7 @@ impl EventClock {
         spans
     }
 
+    #[inline]
     fn advance(&mut self, head: EventHead) -> (OpenId, u128) {
         if let Some(time_us) = head.time_us {
             self.now = (time_us, head.extra_ns);
@@ -159,6 +160,7 @@ impl EventClock {
         )
     }
 
+    #[inline]
     fn close(&mut self, head: EventHead) -> Result<(OpenOperation, u128), PairError> {
         let (id, now_ns) = self.advance(head);
         let open = self.open.remove(&id).ok_or(match id {
@@ -170,6 +172,7 @@ impl EventClock {
         Ok((open, now_ns))
     }
 
+    #[inline]
     fn place(&mut self, operation: usize) -> EventPlace {
         self.events += 1;
         EventPlace {
@@ -180,12 +183,17 @@ impl EventClock {
     }
 
     /// Adds an id. Returns `false` if it was used before.
+    #[inline]
     fn is_new(&mut self, id: OpId) -> bool {
-        if self.rising_ids.last().is_none_or(|latest| id > *latest) {
-            self.rising_ids.push(id);
-            return true;
+        match self.rising_ids.last_mut() {
+            Some((_, last)) if id.checked_sub(1) == Some(*last) => *last = id,
+            Some((_, last)) if id <= *last => {
+                let run = self.rising_ids.partition_point(|(_, last)| *last < id);
+                return id < self.rising_ids[run].0 && self.other_ids.insert(id);
+            }
+            _ => self.rising_ids.push((id, id)),
         }
-        self.rising_ids.binary_search(&id).is_err() && self.other_ids.insert(id)
+        true
     }
 }
 

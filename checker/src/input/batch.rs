@@ -14,6 +14,9 @@ use super::{
 };
 use crate::history::{EventClock, EventHead, FaultMark, InitialState, PairError, TextBuffer};
 
+/// The length of a short event. Room for that many events in a block spares copying them as they grow.
+const EVENT_BYTES: usize = 56;
+
 /// A receiver of the events of clients, which builds the operations of one family of models.
 pub(super) trait OperationSink {
     /// The part of an event that depends on the family.
@@ -176,7 +179,8 @@ fn parse<S: OperationSink>(
     options: &ReadOptions,
 ) -> Result<EventBatch<S::Body>, ReadError> {
     let mut texts = TextBuffer::default();
-    let (mut events, mut names) = (Vec::new(), Vec::new());
+    let expected = block.text.len().min(1 << 20) / EVENT_BYTES;
+    let (mut events, mut names) = (Vec::with_capacity(expected), Vec::new());
     let (mut faults, mut beginnings) = (Vec::new(), Vec::new());
     let parsed = read_events(&block.text, layout, |fields| {
         match roles::classify(fields)? {

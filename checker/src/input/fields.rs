@@ -101,7 +101,7 @@ impl<'a> Fields<'a> {
             }
             "kind" => self.phase = Some(phase(&value)?),
             // Jepsen writes nil for a missing function, and -1 for a missing time.
-            "f" | "time" | "time_us" if value == Datum::Nil => {}
+            "f" | "time" | "time_us" if matches!(value, Datum::Nil) => {}
             "time" if matches!(&value, Datum::Number(text) if text == "-1") => {}
             "f" | "call" => self.function = Some(value.into_text()),
             "key" => self.key = Some(value),

@@ -70,6 +70,7 @@ struct RegisterEvent {
 impl OperationSink for RegisterReader {
     type Body = RegisterEvent;
 
+    #[inline]
     fn parse(
         fields: &mut Fields<'_>,
         options: &ReadOptions,
@@ -97,6 +98,7 @@ impl OperationSink for RegisterReader {
         bytes
     }
 
+    #[inline]
     fn add(
         &mut self,
         head: EventHead,

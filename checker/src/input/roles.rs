@@ -43,6 +43,7 @@ pub(super) enum EventRole {
 }
 
 /// Determines the role of an event, and names the function of a transaction. Errors: the problem with it.
+#[inline]
 pub(super) fn classify(fields: &mut Fields<'_>) -> Result<EventRole, String> {
     let phase = fields.phase.ok_or("field `kind`: is missing")?;
     if phase == EventPhase::Begin {
@@ -105,6 +106,7 @@ fn fault(fields: &mut Fields<'_>) -> FaultMark {
 }
 
 /// Returns whether the value is a transaction although the function is missing, or is Jepsen's `read` or `write`.
+#[inline]
 fn is_unnamed_transaction(fields: &Fields<'_>) -> bool {
     let Some(value @ Datum::List(elements)) = &fields.value else {
         return false;
@@ -164,7 +166,11 @@ pub(super) fn pair_evidence(fields: &Fields<'_>) -> PairEvidence {
 }
 
 /// Splits the value into key and value if the file has such pairs. Errors: an invocation disagrees with the file.
+#[inline]
 pub(super) fn split_key(fields: &mut Fields<'_>, is_independent: bool) -> Result<(), String> {
+    if !is_independent && !fields.is_jepsen {
+        return Ok(());
+    }
     let is_invocation = fields.phase == Some(EventPhase::Invoke);
     match (is_independent, pair_evidence(fields)) {
         (true, PairEvidence::Against) | (false, PairEvidence::Certain) if is_invocation => {
@@ -194,6 +200,7 @@ pub(crate) struct ClientNames {
 
 impl ClientNames {
     /// Gives an event the number of its client's name. Errors: another client may have that number.
+    #[inline]
     pub(super) fn number(
         &mut self,
         head: &mut EventHead,

@@ -145,13 +145,13 @@ impl<'a> Source<'a> {
         let rest = self.rest.split_off(end);
         let bytes = std::mem::replace(&mut self.rest, rest);
         let lines_before = self.lines;
-        self.lines += bytes.iter().filter(|byte| **byte == b'\n').count();
         let text = String::from_utf8(bytes).map_err(|error| {
             let at = error.utf8_error().valid_up_to();
             let position = position(error.as_bytes(), lines_before, at);
             let problem = "is not UTF-8; other bytes are written as {\"base64\":\"…\"}".to_owned();
             ReadError::syntax(position, problem)
         })?;
+        self.lines += text.matches('\n').count();
         let text = match text.strip_prefix('\u{feff}') {
             Some(text) if lines_before == 0 => text.to_owned(),
             _ => text,

@@ -10,7 +10,7 @@ use super::{
 };
 
 /// The greatest number of events that are looked at.
-const SAMPLE: usize = 10_000;
+const SAMPLE: usize = 2_000;
 
 /// The findings about the first events.
 #[derive(Debug, Default)]

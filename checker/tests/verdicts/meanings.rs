@@ -136,6 +136,20 @@ fn an_ambiguous_system_must_be_named() {
 }
 
 #[test]
+fn ids_may_come_in_any_order_but_only_once() {
+    let adds = |ids: &[u8]| {
+        let event = |op, kind| format!("{{:process 0 :op {op} :type :{kind} :f :add :value 1}}\n");
+        ids.iter()
+            .map(|op| event(op, "invoke") + &event(op, "ok"))
+            .collect::<String>()
+    };
+    assert_code(0, &adds(&[1, 2, 3, 6, 0, 5, 4, 7]), "");
+    for again in [0, 1, 2, 3, 5, 6] {
+        assert_refused("a second time", &adds(&[1, 2, 3, 6, 0, 5, again]), "");
+    }
+}
+
+#[test]
 fn every_event_is_accounted_for() {
     let text = script("add 1; add 2 -> !; read nil -> []")
         .replace(":process 2", ":process :auditor")
