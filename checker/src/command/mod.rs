@@ -146,19 +146,20 @@ fn judge(
             registers::judge(&history, resources, with_page)
         }
         chosen => {
-            let (actions, facts, failed) = file
+            let (actions, facts) = file
                 .actions_with_facts(options)
                 .map_err(|error| error.to_string())?;
             read = began.elapsed();
-            require_success(actions.all.iter().map(|action| action.completed))?;
-            let (system, reason) = chosen.map_or_else(|| guess(&functions, &actions.all), Ok)?;
+            require_success(actions.rows().iter().map(|row| row.completed))?;
+            let (system, reason) = chosen.map_or_else(|| guess(&functions, &actions), Ok)?;
             refuse_foreign_options(system, options)?;
+            let failed = actions.rows().len() - actions.effective();
             account = reading::account(system, &reason, &facts, failed);
             let premises = Premises {
                 initial: facts.initial.as_ref(),
                 skips_nil: options.skips_nil(facts.is_jepsen),
             };
-            other_systems::judge(system, &actions, premises, resources, with_page)?
+            other_systems::judge(system, &actions, &facts, premises, resources, with_page)?
         }
     };
     answer.json["reading"] = account;

@@ -7,7 +7,7 @@ use super::{
     times,
 };
 use crate::{
-    input::{Actions, RecordedAction},
+    input::{ActionTable, ActionView, FileFacts},
     models::{ModelVerdict, Premises, SystemKind},
     page::{Picture, ShownOperation},
 };
@@ -15,12 +15,13 @@ use crate::{
 /// Judges a history. Also returns the page if it is wanted. Errors: an operation does not belong to the system.
 pub(super) fn judge(
     system: SystemKind,
-    actions: &Actions,
+    actions: &ActionTable,
+    facts: &FileFacts,
     premises: Premises<'_>,
     resources: CheckResources,
     with_page: bool,
 ) -> Result<(Answer, Option<String>), String> {
-    let report = system.check(&actions.all, premises, resources.limits)?;
+    let report = system.check(actions, premises, resources.limits)?;
     let count = report.operations;
     let (code, verdict, places) = match &report.verdict {
         ModelVerdict::Linearizable => (LINEARIZABLE, "linearizable", &[][..]),
@@ -29,7 +30,7 @@ pub(super) fn judge(
     };
     let contradiction: Vec<String> = places
         .iter()
-        .map(|at| describe(&actions.all[*at]))
+        .map(|at| describe(&actions.get(*at)))
         .collect();
     let mut text = match &report.verdict {
         ModelVerdict::Linearizable => format!("linearizable: {count} operations"),
@@ -50,7 +51,7 @@ pub(super) fn judge(
             )
         }
     };
-    if actions.truncated {
+    if facts.truncated {
         text += "\nThe last event is incomplete and was left out.";
     }
     let page = with_page.then(|| {
@@ -59,7 +60,7 @@ pub(super) fn judge(
             ModelVerdict::Violation { .. } => ("not linearizable", CONTRADICTORY),
             ModelVerdict::Undecided { .. } => ("undecided", LIMITED),
         };
-        let spans = actions.all.iter();
+        let spans = actions.rows()[..count].iter();
         let spans = spans.map(|one| {
             (
                 (one.invoked, one.completed),
@@ -72,15 +73,15 @@ pub(super) fn judge(
             title,
             message: &text,
             contradiction: places.iter().map(|at| *at as u64).collect(),
-            faults: &actions.faults,
+            faults: &facts.faults,
         };
-        picture.html(&times, |at| shown(at, &actions.all[at], times[at]))
+        picture.html(&times, |at| shown(at, &actions.get(at), times[at]))
     });
     let json = json!({
         "verdict": verdict,
         "operations": count,
         "contradiction": contradiction,
-        "truncated": actions.truncated,
+        "truncated": facts.truncated,
     });
     Ok((Answer { code, text, json }, page))
 }
@@ -92,43 +93,43 @@ fn of_key(partition: &str) -> String {
     }
 }
 
-fn describe(action: &RecordedAction) -> String {
+fn describe(action: &ActionView<'_>) -> String {
     format!(
         "process {}: {}: {}",
-        action.process,
+        action.row.process,
         call(action),
         answer(action)
     )
 }
 
-fn call(action: &RecordedAction) -> String {
+fn call(action: &ActionView<'_>) -> String {
     let key = action
         .key
         .as_ref()
         .map(|key| format!(" \"{key}\""))
         .unwrap_or_default();
-    format!("{}{key} {}", action.function, action.argument)
+    format!("{}{key} {}", action.function, action.argument.brief())
 }
 
-fn answer(action: &RecordedAction) -> String {
+fn answer(action: &ActionView<'_>) -> String {
     match &action.answer {
-        Some(answer) => answer.to_string(),
+        Some(answer) => answer.brief(),
         None => "outcome unknown".to_owned(),
     }
 }
 
 fn shown(
     at: usize,
-    action: &RecordedAction,
+    action: &ActionView<'_>,
     (from_us, to_us): (u64, Option<u64>),
 ) -> ShownOperation {
     ShownOperation {
         id: at as u64,
-        process: action.process,
-        key: action.key.clone().unwrap_or_default(),
+        process: action.row.process,
+        key: action.key.unwrap_or_default().to_owned(),
         call: call(action),
         answer: answer(action),
-        is_read: matches!(&action.function[..], "read" | "get"),
+        is_read: matches!(action.function, "read" | "get"),
         has_answer: action.answer.is_some(),
         from_us,
         to_us,

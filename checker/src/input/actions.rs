@@ -6,8 +6,13 @@ use super::{
     datum::Datum,
     fields::{EventPhase, Fields},
     layout::Layout,
+    packed::{Unpacker, pack, pack_name},
+    table::{ActionRow, ActionTable},
 };
 use crate::history::{EventClock, EventHead, FaultMark, TextBuffer};
+
+/// The room for the packed texts of an event, which suffices for most.
+const PACKED_BYTES: usize = 56;
 
 /// An operation that took effect or may have.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,11 +63,11 @@ pub struct Actions {
 }
 
 impl HistoryFile<'_> {
-    /// Reads the history of a system that is no register. Also returns the number of operations without effect.
+    /// Reads the history of a system that is no register.
     pub(crate) fn actions_with_facts(
         self,
         options: &ReadOptions,
-    ) -> Result<(Actions, FileFacts, usize), ReadError> {
+    ) -> Result<(ActionTable, FileFacts), ReadError> {
         // Records are in the order of their clients, and have the times of one clock.
         let clock_error_us = options
             .clock_error_us
@@ -76,41 +81,28 @@ impl HistoryFile<'_> {
         let spans = options
             .clock_error_us
             .map(|error_us| reader.clock.order_by_time(error_us));
-        for (action, (invoked, answered)) in reader.all.iter_mut().zip(spans.into_iter().flatten())
-        {
-            if let Some(action) = action {
-                action.invoked = invoked;
-                action.completed = action.completed.and(Some(answered));
-            }
+        for (row, (invoked, answered)) in reader.rows.iter_mut().zip(spans.into_iter().flatten()) {
+            row.invoked = invoked;
+            row.completed = row.completed.and(Some(answered));
         }
-        let invoked = reader.all.len();
-        let mut all: Vec<RecordedAction> = reader.all.into_iter().flatten().collect();
-        all.sort_unstable_by_key(|action| action.invoked);
-        let failed = invoked - all.len();
-        let actions = Actions {
-            all,
-            faults: facts.faults.clone(),
-            truncated: facts.truncated,
-        };
-        Ok((actions, facts, failed))
+        Ok((ActionTable::new(reader.rows, reader.packed), facts))
     }
 }
 
 #[derive(Default)]
 struct ActionReader {
     clock: EventClock,
-    /// The operations in the order of their lines; `None` if one certainly had no effect.
-    all: Vec<Option<RecordedAction>>,
-    /// The estimated memory of the operations.
-    bytes: usize,
+    /// The operations in the order of their lines.
+    rows: Vec<ActionRow>,
+    packed: String,
 }
 
 /// An event of an operation.
 struct ActionEvent {
     phase: Option<EventPhase>,
-    function: Option<String>,
-    key: Option<String>,
-    value: Option<Datum<'static>>,
+    /// The function, the key and the value.
+    packed: String,
+    has_value: bool,
     revision: Option<u64>,
 }
 
@@ -125,23 +117,21 @@ impl OperationSink for ActionReader {
         if fields.succeeded == Some(false) {
             return Err("field `succeeded`: only registers have it; write `fail` for a request without effect".to_owned());
         }
+        let key = fields.key.as_ref().filter(|key| **key != Datum::Nil);
+        let mut packed = String::with_capacity(PACKED_BYTES);
+        pack_name(fields.function.as_deref(), &mut packed);
+        pack_name(key.map(Datum::canonical).as_deref(), &mut packed);
+        pack(fields.value.as_ref().unwrap_or(&Datum::Nil), &mut packed);
         Ok(ActionEvent {
             phase: fields.phase,
-            function: fields.function.take().map(|function| function.into_owned()),
-            key: fields
-                .key
-                .take()
-                .filter(|key| *key != Datum::Nil)
-                .map(|key| key.canonical().into_owned()),
-            value: fields.value.take().map(Datum::into_owned),
+            packed,
+            has_value: fields.value.is_some(),
             revision: fields.revision,
         })
     }
 
     fn begin_block(&mut self, _: &TextBuffer, block_bytes: usize) -> usize {
-        // A value in memory takes several times the space of its text.
-        self.bytes += 8 * block_bytes;
-        self.bytes
+        size_of_val(&self.rows[..]) + self.packed.len() + block_bytes
     }
 
     fn add(
@@ -153,34 +143,40 @@ impl OperationSink for ActionReader {
         match event.phase {
             Some(EventPhase::Invoke) => {
                 let place = self.clock.invoke(head)?;
-                let missing = || Mismatch::Other("field `f`: is missing".to_owned());
-                self.all.push(Some(RecordedAction {
+                if Unpacker(&event.packed).name().is_none() {
+                    return Err(Mismatch::Other("field `f`: is missing".to_owned()));
+                }
+                self.rows.push(ActionRow {
                     process: head.process,
-                    function: event.function.ok_or_else(missing)?,
-                    key: event.key,
-                    argument: event.value.unwrap_or(Datum::Nil),
-                    answer: None,
                     invoked: place.index,
                     completed: None,
                     invoked_us: place.time_us,
                     completed_us: None,
                     revision: None,
                     line: line(),
-                }));
+                    has_failed: false,
+                    request: self.packed.len(),
+                    answer: None,
+                });
+                self.packed += &event.packed;
             }
             Some(EventPhase::Ok) => {
                 let place = self.clock.answer(head)?;
-                if let Some(action) = &mut self.all[place.operation] {
-                    action.completed = Some(place.index);
-                    action.completed_us = head.time_us;
-                    action.complete(event).map_err(Mismatch::Other)?;
-                }
+                let row = &mut self.rows[place.operation];
+                let answer = event.answer(&self.packed[row.request..], row.line);
+                row.completed = Some(place.index);
+                row.completed_us = head.time_us;
+                row.revision = event.revision;
+                row.answer = Some(self.packed.len());
+                self.packed += answer.map_err(Mismatch::Other)?;
             }
-            Some(EventPhase::Fail) => self.all[self.clock.fail(head)?.operation] = None,
+            Some(EventPhase::Fail) => {
+                let row = &mut self.rows[self.clock.fail(head)?.operation];
+                (row.has_failed, row.completed_us) = (true, head.time_us);
+            }
             _ => {
-                let place = self.clock.give_up(head)?;
-                if let Some(action) = place.and_then(|place| self.all[place.operation].as_mut()) {
-                    action.completed_us = head.time_us;
+                if let Some(place) = self.clock.give_up(head)? {
+                    self.rows[place.operation].completed_us = head.time_us;
                 }
             }
         }
@@ -192,27 +188,24 @@ impl OperationSink for ActionReader {
     }
 }
 
-impl RecordedAction {
-    /// Stores the answer. Errors: it belongs to another request, or lacks the value that was read.
-    fn complete(&mut self, event: ActionEvent) -> Result<(), String> {
-        let (function, line) = (&self.function, self.line);
-        if let Some(other) = event.function.filter(|other| other != function) {
+impl ActionEvent {
+    /// Returns the packed answer to the request on a line. Errors: it belongs to another one, or lacks the value that was read.
+    fn answer(&self, request: &str, line: usize) -> Result<&str, String> {
+        let (mut request, mut answer) = (Unpacker(request), Unpacker(&self.packed));
+        let (function, key) = (request.name().unwrap_or_default(), request.name());
+        if let Some(other) = answer.name().filter(|other| *other != function) {
             return Err(format!(
                 "the operation of line {line} was invoked as {function} and is answered as {other}"
             ));
         }
-        if let Some(other) = event.key.filter(|other| Some(other) != self.key.as_ref()) {
+        if let Some(other) = answer.name().filter(|other| Some(*other) != key) {
             return Err(format!(
                 "the answer has the key `{other}`, but its invocation on line {line} does not"
             ));
         }
-        if event.value.is_none()
-            && matches!(&function[..], "get" | "read" | "r" | "dequeue" | "drain")
-        {
+        if !self.has_value && matches!(function, "get" | "read" | "r" | "dequeue" | "drain") {
             return Err("field `value`: is missing".to_owned());
         }
-        self.answer = Some(event.value.unwrap_or(Datum::Nil));
-        self.revision = event.revision;
-        Ok(())
+        Ok(answer.0)
     }
 }

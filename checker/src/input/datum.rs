@@ -2,6 +2,10 @@
 
 use std::{borrow::Cow, fmt};
 
+/// The greatest number of parts of a list or map, and of characters of a text, that are shown in brief.
+const PARTS_MAX: usize = 12;
+const CHARACTERS_MAX: usize = 120;
+
 /// A value. Texts are parts of the input unless they contain escapes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Datum<'a> {
@@ -65,6 +69,41 @@ impl<'a> Datum<'a> {
         match self {
             Datum::Text(text) | Datum::Number(text) | Datum::Keyword(text) => text,
             other => Cow::Owned(other.to_string()),
+        }
+    }
+}
+
+impl Datum<'_> {
+    /// Returns the value as text, without the middle of what is long.
+    pub(crate) fn brief(&self) -> String {
+        fn ends<T>(parts: &[T], text: impl Fn(&T) -> String, separator: &str) -> String {
+            let join = |parts: &[T]| parts.iter().map(&text).collect::<Vec<_>>().join(separator);
+            match parts.len().saturating_sub(PARTS_MAX) {
+                0 | 1 => join(parts),
+                more => {
+                    let (first, last) = (&parts[..PARTS_MAX / 2], &parts[PARTS_MAX / 2 + more..]);
+                    format!("{} … {more} more … {}", join(first), join(last))
+                }
+            }
+        }
+        match self {
+            Datum::List(elements) => format!("[{}]", ends(elements, Datum::brief, " ")),
+            Datum::Map(entries) => {
+                let entry = |(key, value): &(Datum<'_>, Datum<'_>)| {
+                    format!("{} {}", key.brief(), value.brief())
+                };
+                format!("{{{}}}", ends(entries, entry, ", "))
+            }
+            single => {
+                let text = single.to_string();
+                let first = text.char_indices().nth(CHARACTERS_MAX / 2);
+                match first.zip(text.char_indices().nth_back(CHARACTERS_MAX / 2)) {
+                    Some(((first, _), (last, _))) if first < last => {
+                        format!("{}…{}", &text[..first], &text[last..])
+                    }
+                    _ => text,
+                }
+            }
         }
     }
 }

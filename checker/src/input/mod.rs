@@ -41,12 +41,14 @@ mod datum;
 mod fields;
 mod layout;
 mod log;
+mod packed;
 mod records;
 mod registers;
 mod roles;
 mod scanner;
 mod source;
 mod survey;
+mod table;
 
 #[cfg(test)]
 mod recordings;
@@ -62,6 +64,7 @@ pub use actions::{Actions, RecordedAction};
 pub use datum::Datum;
 
 pub(crate) use batch::FileFacts;
+pub(crate) use table::{ActionTable, ActionView};
 
 use self::{
     layout::Layout,
@@ -245,7 +248,12 @@ impl<'a> HistoryFile<'a> {
 
     /// Reads the history of another system.
     pub fn actions(self, options: &ReadOptions) -> Result<Actions, ReadError> {
-        Ok(self.actions_with_facts(options)?.0)
+        let (table, facts) = self.actions_with_facts(options)?;
+        Ok(Actions {
+            all: table.iter().map(RecordedAction::from).collect(),
+            faults: facts.faults,
+            truncated: facts.truncated,
+        })
     }
 }
 

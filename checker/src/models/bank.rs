@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use super::{
     Model, ModelVerdict,
     counter::amount,
-    typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
+    typed::{Premises, TypedHistory, foreign, in_initial},
+    values::{ValueNumber, ValueTable},
 };
 use crate::{
     check::CheckLimits,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, Datum},
 };
 
 /// The balance of each account.
@@ -66,13 +67,13 @@ impl Model for BankModel {
 
 /// Judges a history of banks. Unless the beginning is stated, the accounts may have any balance then.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
 ) -> Result<ModelVerdict, String> {
     let mut accounts = ValueTable::default();
     let history = TypedHistory::of(actions, |_, action| {
-        let (call, read) = match &action.function[..] {
+        let (call, read) = match action.function {
             "read" | "get" => (BankCall::Read, premises.read(action.answer.as_ref())),
             "transfer" => (transfer(&action.argument, &mut accounts)?, None),
             other => return Err(foreign(other, "read, transfer")),

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     check::CheckLimits,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, Datum},
 };
 
 /// A counter.
@@ -54,7 +54,7 @@ impl Model for CounterModel {
 
 /// Judges a history of counters.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
 ) -> Result<ModelVerdict, String> {
@@ -69,7 +69,7 @@ pub(super) fn check(
         .transpose()
         .map_err(in_initial)?;
     let history = TypedHistory::of(actions, |_, action| {
-        let (call, read) = match &action.function[..] {
+        let (call, read) = match action.function {
             "add" => (CounterRequest::Add(amount(&action.argument)?), None),
             "read" | "get" => (CounterRequest::Read, premises.read(action.answer.as_ref())),
             other => return Err(foreign(other, "add, read")),

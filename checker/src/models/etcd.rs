@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Model, ModelVerdict,
-    typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
+    typed::{Premises, TypedHistory, foreign, in_initial},
+    values::{ValueNumber, ValueTable},
 };
 use crate::{
     check::CheckLimits,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, Datum},
 };
 
 /// The store.
@@ -212,7 +213,7 @@ impl EtcdContent {
 
 /// Judges the records of all clients of a test.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
 ) -> Result<ModelVerdict, String> {
@@ -261,7 +262,7 @@ pub(super) fn check(
 }
 
 /// A part of a record. A missing one has Go's default value.
-type RecordPart<'a> = Option<&'a Datum<'static>>;
+type RecordPart<'a> = Option<&'a Datum<'a>>;
 
 fn at<'a>(part: RecordPart<'a>, name: &str) -> RecordPart<'a> {
     part?.field(name)
@@ -293,7 +294,7 @@ fn value(part: RecordPart<'_>, values: &mut ValueTable) -> Result<Option<ValueNu
         .transpose()
 }
 
-fn request(request: &Datum<'static>, values: &mut ValueTable) -> Result<EtcdCall, String> {
+fn request(request: &Datum<'_>, values: &mut ValueTable) -> Result<EtcdCall, String> {
     let request = Some(request);
     let mut call = EtcdCall::default();
     let lease = |name| number(at(request, name), "LeaseID");
@@ -366,7 +367,7 @@ fn range(part: RecordPart<'_>) -> Result<EtcdStep, String> {
 
 /// Converts a response.
 fn response(
-    response: &Datum<'static>,
+    response: &Datum<'_>,
     is_range: bool,
     values: &mut ValueTable,
 ) -> Result<EtcdAnswer, String> {

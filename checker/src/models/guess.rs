@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::standard::{StandardModel, SystemKind};
-use crate::input::{Datum, RecordedAction};
+use crate::input::{ActionTable, Datum};
 
 /// The functions that tell a system from a store of registers. Sets share `add` with counters.
 pub(super) const SIGNS: [(&str, StandardModel); 12] = [
@@ -25,11 +25,12 @@ pub(super) const SIGNS: [(&str, StandardModel); 12] = [
 /// which include failed ones. Errors: several systems fit.
 pub(crate) fn guess(
     functions: &BTreeSet<String>,
-    actions: &[RecordedAction],
+    actions: &ActionTable,
 ) -> Result<(SystemKind, String), String> {
-    let calls = |name: &str| {
-        functions.contains(name) || actions.iter().any(|action| action.function == name)
-    };
+    let called = (0..actions.effective()).map(|at| actions.head(at).0);
+    let mut all: BTreeSet<&str> = functions.iter().map(String::as_str).collect();
+    all.extend(called);
+    let calls = |name: &str| all.contains(name);
     let mut signs = SIGNS.iter().filter(|(function, _)| calls(function));
     let (function, model) = signs
         .next()
@@ -50,21 +51,18 @@ pub(crate) fn guess(
     }
 }
 
-fn set_or_counter(
-    actions: &[RecordedAction],
-    reason: String,
-) -> Result<(SystemKind, String), String> {
-    let first = |fits: fn(&Datum<'static>) -> bool| {
-        let mut reads = actions.iter().filter(|action| action.function != "add");
-        reads
-            .find(|read| read.answer.as_ref().is_some_and(fits))
-            .map(|read| read.line)
-    };
+fn set_or_counter(actions: &ActionTable, reason: String) -> Result<(SystemKind, String), String> {
+    let (mut list, mut number) = (None, None);
+    let reads = (0..actions.effective()).filter(|at| actions.head(*at).0 != "add");
+    for read in reads.map(|at| actions.get(at)) {
+        match &read.answer {
+            Some(Datum::List(_)) => list = list.or(Some(read.row.line)),
+            Some(other) if other.integer().is_some() => number = number.or(Some(read.row.line)),
+            _ => {}
+        }
+    }
     let set = SystemKind::Standard(StandardModel::Set);
-    match (
-        first(|read| read.list().is_some()),
-        first(|read| read.integer().is_some()),
-    ) {
+    match (list, number) {
         (Some(list), Some(number)) => Err(format!(
             "the read of line {list} returns a list and that of line {number} a number; choose --model set or --model counter"
         )),

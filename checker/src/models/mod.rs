@@ -44,6 +44,7 @@ mod standard;
 mod text;
 mod transactions;
 mod typed;
+mod values;
 
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     check::CheckLimits,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, Datum},
 };
 
 /// A lock that one client can hold.
@@ -44,7 +44,7 @@ impl Model for MutexModel {
 
 /// Judges a history of locks.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
 ) -> Result<ModelVerdict, String> {
@@ -58,7 +58,7 @@ pub(super) fn check(
         }
     };
     let history = TypedHistory::of(actions, |_, action| {
-        let call = match &action.function[..] {
+        let call = match action.function {
             "acquire" | "lock" => MutexCall::Acquire,
             "release" | "unlock" => MutexCall::Release,
             other => return Err(foreign(other, "acquire, release")),

@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 
 use super::{
     Model, ModelVerdict,
-    typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
+    typed::{Premises, TypedHistory, foreign, in_initial},
+    values::{ValueNumber, ValueTable},
 };
 use crate::{
     check::CheckLimits,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, Datum},
 };
 
 /// The credits after a drain with an unknown outcome, which may take any number of elements.
@@ -122,7 +123,7 @@ impl QueueModel {
 
 /// Judges a history of queues.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     is_ordered: bool,
     premises: Premises<'_>,
     limits: CheckLimits,
@@ -137,7 +138,7 @@ pub(super) fn check(
         .numbers(&premises.initial_value()?.ok_or_else(unknown)?)
         .map_err(in_initial)?;
     let history = TypedHistory::of(actions, |at, action| {
-        Ok(match (&action.function[..], &action.answer) {
+        Ok(match (action.function, &action.answer) {
             ("enqueue", _) => vec![(
                 QueueCall::Enqueue(values.number(&action.argument)?),
                 Some(None),

@@ -9,7 +9,7 @@
 use std::hash::Hash;
 
 use super::{Model, ModelVerdict, typed::TypedHistory};
-use crate::{check::CheckLimits, input::RecordedAction};
+use crate::{check::CheckLimits, input::ActionTable};
 
 /// A part of an operation. Keys are numbered from 0.
 pub(super) enum ContentStep<T> {
@@ -220,7 +220,7 @@ impl<T> ContentStep<T> {
 /// Judges a history on `keys` keys. `initial` is the content of each at the beginning, `None` if it is unknown.
 pub(super) fn check<T: Ord + Clone + Hash>(
     history: &SequenceHistory<T>,
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     (keys, initial): (usize, Option<&[T]>),
     limits: CheckLimits,
 ) -> ModelVerdict {
@@ -234,9 +234,8 @@ pub(super) fn check<T: Ord + Clone + Hash>(
         // The contradiction also rests on the reads that showed the order of the appends.
         let growing = model.keys.iter().filter(|key| !key.is_overwritten);
         let readers = growing.filter_map(|key| key.longest.map(|(_, reader)| reader));
-        operations.extend(
-            readers.filter(|at| actions[*at].key.as_deref().unwrap_or_default() == partition),
-        );
+        operations
+            .extend(readers.filter(|at| actions.head(*at).1.unwrap_or_default() == partition));
         operations.sort_unstable();
         operations.dedup();
     }

@@ -2,9 +2,10 @@
 
 use super::{
     Model, ModelVerdict,
-    typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
+    typed::{Premises, TypedHistory, foreign, in_initial},
+    values::{ValueNumber, ValueTable},
 };
-use crate::{check::CheckLimits, input::RecordedAction};
+use crate::{check::CheckLimits, input::ActionTable};
 
 /// A set.
 struct SetModel {
@@ -96,7 +97,7 @@ fn place(elements: &mut Vec<ValueNumber>, element: ValueNumber, is_member: bool)
 
 /// Judges a history of sets.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
 ) -> Result<ModelVerdict, String> {
@@ -109,7 +110,7 @@ pub(super) fn check(
     let mut initial = initial.transpose().map_err(in_initial)?.map(sorted);
     initial.iter_mut().for_each(Vec::dedup);
     let history = TypedHistory::of(actions, |_, action| {
-        let (call, read) = match &action.function[..] {
+        let (call, read) = match action.function {
             "add" => (SetCall::Add(values.number(&action.argument)?), None),
             "remove" => (SetCall::Remove(values.number(&action.argument)?), None),
             "read" | "get" => (SetCall::Read, premises.read(action.answer.as_ref())),

@@ -6,7 +6,11 @@ use super::{
     ModelVerdict, bank, counter, etcd, guess::SIGNS, mutex, queue, set, text, transactions,
     typed::Premises,
 };
-use crate::{check::CheckLimits, history::InitialState, input::RecordedAction};
+use crate::{
+    check::CheckLimits,
+    history::InitialState,
+    input::{ActionTable, RecordedAction},
+};
 
 /// A system that the program knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +64,7 @@ pub fn check_actions(
         initial: Some(initial).filter(|initial| **initial != InitialState::Absent),
         skips_nil: matches!(initial, InitialState::Value(_)),
     };
-    SystemKind::Standard(model).check(actions, premises, limits)
+    SystemKind::Standard(model).check(&ActionTable::of(actions), premises, limits)
 }
 
 /// Any system that the program knows. [`StandardModel`] is exhaustive and public, so it cannot grow.
@@ -101,7 +105,7 @@ impl SystemKind {
     /// Judges the operations. Errors: an operation or a premise does not belong to the system.
     pub fn check(
         self,
-        actions: &[RecordedAction],
+        actions: &ActionTable,
         premises: Premises<'_>,
         limits: CheckLimits,
     ) -> Result<ModelReport, String> {
@@ -121,7 +125,7 @@ impl SystemKind {
         }?;
         Ok(ModelReport {
             verdict,
-            operations: actions.len(),
+            operations: actions.effective(),
         })
     }
 }

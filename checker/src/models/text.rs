@@ -11,12 +11,12 @@ use super::{
 use crate::{
     check::CheckLimits,
     history::InitialState,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, Datum},
 };
 
 /// Judges a history of strings.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
 ) -> Result<ModelVerdict, String> {
@@ -24,11 +24,14 @@ pub(super) fn check(
     let history = TypedHistory::of(actions, |_, action| {
         let next = keys.len();
         let key = *keys
-            .entry(action.key.clone().unwrap_or_default())
+            .entry(action.key.unwrap_or_default().to_owned())
             .or_insert(next);
-        let argument = || action.argument_text().and_then(|_| bytes(&action.argument));
+        let argument = || match &action.argument {
+            Datum::Nil => Err(format!("`{}` has no value", action.function)),
+            argument => bytes(argument),
+        };
         let mut reads = Vec::new();
-        let step = match &action.function[..] {
+        let step = match action.function {
             "get" | "read" | "r" => {
                 reads.push(
                     premises

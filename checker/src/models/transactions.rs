@@ -6,11 +6,12 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{
     ModelVerdict,
     sequences::{self, ContentStep, SequenceReads},
-    typed::{Premises, TypedHistory, ValueNumber, ValueTable, foreign, in_initial},
+    typed::{Premises, TypedHistory, foreign, in_initial},
+    values::{ValueNumber, ValueTable},
 };
 use crate::{
     check::CheckLimits,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, ActionView, Datum},
 };
 
 /// The part that ends the content of a single value, so that it differs from every list.
@@ -24,7 +25,7 @@ type ParsedTransaction = (
 
 /// Judges a history of transactions.
 pub(super) fn check(
-    actions: &[RecordedAction],
+    actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
 ) -> Result<ModelVerdict, String> {
@@ -70,7 +71,7 @@ struct TransactionParser {
 impl TransactionParser {
     fn parse(
         &mut self,
-        action: &RecordedAction,
+        action: &ActionView<'_>,
         premises: Premises<'_>,
     ) -> Result<ParsedTransaction, String> {
         let invoked = parts(&action.argument)?;
@@ -92,10 +93,10 @@ impl TransactionParser {
             let next = self.keys.len();
             let key = *self
                 .keys
-                .entry((action.key.clone(), self.values.number(key)?))
+                .entry((action.key.map(str::to_owned), self.values.number(key)?))
                 .or_insert(next);
             if *function != "append" && !matches!(value, Datum::Nil | Datum::List(_)) {
-                self.single_values.entry(key).or_insert(action.line);
+                self.single_values.entry(key).or_insert(action.row.line);
             }
             steps.push(match *function {
                 "r" => {
@@ -126,7 +127,7 @@ impl TransactionParser {
 }
 
 /// A step as it was written: `r`, `w` or `append`, the key, and the value.
-type WrittenStep<'a> = (&'static str, &'a Datum<'static>, &'a Datum<'static>);
+type WrittenStep<'a> = (&'static str, &'a Datum<'a>, &'a Datum<'a>);
 
 fn is_answered_by((invoked, answered): (&WrittenStep<'_>, &WrittenStep<'_>)) -> bool {
     invoked.0 == answered.0
@@ -134,7 +135,7 @@ fn is_answered_by((invoked, answered): (&WrittenStep<'_>, &WrittenStep<'_>)) -> 
         && (invoked.0 == "r" || invoked.2.canonical() == answered.2.canonical())
 }
 
-fn parts<'a>(transaction: &'a Datum<'static>) -> Result<Vec<WrittenStep<'a>>, String> {
+fn parts<'a>(transaction: &'a Datum<'a>) -> Result<Vec<WrittenStep<'a>>, String> {
     let wrong = || format!("expected a transaction as `[[:r x nil] …]`, not {transaction}");
     let parts = transaction.list().ok_or_else(wrong)?.iter();
     let parts = parts.map(|part| match part.list() {

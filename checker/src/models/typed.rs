@@ -1,51 +1,16 @@
 //! Typed operations: the form in which every standard model receives a history.
 //!
 //! Each model converts the operations of a file once, into calls and answers whose values are numbers from a
-//! [`ValueTable`]. A [`TypedHistory`] is all that a method of judging needs; the exact search is one such method.
+//! [`ValueTable`](super::values::ValueTable). A [`TypedHistory`] is all that a method of judging needs; the exact search is one such method.
 
 use std::collections::BTreeMap;
-
-use rustc_hash::FxHashMap;
 
 use super::{Model, ModelVerdict, TimedOperation, check_partitions};
 use crate::{
     check::CheckLimits,
     history::InitialState,
-    input::{Datum, RecordedAction},
+    input::{ActionTable, ActionView, Datum},
 };
-
-/// The number of a value. Two values are equal exactly if their numbers are.
-pub(super) type ValueNumber = u32;
-
-/// The numbers of all values of a history, from 0.
-#[derive(Default)]
-pub(super) struct ValueTable(FxHashMap<(bool, String), ValueNumber>);
-
-impl ValueTable {
-    /// Returns the number of a value. Errors: it is `nil`.
-    pub fn number(&mut self, value: &Datum<'_>) -> Result<ValueNumber, String> {
-        if *value == Datum::Nil {
-            return Err("expected a value, not nil".to_owned());
-        }
-        let next = self.0.len() as ValueNumber;
-        Ok(*self
-            .0
-            .entry((value.is_composed(), value.canonical().into_owned()))
-            .or_insert(next))
-    }
-
-    /// Returns the numbers of a list's elements; `nil` has none. Errors: the value is no list.
-    pub fn numbers(&mut self, list: &Datum<'_>) -> Result<Vec<ValueNumber>, String> {
-        match list {
-            Datum::Nil => Ok(Vec::new()),
-            Datum::List(elements) => elements
-                .iter()
-                .map(|element| self.number(element))
-                .collect(),
-            other => Err(format!("expected a list of elements, not {other}")),
-        }
-    }
-}
 
 /// Facts about a history that its operations do not contain.
 #[derive(Clone, Copy, Debug)]
@@ -70,10 +35,7 @@ impl<'a> Premises<'a> {
     }
 
     /// Returns the answer of a read, or `None` if it says nothing.
-    pub(super) fn read<'b>(
-        &self,
-        answer: Option<&'b Datum<'static>>,
-    ) -> Option<&'b Datum<'static>> {
+    pub(super) fn read<'b>(&self, answer: Option<&'b Datum<'b>>) -> Option<&'b Datum<'b>> {
         answer.filter(|answer| !self.skips_nil || **answer != Datum::Nil)
     }
 }
@@ -96,25 +58,29 @@ pub(super) struct TypedHistory<C, A> {
 impl<C, A> TypedHistory<C, A> {
     /// Converts the operations of a file. `parse` receives each with its index, and returns its calls with their answers.
     pub fn of<I: IntoIterator<Item = (C, Option<A>)>>(
-        actions: &[RecordedAction],
-        mut parse: impl FnMut(usize, &RecordedAction) -> Result<I, String>,
+        actions: &ActionTable,
+        mut parse: impl FnMut(usize, &ActionView<'_>) -> Result<I, String>,
     ) -> Result<TypedHistory<C, A>, String> {
-        let (mut operations, mut origins) = (Vec::new(), Vec::new());
+        let mut operations = Vec::with_capacity(actions.effective());
+        let mut origins = Vec::with_capacity(actions.effective());
         let mut partitions: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (at, action) in actions.iter().enumerate() {
+            let row = action.row;
             let parsed =
-                parse(at, action).map_err(|problem| format!("line {}: {problem}", action.line))?;
-            let partition = partitions
-                .entry(action.key.clone().unwrap_or_default())
-                .or_default();
+                parse(at, &action).map_err(|problem| format!("line {}: {problem}", row.line))?;
+            let key = action.key.unwrap_or_default();
+            let partition = match partitions.get_mut(key) {
+                Some(partition) => partition,
+                None => partitions.entry(key.to_owned()).or_default(),
+            };
             for (call, answer) in parsed {
                 partition.push(operations.len());
                 origins.push(at);
                 operations.push(TimedOperation {
                     call,
-                    invoked: action.invoked,
-                    completed: action.completed.zip(answer),
-                    revision: action.revision,
+                    invoked: row.invoked,
+                    completed: row.completed.zip(answer),
+                    revision: row.revision,
                 });
             }
         }
