@@ -1,4 +1,4 @@
-//! CheckLimits of the effort for a check.
+//! Limits of the effort for a check.
 
 use std::time::Instant;
 
@@ -31,7 +31,7 @@ pub enum Limit {
 }
 
 impl CheckLimits {
-    /// CheckLimits the number of placements alone.
+    /// Limits the number of placements alone.
     pub fn steps(steps: u64) -> CheckLimits {
         CheckLimits {
             steps,
@@ -47,12 +47,18 @@ pub(crate) struct Effort {
     limits: CheckLimits,
     /// The number of placements so far.
     pub steps: u64,
+    /// The number at which the clock is read next.
+    next_look: u64,
 }
 
 impl Effort {
     /// Begins to count.
     pub fn new(limits: CheckLimits) -> Effort {
-        Effort { limits, steps: 0 }
+        Effort {
+            limits,
+            steps: 0,
+            next_look: STEPS_PER_LOOK,
+        }
     }
 
     /// Counts a placement of a search that uses `memory_bytes`.
@@ -64,10 +70,14 @@ impl Effort {
         if memory_bytes > self.limits.memory_bytes {
             return Err(Limit::Memory);
         }
-        match self.steps.is_multiple_of(STEPS_PER_LOOK) && self.is_late() {
-            true => Err(Limit::Time),
-            false => Ok(()),
+        if self.steps < self.next_look {
+            return Ok(());
         }
+        if self.is_late() {
+            return Err(Limit::Time);
+        }
+        self.next_look = self.steps + STEPS_PER_LOOK;
+        Ok(())
     }
 
     /// Returns whether nothing may be tried any more.

@@ -58,6 +58,15 @@ impl Timeline {
         (found, node / 2)
     }
 
+    /// Returns the unplaced operation that completes first.
+    pub fn first_to_complete(&self) -> Option<usize> {
+        let mut node = self.next[self.head()] as usize;
+        while node.is_multiple_of(2) && node != self.head() {
+            node = self.next[node] as usize;
+        }
+        (node != self.head()).then_some(node / 2)
+    }
+
     /// Returns the unplaced operations in the order of their invocations.
     pub fn invocations(&self) -> impl Iterator<Item = usize> {
         let head = self.head();

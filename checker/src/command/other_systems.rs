@@ -8,9 +8,12 @@ use super::{
 };
 use crate::{
     input::{ActionTable, ActionView, FileFacts},
-    models::{ModelVerdict, Premises, SystemKind},
+    models::{Judgement, Premises, Refutation, SystemKind},
     page::{Picture, ShownOperation},
 };
+
+/// The greatest number of operations that the text lists for a contradiction of the search.
+const SHOWN_MAX: usize = 8;
 
 /// Judges a history. Also returns the page if it is wanted. Errors: an operation does not belong to the system.
 pub(super) fn judge(
@@ -21,46 +24,43 @@ pub(super) fn judge(
     resources: CheckResources,
     with_page: bool,
 ) -> Result<(Answer, Option<String>), String> {
-    let report = system.check(actions, premises, resources.limits)?;
-    let count = report.operations;
-    let (code, verdict, places) = match &report.verdict {
-        ModelVerdict::Linearizable => (LINEARIZABLE, "linearizable", &[][..]),
-        ModelVerdict::Violation { operations, .. } => (VIOLATED, "violation", &operations[..]),
-        ModelVerdict::Undecided { .. } => (UNDECIDED, "undecided", &[][..]),
+    let judgement = system.check(actions, premises, resources.limits)?;
+    let count = actions.effective();
+    let (code, verdict, places) = match &judgement {
+        Judgement::Linearizable => (LINEARIZABLE, "linearizable", &[][..]),
+        Judgement::Violation(_, found) => (VIOLATED, "violation", &found.operations[..]),
+        Judgement::Undecided(..) => (UNDECIDED, "undecided", &[][..]),
     };
     let contradiction: Vec<String> = places
         .iter()
         .map(|at| describe(&actions.get(*at)))
         .collect();
-    let mut text = match &report.verdict {
-        ModelVerdict::Linearizable => format!("linearizable: {count} operations"),
-        ModelVerdict::Violation { partition, .. } => {
-            let lines = (1..).zip(&contradiction);
-            let lines = lines.map(|(number, line)| format!("\n  {number}. {line}"));
-            let lines: String = lines.collect();
-            format!(
-                "NOT linearizable: {}these operations cannot all be true:{lines}",
-                of_key(partition)
-            )
-        }
-        ModelVerdict::Undecided { partition, limit } => {
-            let limit = format!("{limit:?}").to_lowercase();
-            format!(
-                "undecided: {}the search ran out of {limit}; use fewer clients for each key",
-                of_key(partition)
-            )
+    let mut text = match &judgement {
+        Judgement::Linearizable => format!("linearizable: {count} operations"),
+        Judgement::Violation(partition, found) => violation(partition, found, &contradiction),
+        Judgement::Undecided(partition, limit, checked) => {
+            let (key, limit) = (of_key(partition), format!("{limit:?}").to_lowercase());
+            match checked {
+                Some(checked) => format!(
+                    "no anomaly found: {key}{checked}. That is no proof, and the search for an order ran out of {limit}; \
+                     use a shorter history, or fewer clients"
+                ),
+                None => format!(
+                    "undecided: {key}the search ran out of {limit}; use fewer clients for each key"
+                ),
+            }
         }
     };
     if facts.truncated {
         text += "\nThe last event is incomplete and was left out.";
     }
     let page = with_page.then(|| {
-        let (verdict, title) = match &report.verdict {
-            ModelVerdict::Linearizable => ("linearizable", EXPLAINED),
-            ModelVerdict::Violation { .. } => ("not linearizable", CONTRADICTORY),
-            ModelVerdict::Undecided { .. } => ("undecided", LIMITED),
+        let (verdict, title) = match &judgement {
+            Judgement::Linearizable => ("linearizable", EXPLAINED),
+            Judgement::Violation(..) => ("not linearizable", CONTRADICTORY),
+            Judgement::Undecided(..) => ("undecided", LIMITED),
         };
-        let spans = actions.rows()[..count].iter();
+        let spans = actions.rows().iter();
         let spans = spans.map(|one| {
             (
                 (one.invoked, one.completed),
@@ -77,13 +77,51 @@ pub(super) fn judge(
         };
         picture.html(&times, |at| shown(at, &actions.get(at), times[at]))
     });
-    let json = json!({
+    let mut json = json!({
         "verdict": verdict,
         "operations": count,
         "contradiction": contradiction,
         "truncated": facts.truncated,
     });
+    match &judgement {
+        Judgement::Linearizable => {}
+        Judgement::Violation(_, found) => {
+            json["anomaly"] = json!(found.anomaly);
+            json["reason"] = json!(found.reason);
+            json["cycle"] = found
+                .cycle
+                .iter()
+                .map(|dependency| dependency.kind)
+                .collect();
+        }
+        Judgement::Undecided(..) => json["reason"] = json!(text),
+    }
     Ok((Answer { code, text, json }, page))
+}
+
+fn violation(partition: &str, found: &Refutation, operations: &[String]) -> String {
+    let anomaly = found.anomaly.as_ref().map(|name| format!("{name}: "));
+    let mut text = format!(
+        "NOT linearizable: {}{}these operations cannot all be true:",
+        of_key(partition),
+        anomaly.unwrap_or_default()
+    );
+    // A sentence of a method refers to every operation.
+    let shown = if found.anomaly.is_some() {
+        usize::MAX
+    } else {
+        SHOWN_MAX
+    };
+    for (number, operation) in (1..).zip(operations).take(shown) {
+        text += &format!("\n  {number}. {operation}");
+    }
+    if operations.len() > shown {
+        text += &format!(
+            "\n  and {} more, which --output json lists",
+            operations.len() - shown
+        );
+    }
+    text + "\n" + &found.reason
 }
 
 fn of_key(partition: &str) -> String {
@@ -95,10 +133,11 @@ fn of_key(partition: &str) -> String {
 
 fn describe(action: &ActionView<'_>) -> String {
     format!(
-        "process {}: {}: {}",
+        "process {}: {}: {} (line {})",
         action.row.process,
         call(action),
-        answer(action)
+        answer(action),
+        action.row.line
     )
 }
 
@@ -114,6 +153,7 @@ fn call(action: &ActionView<'_>) -> String {
 fn answer(action: &ActionView<'_>) -> String {
     match &action.answer {
         Some(answer) => answer.brief(),
+        None if action.row.has_failed => "failed".to_owned(),
         None => "outcome unknown".to_owned(),
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Model, ModelVerdict,
+    Judgement, Model, TREE_MIN,
     counter::amount,
+    finding::{Finding, MethodResult, Partition, Refutation},
+    sums::{Ledger, LedgerEntry},
     typed::{Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
@@ -32,6 +34,9 @@ enum BankCall {
     },
 }
 
+/// The operations on one bank.
+type BankPartition<'a> = Partition<'a, BankCall, Option<Balances>>;
+
 impl Model for BankModel {
     type Call = BankCall;
     type Answer = Option<Balances>;
@@ -47,17 +52,29 @@ impl Model for BankModel {
         call: &BankCall,
         answer: Option<&Option<Balances>>,
     ) -> Option<Option<Balances>> {
-        match (call, answer) {
-            (BankCall::Read, Some(read @ Some(_))) => {
-                (state.is_none() || state == read).then(|| read.clone())
+        self.advance(state.clone(), call, answer)
+    }
+
+    fn advance(
+        &self,
+        mut state: Option<Balances>,
+        call: &BankCall,
+        answer: Option<&Option<Balances>>,
+    ) -> Option<Option<Balances>> {
+        match (call, answer, &mut state) {
+            (BankCall::Read, Some(Some(read)), Some(balances)) if balances != read => return None,
+            (BankCall::Read, Some(read), None) => return Some(read.clone()),
+            (BankCall::Transfer { from, to, amount }, _, Some(balances)) => {
+                *balances.entry(*from).or_default() -= amount;
+                *balances.entry(*to).or_default() += amount;
             }
-            (BankCall::Read, _) => Some(state.clone()),
-            (BankCall::Transfer { from, to, amount }, _) => Some(state.clone().map(|mut after| {
-                *after.entry(*from).or_default() -= amount;
-                *after.entry(*to).or_default() += amount;
-                after
-            })),
+            _ => {}
         }
+        Some(state)
+    }
+
+    fn heap_bytes(&self, state: &Option<Balances>) -> usize {
+        (2 * state.as_ref().map_or(0, Balances::len) + TREE_MIN) * size_of::<(ValueNumber, i128)>()
     }
 
     fn is_read(&self, call: &BankCall) -> bool {
@@ -70,7 +87,7 @@ pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
+) -> Result<Judgement, String> {
     let mut accounts = ValueTable::default();
     let history = TypedHistory::of(actions, |_, action| {
         let (call, read) = match action.function {
@@ -102,7 +119,91 @@ pub(super) fn check(
         Some(map @ Datum::Map(_)) => Some(balances(&map, &mut accounts).map_err(in_initial)?),
         Some(balance) => Some(each(amount(&balance).map_err(in_initial)?)),
     };
-    Ok(history.search(&BankModel { initial }, limits))
+    let model = BankModel { initial };
+    Ok(history.judge(&model, limits, |partition| {
+        model.examine(partition, &accounts, limits)
+    }))
+}
+
+impl BankModel {
+    /// Checks the totals, and then each account.
+    fn examine(
+        &self,
+        partition: &BankPartition<'_>,
+        names: &ValueTable,
+        limits: CheckLimits,
+    ) -> MethodResult {
+        let reads = partition
+            .all()
+            .filter_map(|at| Some((at, partition.answer(at)?.as_ref()?)));
+        self.check_totals(partition, reads.clone())?;
+        let first = self
+            .initial
+            .as_ref()
+            .or(reads.map(|(_, balances)| balances).next());
+        let accounts: Vec<ValueNumber> = first
+            .into_iter()
+            .flat_map(Balances::keys)
+            .copied()
+            .collect();
+        let index = |account| accounts.binary_search(account).ok();
+        let entry = |at: usize| match (&partition.operations[at].call, partition.answer(at)) {
+            (BankCall::Transfer { from, to, amount }, _) if first.is_some() => {
+                Some(LedgerEntry::Change([
+                    (index(from)?, -amount),
+                    (index(to)?, *amount),
+                ]))
+            }
+            (BankCall::Read, Some(Some(read))) => (read.keys().eq(&accounts))
+                .then(|| LedgerEntry::Read(read.values().copied().collect())),
+            _ => Some(LedgerEntry::Idle),
+        };
+        let Some(entries) = partition.all().map(entry).collect() else {
+            return Ok(Finding::NoAnomaly(
+                "all reads have the same total, but not the same accounts",
+            ));
+        };
+        let ledger = Ledger {
+            partition,
+            entries,
+            accounts: accounts.len(),
+            initial: self
+                .initial
+                .as_ref()
+                .map(|all| all.values().copied().collect()),
+        };
+        ledger.examine(limits, |at| format!("account {}", names.name(accounts[at])))
+    }
+
+    fn check_totals<'a>(
+        &self,
+        partition: &BankPartition<'_>,
+        reads: impl Iterator<Item = (usize, &'a Balances)>,
+    ) -> Result<(), Refutation> {
+        let total = |balances: &Balances| balances.values().sum::<i128>();
+        let mut last = self
+            .initial
+            .as_ref()
+            .map(|balances| (None, total(balances)));
+        for (read, balances) in reads {
+            let own = total(balances);
+            if let Some((before, other)) = last
+                .replace((Some(read), own))
+                .filter(|(_, other)| *other != own)
+            {
+                return Err(partition.refutation("wrong total", |cite| {
+                    let before = before.map_or("at the beginning".to_owned(), |at| {
+                        format!("in {}", cite.of(at))
+                    });
+                    format!(
+                        "Transfers keep the total, but it is {other} {before} and {own} in {}.",
+                        cite.of(read)
+                    )
+                }));
+            }
+        }
+        Ok(())
+    }
 }
 
 fn transfer(argument: &Datum<'_>, accounts: &mut ValueTable) -> Result<BankCall, String> {

@@ -1,7 +1,9 @@
 //! Counters with `add` and `read`. An absent counter is 0.
 
 use super::{
-    Model, ModelVerdict,
+    Judgement, Model,
+    finding::{MethodResult, Partition},
+    sums::{Ledger, LedgerEntry},
     typed::{Premises, TypedHistory, foreign, in_initial},
 };
 use crate::{
@@ -57,7 +59,7 @@ pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
+) -> Result<Judgement, String> {
     let count = |value: &Datum<'_>| match value {
         Datum::Nil => Ok(0),
         value => amount(value),
@@ -76,7 +78,30 @@ pub(super) fn check(
         };
         Ok([(call, Some(read.map(count).transpose()?))])
     })?;
-    Ok(history.search(&CounterModel { initial }, limits))
+    Ok(
+        history.judge(&CounterModel { initial }, limits, |partition| {
+            examine(partition, initial, limits)
+        }),
+    )
+}
+
+fn examine(
+    partition: &Partition<'_, CounterRequest, Option<i128>>,
+    initial: Option<i128>,
+    limits: CheckLimits,
+) -> MethodResult {
+    let entry = |at: usize| match (&partition.operations[at].call, partition.answer(at)) {
+        (CounterRequest::Add(amount), _) => LedgerEntry::Change([(0, *amount), (0, 0)]),
+        (CounterRequest::Read, Some(Some(count))) => LedgerEntry::Read([*count].into()),
+        (CounterRequest::Read, _) => LedgerEntry::Idle,
+    };
+    let ledger = Ledger {
+        partition,
+        entries: partition.all().map(entry).collect(),
+        accounts: 1,
+        initial: initial.map(|count| vec![count]),
+    };
+    ledger.examine(limits, |_| "the counter".to_owned())
 }
 
 /// Converts a number of 64 bits to a type in which no sum of a history overflows.

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Model, ModelVerdict,
-    typed::{Premises, TypedHistory, foreign, in_initial},
+    Judgement, Model, TREE_MIN,
+    typed::{Premises, TypedHistory, foreign, in_initial, search_alone},
     values::{ValueNumber, ValueTable},
 };
 use crate::{
@@ -128,6 +128,10 @@ impl Model for EtcdModel {
         is_possible.then_some(after)
     }
 
+    fn heap_bytes(&self, state: &EtcdContent) -> usize {
+        (state.keys.len() + state.leases.len() + TREE_MIN) * 2 * size_of::<(String, EtcdValue)>()
+    }
+
     fn is_read(&self, call: &EtcdCall) -> bool {
         call.branches
             .iter()
@@ -216,7 +220,7 @@ pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
+) -> Result<Judgement, String> {
     if premises.initial_value()? != Some(Datum::Nil) {
         return Err(in_initial(
             "etcd's tests begin with an empty store; omit the option".to_owned(),
@@ -258,7 +262,7 @@ pub(super) fn check(
         }
         Ok([(call, answer)])
     })?;
-    Ok(history.search(&model, limits))
+    Ok(history.judge(&model, limits, search_alone))
 }
 
 /// A part of a record. A missing one has Go's default value.

@@ -2,38 +2,39 @@
 //!
 //! A [`Model`] describes a system by a function from a state and an operation to the next state. [`check_model`] decides
 //! whether a history is possible for it, by the same search as for registers, without the shortcuts that need a register
-//! (`search.rs`). These models exist:
+//! (`search.rs`). The search is exponential, so most standard models first try a method that fits their workload (`judge.rs`):
 //!
-//! | model | functions |
-//! |---|---|
-//! | `text` | `get`, `put`, `append` on strings, each with a key |
-//! | `transactions` | `txn`: lists of reads, writes and appends on several keys |
-//! | `set` | `add`, `remove`, `read` |
-//! | `counter` | `add`, `read` |
-//! | `queue`, `fifo-queue` | `enqueue`, `dequeue`, `drain` |
-//! | `mutex` | `acquire`, `release` |
-//! | `bank` | `transfer`, `read` |
-//! | `etcd` | the requests in the records of etcd's robustness tests |
+//! | model | functions | method |
+//! |---|---|---|
+//! | `transactions` | `txn`: reads, writes and appends on several keys | cycles of dependencies (`transactions/`) |
+//! | `set` | `add`, `remove`, `read` | checks of each element (`set/`) |
+//! | `counter` | `add`, `read` | bounds (`sums/`) |
+//! | `bank` | `transfer`, `read` | the total, and bounds for each account |
+//! | `queue`, `fifo-queue` | `enqueue`, `dequeue`, `drain` | the order of the elements (`queue/`) |
+//! | `text` | `get`, `put`, `append` on strings, each with a key | the longest answer guides the search (`sequences.rs`) |
+//! | `mutex` | `acquire`, `release` | |
+//! | `etcd` | the requests in the records of etcd's robustness tests | |
 //!
 //! Each of them converts the operations of a file to typed ones (`typed.rs`), and compares values exactly.
 //!
-//! Texts and lists that only grow are judged quickly as well: the longest answer shows the order of all appends.
-//!
-//! An order by revision is tried first. So a history whose answers contain the revisions of a correct store is judged in
+//! The search tries an order by revision first. So a history whose answers contain the revisions of a correct store is judged in
 //! linear time, however many clients there are.
 //!
 //! # Invariants
 //!
 //! * `Linearizable` is returned only with an order that was replayed operation by operation (`replay.rs`).
+//! * A method refutes only what the search refutes. If it neither refutes nor finds an order, the search decides.
 //!
 //! # What is left out
 //!
-//! * Polynomial methods for sets and queues (Lee and Mathur, 2024). The search decides what ten clients record.
+//! * An order for a large set with removes, and methods for values that are enqueued or written twice.
 
 mod bank;
 mod counter;
 mod etcd;
+mod finding;
 mod guess;
+mod judge;
 mod mutex;
 mod queue;
 mod replay;
@@ -41,6 +42,7 @@ mod search;
 mod sequences;
 mod set;
 mod standard;
+mod sums;
 mod text;
 mod transactions;
 mod typed;
@@ -53,12 +55,17 @@ use std::{collections::BTreeMap, hash::Hash};
 
 pub use standard::{ModelReport, StandardModel, check_actions};
 
+pub(crate) use finding::Refutation;
 pub(crate) use guess::guess;
+pub(crate) use judge::Judgement;
 pub(crate) use standard::SystemKind;
 pub(crate) use typed::Premises;
 
-use self::search::{ModelSearch, SearchEnd};
-use crate::check::{CheckLimits, Effort, Limit, reduce};
+use self::finding::{Finding, Partition};
+use crate::check::{CheckLimits, Limit};
+
+/// The number of entries for which the smallest `BTreeMap` has room. Its nodes are at least half full.
+const TREE_MIN: usize = 11;
 
 /// The sequential behaviour of a system.
 ///
@@ -84,6 +91,23 @@ pub trait Model {
         call: &Self::Call,
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
+
+    /// Does the same as [`step`](Self::step) with a state that is no longer needed. A model with large states implements it
+    /// without a copy, so that an order is replayed in linear time.
+    fn advance(
+        &self,
+        state: Self::State,
+        call: &Self::Call,
+        answer: Option<&Self::Answer>,
+    ) -> Option<Self::State> {
+        self.step(&state, call, answer)
+    }
+
+    /// Returns the memory that a state holds apart from its own size, in bytes. It counts towards the limit of the search.
+    fn heap_bytes(&self, state: &Self::State) -> usize {
+        let _ = state;
+        0
+    }
 
     /// Returns whether a request never changes the state. The search places such operations without alternatives, which
     /// makes it much faster.
@@ -145,93 +169,15 @@ pub fn check_model<M: Model>(
         let partition = model.partition(&operation.call);
         partitions.entry(partition).or_default().push(at);
     }
-    check_partitions(model, operations, &partitions, limits)
-}
-
-/// Judges the partitions, each of which is given by the indexes of its operations.
-fn check_partitions<M: Model>(
-    model: &M,
-    operations: &[TimedOperation<M::Call, M::Answer>],
-    partitions: &BTreeMap<String, Vec<usize>>,
-    limits: CheckLimits,
-) -> ModelVerdict {
-    // Hard partitions wait until all others are judged, so that the time limit affects them alone.
-    let quick = CheckLimits {
-        steps: limits.steps.min(QUICK_STEPS),
-        ..limits
-    };
-    let mut hard = Vec::new();
-    for (partition, indexes) in partitions {
-        match judge(model, operations, partition, indexes, quick) {
-            ModelVerdict::Linearizable => {}
-            ModelVerdict::Undecided { .. } => hard.push((partition, indexes)),
-            violation => return violation,
-        }
-    }
-    let verdicts = hard.iter();
-    let verdicts =
-        verdicts.map(|(partition, indexes)| judge(model, operations, partition, indexes, limits));
-    let mut undecided = None;
-    for verdict in verdicts {
-        match verdict {
-            ModelVerdict::Linearizable => {}
-            ModelVerdict::Undecided { .. } => undecided = undecided.or(Some(verdict)),
-            violation => return violation,
-        }
-    }
-    undecided.unwrap_or(ModelVerdict::Linearizable)
-}
-
-/// The number of placements for each partition in the first round.
-const QUICK_STEPS: u64 = 100_000;
-
-/// Judges one partition.
-fn judge<M: Model>(
-    model: &M,
-    operations: &[TimedOperation<M::Call, M::Answer>],
-    partition: &str,
-    indexes: &[usize],
-    limits: CheckLimits,
-) -> ModelVerdict {
-    let partition = partition.to_owned();
-    let of_partition: Vec<_> = indexes.iter().map(|at| &operations[*at]).collect();
-    let mut effort = Effort::new(limits);
-    let all = vec![true; of_partition.len()];
-    match ModelSearch::new(model, &of_partition, &all).run(&mut effort) {
-        SearchEnd::Possible(order) => {
-            assert!(
-                replay::holds(model, &of_partition, &order),
-                "the search found a wrong order"
-            );
-            ModelVerdict::Linearizable
-        }
-        SearchEnd::Impossible => {
-            let facts = smallest(model, &of_partition, &mut effort);
-            let operations = facts.into_iter().map(|at| indexes[at]).collect();
-            ModelVerdict::Violation {
-                partition,
-                operations,
-            }
-        }
-        SearchEnd::Stopped(limit) => ModelVerdict::Undecided { partition, limit },
-    }
-}
-
-/// Reduces an impossible history to the answers that contradict each other.
-fn smallest<M: Model>(
-    model: &M,
-    operations: &[&TimedOperation<M::Call, M::Answer>],
-    effort: &mut Effort,
-) -> Vec<usize> {
-    let completed = |at: &usize| operations[*at].completed.as_ref().map(|(at, _)| *at);
-    let mut facts: Vec<usize> = (0..operations.len())
-        .filter(|at| completed(at).is_some())
-        .collect();
-    facts.sort_unstable_by_key(completed);
-    reduce(&facts, effort, |facts, effort| {
-        let mut is_fact = vec![false; operations.len()];
-        facts.for_each(|at| is_fact[at] = true);
-        let end = ModelSearch::new(model, operations, &is_fact).run(effort);
-        matches!(end, SearchEnd::Impossible)
-    })
+    let partitions = partitions
+        .iter()
+        .map(|(name, indexes)| Partition::new(name, operations, indexes, |at| at));
+    judge::judge(
+        model,
+        partitions,
+        limits,
+        |_| Ok(Finding::Unsuited),
+        |_, _| {},
+    )
+    .into()
 }

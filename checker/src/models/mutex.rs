@@ -1,8 +1,8 @@
 //! A lock with `acquire` and `release`.
 
 use super::{
-    Model, ModelVerdict,
-    typed::{Premises, TypedHistory, foreign, in_initial},
+    Judgement, Model,
+    typed::{Premises, TypedHistory, foreign, in_initial, search_alone},
 };
 use crate::{
     check::CheckLimits,
@@ -47,7 +47,7 @@ pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
+) -> Result<Judgement, String> {
     let begins_free = match premises.initial_value()? {
         Some(Datum::Nil) => true,
         None => false,
@@ -70,5 +70,5 @@ pub(super) fn check(
             _ => Ok([(call, Some(()))]),
         }
     })?;
-    Ok(history.search(&MutexModel { begins_free }, limits))
+    Ok(history.judge(&MutexModel { begins_free }, limits, search_alone))
 }

@@ -19,7 +19,7 @@ pub(super) fn holds<M: Model>(
         if std::mem::replace(&mut is_placed[*at], true) || is_late {
             return None;
         }
-        model.step(&state, &operation.call, completed.map(|(_, answer)| answer))
+        model.advance(state, &operation.call, completed.map(|(_, answer)| answer))
     });
     let mut placed = operations.iter().zip(is_placed);
     end.is_some() && placed.all(|(operation, is_placed)| is_placed || operation.completed.is_none())

@@ -4,7 +4,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Model, TimedOperation};
+use super::{Model, TimedOperation, judge::PartitionOf};
 use crate::check::{Effort, Fingerprints, Limit, Timeline};
 
 /// The memory for one remembered position, without its state.
@@ -40,7 +40,13 @@ pub(super) struct ModelSearch<'a, M: Model> {
 struct ModelFrame<S> {
     done: PlacedOperation,
     before: S,
-    others: std::vec::IntoIter<PlacedOperation>,
+    others: ModelMoves,
+}
+
+/// The operations that remain to be tried at a position. Those without an answer can be thousands, so they are not listed.
+struct ModelMoves {
+    known: std::vec::IntoIter<usize>,
+    unknown: std::ops::Range<usize>,
 }
 
 /// An operation by its index in `known` or `unknown`.
@@ -54,9 +60,10 @@ impl<'a, M: Model> ModelSearch<'a, M> {
     /// Prepares the search. Only operations with `true` in `is_fact` have an answer.
     pub fn new(
         model: &'a M,
-        operations: &'a [&'a TimedOperation<M::Call, M::Answer>],
+        partition: &'a PartitionOf<'a, M>,
         is_fact: &[bool],
     ) -> ModelSearch<'a, M> {
+        let operations = &partition.operations[..];
         let has_answer = |at: &usize| is_fact[*at] && operations[*at].completed.is_some();
         let (known, unknown): (Vec<usize>, Vec<usize>) =
             (0..operations.len()).partition(has_answer);
@@ -88,9 +95,11 @@ impl<'a, M: Model> ModelSearch<'a, M> {
         }
         let mut frames: Vec<ModelFrame<M::State>> = Vec::new();
         let mut state = self.model.init();
-        let mut moves = self.moves(&state);
+        let (mut moves, mut state_bytes) = (self.moves(&state), 0);
         loop {
-            let Some(next) = moves.next() else {
+            let known = moves.known.next().map(PlacedOperation::Known);
+            let mut unknown = || moves.unknown.find(|at| !self.is_used[*at]);
+            let Some(next) = known.or_else(|| unknown().map(PlacedOperation::Unknown)) else {
                 let Some(frame) = frames.pop() else {
                     return SearchEnd::Impossible;
                 };
@@ -98,21 +107,25 @@ impl<'a, M: Model> ModelSearch<'a, M> {
                 (state, moves) = (frame.before, frame.others);
                 continue;
             };
-            let bytes =
-                self.tried.len() * POSITION_BYTES + self.states.len() * size_of::<M::State>();
-            if let Err(limit) = effort.spend(bytes) {
+            if let Err(limit) = effort.spend(self.tried.len() * POSITION_BYTES + state_bytes) {
                 return SearchEnd::Stopped(limit);
             }
-            let after = self
-                .after(&state, next)
-                .expect("only what is possible is placed");
+            // An operation without an answer matters only if it changes something.
+            let after = self.after(&state, next);
+            let Some(after) = after.filter(|after| known.is_some() || *after != state) else {
+                continue;
+            };
             self.toggle(next, true);
             if self.unplaced.is_empty() {
                 let order = frames.iter().map(|frame| frame.done).chain([next]);
                 return SearchEnd::Possible(order.map(|placed| self.index(placed)).collect());
             }
-            let count = self.states.len() as u32;
-            let number = *self.states.entry(after.clone()).or_insert(count);
+            let number = self.states.get(&after).copied().unwrap_or_else(|| {
+                // The table has a copy, and a frame may have one.
+                state_bytes += 2 * (size_of::<M::State>() + self.model.heap_bytes(&after));
+                self.states.insert(after.clone(), self.states.len() as u32);
+                self.states.len() as u32 - 1
+            });
             if self.tried.insert((self.fingerprint, number)) {
                 let next_moves = self.moves(&after);
                 frames.push(ModelFrame {
@@ -152,7 +165,7 @@ impl<'a, M: Model> ModelSearch<'a, M> {
 
     /// Returns the operations that may come next: by revision, then the one whose time is up first, and those without an
     /// answer last.
-    fn moves(&self, state: &M::State) -> std::vec::IntoIter<PlacedOperation> {
+    fn moves(&self, state: &M::State) -> ModelMoves {
         let (candidates, blocking) = self.unplaced.candidates();
         let mut moves = Vec::new();
         for at in candidates {
@@ -160,11 +173,14 @@ impl<'a, M: Model> ModelSearch<'a, M> {
             let timed = self.operations[self.known[at]];
             match self.after(state, operation) {
                 Some(after) if after == *state && self.model.is_read(&timed.call) => {
-                    return vec![operation].into_iter();
+                    return ModelMoves {
+                        known: vec![at].into_iter(),
+                        unknown: 0..0,
+                    };
                 }
                 Some(_) => {
                     let completed = timed.completed.as_ref().map(|(at, _)| *at);
-                    moves.push(((timed.revision.unwrap_or(u64::MAX), completed), operation));
+                    moves.push(((timed.revision.unwrap_or(u64::MAX), completed), at));
                 }
                 None => {}
             }
@@ -172,19 +188,10 @@ impl<'a, M: Model> ModelSearch<'a, M> {
         moves.sort_by_key(|(order, _)| *order);
         let blocking = self.operations[self.known[blocking]].completed.as_ref();
         let limit = blocking.map_or(u32::MAX, |(at, _)| *at);
-        let unknown = (0..self.unknown.len()).filter(|at| {
-            let timed = self.operations[self.unknown[*at]];
-            !self.is_used[*at] && timed.invoked < limit
-        });
-        let unknown = unknown.map(PlacedOperation::Unknown);
-        let changes = |next: &PlacedOperation| {
-            self.after(state, *next)
-                .is_some_and(|after| after != *state)
-        };
-        let known = moves.into_iter().map(|(_, next)| next);
-        known
-            .chain(unknown.filter(changes))
-            .collect::<Vec<_>>()
-            .into_iter()
+        let known: Vec<usize> = moves.into_iter().map(|(_, at)| at).collect();
+        ModelMoves {
+            known: known.into_iter(),
+            unknown: 0..(self.unknown).partition_point(|at| self.operations[*at].invoked < limit),
+        }
     }
 }

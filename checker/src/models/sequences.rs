@@ -6,9 +6,13 @@
 //! If a key only grows, each of its contents is a prefix of the longest answer or continues it. Other appends are
 //! impossible, so the longest answer shows their order.
 
-use std::hash::Hash;
+use std::{collections::BTreeMap, hash::Hash};
 
-use super::{Model, ModelVerdict, typed::TypedHistory};
+use super::{
+    Judgement, Model, TREE_MIN,
+    finding::{MethodResult, Partition, Refutation},
+    typed::TypedHistory,
+};
 use crate::{check::CheckLimits, input::ActionTable};
 
 /// A part of an operation. Keys are numbered from 0.
@@ -23,6 +27,9 @@ pub(super) type SequenceReads<T> = Vec<Option<Vec<T>>>;
 
 /// A history of operations on sequences.
 pub(super) type SequenceHistory<T> = TypedHistory<Vec<ContentStep<T>>, SequenceReads<T>>;
+
+/// A partition of such a history.
+pub(super) type SequencePartition<'a, T> = Partition<'a, Vec<ContentStep<T>>, SequenceReads<T>>;
 
 /// The content of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -165,11 +172,11 @@ impl<'a, T: Ord + Clone> SequenceModel<'a, T> {
 impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
     type Call = Vec<ContentStep<T>>;
     type Answer = SequenceReads<T>;
-    /// The contents that differ from the initial ones, in the order of their keys.
-    type State = Vec<(usize, SequenceContent<T>)>;
+    /// The contents that differ from the initial ones, by their keys.
+    type State = BTreeMap<usize, SequenceContent<T>>;
 
     fn init(&self) -> Self::State {
-        Vec::new()
+        BTreeMap::new()
     }
 
     fn step(
@@ -178,13 +185,20 @@ impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
         call: &Self::Call,
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State> {
-        let mut after = state.clone();
+        self.advance(state.clone(), call, answer)
+    }
+
+    fn advance(
+        &self,
+        mut state: Self::State,
+        call: &Self::Call,
+        answer: Option<&Self::Answer>,
+    ) -> Option<Self::State> {
         let mut reads = answer.into_iter().flatten();
         for step in call {
             let key = step.key();
             let (answers, initial) = (&self.keys[key], &self.initial[key]);
-            let place = after.binary_search_by_key(&key, |(key, _)| *key);
-            let content = place.map_or(initial, |place| &after[place].1);
+            let content = state.get(&key).unwrap_or(initial);
             let content = match step {
                 ContentStep::Read(_) => match reads.next() {
                     Some(Some(read)) => answers.after_read(content, read)?,
@@ -194,14 +208,16 @@ impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
                 ContentStep::Append(_, parts) if answers.forbids(content, parts) => return None,
                 ContentStep::Append(_, parts) => answers.appended(content, parts),
             };
-            match (place, content == *initial) {
-                (Ok(place), true) => drop(after.remove(place)),
-                (Ok(place), false) => after[place].1 = content,
-                (Err(place), false) => after.insert(place, (key, content)),
-                (Err(_), true) => {}
-            }
+            match content == *initial {
+                true => state.remove(&key),
+                false => state.insert(key, content),
+            };
         }
-        Some(after)
+        Some(state)
+    }
+
+    fn heap_bytes(&self, state: &Self::State) -> usize {
+        (2 * state.len() + TREE_MIN) * size_of::<(usize, SequenceContent<T>)>()
     }
 
     fn is_read(&self, call: &Self::Call) -> bool {
@@ -210,7 +226,8 @@ impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
 }
 
 impl<T> ContentStep<T> {
-    fn key(&self) -> usize {
+    /// Returns the number of the key.
+    pub fn key(&self) -> usize {
         let (ContentStep::Read(key) | ContentStep::Write(key, _) | ContentStep::Append(key, _)) =
             self;
         *key
@@ -223,15 +240,20 @@ pub(super) fn check<T: Ord + Clone + Hash>(
     actions: &ActionTable,
     (keys, initial): (usize, Option<&[T]>),
     limits: CheckLimits,
-) -> ModelVerdict {
+    method: impl Fn(&SequencePartition<'_, T>) -> MethodResult,
+) -> Judgement {
     let model = SequenceModel::of(history, keys, initial);
-    let mut verdict = history.search(&model, limits);
-    if let ModelVerdict::Violation {
+    let mut verdict = history.judge(&model, limits, method);
+    if let Judgement::Violation(
         partition,
-        operations,
-    } = &mut verdict
+        Refutation {
+            anomaly: None,
+            operations,
+            ..
+        },
+    ) = &mut verdict
     {
-        // The contradiction also rests on the reads that showed the order of the appends.
+        // A contradiction of the search also rests on the reads that showed the order of the appends.
         let growing = model.keys.iter().filter(|key| !key.is_overwritten);
         let readers = growing.filter_map(|key| key.longest.map(|(_, reader)| reader));
         operations

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ModelVerdict, bank, counter, etcd, guess::SIGNS, mutex, queue, set, text, transactions,
-    typed::Premises,
+    Judgement, ModelVerdict, bank, counter, etcd, guess::SIGNS, mutex, queue, set, text,
+    transactions, typed::Premises,
 };
 use crate::{
     check::CheckLimits,
@@ -64,7 +64,12 @@ pub fn check_actions(
         initial: Some(initial).filter(|initial| **initial != InitialState::Absent),
         skips_nil: matches!(initial, InitialState::Value(_)),
     };
-    SystemKind::Standard(model).check(&ActionTable::of(actions), premises, limits)
+    let judgement =
+        SystemKind::Standard(model).check(&ActionTable::of(actions), premises, limits)?;
+    Ok(ModelReport {
+        verdict: judgement.into(),
+        operations: actions.len(),
+    })
 }
 
 /// Any system that the program knows. [`StandardModel`] is exhaustive and public, so it cannot grow.
@@ -108,8 +113,8 @@ impl SystemKind {
         actions: &ActionTable,
         premises: Premises<'_>,
         limits: CheckLimits,
-    ) -> Result<ModelReport, String> {
-        let verdict = match self {
+    ) -> Result<Judgement, String> {
+        match self {
             SystemKind::Standard(model) => match model {
                 StandardModel::Registers => Err("registers have a checker of their own".to_owned()),
                 StandardModel::Text => text::check(actions, premises, limits),
@@ -122,10 +127,6 @@ impl SystemKind {
             },
             SystemKind::Etcd => etcd::check(actions, premises, limits),
             SystemKind::Counter => counter::check(actions, premises, limits),
-        }?;
-        Ok(ModelReport {
-            verdict,
-            operations: actions.effective(),
-        })
+        }
     }
 }

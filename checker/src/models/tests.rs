@@ -73,7 +73,7 @@ fn a_transaction_takes_effect_at_one_moment() {
             write,
             ("txn", "[[:r x nil] [:r y nil]]", "[[:r x 1] [:r y [2]]]"),
         ],
-        &[1],
+        &[0, 1],
     );
 }
 

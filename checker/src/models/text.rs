@@ -4,9 +4,9 @@
 use rustc_hash::FxHashMap;
 
 use super::{
-    ModelVerdict,
+    Judgement,
     sequences::{self, ContentStep},
-    typed::{Premises, TypedHistory, foreign},
+    typed::{Premises, TypedHistory, foreign, search_alone},
 };
 use crate::{
     check::CheckLimits,
@@ -19,7 +19,7 @@ pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
+) -> Result<Judgement, String> {
     let mut keys = FxHashMap::default();
     let history = TypedHistory::of(actions, |_, action| {
         let next = keys.len();
@@ -57,6 +57,7 @@ pub(super) fn check(
         actions,
         (keys.len(), initial),
         limits,
+        search_alone,
     ))
 }
 

@@ -1,11 +1,15 @@
 //! Typed operations: the form in which every standard model receives a history.
 //!
 //! Each model converts the operations of a file once, into calls and answers whose values are numbers from a
-//! [`ValueTable`](super::values::ValueTable). A [`TypedHistory`] is all that a method of judging needs; the exact search is one such method.
+//! [`ValueTable`](super::values::ValueTable).
 
 use std::collections::BTreeMap;
 
-use super::{Model, ModelVerdict, TimedOperation, check_partitions};
+use super::{
+    Judgement, Model, TimedOperation,
+    finding::{Finding, MethodResult, Partition},
+    judge::judge,
+};
 use crate::{
     check::CheckLimits,
     history::InitialState,
@@ -91,19 +95,23 @@ impl<C, A> TypedHistory<C, A> {
         })
     }
 
-    /// Judges the history by the exact search. A violation names operations of the file.
-    pub fn search<M: Model<Call = C, Answer = A>>(
+    /// Judges the history: each partition by `method`, and by the search if that does not decide.
+    pub fn judge<M: Model<Call = C, Answer = A>>(
         &self,
         model: &M,
         limits: CheckLimits,
-    ) -> ModelVerdict {
-        let mut verdict = check_partitions(model, &self.operations, &self.partitions, limits);
-        if let ModelVerdict::Violation { operations, .. } = &mut verdict {
-            operations.iter_mut().for_each(|at| *at = self.origins[*at]);
-            operations.dedup();
-        }
-        verdict
+        method: impl Fn(&Partition<'_, C, A>) -> MethodResult,
+    ) -> Judgement {
+        let partitions = self.partitions.iter().map(|(name, indexes)| {
+            Partition::new(name, &self.operations, indexes, |at| self.origins[at])
+        });
+        judge(model, partitions, limits, method, |_, _| {})
     }
+}
+
+/// The method of a model that has none but the search.
+pub(super) fn search_alone<C, A>(_: &Partition<'_, C, A>) -> MethodResult {
+    Ok(Finding::Unsuited)
 }
 
 /// Returns the error for a function that a model does not have.

@@ -1,5 +1,7 @@
 //! The values of a history as numbers, which are cheap to compare and to store.
 
+use std::cell::OnceCell;
+
 use rustc_hash::FxHashMap;
 
 use crate::input::Datum;
@@ -10,6 +12,9 @@ pub(super) type ValueNumber = u32;
 /// The mark of an unused place among the small integers.
 const UNUSED: ValueNumber = ValueNumber::MAX;
 
+/// The greatest number of values that the text of a list has.
+const LISTED_MAX: usize = 8;
+
 /// The numbers of all values of a history, from 0.
 #[derive(Default)]
 pub(super) struct ValueTable {
@@ -18,6 +23,7 @@ pub(super) struct ValueTable {
     /// The numbers of the other values by their canonical text: of single ones, and of lists and maps.
     texts: [FxHashMap<Box<str>, ValueNumber>; 2],
     count: ValueNumber,
+    names: OnceCell<Vec<String>>,
 }
 
 impl ValueTable {
@@ -71,6 +77,43 @@ impl ValueTable {
         }
         Ok(numbers)
     }
+
+    /// Returns a value as text. No value may be added afterwards.
+    pub fn name(&self, number: ValueNumber) -> &str {
+        let names = self.names.get_or_init(|| {
+            let mut names = vec![String::new(); self.count as usize];
+            for (value, number) in self.small.iter().enumerate() {
+                if *number != UNUSED {
+                    names[*number as usize] = value.to_string();
+                }
+            }
+            for (text, number) in self.texts.iter().flatten() {
+                names[*number as usize] = Datum::Keyword(text[..].into()).brief();
+            }
+            names
+        });
+        &names[number as usize]
+    }
+
+    /// Returns a list of values as text, without the middle of a long one.
+    pub fn list<'a, I>(&self, numbers: I) -> String
+    where
+        I: ExactSizeIterator<Item = &'a ValueNumber> + Clone,
+    {
+        let length = numbers.len();
+        let text = |numbers: &mut dyn Iterator<Item = &ValueNumber>| {
+            let names: Vec<&str> = numbers.map(|number| self.name(*number)).collect();
+            names.join(" ")
+        };
+        match length {
+            ..=LISTED_MAX => format!("[{}]", text(&mut numbers.clone())),
+            _ => format!(
+                "[{} … {}] ({length} elements)",
+                text(&mut numbers.clone().take(LISTED_MAX / 2)),
+                text(&mut numbers.skip(length - LISTED_MAX / 2))
+            ),
+        }
+    }
 }
 
 /// Returns the integer of which `text` is the usual spelling.
@@ -93,5 +136,10 @@ mod tests {
         for other in ["+5", "05", ""] {
             assert!(!all.contains(&number(other.to_owned())), "{other}");
         }
+        assert_eq!(values.name(early), "5000");
+        assert_eq!(
+            values.list(all.iter()),
+            "[0 1 2 3 … 5996 5997 5998 5999] (6000 elements)"
+        );
     }
 }

@@ -1,16 +1,18 @@
 //! Verdicts on files: every form that is read, and every model against a brute-force checker.
 
+mod anomalies;
 mod brute_force;
 mod etcd;
 mod forms;
 mod meanings;
 mod random;
+mod scale;
 mod tables;
 
 use std::{fs, path::Path, thread};
 
 use clap::Parser;
-use sisyphus_checker::command::{Answer, CheckArgs, run};
+use sisyphus_checker::command::{Answer, CheckArgs, run_with_steps};
 
 #[derive(Parser)]
 struct VerdictArguments {
@@ -20,14 +22,26 @@ struct VerdictArguments {
 
 /// Judges a file or a directory as the program does.
 fn judge_path(path: &Path, flags: &str) -> Result<Answer, String> {
+    judge_path_within(path, flags, u64::MAX)
+}
+
+fn judge_path_within(path: &Path, flags: &str, steps: u64) -> Result<Answer, String> {
     let words = ["check", path.to_str().unwrap()]
         .into_iter()
         .chain(flags.split_whitespace());
-    run(&VerdictArguments::try_parse_from(words).unwrap().check)
+    run_with_steps(
+        &VerdictArguments::try_parse_from(words).unwrap().check,
+        steps,
+    )
 }
 
 /// Judges a file with this text.
 fn judge(text: &str, flags: &str) -> Result<Answer, String> {
+    judge_within(text, flags, u64::MAX)
+}
+
+/// Does the same with so many steps for the search. With none, only the method of the workload can decide.
+fn judge_within(text: &str, flags: &str, steps: u64) -> Result<Answer, String> {
     let name = format!(
         "verdict-{}-{:?}",
         std::process::id(),
@@ -35,7 +49,7 @@ fn judge(text: &str, flags: &str) -> Result<Answer, String> {
     );
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     fs::write(&path, text).unwrap();
-    let answer = judge_path(&path, flags);
+    let answer = judge_path_within(&path, flags, steps);
     fs::remove_file(path).unwrap();
     answer
 }

@@ -5,15 +5,36 @@ use serde_json::{Value, json};
 
 use crate::{
     brute_force::{Attempt, Cells, Deed, Told, is_linearizable, outcomes},
-    judge,
+    judge, judge_within,
 };
 
 /// Values whose digits can be joined in several ways.
 const VALUES: [i64; 3] = [1, 2, 11];
 
-fn deed(model: &str, rng: &mut Rng) -> Deed {
-    let value = |rng: &mut Rng| VALUES[rng.usize(..3)];
+/// The form of random histories.
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    /// Few values, and all functions.
+    Any,
+    /// Every value is written once, and nothing is removed or overwritten.
+    Unique,
+    /// The same, but elements are removed and keys are overwritten.
+    Changing,
+}
+
+fn deed(model: &str, form: Form, values: &mut i64, rng: &mut Rng) -> Deed {
+    let written = *values;
+    let mut value = |rng: &mut Rng| {
+        *values += 1;
+        match form {
+            Form::Any => VALUES[rng.usize(..3)],
+            Form::Unique | Form::Changing => *values,
+        }
+    };
     match (model, rng.u8(..8)) {
+        ("set", 3 | 4) if form == Form::Changing => Deed::Remove(rng.i64(written - 1..=written)),
+        ("set", 3) if form == Form::Unique => Deed::Read,
+        ("counter", 3..) if form == Form::Unique => Deed::Increase(rng.i64(1..4)),
         ("registers" | "text" | "set" | "counter", 0..3) => Deed::Read,
         ("registers", 3) => Deed::Delete(rng.bool()),
         ("registers", 4) => Deed::Swap(value(rng), value(rng)),
@@ -31,8 +52,13 @@ fn deed(model: &str, rng: &mut Rng) -> Deed {
         _ => {
             let steps = 0..rng.u8(1..4);
             let step = |_| {
+                let functions: &[char] = match form {
+                    Form::Any => &['r', 'r', 'r', 'a', 'a', 'a', 'w'],
+                    Form::Unique => &['r', 'a'],
+                    Form::Changing => &['r', 'w'],
+                };
                 (
-                    ['r', 'r', 'r', 'a', 'a', 'a', 'w'][rng.usize(..7)],
+                    functions[rng.usize(..functions.len())],
                     rng.usize(..2),
                     value(rng),
                 )
@@ -98,13 +124,20 @@ fn any_beginnings(model: &str, attempts: &[Attempt]) -> Vec<Cells> {
 }
 
 /// Runs a system that sometimes returns to an earlier state. Returns the operations, and whether each one failed.
-fn simulate(model: &str, start: &Cells, systems: usize, rng: &mut Rng) -> Vec<(Attempt, bool)> {
+fn simulate(
+    (model, form): (&str, Form),
+    start: &Cells,
+    systems: usize,
+    rng: &mut Rng,
+) -> Vec<(Attempt, bool)> {
     let mut states = [vec![start.clone()], vec![start.clone()]];
+    let (mut values, slowness) = (20, rng.usize(..3) * 6);
+    let (count, faults) = if form == Form::Any { (7, 3) } else { (9, 8) };
     let operation = |at: usize| {
-        let (system, deed) = (rng.usize(..systems), deed(model, rng));
+        let (system, deed) = (rng.usize(..systems), deed(model, form, &mut values, rng));
         let states = &mut states[system];
         let known = states.len();
-        let state = &states[if rng.u8(..3) == 0 {
+        let state = &states[if rng.u8(..faults) == 0 {
             rng.usize(..known)
         } else {
             known - 1
@@ -117,8 +150,8 @@ fn simulate(model: &str, start: &Cells, systems: usize, rng: &mut Rng) -> Vec<(A
         let (after, told) = outcome.unzip();
         states.extend(after.filter(|_| !is_lost || has_effect));
         // The last digit makes all times different.
-        let began = 10 * (10 + 4 * at - rng.usize(1..6)) + at;
-        let ended = 10 * (10 + 4 * at + rng.usize(0..5)) + at;
+        let began = 10 * (20 + 4 * at - rng.usize(1..6 + slowness / 2)) + at;
+        let ended = 10 * (20 + 4 * at + rng.usize(0..5 + slowness / 2)) + at;
         (
             Attempt {
                 system,
@@ -130,7 +163,7 @@ fn simulate(model: &str, start: &Cells, systems: usize, rng: &mut Rng) -> Vec<(A
             has_failed,
         )
     };
-    (0..7).map(operation).collect()
+    (0..count).map(operation).collect()
 }
 
 /// Returns the function and the value of an invocation, or of an answer.
@@ -238,18 +271,21 @@ fn edn(value: &Value) -> String {
     }
 }
 
-fn agrees_with_brute_force(model: &str) {
+/// `decided` is the share of the histories, in percent, that the method of the workload must decide without the search.
+fn agrees_with_brute_force(model: &str, form: Form, decided: u64) {
     let count = std::env::var("CHECKER_HISTORIES").map_or(1_000, |count| count.parse().unwrap());
-    let mut seen = [0; 3];
+    let (mut seen, mut by_method) = ([0; 3], 0);
     for seed in 0..count {
         let rng = &mut Rng::with_seed(seed);
         let (start, flag) = beginnings(model)[rng.usize(..2)].clone();
         let (systems, is_joined) = (rng.usize(1..3), rng.bool());
-        let operations = simulate(model, &start, systems, rng);
+        let operations = simulate((model, form), &start, systems, rng);
         let text = file(model, &operations, systems > 1, is_joined, rng);
         let attempts = operations.into_iter().filter(|(_, has_failed)| !has_failed);
         let attempts: Vec<Attempt> = attempts.map(|(attempt, _)| attempt).collect();
-        let (starts, flag) = match systems == 1 && !model.ends_with("queue") && rng.u8(..3) == 0 {
+        // Too many beginnings of a set of unique values would have to be tried.
+        let may_be_unknown = !model.ends_with("queue") && (model != "set" || form == Form::Any);
+        let (starts, flag) = match systems == 1 && may_be_unknown && rng.u8(..3) == 0 {
             true => (any_beginnings(model, &attempts), "--initial unknown"),
             false => (vec![start], flag),
         };
@@ -272,7 +308,14 @@ fn agrees_with_brute_force(model: &str) {
             "seed {seed}; save these lines and pass {flags}\n{text}{answer:?}"
         );
         seen[usize::from(code)] += 1;
+        by_method += u64::from(
+            decided > 0 && judge_within(&text, &flags, 0).is_ok_and(|alone| alone.code == code),
+        );
     }
+    assert!(
+        100 * by_method >= decided * count,
+        "the method decided {by_method} of {count}"
+    );
     assert!(
         seen[0].min(seen[1]) >= count / 50,
         "both verdicts occur: {seen:?}"
@@ -280,22 +323,29 @@ fn agrees_with_brute_force(model: &str) {
 }
 
 macro_rules! models {
-    ($($test:ident: $model:literal,)*) => {
+    ($($test:ident: $model:literal $form:ident $decided:literal,)*) => {
         $(#[test]
         fn $test() {
-            agrees_with_brute_force($model);
+            agrees_with_brute_force($model, Form::$form, $decided);
         })*
     };
 }
 
 models! {
-    registers_agree: "registers",
-    texts_agree: "text",
-    transactions_agree: "transactions",
-    sets_agree: "set",
-    counters_agree: "counter",
-    queues_agree: "queue",
-    fifo_queues_agree: "fifo-queue",
-    locks_agree: "mutex",
-    banks_agree: "bank",
+    registers_agree: "registers" Any 0,
+    texts_agree: "text" Any 0,
+    transactions_agree: "transactions" Any 0,
+    list_appends_agree: "transactions" Unique 90,
+    register_transactions_agree: "transactions" Changing 90,
+    sets_agree: "set" Any 0,
+    growing_sets_agree: "set" Unique 95,
+    shrinking_sets_agree: "set" Changing 10,
+    counters_agree: "counter" Any 90,
+    growing_counters_agree: "counter" Unique 90,
+    queues_agree: "queue" Any 0,
+    queues_of_unique_elements_agree: "queue" Unique 45,
+    fifo_queues_agree: "fifo-queue" Any 0,
+    fifo_queues_of_unique_elements_agree: "fifo-queue" Unique 45,
+    locks_agree: "mutex" Any 0,
+    banks_agree: "bank" Any 90,
 }

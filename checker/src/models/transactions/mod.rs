@@ -1,11 +1,20 @@
 //! Transactions over several keys, as in Jepsen's tests of lists and registers: `[[:r x [1 2]] [:append y 3] [:w z 4]]`.
 //! An absent key is the empty list.
 
+mod accesses;
+mod cycles;
+mod dependencies;
+mod graph;
+mod lists;
+mod registers;
+mod schedule;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use self::dependencies::DependencyMethod;
 use super::{
-    ModelVerdict,
-    sequences::{self, ContentStep, SequenceReads},
+    Judgement,
+    sequences::{self, ContentStep, SequencePartition, SequenceReads},
     typed::{Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
@@ -23,12 +32,24 @@ type ParsedTransaction = (
     Option<SequenceReads<ValueNumber>>,
 );
 
+/// Transactions that share keys.
+type TransactionPartition<'a> = SequencePartition<'a, ValueNumber>;
+
+/// The facts about keys that explanations need.
+#[derive(Default)]
+struct KeyNames {
+    /// The name of each key.
+    all: Vec<ValueNumber>,
+    /// The operations of the file that failed, by the keys and values that they tried to write.
+    failed_writes: FxHashMap<(u32, ValueNumber), usize>,
+}
+
 /// Judges a history of transactions.
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
     limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
+) -> Result<Judgement, String> {
     let mut parser = TransactionParser::default();
     let initial = premises
         .initial_value()?
@@ -54,12 +75,35 @@ pub(super) fn check(
         ));
     }
     let keys = (parser.keys.len(), initial.as_deref());
-    Ok(sequences::check(&history, actions, keys, limits))
+    (actions.effective()..actions.rows().len())
+        .for_each(|at| parser.note_failure(at, &actions.get(at)));
+    let method = DependencyMethod {
+        initial: initial.as_deref(),
+        values: &parser.values,
+        names: &parser.names,
+        limits,
+    };
+    Ok(sequences::check(
+        &history,
+        actions,
+        keys,
+        limits,
+        |partition| method.examine(partition),
+    ))
+}
+
+/// Returns a single value or a list as text.
+fn content_text(values: &ValueTable, content: &[ValueNumber]) -> String {
+    match content {
+        [value, NO_LIST] => values.name(*value).to_owned(),
+        list => values.list(list.strip_suffix(&[NO_LIST]).unwrap_or(list).iter()),
+    }
 }
 
 #[derive(Default)]
 struct TransactionParser {
     values: ValueTable,
+    names: KeyNames,
     /// The number of each key, by the independent key of its transaction and its own name.
     keys: FxHashMap<(Option<String>, ValueNumber), usize>,
     /// The keys that are appended to.
@@ -88,13 +132,18 @@ impl TransactionParser {
         {
             return Err(format!("the answer to {} has other steps", action.argument));
         }
-        let (mut steps, mut reads) = (Vec::new(), Vec::new());
+        let read_count = invoked
+            .iter()
+            .filter(|(function, ..)| *function == "r")
+            .count();
+        let (mut steps, mut reads) = (
+            Vec::with_capacity(invoked.len()),
+            Vec::with_capacity(read_count),
+        );
         for (function, key, value) in answered.as_ref().unwrap_or(&invoked) {
-            let next = self.keys.len();
-            let key = *self
-                .keys
-                .entry((action.key.map(str::to_owned), self.values.number(key)?))
-                .or_insert(next);
+            let (name, next) = (self.values.number(key)?, self.keys.len());
+            let key = *(self.keys.entry((action.key.map(str::to_owned), name))).or_insert(next);
+            self.names.all.extend((key == next).then_some(name));
             if *function != "append" && !matches!(value, Datum::Nil | Datum::List(_)) {
                 self.single_values.entry(key).or_insert(action.row.line);
             }
@@ -116,6 +165,19 @@ impl TransactionParser {
             });
         }
         Ok((steps, answered.map(|_| reads)))
+    }
+
+    /// Records the writes of a transaction that failed, as far as another one may have read them.
+    fn note_failure(&mut self, at: usize, action: &ActionView<'_>) {
+        for (function, key, value) in parts(&action.argument).unwrap_or_default() {
+            let key = self.values.find(key);
+            let key = key.and_then(|key| self.keys.get(&(action.key.map(str::to_owned), key)));
+            if let (Some(key), Some(value), "w" | "append") =
+                (key, self.values.find(value), function)
+            {
+                self.names.failed_writes.insert((*key as u32, value), at);
+            }
+        }
     }
 
     fn content(&mut self, value: &Datum<'_>) -> Result<Vec<ValueNumber>, String> {

@@ -5,10 +5,15 @@
 //!
 //! A drain is not atomic. Jepsen's clients dequeue until the queue is empty, so it becomes these dequeues, in their order.
 
-use std::collections::BTreeMap;
+mod order;
+mod passages;
 
+use std::collections::{BTreeMap, VecDeque};
+
+use self::passages::Passages;
 use super::{
-    Model, ModelVerdict,
+    Judgement, Model,
+    finding::{Finding, MethodResult, Partition},
     typed::{Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
@@ -37,11 +42,14 @@ enum QueueCall {
     LostDrain,
 }
 
+/// The operations on one queue.
+type QueuePartition<'a> = Partition<'a, QueueCall, Option<ValueNumber>>;
+
 /// The state of a queue.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 struct QueueContent {
     /// The elements, the oldest first; sorted if their order does not count.
-    elements: Vec<ValueNumber>,
+    elements: VecDeque<ValueNumber>,
     /// The number of elements that dequeues with unknown outcomes may remove.
     credits: usize,
     /// The number of completed steps of each drain in progress.
@@ -68,33 +76,58 @@ impl Model for QueueModel {
         call: &QueueCall,
         answer: Option<&Self::Answer>,
     ) -> Option<QueueContent> {
+        self.advance(state.clone(), call, answer)
+    }
+
+    fn advance(
+        &self,
+        mut state: QueueContent,
+        call: &QueueCall,
+        answer: Option<&Self::Answer>,
+    ) -> Option<QueueContent> {
         if let QueueCall::DrainStep(drain, done, _) = call
             && state.drains.get(drain).unwrap_or(&0) != done
         {
             return None;
         }
-        let mut after = state.clone();
         match (call, answer) {
-            (QueueCall::Enqueue(element), _) => self.enqueue(&mut after, *element),
-            (QueueCall::Dequeue, Some(element)) => self.dequeue(&mut after, *element)?,
+            (QueueCall::Enqueue(element), _) => self.enqueue(&mut state, *element),
+            (QueueCall::Dequeue, Some(element)) => self.dequeue(&mut state, *element)?,
             // A credit that has no element yet can as well be taken later.
             (QueueCall::Dequeue, None) => {
-                after.credits += usize::from(state.credits < state.elements.len())
+                state.credits += usize::from(state.credits < state.elements.len())
             }
-            (QueueCall::LostDrain, _) => after.credits = UNLIMITED,
+            (QueueCall::LostDrain, _) => state.credits = UNLIMITED,
             (QueueCall::DrainStep(drain, done, element), _) => {
-                self.dequeue(&mut after, *element)?;
+                self.dequeue(&mut state, *element)?;
                 match element {
-                    Some(_) => after.drains.insert(*drain, done + 1),
-                    None => after.drains.remove(drain),
+                    Some(_) => state.drains.insert(*drain, done + 1),
+                    None => state.drains.remove(drain),
                 };
             }
         }
-        Some(after)
+        Some(state)
+    }
+
+    fn heap_bytes(&self, state: &QueueContent) -> usize {
+        state.elements.len() * size_of::<ValueNumber>()
     }
 }
 
 impl QueueModel {
+    /// Looks for an anomaly, and then for an order.
+    fn examine(&self, partition: &QueuePartition<'_>, values: &ValueTable) -> MethodResult {
+        if !self.initial.is_empty() {
+            return Ok(Finding::Unsuited);
+        }
+        let Some(passages) = Passages::of(partition, self.is_ordered, values)? else {
+            return Ok(Finding::Unsuited);
+        };
+        passages.check()?;
+        let checked = "no element is lost, duplicated, unexpected or out of order";
+        Ok(order::derive(&passages).map_or(Finding::NoAnomaly(checked), Finding::Order))
+    }
+
     fn enqueue(&self, content: &mut QueueContent, element: ValueNumber) {
         let place = content
             .elements
@@ -108,7 +141,10 @@ impl QueueModel {
         let in_the_way = match element {
             None => elements.len(),
             Some(element) => {
-                let place = elements.iter().position(|other| *other == element)?;
+                let place = match self.is_ordered {
+                    true => elements.iter().position(|other| *other == element)?,
+                    false => elements.binary_search(&element).ok()?,
+                };
                 elements.remove(place);
                 if self.is_ordered { place } else { 0 }
             }
@@ -127,7 +163,7 @@ pub(super) fn check(
     is_ordered: bool,
     premises: Premises<'_>,
     limits: CheckLimits,
-) -> Result<ModelVerdict, String> {
+) -> Result<Judgement, String> {
     let mut values = ValueTable::default();
     let unknown = || {
         in_initial(
@@ -162,11 +198,11 @@ pub(super) fn check(
             (other, _) => return Err(foreign(other, "enqueue, dequeue, drain")),
         })
     })?;
-    Ok(history.search(
-        &QueueModel {
-            is_ordered,
-            initial,
-        },
-        limits,
-    ))
+    let model = QueueModel {
+        is_ordered,
+        initial,
+    };
+    Ok(history.judge(&model, limits, |partition| {
+        model.examine(partition, &values)
+    }))
 }

@@ -1,9 +1,13 @@
 //! Generated histories of a correct store, for tests and measurements.
 
+mod workloads;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use fastrand::Rng;
+
+pub use workloads::{Workload, WorkloadShape, write_workload};
 
 use crate::history::{Call, Event, EventKind, OpId, Outcome, Recorder, Revision, Seen};
 

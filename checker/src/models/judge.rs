@@ -1,0 +1,131 @@
+//! The way to a verdict: the method of the workload first, then the search, and a replay of every order.
+
+use super::{
+    Model, ModelVerdict,
+    finding::{Finding, MethodResult, Partition, Refutation},
+    replay,
+    search::{ModelSearch, SearchEnd},
+};
+use crate::check::{CheckLimits, Effort, Limit, reduce};
+
+/// The number of placements for each partition in the first round.
+const QUICK_STEPS: u64 = 100_000;
+
+/// The greatest partition that the search may use all time and memory for, after a method has found no anomaly.
+const SMALL_MAX: usize = 10_000;
+
+/// The placements and the memory of the search for each operation of a larger one. This decides it if few operations overlap.
+const LARGE_STEPS: u64 = 10;
+const LARGE_BYTES: usize = 1_000;
+
+/// The placements that the reduction of a violation may use: at least this many, and this multiple of those that proved it.
+const REDUCTION_STEPS: u64 = 1_000_000;
+const REDUCTION_FACTOR: u64 = 10;
+
+/// The verdict on a history, with its explanation.
+#[derive(Clone, Debug)]
+pub(crate) enum Judgement {
+    /// Every partition has an order that was replayed.
+    Linearizable,
+    /// This partition has none.
+    Violation(String, Refutation),
+    /// The search reached a limit for this partition. The text says in which respect a method has found no anomaly.
+    Undecided(String, Limit, Option<&'static str>),
+}
+
+impl From<Judgement> for ModelVerdict {
+    fn from(judgement: Judgement) -> ModelVerdict {
+        match judgement {
+            Judgement::Linearizable => ModelVerdict::Linearizable,
+            Judgement::Violation(partition, Refutation { mut operations, .. }) => {
+                operations.sort_unstable();
+                ModelVerdict::Violation {
+                    partition,
+                    operations,
+                }
+            }
+            Judgement::Undecided(partition, limit, _) => {
+                ModelVerdict::Undecided { partition, limit }
+            }
+        }
+    }
+}
+
+/// A partition for a model.
+pub(super) type PartitionOf<'a, M> = Partition<'a, <M as Model>::Call, <M as Model>::Answer>;
+
+/// Judges all partitions. `explained` receives the order of each that has one.
+pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
+    model: &M,
+    partitions: impl Iterator<Item = PartitionOf<'a, M>>,
+    limits: CheckLimits,
+    method: impl Fn(&PartitionOf<'a, M>) -> MethodResult,
+    mut explained: impl FnMut(&PartitionOf<'a, M>, &[usize]),
+) -> Judgement {
+    let mut open = Vec::new();
+    for partition in partitions {
+        match method(&partition) {
+            Err(refutation) => return Judgement::Violation(partition.name.to_owned(), refutation),
+            Ok(Finding::Order(order)) if replay::holds(model, &partition.operations, &order) => {
+                explained(&partition, &order);
+            }
+            Ok(Finding::NoAnomaly(checked)) => open.push((partition, Some(checked))),
+            Ok(Finding::Order(_) | Finding::Unsuited) => open.push((partition, None)),
+        }
+    }
+    // Hard partitions wait until all others are judged, so that the time limit affects them alone.
+    let mut undecided = None;
+    for steps in [limits.steps.min(QUICK_STEPS), limits.steps] {
+        undecided = None;
+        for (partition, checked) in std::mem::take(&mut open) {
+            let mut limits = CheckLimits { steps, ..limits };
+            let count = partition.operations.len();
+            if checked.is_some() && count > SMALL_MAX {
+                limits.steps = limits.steps.min(LARGE_STEPS * count as u64);
+                limits.memory_bytes = limits.memory_bytes.min(LARGE_BYTES * count);
+            }
+            let (name, mut effort) = (partition.name.to_owned(), Effort::new(limits));
+            match ModelSearch::new(model, &partition, &vec![true; count]).run(&mut effort) {
+                SearchEnd::Possible(order) => {
+                    let holds = replay::holds(model, &partition.operations, &order);
+                    assert!(holds, "the search found a wrong order");
+                    explained(&partition, &order);
+                }
+                SearchEnd::Impossible => {
+                    let steps = REDUCTION_STEPS + REDUCTION_FACTOR * effort.steps;
+                    let limits = CheckLimits { steps, ..limits };
+                    return Judgement::Violation(name, smallest(model, &partition, limits));
+                }
+                SearchEnd::Stopped(limit) => {
+                    undecided = undecided.or(Some(Judgement::Undecided(name, limit, checked)));
+                    open.push((partition, checked));
+                }
+            }
+        }
+    }
+    undecided.unwrap_or(Judgement::Linearizable)
+}
+
+/// Reduces an impossible partition to the answers that contradict each other.
+fn smallest<M: Model>(
+    model: &M,
+    partition: &PartitionOf<'_, M>,
+    limits: CheckLimits,
+) -> Refutation {
+    let answered = partition.all().filter(|at| partition.answer(*at).is_some());
+    let mut facts: Vec<usize> = answered.collect();
+    facts.sort_unstable_by_key(|at| partition.completed(*at));
+    let facts = reduce(&facts, &mut Effort::new(limits), |facts, effort| {
+        let mut is_fact = vec![false; partition.operations.len()];
+        facts.for_each(|at| is_fact[at] = true);
+        let end = ModelSearch::new(model, partition, &is_fact).run(effort);
+        matches!(end, SearchEnd::Impossible)
+    });
+    let mut operations: Vec<usize> = facts.iter().map(|at| partition.origins[*at]).collect();
+    operations.dedup();
+    Refutation {
+        reason: "No order of these operations explains all answers.".to_owned(),
+        operations,
+        ..Refutation::default()
+    }
+}
