@@ -71,6 +71,15 @@ fn cycles_without_real_time() {
             &["[:w x 1] [:w y 1]", "[:r x nil] [:r y 1]"],
         ),
         (
+            "G-single",
+            2,
+            "rw ww",
+            &[
+                "[:append y 1] [:r y [1]] [:append x 1]",
+                "[:r x []] [:append y 2]",
+            ],
+        ),
+        (
             "G2",
             2,
             "rw rw",

@@ -190,7 +190,7 @@ fn explain(
                 severest.len()
             ),
         };
-        format!("{}; so each must precede itself.{also}", reasons.join("; "))
+        format!("No order fits this cycle: {}.{also}", reasons.join("; "))
     });
     Refutation {
         cycle: dependencies,

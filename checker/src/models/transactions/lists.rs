@@ -17,8 +17,15 @@ struct Append {
     is_last: bool,
 }
 
-/// A transaction, and the elements that it read apart from its own.
-type ListRead<'a> = (Node, &'a [ValueNumber]);
+/// The reads of a transaction, without the elements that the key began with.
+#[derive(Clone, Copy)]
+struct ListRead<'a> {
+    reader: Node,
+    /// The elements of its last read.
+    elements: &'a [ValueNumber],
+    /// The number of those at the end that it had appended itself.
+    own: usize,
+}
 
 /// A key with lists.
 pub(super) struct ListKey<'a> {
@@ -53,17 +60,23 @@ impl<'a> ListKey<'a> {
     /// Adds the dependencies, and marks the transactions whose appends were read.
     pub fn infer(&self, edges: &mut Edges, is_seen: &mut [bool]) -> Result<(), Refutation> {
         let (key, reads) = (self.key.number, self.reads()?);
-        let Some(longest) = reads.iter().copied().max_by_key(|(_, read)| read.len()) else {
+        let Some(longest) = reads.iter().copied().max_by_key(|read| read.elements.len()) else {
             return Ok(());
         };
         let order = self.order(longest)?;
         // The readers that missed no append that another one saw.
         let mut latest = Vec::new();
-        for (reader, read) in reads {
-            if !longest.1.starts_with(read) {
-                self.order((reader, read))?;
-                return Err(self.incompatible(reader, longest.0));
+        for read @ ListRead {
+            reader,
+            elements,
+            own,
+        } in reads
+        {
+            if !longest.elements.starts_with(elements) {
+                self.order(read)?;
+                return Err(self.incompatible(reader, longest.reader));
             }
+            let read = &elements[..elements.len() - own];
             if let Some(last) = order[..read.len()].last() {
                 self.key
                     .check_source(last.transaction, last.is_last, reader)?;
@@ -81,14 +94,14 @@ impl<'a> ListKey<'a> {
                     let evidence = if is_known {
                         Evidence::None
                     } else {
-                        Evidence::Read(longest.0)
+                        Evidence::Read(longest.reader)
                     };
                     edges.add(ends, EdgeKind::ReadWrite, key, evidence);
                 }
                 None => latest.push(reader),
             }
         }
-        let mut read: Vec<ValueNumber> = longest.1.to_vec();
+        let mut read: Vec<ValueNumber> = longest.elements.to_vec();
         read.sort_unstable();
         let unread = (self.appends.iter()).filter(|one| read.binary_search(&one.element).is_err());
         let mut unread: Vec<Node> = unread.map(|append| append.transaction).collect();
@@ -102,49 +115,59 @@ impl<'a> ListKey<'a> {
                 .map(|next| std::slice::from_ref(&next.transaction));
             for next in next.unwrap_or(&unread) {
                 let ends = (append.transaction, *next);
-                edges.add(ends, EdgeKind::WriteWrite, key, Evidence::Read(longest.0));
+                edges.add(
+                    ends,
+                    EdgeKind::WriteWrite,
+                    key,
+                    Evidence::Read(longest.reader),
+                );
             }
         }
         Ok(())
     }
 
-    /// Returns the read of each transaction that has one, without the elements that the key began with.
+    /// Returns the read of each transaction that has one.
     fn reads(&self) -> Result<Vec<ListRead<'a>>, Refutation> {
-        let mut reads: Vec<ListRead<'a>> = Vec::new();
-        let mut own = Vec::new();
+        let (mut reads, mut own) = (Vec::new(), Vec::new());
         for accesses in self.key.by_transaction() {
+            let (reader, mut last, mut foreign) = (accesses[0].transaction, None, None);
             own.clear();
-            for Access {
-                transaction,
-                kind,
-                content,
-                ..
-            } in accesses
-            {
+            for Access { kind, content, .. } in accesses {
                 if *kind == AccessKind::Append {
                     own.push(content[0]);
                     continue;
                 }
-                let earlier = reads.last().filter(|(reader, _)| reader == transaction);
-                match (content.strip_suffix(&own[..]), earlier) {
-                    (Some(read), None) => reads.push((*transaction, read)),
-                    (Some(read), Some((_, earlier))) if read == *earlier => {}
-                    _ => return Err(self.key.internal(*transaction)),
+                let before = content.strip_suffix(&own[..]);
+                if before.is_none() || *foreign.get_or_insert(before) != before {
+                    return Err(self.key.internal(reader));
                 }
+                last = Some(ListRead {
+                    reader,
+                    elements: content,
+                    own: own.len(),
+                });
             }
+            reads.extend(last);
         }
         let longest = reads
             .iter()
-            .map(|(_, read)| *read)
+            .map(|read| read.elements)
             .max_by_key(|read| read.len());
         let longest = longest.unwrap_or_default();
         let unwritten = longest
             .iter()
             .take_while(|one| self.append(**one).is_none());
         let initial = self.key.initial.unwrap_or(&longest[..unwritten.count()]);
-        for (reader, read) in &mut reads {
-            let rest = read.strip_prefix(initial);
-            *read = rest.ok_or_else(|| self.key.unwritten(*reader, read))?;
+        for ListRead {
+            reader,
+            elements,
+            own,
+        } in &mut reads
+        {
+            let rest = elements
+                .strip_prefix(initial)
+                .filter(|rest| rest.len() >= *own);
+            *elements = rest.ok_or_else(|| self.key.unwritten(*reader, elements))?;
         }
         Ok(reads)
     }
@@ -155,7 +178,12 @@ impl<'a> ListKey<'a> {
     }
 
     /// Returns the appends that a read shows.
-    fn order(&self, (reader, read): ListRead<'_>) -> Result<Vec<Append>, Refutation> {
+    fn order(
+        &self,
+        ListRead {
+            reader, elements, ..
+        }: ListRead<'_>,
+    ) -> Result<Vec<Append>, Refutation> {
         let (partition, name) = (self.key.partition, |element| self.key.values.name(element));
         let mut seen = rustc_hash::FxHashSet::default();
         let append = |element: &ValueNumber| {
@@ -180,7 +208,7 @@ impl<'a> ListKey<'a> {
                 })),
             }
         };
-        read.iter().map(append).collect()
+        elements.iter().map(append).collect()
     }
 
     fn incompatible(&self, one: Node, other: Node) -> Refutation {
