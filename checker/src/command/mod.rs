@@ -28,6 +28,7 @@ pub use arguments::{CheckArgs, duration};
 
 use crate::{
     check::CheckLimits,
+    history::{Call, Completion, History, Operation, Outcome},
     input::{FailedCas, HistoryFile, NilRead, ReadOptions},
     models::{Premises, StandardModel, SystemKind, guess},
 };
@@ -142,6 +143,9 @@ fn judge(
                     .iter()
                     .map(|operation| operation.completed()),
             )?;
+            if args.model.is_none() && facts.is_jepsen && facts.initial.is_none() {
+                refuse_bare_collections(&history)?;
+            }
             account = reading::account(REGISTERS, &reason, &facts, history.failed);
             registers::judge(&history, resources, with_page)
         }
@@ -174,6 +178,29 @@ fn require_success(mut completions: impl Iterator<Item = Option<u32>>) -> Result
     completions
         .find_map(|completed| completed.map(drop))
         .ok_or_else(|| problem.to_owned())
+}
+
+/// Errors: the history only reads lists or maps, as that of a set or a bank may.
+fn refuse_bare_collections(history: &History) -> Result<(), String> {
+    let is_collection = |operation: Operation| match operation.end {
+        Completion::Ok {
+            outcome: Outcome::Get {
+                seen: Some(seen), ..
+            },
+            ..
+        } => matches!(seen.value.last(), Some(b']' | b'}')),
+        _ => false,
+    };
+    let only_reads = history
+        .operations()
+        .all(|operation| matches!(operation.call, Call::Get { .. }));
+    match only_reads && history.operations().any(is_collection) {
+        true => Err(
+            "only reads lists or maps, which does not reveal the system; choose one with --model"
+                .to_owned(),
+        ),
+        false => Ok(()),
+    }
 }
 
 /// Errors: an option has no meaning for a system that is no register.

@@ -106,20 +106,17 @@ fn violation(partition: &str, found: &Refutation, operations: &[String]) -> Stri
         of_key(partition),
         anomaly.unwrap_or_default()
     );
-    // A sentence of a method refers to every operation.
-    let shown = if found.anomaly.is_some() {
-        usize::MAX
-    } else {
-        SHOWN_MAX
-    };
-    for (number, operation) in (1..).zip(operations).take(shown) {
-        text += &format!("\n  {number}. {operation}");
+    // A sentence of a method refers to every operation. Of the search's, the last ones show most.
+    let skipped = found
+        .anomaly
+        .is_none()
+        .then(|| operations.len().saturating_sub(SHOWN_MAX));
+    let skipped = skipped.unwrap_or_default();
+    if skipped > 0 {
+        text += &format!("\n  ({skipped} operations before, which --output json lists)");
     }
-    if operations.len() > shown {
-        text += &format!(
-            "\n  and {} more, which --output json lists",
-            operations.len() - shown
-        );
+    for (number, operation) in (1..).zip(operations).skip(skipped) {
+        text += &format!("\n  {number}. {operation}");
     }
     text + "\n" + &found.reason
 }
@@ -147,11 +144,21 @@ fn call(action: &ActionView<'_>) -> String {
         .as_ref()
         .map(|key| format!(" \"{key}\""))
         .unwrap_or_default();
-    format!("{}{key} {}", action.function, action.argument.brief())
+    // The answer to a transaction repeats its steps.
+    let steps = action
+        .answer
+        .as_ref()
+        .filter(|answer| action.function == "txn" && answer.list().is_some());
+    format!(
+        "{}{key} {}",
+        action.function,
+        steps.unwrap_or(&action.argument).brief()
+    )
 }
 
 fn answer(action: &ActionView<'_>) -> String {
     match &action.answer {
+        Some(_) if action.function == "txn" => "done".to_owned(),
         Some(answer) => answer.brief(),
         None if action.row.has_failed => "failed".to_owned(),
         None => "outcome unknown".to_owned(),

@@ -42,7 +42,7 @@ impl<'a> Datum<'a> {
             Datum::Number(text) => number(text).map_or_else(|| text.clone(), Cow::Owned),
             Datum::Nil | Datum::Flag(_) => Cow::Owned(self.to_string()),
             Datum::List(elements) => {
-                let elements: Vec<String> = elements.iter().map(Datum::nested).collect();
+                let elements: Vec<_> = elements.iter().map(Datum::nested).collect();
                 Cow::Owned(format!("[{}]", elements.join(" ")))
             }
             Datum::Map(entries) => {
@@ -57,12 +57,18 @@ impl<'a> Datum<'a> {
     }
 
     /// Returns the canonical text of a part of a list or map.
-    pub(super) fn nested(&self) -> String {
+    pub(super) fn nested(&self) -> Cow<'a, str> {
         match self {
-            Datum::Text(text) => format!("{text:?}"),
-            Datum::Keyword(name) => format!(":{name}"),
-            other => other.canonical().into_owned(),
+            Datum::Text(text) => format!("{text:?}").into(),
+            Datum::Keyword(name) => format!(":{name}").into(),
+            other => other.canonical(),
         }
+    }
+
+    /// Returns the place of a value in a set. Shorter ones come first, so that natural numbers ascend.
+    pub(super) fn rank(&self) -> (usize, Cow<'a, str>) {
+        let text = self.nested();
+        (text.len(), text)
     }
 
     /// Returns an integer, which may be written as a string.

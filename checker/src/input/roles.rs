@@ -49,7 +49,16 @@ pub(super) fn classify(fields: &mut Fields<'_>) -> Result<EventRole, String> {
     if phase == EventPhase::Begin {
         return initial_state(fields).map(EventRole::Begin);
     }
-    let (process, name) = match fields.process.take().ok_or("field `process`: is missing")? {
+    // Elle's examples have one client, and do not name it.
+    let only = fields
+        .is_jepsen
+        .then_some(Datum::Keyword(Cow::Borrowed("unnamed")));
+    let (process, name) = match fields
+        .process
+        .take()
+        .or(only)
+        .ok_or("field `process`: is missing")?
+    {
         Datum::Keyword(name) | Datum::Text(name) if is_fault(&name, fields) => {
             return Ok(EventRole::Fault(fault(fields)));
         }

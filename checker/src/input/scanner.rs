@@ -150,7 +150,7 @@ impl<'a> Scanner<'a> {
             self.at += 1;
             let mut set = self.list(b'}')?;
             if let Datum::List(elements) = &mut set {
-                elements.sort_by_cached_key(Datum::nested);
+                elements.sort_by_cached_key(Datum::rank);
             }
             return Ok(set);
         }

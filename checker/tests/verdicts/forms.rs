@@ -62,3 +62,21 @@ fn only_the_last_event_may_be_incomplete() {
     let cut = script("add 4") + "{:process 1 :type :inv";
     assert!(judge(&cut, "").unwrap().text.contains("incomplete"));
 }
+
+#[test]
+fn events_without_a_process_are_those_of_one_client() {
+    let history = |read| {
+        script(&format!("txn [[:append x 1]]; txn [[:r x {read}]]"))
+            .replace(":process 0", "")
+            .replace(":process 1", "")
+    };
+    assert_code(0, &history("[1]"), "");
+    assert_code(1, &history("[]"), "");
+}
+
+#[test]
+fn reads_of_maps_alone_reveal_no_system() {
+    let history = script("read nil -> {0 10, 1 10}");
+    assert_refused("--model", &history, "");
+    assert_code(0, &history, "--model bank");
+}
