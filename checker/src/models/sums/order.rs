@@ -34,14 +34,13 @@ const COSTS: [usize; 11] = [0, 1, 2, 3, 4, 5, 6, 8, 11, 16, usize::MAX];
 const OLD_AFTER: usize = 8;
 
 /// The search is stuck after this many dead ends without progress.
-const DEAD_ENDS_MAX: usize = 2_000;
+const DEAD_ENDS_MAX: usize = 100;
 
-/// The number of reads for which old changes are then used. It doubles each time.
+/// The number of reads for which old changes are then used.
 const LENIENT_READS: usize = 50;
 
-/// A guessed beginning is wrong if the search is stuck before this many reads, here after this many dead ends.
+/// A guessed beginning is wrong if the search is stuck before this many reads.
 const GUESS_READS: usize = 100;
-const GUESS_DEAD_ENDS: usize = 100;
 
 /// Returns an order, or `None` if there is none or the effort ends before.
 pub(super) fn find<C, A>(ledger: &Ledger<'_, C, A>, limits: CheckLimits) -> Option<Vec<usize>> {
@@ -137,11 +136,13 @@ impl<'a, C, A> SumSearch<'a, C, A> {
         (self.balances, self.tried) = (initial, FxHashSet::default());
         // For each placed read: the position before the way to it, and whether there are other ways.
         let mut path: Vec<(usize, bool)> = Vec::new();
-        let (mut deepest, mut dead_ends) = (0, 0);
-        let (mut lenient_until, mut lenient_reads) = (0, LENIENT_READS);
+        let (mut deepest, mut dead_ends, mut lenient_until) = (0, 0, 0);
         while !self.reads.timeline.is_empty() {
             let position = self.placed.len();
-            if let Some(has_choice) = self.place_next_read(path.len() < lenient_until) {
+            // The longer the search is stuck, the further back old changes are used.
+            let uses_old =
+                path.len() < lenient_until && path.len() + dead_ends / DEAD_ENDS_MAX >= deepest;
+            if let Some(has_choice) = self.place_next_read(uses_old) {
                 path.push((position, has_choice));
                 self.furthest = self.furthest.max(self.placed.len());
                 if path.len() > deepest {
@@ -153,12 +154,12 @@ impl<'a, C, A> SumSearch<'a, C, A> {
             let fork = path.pop();
             self.take_back(fork.map_or(0, |(position, _)| position));
             dead_ends += 1;
-            let is_wrong = is_guess && deepest < GUESS_READS && dead_ends > GUESS_DEAD_ENDS;
+            let is_wrong = is_guess && deepest < GUESS_READS && dead_ends > DEAD_ENDS_MAX;
             if is_wrong || self.is_over() || (fork.is_none() && lenient_until > deepest) {
                 return false;
             }
             if (fork.is_none() || dead_ends > DEAD_ENDS_MAX) && lenient_until <= deepest {
-                (lenient_until, lenient_reads) = (deepest + lenient_reads, 2 * lenient_reads);
+                lenient_until = deepest + LENIENT_READS;
                 self.tried = FxHashSet::default();
             }
         }
