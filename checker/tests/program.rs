@@ -2,14 +2,14 @@
 
 use std::{
     fs,
-    io::{BufWriter, Write},
+    io::{BufRead, BufReader, BufWriter, Write},
     path::PathBuf,
     process::{Command, Stdio},
 };
 
 use serde_json::Value;
 use sisyphus_checker::{
-    generate::{HistoryShape, correct_events, make_stale},
+    generate::{HistoryShape, Workload, WorkloadShape, correct_events, make_stale, write_workload},
     history::{Event, EventKind, InitialState, Recorder},
 };
 
@@ -91,14 +91,14 @@ fn a_bad_history() {
 #[test]
 fn an_undecidable_history() {
     let shape = HistoryShape {
-        processes: 100,
-        operations: 60_000,
+        processes: 500,
+        operations: 5_000,
         unknown_per_mille: 30,
-        values: 5,
+        values: 100,
         ..SHAPE
     };
     // No machine is fast enough for this.
-    let (text, json) = answers("undecidable", correct_events(shape, 3), "1ms", 3);
+    let (text, json) = answers("undecidable", correct_events(shape, 3), "2s", 3);
     assert!(
         text.contains("ran out of time") && text.contains("Write every value once"),
         "{text}"
@@ -131,4 +131,76 @@ fn standard_input_and_errors() {
             .code(),
         Some(2)
     );
+}
+
+#[test]
+fn the_timeout_also_ends_a_check_that_waits_for_its_input() {
+    let mut child = program()
+        .args(["-", "--timeout", "10ms"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let _open = child.stdin.take();
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(3));
+    assert_eq!(
+        output.stdout,
+        b"undecided: the check ran out of time; use a greater --timeout\n"
+    );
+}
+
+#[test]
+fn the_memory_also_bounds_a_method() {
+    let shape = WorkloadShape {
+        workload: Workload::ListAppend,
+        operations: 100_000,
+        clients: 10,
+        unknown_per_mille: 50,
+        has_mistake: false,
+    };
+    let mut history = Vec::new();
+    write_workload(shape, 1, &mut history).unwrap();
+    fs::write(path("large"), history).unwrap();
+    let output = program()
+        .arg(path("large"))
+        .args(["--memory", "60M"])
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    assert_eq!(
+        output.stdout,
+        b"undecided: the check ran out of memory; use a greater --memory\n"
+    );
+}
+
+#[test]
+fn a_violation_is_printed_before_anything_optional() {
+    let mut events = correct_events(SHAPE, 2);
+    make_stale(&mut events);
+    // Nobody reads this pipe, so the page is never written, and the hints never come.
+    let page = path("blocked.html");
+    let _ = fs::remove_file(&page);
+    assert!(
+        Command::new("mkfifo")
+            .arg(&page)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let mut child = program()
+        .arg(write_history("prompt", events))
+        .arg("--html")
+        .arg(&page)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut line = String::new();
+    BufReader::new(child.stdout.take().unwrap())
+        .read_line(&mut line)
+        .unwrap();
+    assert!(line.starts_with("NOT linearizable"), "{line}");
+    assert_eq!(child.try_wait().unwrap(), None);
+    child.kill().unwrap();
+    child.wait().unwrap();
 }

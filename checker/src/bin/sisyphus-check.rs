@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Parser, ValueEnum};
-use sisyphus_checker::command::{CheckArgs, run};
+use sisyphus_checker::command::{CheckArgs, run_bounded};
 
 /// Checks whether a recorded history is linearizable
 #[derive(Debug, Parser)]
@@ -30,18 +30,24 @@ enum AnswerFormat {
 
 fn main() -> ExitCode {
     let args = Arguments::parse();
-    let answer = match run(&args.check) {
+    // A closed pipe does not change the verdict.
+    let print = |format, text: &str| {
+        if args.output == format {
+            let _ = writeln!(io::stdout(), "{text}");
+        }
+    };
+    let answer = match run_bounded(&args.check, u64::MAX, |text| {
+        print(AnswerFormat::Text, text)
+    }) {
         Ok(answer) => answer,
         Err(problem) => {
             eprintln!("sisyphus-check: {problem}");
             return ExitCode::from(2);
         }
     };
-    let mut out = io::stdout().lock();
-    // A closed pipe does not change the verdict.
-    let _ = match args.output {
-        AnswerFormat::Text => writeln!(out, "{}\n{}", answer.text, answer.reading()),
-        AnswerFormat::Json => writeln!(out, "{}", answer.json),
-    };
+    if !answer.reading().is_empty() {
+        print(AnswerFormat::Text, answer.reading());
+    }
+    print(AnswerFormat::Json, &answer.json.to_string());
     ExitCode::from(answer.code)
 }

@@ -200,8 +200,7 @@ impl<'a> Keys<'a> {
         })?;
         let facts = facts.clone().unwrap_or_else(|| {
             let register = Register::new(self.history, &self.operations[key]);
-            let mut effort = Effort::new(limits);
-            effort.steps = verdict.steps;
+            let mut effort = Effort::of_reduction(limits, verdict.steps);
             let all: Vec<usize> = (0..register.known.len()).collect();
             contradiction::smallest_of_impossible(&register, all, &mut effort)
         });

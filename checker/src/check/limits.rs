@@ -8,6 +8,10 @@ pub const SEARCH_STEPS_MAX: u64 = 2_000_000;
 /// The number of placements between two looks at the clock.
 const STEPS_PER_LOOK: u64 = 1 << 10;
 
+/// The placements for the reduction of a violation: this many, and this multiple of those that proved it.
+const REDUCTION_STEPS: u64 = 2_000_000;
+const REDUCTION_FACTOR: u64 = 10;
+
 /// The limits of a check. With a limit on steps alone, the verdict is the same on every machine.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckLimits {
@@ -58,6 +62,15 @@ impl Effort {
             limits,
             steps: 0,
             next_look: STEPS_PER_LOOK,
+        }
+    }
+
+    /// Begins to count for the reduction of a violation that `steps` placements have proved. The verdict must not wait long for it.
+    pub fn of_reduction(mut limits: CheckLimits, steps: u64) -> Effort {
+        limits.steps = (limits.steps).min(REDUCTION_STEPS + REDUCTION_FACTOR * steps);
+        Effort {
+            steps,
+            ..Effort::new(limits)
         }
     }
 

@@ -36,10 +36,10 @@ pub struct CheckArgs {
     /// Write a page that shows the clients over time, and the contradiction
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-    /// Time for the verdict and its explanation
+    /// Time for the whole check, with the reading of the history
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
     pub timeout: Duration,
-    /// Memory for the history, and for the search
+    /// Memory of the whole process
     #[arg(long, value_name = "SIZE", default_value = "4G", value_parser = size)]
     pub memory: usize,
 }

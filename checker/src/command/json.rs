@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Converts the report on a history.
-pub(super) fn report(history: &History, report: &Report, notes: &[String]) -> Value {
+pub(super) fn report(history: &History, report: &Report) -> Value {
     let names = |keys: &[Bytes]| keys.iter().map(text).collect::<Vec<_>>();
     let mut value = json!({
         "verdict": match report.verdict {
@@ -25,7 +25,7 @@ pub(super) fn report(history: &History, report: &Report, notes: &[String]) -> Va
         "search_steps": report.steps,
         "violated_keys": names(&report.violated),
         "undecided_keys": names(&report.undecided),
-        "notes": notes,
+        "notes": [],
     });
     match &report.verdict {
         Verdict::Linearizable => {}

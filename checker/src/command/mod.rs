@@ -7,9 +7,10 @@
 //! | 0 | linearizable |
 //! | 1 | not linearizable |
 //! | 2 | the arguments or the history cannot be understood, or no operation succeeded |
-//! | 3 | undecided within the time and memory |
+//! | 3 | undecided within the time and memory, or no anomaly found by a method that can only refute |
 
 mod arguments;
+mod bounded;
 mod files;
 mod json;
 mod other_systems;
@@ -25,16 +26,18 @@ use std::{
 use serde_json::Value;
 
 pub use arguments::{CheckArgs, duration};
+pub use bounded::run_bounded;
 
+use self::{other_systems::SystemHistory, registers::JudgedRegisters};
 use crate::{
     check::CheckLimits,
     history::{Call, Completion, History, Operation, Outcome},
     input::{FailedCas, HistoryFile, NilRead, ReadOptions},
-    models::{Premises, StandardModel, SystemKind, guess},
+    models::{StandardModel, SystemKind, guess},
 };
 
 /// The answer of the checker.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Answer {
     /// The exit code.
     pub code: u8,
@@ -48,6 +51,15 @@ impl Answer {
     /// Returns a line that names the model, the reason for it, and the numbers of events that were read and ignored.
     pub fn reading(&self) -> &str {
         self.json["reading"]["summary"].as_str().unwrap_or_default()
+    }
+
+    /// Adds a fact that may change the reader's conclusion.
+    fn note(&mut self, note: &str) {
+        self.text += &format!("\n{note}");
+        match self.json["notes"].as_array_mut() {
+            Some(notes) => notes.push(note.into()),
+            None => self.json["notes"] = vec![note].into(),
+        }
     }
 }
 
@@ -63,11 +75,44 @@ const EXPLAINED: &str = "An order of the operations explains all answers";
 const CONTRADICTORY: &str = "Answers contradict each other";
 const LIMITED: &str = "The search reached its limit";
 
+/// The note on a file that ends within an event.
+const TRUNCATED: &str = "The last event is incomplete and was left out.";
+
+/// The hint for a violation that rests on an assumption.
+const ASSUMED_ABSENT: &str = "This holds if no key existed before the recording. If keys may have existed, use --initial unknown: \
+                              then the history is linearizable.";
+
+/// The most time and placements for a hint, and for the linearization points of the page.
+const EXTRA_TIME: Duration = Duration::from_secs(2);
+const EXTRA_STEPS: u64 = 200_000;
+
 /// The resources of a run.
 #[derive(Clone, Copy)]
 struct CheckResources {
     limits: CheckLimits,
     threads: usize,
+}
+
+impl CheckResources {
+    /// Returns the limits for something that the verdict does not need.
+    fn for_extra(self) -> CheckLimits {
+        let until = Instant::now() + EXTRA_TIME;
+        CheckLimits {
+            steps: self.limits.steps.min(EXTRA_STEPS),
+            until: Some(self.limits.until.map_or(until, |end| end.min(until))),
+            ..self.limits
+        }
+    }
+}
+
+/// A history with its verdict.
+trait Judged {
+    /// Returns the verdict with its explanation.
+    fn answer(&self) -> Answer;
+    /// Returns the page.
+    fn page(&self) -> String;
+    /// Returns facts that may change the reader's conclusion, and take time to find.
+    fn hints(&self) -> Vec<String>;
 }
 
 /// Checks the history that `args` name. Errors: the history cannot be read.
@@ -77,43 +122,74 @@ pub fn run(args: &CheckArgs) -> Result<Answer, String> {
 
 /// Does the same as [`run`], with at most `steps` placements for each key.
 pub fn run_with_steps(args: &CheckArgs, steps: u64) -> Result<Answer, String> {
-    let place = args.file.display();
-    let threads = available_parallelism().map_or(1, NonZero::get);
-    let resources = CheckResources {
-        limits: CheckLimits {
-            steps,
-            until: Instant::now().checked_add(args.timeout),
-            memory_bytes: args.memory,
-        },
-        threads,
+    let run = CheckRun {
+        args,
+        steps,
+        used_bytes: || 0,
+        publish: &|_| {},
     };
-    let options = ReadOptions {
-        initial: args.initial.clone(),
-        clock_error_us: args.clock_error.as_ref().map(as_us),
-        failed_cas: args.failed_cas.into(),
-        nil_read: args.nil_read.map(Into::into),
-        memory_bytes: args.memory,
-        threads,
-    };
-    let input = files::open(&args.file).map_err(|error| format!("{place}: {error}"))?;
-    let in_file = |problem: &dyn std::fmt::Display| format!("{place}: {problem}");
-    let file = HistoryFile::open(input, &options).map_err(|error| in_file(&error))?;
-    let judged = judge(file, args, &options, resources);
-    let (answer, page) = judged.map_err(|problem| in_file(&problem))?;
-    if let (Some(path), Some(page)) = (&args.html, page) {
-        files::write(path, &page).map_err(|error| format!("{}: {error}", path.display()))?;
-    }
-    Ok(answer)
+    run.execute()
 }
 
-/// Reads and judges a history. Also returns the page if it is wanted.
+/// One check of a file.
+struct CheckRun<'a> {
+    args: &'a CheckArgs,
+    steps: u64,
+    /// Returns the memory that is not available for the search.
+    used_bytes: fn() -> usize,
+    /// Receives the answer before its hints are added.
+    publish: &'a dyn Fn(&Answer),
+}
+
+impl CheckRun<'_> {
+    fn execute(&self) -> Result<Answer, String> {
+        let (args, began) = (self.args, Instant::now());
+        let options = ReadOptions {
+            initial: args.initial.clone(),
+            clock_error_us: args.clock_error.as_ref().map(as_us),
+            failed_cas: args.failed_cas.into(),
+            nil_read: args.nil_read.map(Into::into),
+            memory_bytes: args.memory,
+            threads: available_parallelism().map_or(1, NonZero::get),
+        };
+        let mut read = Duration::ZERO;
+        let resources = || {
+            read = began.elapsed();
+            let limits = CheckLimits {
+                steps: self.steps,
+                until: began.checked_add(args.timeout),
+                // A table that grows needs its old and its new size at once.
+                memory_bytes: args.memory.saturating_sub((self.used_bytes)()) / 3 * 2,
+            };
+            let threads = options.threads;
+            CheckResources { limits, threads }
+        };
+        let judged = judge(args, &options, resources);
+        let (judged, account) =
+            judged.map_err(|problem| format!("{}: {problem}", args.file.display()))?;
+        let mut answer = judged.answer();
+        answer.json["reading"] = account;
+        answer.json["reading_ms"] = (read.as_millis() as u64).into();
+        answer.json["checking_ms"] = ((began.elapsed() - read).as_millis() as u64).into();
+        (self.publish)(&answer);
+        if let Some(path) = &args.html {
+            files::write(path, &judged.page())
+                .map_err(|error| format!("{}: {error}", path.display()))?;
+        }
+        judged.hints().iter().for_each(|hint| answer.note(hint));
+        Ok(answer)
+    }
+}
+
+/// Reads and judges a history. Also returns the account of the reading. `resources` is called when the file is read.
 fn judge(
-    file: HistoryFile<'_>,
     args: &CheckArgs,
     options: &ReadOptions,
-    resources: CheckResources,
-) -> Result<(Answer, Option<String>), String> {
+    resources: impl FnOnce() -> CheckResources,
+) -> Result<(Box<dyn Judged>, Value), String> {
     const REGISTERS: SystemKind = SystemKind::Standard(StandardModel::Registers);
+    let input = files::open(&args.file).map_err(|error| error.to_string())?;
+    let file = HistoryFile::open(input, options).map_err(|error| error.to_string())?;
     let functions = file.functions();
     let mut chosen = args
         .model
@@ -129,47 +205,37 @@ fn judge(
             "the history calls no function of another model".to_owned(),
         ));
     }
-    let (began, with_page) = (Instant::now(), args.html.is_some());
-    let (read, account);
-    let (mut answer, page) = match chosen {
-        Some((REGISTERS, reason)) => {
-            let (history, facts) = file
-                .registers_with_facts(options)
-                .map_err(|error| error.to_string())?;
-            read = began.elapsed();
-            require_success(
-                history
-                    .operations
-                    .iter()
-                    .map(|operation| operation.completed()),
-            )?;
-            if args.model.is_none() && facts.is_jepsen && facts.initial.is_none() {
-                refuse_bare_collections(&history)?;
-            }
-            account = reading::account(REGISTERS, &reason, &facts, history.failed);
-            registers::judge(&history, resources, with_page)
+    if let Some((REGISTERS, reason)) = chosen {
+        let (history, facts) = file
+            .registers_with_facts(options)
+            .map_err(|error| error.to_string())?;
+        require_success(
+            history
+                .operations
+                .iter()
+                .map(|operation| operation.completed()),
+        )?;
+        if args.model.is_none() && facts.is_jepsen && facts.initial.is_none() {
+            refuse_bare_collections(&history)?;
         }
-        chosen => {
-            let (actions, facts) = file
-                .actions_with_facts(options)
-                .map_err(|error| error.to_string())?;
-            read = began.elapsed();
-            require_success(actions.rows().iter().map(|row| row.completed))?;
-            let (system, reason) = chosen.map_or_else(|| guess(&functions, &actions), Ok)?;
-            refuse_foreign_options(system, options)?;
-            let failed = actions.rows().len() - actions.effective();
-            account = reading::account(system, &reason, &facts, failed);
-            let premises = Premises {
-                initial: facts.initial.as_ref(),
-                skips_nil: options.skips_nil(facts.is_jepsen),
-            };
-            other_systems::judge(system, &actions, &facts, premises, resources, with_page)?
-        }
+        let account = reading::account(REGISTERS, &reason, &facts, history.failed);
+        return Ok((Box::new(JudgedRegisters::of(history, resources())), account));
+    }
+    let (actions, facts) = file
+        .actions_with_facts(options)
+        .map_err(|error| error.to_string())?;
+    require_success(actions.rows().iter().map(|row| row.completed))?;
+    let (system, reason) = chosen.map_or_else(|| guess(&functions, &actions), Ok)?;
+    refuse_foreign_options(system, options)?;
+    let failed = actions.rows().len() - actions.effective();
+    let account = reading::account(system, &reason, &facts, failed);
+    let history = SystemHistory {
+        system,
+        skips_nil: options.skips_nil(facts.is_jepsen),
+        actions,
+        facts,
     };
-    answer.json["reading"] = account;
-    answer.json["reading_ms"] = (read.as_millis() as u64).into();
-    answer.json["checking_ms"] = ((began.elapsed() - read).as_millis() as u64).into();
-    Ok((answer, page))
+    Ok((Box::new(history.judge(resources())?), account))
 }
 
 /// Errors: no operation has a completion. Any system could have produced such a history.

@@ -3,10 +3,12 @@
 use serde_json::json;
 
 use super::{
-    Answer, CONTRADICTORY, CheckResources, EXPLAINED, LIMITED, LINEARIZABLE, UNDECIDED, VIOLATED,
-    times,
+    ASSUMED_ABSENT, Answer, CONTRADICTORY, CheckResources, EXPLAINED, Judged, LIMITED,
+    LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED, times,
 };
 use crate::{
+    check::CheckLimits,
+    history::InitialState,
     input::{ActionTable, ActionView, FileFacts},
     models::{Judgement, Premises, Refutation, SystemKind},
     page::{Picture, ShownOperation},
@@ -15,77 +17,92 @@ use crate::{
 /// The greatest number of operations that the text lists for a contradiction of the search.
 const SHOWN_MAX: usize = 8;
 
-/// Judges a history. Also returns the page if it is wanted. Errors: an operation does not belong to the system.
-pub(super) fn judge(
-    system: SystemKind,
-    actions: &ActionTable,
-    facts: &FileFacts,
-    premises: Premises<'_>,
+/// The greatest history that is judged a second time for a hint.
+const HINTED_MAX: usize = 10_000;
+
+/// The history of a system that is no register.
+pub(super) struct SystemHistory {
+    pub system: SystemKind,
+    pub actions: ActionTable,
+    pub facts: FileFacts,
+    /// A read of `nil` says nothing.
+    pub skips_nil: bool,
+}
+
+/// Such a history with its verdict.
+pub(super) struct JudgedSystem {
+    history: SystemHistory,
+    judgement: Judgement,
     resources: CheckResources,
-    with_page: bool,
-) -> Result<(Answer, Option<String>), String> {
-    let judgement = system.check(actions, premises, resources.limits)?;
-    let count = actions.effective();
-    let (code, verdict, places) = match &judgement {
-        Judgement::Linearizable => (LINEARIZABLE, "linearizable", &[][..]),
-        Judgement::Violation(_, found) => (VIOLATED, "violation", &found.operations[..]),
-        Judgement::Undecided(..) => (UNDECIDED, "undecided", &[][..]),
-    };
-    let contradiction: Vec<String> = places
-        .iter()
-        .map(|at| describe(&actions.get(*at)))
-        .collect();
-    let mut text = match &judgement {
-        Judgement::Linearizable => format!("linearizable: {count} operations"),
-        Judgement::Violation(partition, found) => violation(partition, found, &contradiction),
-        Judgement::Undecided(partition, limit, checked) => {
-            let (key, limit) = (of_key(partition), format!("{limit:?}").to_lowercase());
-            match checked {
-                Some(checked) => format!(
-                    "no anomaly found: {key}{checked}. That is no proof, and the search for an order ran out of {limit}; \
-                     use a shorter history, or fewer clients"
-                ),
-                None => format!(
-                    "undecided: {key}the search ran out of {limit}; use fewer clients for each key"
-                ),
-            }
-        }
-    };
-    if facts.truncated {
-        text += "\nThe last event is incomplete and was left out.";
+}
+
+impl SystemHistory {
+    /// Judges the history. Errors: an operation does not belong to the system.
+    pub fn judge(self, resources: CheckResources) -> Result<JudgedSystem, String> {
+        Ok(JudgedSystem {
+            judgement: self.check(self.facts.initial.as_ref(), resources.limits)?,
+            history: self,
+            resources,
+        })
     }
-    let page = with_page.then(|| {
-        let (verdict, title) = match &judgement {
-            Judgement::Linearizable => ("linearizable", EXPLAINED),
-            Judgement::Violation(..) => ("not linearizable", CONTRADICTORY),
-            Judgement::Undecided(..) => ("undecided", LIMITED),
+
+    fn check(
+        &self,
+        initial: Option<&InitialState>,
+        limits: CheckLimits,
+    ) -> Result<Judgement, String> {
+        let skips_nil = self.skips_nil;
+        self.system
+            .check(&self.actions, Premises { initial, skips_nil }, limits)
+    }
+}
+
+impl JudgedSystem {
+    fn refutation(&self) -> Option<&Refutation> {
+        match &self.judgement {
+            Judgement::Violation(_, found) => Some(found),
+            Judgement::Linearizable | Judgement::Undecided(..) => None,
+        }
+    }
+}
+
+impl Judged for JudgedSystem {
+    fn answer(&self) -> Answer {
+        let SystemHistory { actions, facts, .. } = &self.history;
+        let count = actions.effective();
+        let (code, verdict) = match &self.judgement {
+            Judgement::Linearizable => (LINEARIZABLE, "linearizable"),
+            Judgement::Violation(..) => (VIOLATED, "violation"),
+            Judgement::Undecided(..) => (UNDECIDED, "undecided"),
         };
-        let spans = actions.rows().iter();
-        let spans = spans.map(|one| {
-            (
-                (one.invoked, one.completed),
-                (one.invoked_us, one.completed_us),
-            )
+        let places = self
+            .refutation()
+            .into_iter()
+            .flat_map(|found| &found.operations);
+        let contradiction: Vec<String> = places.map(|at| describe(&actions.get(*at))).collect();
+        let text = match &self.judgement {
+            Judgement::Linearizable => format!("linearizable: {count} operations"),
+            Judgement::Violation(partition, found) => violation(partition, found, &contradiction),
+            Judgement::Undecided(partition, limit, checked) => {
+                let (key, limit) = (of_key(partition), format!("{limit:?}").to_lowercase());
+                match checked {
+                    Some(checked) => format!(
+                        "no anomaly found: {key}{checked}. That is no proof, and the search for an order ran out of {limit}; \
+                     use a shorter history, or fewer clients"
+                    ),
+                    None => format!(
+                        "undecided: {key}the search ran out of {limit}; use fewer clients for each key"
+                    ),
+                }
+            }
+        };
+        let mut json = json!({
+            "verdict": verdict,
+            "operations": count,
+            "contradiction": contradiction,
+            "truncated": facts.truncated,
         });
-        let times = times(spans);
-        let picture = Picture {
-            verdict,
-            title,
-            message: &text,
-            contradiction: places.iter().map(|at| *at as u64).collect(),
-            faults: &facts.faults,
-        };
-        picture.html(&times, |at| shown(at, &actions.get(at), times[at]))
-    });
-    let mut json = json!({
-        "verdict": verdict,
-        "operations": count,
-        "contradiction": contradiction,
-        "truncated": facts.truncated,
-    });
-    match &judgement {
-        Judgement::Linearizable => {}
-        Judgement::Violation(_, found) => {
+        if let Some(found) = self.refutation() {
             json["anomaly"] = json!(found.anomaly);
             json["reason"] = json!(found.reason);
             json["cycle"] = found
@@ -93,10 +110,56 @@ pub(super) fn judge(
                 .iter()
                 .map(|dependency| dependency.kind)
                 .collect();
+        } else if code == UNDECIDED {
+            json["reason"] = json!(text);
         }
-        Judgement::Undecided(..) => json["reason"] = json!(text),
+        let mut answer = Answer { code, text, json };
+        if facts.truncated {
+            answer.note(TRUNCATED);
+        }
+        answer
     }
-    Ok((Answer { code, text, json }, page))
+
+    fn page(&self) -> String {
+        let SystemHistory { actions, facts, .. } = &self.history;
+        let (verdict, title) = match &self.judgement {
+            Judgement::Linearizable => ("linearizable", EXPLAINED),
+            Judgement::Violation(..) => ("not linearizable", CONTRADICTORY),
+            Judgement::Undecided(..) => ("undecided", LIMITED),
+        };
+        let rows = actions.rows().iter();
+        let times = times(rows.map(|row| {
+            (
+                (row.invoked, row.completed),
+                (row.invoked_us, row.completed_us),
+            )
+        }));
+        let places = self
+            .refutation()
+            .into_iter()
+            .flat_map(|found| &found.operations);
+        let picture = Picture {
+            verdict,
+            title,
+            message: &self.answer().text,
+            contradiction: places.map(|at| *at as u64).collect(),
+            faults: &facts.faults,
+        };
+        picture.html(&times, |at| shown(at, &actions.get(at), times[at]))
+    }
+
+    fn hints(&self) -> Vec<String> {
+        let history = &self.history;
+        let is_due = self.refutation().is_some()
+            && history.facts.initial.is_none()
+            && history.actions.effective() <= HINTED_MAX;
+        let other =
+            is_due.then(|| history.check(Some(&InitialState::Unknown), self.resources.for_extra()));
+        match other {
+            Some(Ok(Judgement::Linearizable)) => vec![ASSUMED_ABSENT.to_owned()],
+            _ => Vec::new(),
+        }
+    }
 }
 
 fn violation(partition: &str, found: &Refutation, operations: &[String]) -> String {

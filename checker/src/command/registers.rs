@@ -3,8 +3,8 @@
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
-    Answer, CONTRADICTORY, CheckResources, EXPLAINED, LIMITED, LINEARIZABLE, UNDECIDED, VIOLATED,
-    json, times,
+    ASSUMED_ABSENT, Answer, CONTRADICTORY, CheckResources, EXPLAINED, Judged, LIMITED,
+    LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED, json, times,
 };
 use crate::{
     check::{Report, Verdict, check_in_parallel},
@@ -13,59 +13,70 @@ use crate::{
     page::{Picture, ShownOperation},
 };
 
-/// Judges a history. Also returns the page if it is wanted.
-pub(super) fn judge(
-    history: &History,
+/// A history of registers with its verdict.
+pub(super) struct JudgedRegisters {
+    history: History,
+    report: Report,
     resources: CheckResources,
-    with_page: bool,
-) -> (Answer, Option<String>) {
-    let bar = ProgressBar::new(history.len() as u64);
-    if let Ok(style) = ProgressStyle::with_template("{wide_bar} {pos} of {len} operations") {
-        bar.set_style(style);
-    }
-    let CheckResources { limits, threads } = resources;
-    let report = check_in_parallel(history, limits, threads, &|judged| bar.inc(judged as u64));
-    bar.finish_and_clear();
-    let notes = notes(history, &report, resources);
-    let lines = std::iter::once(report.to_string()).chain(notes.iter().cloned());
-    let answer = Answer {
-        code: match report.verdict {
-            Verdict::Linearizable => LINEARIZABLE,
-            Verdict::Violation(_) => VIOLATED,
-            Verdict::Undecided(_) => UNDECIDED,
-        },
-        text: lines.collect::<Vec<_>>().join("\n"),
-        json: json::report(history, &report, &notes),
-    };
-    let page = with_page.then(|| page(history, &report));
-    (answer, page)
 }
 
-/// Returns facts that may change the reader's conclusion.
-fn notes(history: &History, report: &Report, resources: CheckResources) -> Vec<String> {
-    let mut notes = Vec::new();
-    if matches!(report.verdict, Verdict::Violation(_)) {
-        notes.push(guarantees(history).to_string());
-    }
-    if history.truncated {
-        notes.push("The last event is incomplete and was left out.".to_owned());
-    }
-    if history.is_initial_assumed && matches!(report.verdict, Verdict::Violation(_)) {
-        let history = History {
-            initial: InitialState::Unknown,
-            ..history.clone()
-        };
+impl JudgedRegisters {
+    /// Judges a history.
+    pub fn of(history: History, resources: CheckResources) -> JudgedRegisters {
+        let bar = ProgressBar::new(history.len() as u64);
+        if let Ok(style) = ProgressStyle::with_template("{wide_bar} {pos} of {len} operations") {
+            bar.set_style(style);
+        }
         let CheckResources { limits, threads } = resources;
-        let other = check_in_parallel(&history, limits, threads, &|_| {});
-        if other.verdict == Verdict::Linearizable {
-            notes.push(
-                "This holds if no key existed before the recording. If keys may have existed, use --initial unknown: \
-                 then the history is linearizable."
-                    .to_owned(),
-            );
+        let report = check_in_parallel(&history, limits, threads, &|judged| bar.inc(judged as u64));
+        bar.finish_and_clear();
+        JudgedRegisters {
+            history,
+            report,
+            resources,
         }
     }
-    notes
+}
+
+impl Judged for JudgedRegisters {
+    fn answer(&self) -> Answer {
+        let mut answer = Answer {
+            code: match self.report.verdict {
+                Verdict::Linearizable => LINEARIZABLE,
+                Verdict::Violation(_) => VIOLATED,
+                Verdict::Undecided(_) => UNDECIDED,
+            },
+            text: self.report.to_string(),
+            json: json::report(&self.history, &self.report),
+        };
+        if self.history.truncated {
+            answer.note(TRUNCATED);
+        }
+        answer
+    }
+
+    fn page(&self) -> String {
+        page(&self.history, &self.report)
+    }
+
+    fn hints(&self) -> Vec<String> {
+        if !matches!(self.report.verdict, Verdict::Violation(_)) {
+            return Vec::new();
+        }
+        let mut hints = vec![guarantees(&self.history).to_string()];
+        if self.history.is_initial_assumed {
+            let history = History {
+                initial: InitialState::Unknown,
+                ..self.history.clone()
+            };
+            let (limits, threads) = (self.resources.for_extra(), self.resources.threads);
+            let other = check_in_parallel(&history, limits, threads, &|_| {});
+            hints.extend(
+                (other.verdict == Verdict::Linearizable).then(|| ASSUMED_ABSENT.to_owned()),
+            );
+        }
+        hints
+    }
 }
 
 fn page(history: &History, report: &Report) -> String {

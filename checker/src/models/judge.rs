@@ -18,10 +18,6 @@ const SMALL_MAX: usize = 10_000;
 const LARGE_STEPS: u64 = 10;
 const LARGE_BYTES: usize = 1_000;
 
-/// The placements that the reduction of a violation may use: at least this many, and this multiple of those that proved it.
-const REDUCTION_STEPS: u64 = 1_000_000;
-const REDUCTION_FACTOR: u64 = 10;
-
 /// The verdict on a history, with its explanation.
 #[derive(Clone, Debug)]
 pub(crate) enum Judgement {
@@ -58,7 +54,7 @@ pub(super) type PartitionOf<'a, M> = Partition<'a, <M as Model>::Call, <M as Mod
 pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
     model: &M,
     partitions: impl Iterator<Item = PartitionOf<'a, M>>,
-    limits: CheckLimits,
+    whole: CheckLimits,
     method: impl Fn(&PartitionOf<'a, M>) -> MethodResult,
     mut explained: impl FnMut(&PartitionOf<'a, M>, &[usize]),
 ) -> Judgement {
@@ -75,10 +71,10 @@ pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
     }
     // Hard partitions wait until all others are judged, so that the time limit affects them alone.
     let mut undecided = None;
-    for steps in [limits.steps.min(QUICK_STEPS), limits.steps] {
+    for steps in [whole.steps.min(QUICK_STEPS), whole.steps] {
         undecided = None;
         for (partition, checked) in std::mem::take(&mut open) {
-            let mut limits = CheckLimits { steps, ..limits };
+            let mut limits = CheckLimits { steps, ..whole };
             let count = partition.operations.len();
             if checked.is_some() && count > SMALL_MAX {
                 limits.steps = limits.steps.min(LARGE_STEPS * count as u64);
@@ -92,9 +88,8 @@ pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
                     explained(&partition, &order);
                 }
                 SearchEnd::Impossible => {
-                    let steps = REDUCTION_STEPS + REDUCTION_FACTOR * effort.steps;
-                    let limits = CheckLimits { steps, ..limits };
-                    return Judgement::Violation(name, smallest(model, &partition, limits));
+                    let effort = Effort::of_reduction(whole, effort.steps);
+                    return Judgement::Violation(name, smallest(model, &partition, effort));
                 }
                 SearchEnd::Stopped(limit) => {
                     undecided = undecided.or(Some(Judgement::Undecided(name, limit, checked)));
@@ -107,15 +102,11 @@ pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
 }
 
 /// Reduces an impossible partition to the answers that contradict each other.
-fn smallest<M: Model>(
-    model: &M,
-    partition: &PartitionOf<'_, M>,
-    limits: CheckLimits,
-) -> Refutation {
+fn smallest<M: Model>(model: &M, partition: &PartitionOf<'_, M>, mut effort: Effort) -> Refutation {
     let answered = partition.all().filter(|at| partition.answer(*at).is_some());
     let mut facts: Vec<usize> = answered.collect();
     facts.sort_unstable_by_key(|at| partition.completed(*at));
-    let facts = reduce(&facts, &mut Effort::new(limits), |facts, effort| {
+    let facts = reduce(&facts, &mut effort, |facts, effort| {
         let mut is_fact = vec![false; partition.operations.len()];
         facts.for_each(|at| is_fact[at] = true);
         let end = ModelSearch::new(model, partition, &is_fact).run(effort);

@@ -1,5 +1,6 @@
 //! `sicli check`: checks a recorded history for linearizability.
 
+use serde_json::Value;
 use sisyphus_checker::command::{self, CheckArgs};
 
 use super::{CommandError, CommandResult, output::Output};
@@ -15,9 +16,17 @@ pub(super) struct CheckCommand {
 }
 
 pub(super) fn run(check: &CheckCommand, output: &Output) -> CommandResult {
-    let answer = command::run_with_steps(&check.args, check.steps).map_err(CommandError::usage)?;
-    output.answer(&answer.text, &answer.json)?;
-    if !output.is_json() {
+    let mut printed = Ok(());
+    let print = |text: &str| {
+        if !output.is_json() && printed.is_ok() {
+            printed = output.answer(text, &Value::Null);
+        }
+    };
+    let answer = command::run_bounded(&check.args, check.steps, print).map_err(CommandError::usage)?;
+    printed?;
+    if output.is_json() {
+        output.answer(&answer.text, &answer.json)?;
+    } else if !answer.reading().is_empty() {
         // Scripts compare the standard output with the verdict.
         eprintln!("{}", answer.reading());
     }
