@@ -105,9 +105,9 @@ impl<'a> Keys<'a> {
         let register = Register::new(self.history, &self.operations[key]);
         let mut effort = Effort::new(limits);
         let result = match method {
-            Method::Fastest if witness::holds(&register) => KeyResult::ByWitness,
+            Method::Fastest if witness::order(&register).is_some() => KeyResult::ByWitness,
             Method::Fastest => match zones::judge(&register) {
-                Zones::Order => KeyResult::ByZones,
+                Zones::Order(_) => KeyResult::ByZones,
                 Zones::Contradiction(facts) => {
                     match contradiction::smallest(&register, facts, &mut effort) {
                         Some(facts) => KeyResult::Impossible(Some(facts)),
@@ -122,6 +122,21 @@ impl<'a> Keys<'a> {
             result,
             steps: effort.steps,
         }
+    }
+
+    /// Returns an order that explains the answers on a key, as indexes in the history.
+    pub fn order(&self, key: usize, limits: CheckLimits) -> Option<Vec<usize>> {
+        let register = Register::new(self.history, &self.operations[key]);
+        let order = witness::order(&register).or_else(|| match zones::judge(&register) {
+            Zones::Order(order) => Some(order),
+            Zones::Contradiction(_) => None,
+            Zones::Open => match search(&register, &mut Effort::new(limits)) {
+                SearchResult::Order(order) => Some(order),
+                SearchResult::Impossible | SearchResult::Stopped(_) => None,
+            },
+        });
+        let index = |placement| self.operations[key][register.index(placement)] as usize;
+        Some(order?.into_iter().map(index).collect())
     }
 
     /// Judges some keys on several threads. Returns the verdicts in the order of `keys`.

@@ -75,6 +75,7 @@ pub(crate) use contradiction::reduce;
 pub(crate) use fingerprint::Fingerprints;
 pub(crate) use limits::Effort;
 pub(crate) use timeline::Timeline;
+pub(crate) use verdict::state_after;
 
 use self::{
     keys::{KeyVerdict, Keys, Method},
@@ -130,6 +131,20 @@ pub fn check_in_parallel(
         verdicts[key] = verdict;
     }
     keys.report(verdicts, limits)
+}
+
+/// Returns an order of each key that has one and a `wanted` operation, as indexes in the history.
+pub(crate) fn orders(
+    history: &History,
+    limits: CheckLimits,
+    wanted: &dyn Fn(usize) -> bool,
+) -> Vec<Vec<usize>> {
+    let keys = Keys::of(history);
+    let is_wanted = |key: &usize| keys.operations(*key).iter().any(|at| wanted(*at as usize));
+    keys.all()
+        .filter(is_wanted)
+        .filter_map(|key| keys.order(key, limits))
+        .collect()
 }
 
 /// The number of placements for each key in the first round.

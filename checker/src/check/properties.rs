@@ -132,11 +132,11 @@ fn assert_agreement(history: &History) -> Result<bool, TestCaseError> {
     let truth = try_all_orders(&register);
     prop_assert_eq!(searched(&register), truth);
     prop_assert!(
-        truth || !witness::holds(&register),
+        truth || witness::order(&register).is_none(),
         "the witness accepted an impossible history"
     );
     match zones::judge(&register) {
-        Zones::Order => prop_assert!(truth, "the zones accepted an impossible history"),
+        Zones::Order(_) => prop_assert!(truth, "the zones accepted an impossible history"),
         Zones::Contradiction(facts) => {
             let proved = contradiction::smallest(&register, facts, &mut effort());
             prop_assert!(!truth || proved.is_none());

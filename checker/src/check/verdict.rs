@@ -132,6 +132,11 @@ fn reason(operations: &[Operation]) -> String {
     }
 }
 
+/// Returns the value after an operation as text, if the operation shows it.
+pub(crate) fn state_after(operation: &Operation) -> Option<String> {
+    value_after(operation).map(|value| shown(&value))
+}
+
 fn shown(value: &Option<Bytes>) -> String {
     match value {
         Some(value) => Shown(value).to_string(),

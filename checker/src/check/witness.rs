@@ -9,16 +9,14 @@ use super::{
     search::Placement,
 };
 
-/// Returns whether the order of revisions proves the key's operations linearizable. `false` proves nothing.
-pub(super) fn holds(register: &Register) -> bool {
-    let Some(order) = by_revision(register) else {
-        return false;
-    };
+/// Returns the order of revisions if it proves the key's operations linearizable. `None` proves nothing.
+pub(super) fn order(register: &Register) -> Option<Vec<Placement>> {
+    let order = by_revision(register)?;
     let beginnings = register.beginnings();
     let mut orders = beginnings
         .iter()
         .filter_map(|state| with_unknown_writes(*state, register, &order));
-    orders.any(|order| proof::holds(register, &order))
+    orders.find(|order| proof::holds(register, order))
 }
 
 /// Returns the operations sorted by revision: the one that created it, then those that found it in the order

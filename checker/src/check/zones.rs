@@ -27,7 +27,7 @@ use super::{
 /// The result of the method.
 pub(super) enum Zones {
     /// An order that explains all answers.
-    Order,
+    Order(Vec<Placement>),
     /// Operations that contradict each other, as indexes in `Register::known`.
     Contradiction(Vec<usize>),
     /// Neither was found.
@@ -87,10 +87,8 @@ pub(super) fn judge(register: &Register) -> Zones {
         return Zones::Contradiction(contradiction);
     }
     let order = zone_order::order(register, &groups.all, blocks);
-    match order.is_some_and(|order| proof::holds(register, &order)) {
-        true => Zones::Order,
-        false => Zones::Open,
-    }
+    let order = order.filter(|order| proof::holds(register, order));
+    order.map_or(Zones::Open, Zones::Order)
 }
 
 /// All groups of a key.

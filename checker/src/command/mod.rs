@@ -14,6 +14,7 @@ mod bounded;
 mod files;
 mod json;
 mod other_systems;
+mod page;
 mod reading;
 mod registers;
 
@@ -70,11 +71,6 @@ const VIOLATED: u8 = 1;
 /// The exit code of a history for which a limit was reached.
 const UNDECIDED: u8 = 3;
 
-/// The titles of the pages, by their verdicts.
-const EXPLAINED: &str = "An order of the operations explains all answers";
-const CONTRADICTORY: &str = "Answers contradict each other";
-const LIMITED: &str = "The search reached its limit";
-
 /// The note on a file that ends within an event.
 const TRUNCATED: &str = "The last event is incomplete and was left out.";
 
@@ -109,8 +105,8 @@ impl CheckResources {
 trait Judged {
     /// Returns the verdict with its explanation.
     fn answer(&self) -> Answer;
-    /// Returns the page.
-    fn page(&self) -> String;
+    /// Returns the page for that answer.
+    fn page(&self, answer: &Answer) -> String;
     /// Returns facts that may change the reader's conclusion, and take time to find.
     fn hints(&self) -> Vec<String>;
 }
@@ -173,7 +169,7 @@ impl CheckRun<'_> {
         answer.json["checking_ms"] = ((began.elapsed() - read).as_millis() as u64).into();
         (self.publish)(&answer);
         if let Some(path) = &args.html {
-            files::write(path, &judged.page())
+            files::write(path, &judged.page(&answer))
                 .map_err(|error| format!("{}: {error}", path.display()))?;
         }
         judged.hints().iter().for_each(|hint| answer.note(hint));
@@ -284,18 +280,4 @@ fn refuse_foreign_options(system: SystemKind, options: &ReadOptions) -> Result<(
 
 fn as_us(duration: &Duration) -> u64 {
     duration.as_micros() as u64
-}
-
-/// Returns the times of operations, given as (invocation, completion). A history without timestamps gets one millisecond
-/// for each event.
-fn times(
-    operations: impl Iterator<Item = ((u32, Option<u32>), (u64, Option<u64>))>,
-) -> Vec<(u64, Option<u64>)> {
-    let (indexes, times): (Vec<_>, Vec<_>) = operations.unzip();
-    if times.iter().any(|(from, _)| *from > 0) {
-        return times;
-    }
-    let ms = |at: u32| u64::from(at) * 1_000;
-    let indexes = indexes.into_iter();
-    indexes.map(|(from, to)| (ms(from), to.map(ms))).collect()
 }

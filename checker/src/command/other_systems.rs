@@ -1,21 +1,26 @@
 //! The answer about a system that is no register.
 
+use std::cell::RefCell;
+
 use serde_json::json;
 
 use super::{
-    ASSUMED_ABSENT, Answer, CONTRADICTORY, CheckResources, EXPLAINED, Judged, LIMITED,
-    LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED, times,
+    ASSUMED_ABSENT, Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED,
+    page::{heading, times},
 };
 use crate::{
     check::CheckLimits,
     history::InitialState,
     input::{ActionTable, ActionView, FileFacts},
-    models::{Judgement, Premises, Refutation, SystemKind},
-    page::{Picture, ShownOperation},
+    models::{Inquiry, Judgement, LinearizationPoint, Premises, Refutation, SystemKind},
+    page::{Explanation, Picture, ShownOperation},
 };
 
 /// The greatest number of operations that the text lists for a contradiction of the search.
 const SHOWN_MAX: usize = 8;
+
+/// The number of times that a history is shortened to find its part before the first violation.
+const CUTS_MAX: usize = 8;
 
 /// The greatest history that is judged a second time for a hint.
 const HINTED_MAX: usize = 10_000;
@@ -52,12 +57,51 @@ impl SystemHistory {
         limits: CheckLimits,
     ) -> Result<Judgement, String> {
         let skips_nil = self.skips_nil;
-        self.system
-            .check(&self.actions, Premises { initial, skips_nil }, limits)
+        self.system.check(
+            &self.actions,
+            Premises { initial, skips_nil },
+            limits.into(),
+        )
     }
 }
 
 impl JudgedSystem {
+    /// Returns the linearization points of each key; after a violation, those before it.
+    fn points(&self, wanted: &dyn Fn(usize) -> bool) -> Vec<Vec<LinearizationPoint>> {
+        let SystemHistory {
+            system,
+            actions,
+            facts,
+            skips_nil,
+        } = &self.history;
+        let premises = Premises {
+            initial: facts.initial.as_ref(),
+            skips_nil: *skips_nil,
+        };
+        let mut cut = self.refutation().and_then(|found| self.ends(found).max());
+        let limits = self.resources.for_extra();
+        for _ in 0..CUTS_MAX {
+            let all = RefCell::new(Vec::new());
+            let receive = |points| all.borrow_mut().push(points);
+            let inquiry = Inquiry {
+                limits,
+                points: Some((wanted, &receive)),
+            };
+            match system.check(&actions.before(cut.unwrap_or(u32::MAX)), premises, inquiry) {
+                // A lost write violates again with every read.
+                Ok(Judgement::Violation(_, earlier)) => cut = self.ends(&earlier).min(),
+                _ => return all.into_inner(),
+            }
+        }
+        Vec::new()
+    }
+
+    /// Returns the completions of the operations of a violation.
+    fn ends(&self, found: &Refutation) -> impl Iterator<Item = u32> {
+        let rows = self.history.actions.rows();
+        found.operations.iter().filter_map(|at| rows[*at].completed)
+    }
+
     fn refutation(&self) -> Option<&Refutation> {
         match &self.judgement {
             Judgement::Violation(_, found) => Some(found),
@@ -120,13 +164,9 @@ impl Judged for JudgedSystem {
         answer
     }
 
-    fn page(&self) -> String {
+    fn page(&self, answer: &Answer) -> String {
         let SystemHistory { actions, facts, .. } = &self.history;
-        let (verdict, title) = match &self.judgement {
-            Judgement::Linearizable => ("linearizable", EXPLAINED),
-            Judgement::Violation(..) => ("not linearizable", CONTRADICTORY),
-            Judgement::Undecided(..) => ("undecided", LIMITED),
-        };
+        let (verdict, title) = heading(answer.code);
         let rows = actions.rows().iter();
         let times = times(rows.map(|row| {
             (
@@ -141,11 +181,23 @@ impl Judged for JudgedSystem {
         let picture = Picture {
             verdict,
             title,
-            message: &self.answer().text,
+            message: &answer.text,
             contradiction: places.map(|at| *at as u64).collect(),
             faults: &facts.faults,
         };
-        picture.html(&times, |at| shown(at, &actions.get(at), times[at]))
+        let explanation = match &self.judgement {
+            Judgement::Violation(partition, found) => Explanation {
+                sentence: format!("{}{}{}", of_key(partition), of_anomaly(found), found.reason),
+                cycle: found
+                    .cycle
+                    .iter()
+                    .map(|edge| (edge.kind, &edge.reason[..]))
+                    .collect(),
+            },
+            Judgement::Linearizable | Judgement::Undecided(..) => Explanation::default(),
+        };
+        let show = |at| shown(at, &actions.get(at), times[at]);
+        picture.explained(&times, show, &explanation, |wanted| self.points(wanted))
     }
 
     fn hints(&self) -> Vec<String> {
@@ -163,11 +215,10 @@ impl Judged for JudgedSystem {
 }
 
 fn violation(partition: &str, found: &Refutation, operations: &[String]) -> String {
-    let anomaly = found.anomaly.as_ref().map(|name| format!("{name}: "));
     let mut text = format!(
         "NOT linearizable: {}{}these operations cannot all be true:",
         of_key(partition),
-        anomaly.unwrap_or_default()
+        of_anomaly(found)
     );
     // A sentence of a method refers to every operation. Of the search's, the last ones show most.
     let skipped = found
@@ -182,6 +233,13 @@ fn violation(partition: &str, found: &Refutation, operations: &[String]) -> Stri
         text += &format!("\n  {number}. {operation}");
     }
     text + "\n" + &found.reason
+}
+
+fn of_anomaly(found: &Refutation) -> String {
+    found
+        .anomaly
+        .as_ref()
+        .map_or_else(String::new, |name| format!("{name}: "))
 }
 
 fn of_key(partition: &str) -> String {
@@ -240,7 +298,7 @@ fn shown(
         call: call(action),
         answer: answer(action),
         is_read: matches!(action.function, "read" | "get"),
-        has_answer: action.answer.is_some(),
+        has_answer: action.answer.is_some() || action.row.has_failed,
         from_us,
         to_us,
     }

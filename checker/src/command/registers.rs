@@ -3,14 +3,16 @@
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
-    ASSUMED_ABSENT, Answer, CONTRADICTORY, CheckResources, EXPLAINED, Judged, LIMITED,
-    LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED, json, times,
+    ASSUMED_ABSENT, Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED,
+    json,
+    page::{heading, times},
 };
 use crate::{
-    check::{Report, Verdict, check_in_parallel},
+    check::{Report, Verdict, check_in_parallel, orders, state_after},
     guarantees::guarantees,
     history::{Call, Completion, History, InitialState, Operation},
-    page::{Picture, ShownOperation},
+    models::LinearizationPoint,
+    page::{Explanation, Picture, ShownOperation},
 };
 
 /// A history of registers with its verdict.
@@ -36,6 +38,30 @@ impl JudgedRegisters {
             resources,
         }
     }
+
+    /// Returns the linearization points of each key; after a violation, those before it.
+    fn points(&self, wanted: &dyn Fn(usize) -> bool) -> Vec<Vec<LinearizationPoint>> {
+        let cut = match &self.report.verdict {
+            Verdict::Violation(found) => found.last().completed(),
+            Verdict::Linearizable | Verdict::Undecided(_) => None,
+        };
+        let history = self.history.before(cut.unwrap_or(u32::MAX));
+        let points = |order: Vec<usize>| {
+            let (mut state, mut points) = ("as at the beginning".to_owned(), Vec::new());
+            for operation in order {
+                state = state_after(&history.operation(operation)).unwrap_or(state);
+                points.extend(wanted(operation).then(|| LinearizationPoint {
+                    operation,
+                    state: state.clone(),
+                }));
+            }
+            points
+        };
+        orders(&history, self.resources.for_extra(), wanted)
+            .into_iter()
+            .map(points)
+            .collect()
+    }
 }
 
 impl Judged for JudgedRegisters {
@@ -55,8 +81,23 @@ impl Judged for JudgedRegisters {
         answer
     }
 
-    fn page(&self) -> String {
-        page(&self.history, &self.report)
+    fn page(&self, answer: &Answer) -> String {
+        let (history, (verdict, title)) = (&self.history, heading(answer.code));
+        let (mut explanation, mut ids) = (Explanation::default(), Vec::new());
+        if let Verdict::Violation(found) = &self.report.verdict {
+            explanation.sentence.clone_from(&found.reason);
+            ids.extend(found.operations.iter().map(|operation| operation.id));
+        }
+        let times = times(history.times());
+        let picture = Picture {
+            verdict,
+            title,
+            message: &answer.text,
+            contradiction: history.places(&ids),
+            faults: &history.faults,
+        };
+        let show = |at| shown(at, history.operation(at), times[at]);
+        picture.explained(&times, show, &explanation, |wanted| self.points(wanted))
     }
 
     fn hints(&self) -> Vec<String> {
@@ -77,32 +118,6 @@ impl Judged for JudgedRegisters {
         }
         hints
     }
-}
-
-fn page(history: &History, report: &Report) -> String {
-    let (verdict, title, message, ids) = match &report.verdict {
-        Verdict::Linearizable => ("linearizable", EXPLAINED, report.to_string(), Vec::new()),
-        Verdict::Undecided(_) => ("undecided", LIMITED, report.to_string(), Vec::new()),
-        Verdict::Violation(found) => {
-            let ids = found.operations.iter().map(|operation| operation.id);
-            (
-                "not linearizable",
-                CONTRADICTORY,
-                found.to_string(),
-                ids.collect(),
-            )
-        }
-    };
-    let places = history.places(&ids);
-    let times = times(history.times());
-    let picture = Picture {
-        verdict,
-        title,
-        message: &message,
-        contradiction: places,
-        faults: &history.faults,
-    };
-    picture.html(&times, |at| shown(at, history.operation(at), times[at]))
 }
 
 fn shown(at: usize, operation: Operation, (from_us, to_us): (u64, Option<u64>)) -> ShownOperation {

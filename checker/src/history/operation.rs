@@ -124,6 +124,20 @@ impl History {
         })
     }
 
+    /// Returns the history as it was before an event. The indexes stay.
+    pub(crate) fn before(&self, event: u32) -> History {
+        let mut history = self.clone();
+        history
+            .operations
+            .retain(|operation| operation.invoked < event);
+        for operation in &mut history.operations {
+            if operation.completed() >= Some(event) {
+                operation.end = Completion::Unknown;
+            }
+        }
+        history
+    }
+
     /// Returns the positions of some operations in the order of the invocations.
     pub(crate) fn places(&self, ids: &[OpId]) -> Vec<u64> {
         let operations = (0..).zip(&self.operations);

@@ -124,6 +124,29 @@ impl ActionTable {
         (request.name().unwrap_or_default(), request.name())
     }
 
+    /// Returns the history as it was before an event, without the operations that failed. The indexes stay.
+    pub fn before(&self, event: u32) -> ActionTable {
+        let begun = self.rows[..self.effective]
+            .iter()
+            .take_while(|row| row.invoked < event);
+        let rows: Vec<ActionRow> = begun
+            .map(|row| match row.completed.filter(|at| *at < event) {
+                Some(_) => *row,
+                None => ActionRow {
+                    completed: None,
+                    answer: None,
+                    revision: None,
+                    ..*row
+                },
+            })
+            .collect();
+        ActionTable {
+            effective: rows.len(),
+            rows,
+            packed: self.packed.clone(),
+        }
+    }
+
     /// Unpacks the operations that took effect or may have.
     pub fn iter(&self) -> impl Iterator<Item = ActionView<'_>> {
         (0..self.effective).map(|at| self.get(at))

@@ -7,13 +7,16 @@ use super::{
     counter::amount,
     finding::{Finding, MethodResult, Partition, Refutation},
     sums::{Ledger, LedgerEntry},
-    typed::{Premises, TypedHistory, foreign, in_initial},
+    typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
 use crate::{
     check::CheckLimits,
     input::{ActionTable, Datum},
 };
+
+/// The greatest number of accounts in the text of a state.
+const SHOWN_MAX: usize = 12;
 
 /// The balance of each account.
 type Balances = BTreeMap<ValueNumber, i128>;
@@ -86,7 +89,7 @@ impl Model for BankModel {
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     let mut accounts = ValueTable::default();
     let history = TypedHistory::of(actions, |_, action| {
@@ -120,9 +123,23 @@ pub(super) fn check(
         Some(balance) => Some(each(amount(&balance).map_err(in_initial)?)),
     };
     let model = BankModel { initial };
-    Ok(history.judge(&model, limits, |partition| {
-        model.examine(partition, &accounts, limits)
-    }))
+    let show = |state: &Option<Balances>, _: &BankCall| {
+        let all = state.iter().flatten().take(SHOWN_MAX);
+        let all: Vec<String> = all
+            .map(|(account, balance)| format!("{} {balance}", accounts.name(*account)))
+            .collect();
+        match state {
+            None => "unknown".to_owned(),
+            Some(balances) if balances.len() > SHOWN_MAX => format!("{{{}, …}}", all.join(", ")),
+            Some(_) => format!("{{{}}}", all.join(", ")),
+        }
+    };
+    Ok(history.judge(
+        &model,
+        inquiry,
+        |partition| model.examine(partition, &accounts, inquiry.limits),
+        show,
+    ))
 }
 
 impl BankModel {

@@ -4,7 +4,7 @@ use super::{
     Judgement, Model,
     finding::{MethodResult, Partition},
     sums::{Ledger, LedgerEntry},
-    typed::{Premises, TypedHistory, foreign, in_initial},
+    typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
 };
 use crate::{
     check::CheckLimits,
@@ -58,7 +58,7 @@ impl Model for CounterModel {
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     let count = |value: &Datum<'_>| match value {
         Datum::Nil => Ok(0),
@@ -78,11 +78,12 @@ pub(super) fn check(
         };
         Ok([(call, Some(read.map(count).transpose()?))])
     })?;
-    Ok(
-        history.judge(&CounterModel { initial }, limits, |partition| {
-            examine(partition, initial, limits)
-        }),
-    )
+    Ok(history.judge(
+        &CounterModel { initial },
+        inquiry,
+        |partition| examine(partition, initial, inquiry.limits),
+        |count, _| count.map_or("unknown".to_owned(), |count| count.to_string()),
+    ))
 }
 
 fn examine(

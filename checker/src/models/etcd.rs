@@ -7,13 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Judgement, Model, TREE_MIN,
-    typed::{Premises, TypedHistory, foreign, in_initial, search_alone},
+    typed::{Inquiry, Premises, TypedHistory, foreign, in_initial, search_alone},
     values::{ValueNumber, ValueTable},
 };
-use crate::{
-    check::CheckLimits,
-    input::{ActionTable, Datum},
-};
+use crate::input::{ActionTable, Datum};
 
 /// The store.
 struct EtcdModel {
@@ -219,7 +216,7 @@ impl EtcdContent {
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     if premises.initial_value()? != Some(Datum::Nil) {
         return Err(in_initial(
@@ -262,7 +259,9 @@ pub(super) fn check(
         }
         Ok([(call, answer)])
     })?;
-    Ok(history.judge(&model, limits, search_alone))
+    Ok(history.judge(&model, inquiry, search_alone, |store, _| {
+        format!("revision {}, {} keys", store.revision, store.keys.len())
+    }))
 }
 
 /// A part of a record. A missing one has Go's default value.

@@ -36,6 +36,7 @@ mod finding;
 mod guess;
 mod judge;
 mod mutex;
+mod points;
 mod queue;
 mod replay;
 mod search;
@@ -58,8 +59,9 @@ pub use standard::{ModelReport, StandardModel, check_actions};
 pub(crate) use finding::Refutation;
 pub(crate) use guess::guess;
 pub(crate) use judge::Judgement;
+pub(crate) use points::LinearizationPoint;
 pub(crate) use standard::SystemKind;
-pub(crate) use typed::Premises;
+pub(crate) use typed::{Inquiry, Premises};
 
 use self::finding::{Finding, Partition};
 use crate::check::{CheckLimits, Limit};

@@ -2,12 +2,9 @@
 
 use super::{
     Judgement, Model,
-    typed::{Premises, TypedHistory, foreign, in_initial, search_alone},
+    typed::{Inquiry, Premises, TypedHistory, foreign, in_initial, search_alone},
 };
-use crate::{
-    check::CheckLimits,
-    input::{ActionTable, Datum},
-};
+use crate::input::{ActionTable, Datum};
 
 /// A lock that one client can hold.
 struct MutexModel {
@@ -46,7 +43,7 @@ impl Model for MutexModel {
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     let begins_free = match premises.initial_value()? {
         Some(Datum::Nil) => true,
@@ -70,5 +67,17 @@ pub(super) fn check(
             _ => Ok([(call, Some(()))]),
         }
     })?;
-    Ok(history.judge(&MutexModel { begins_free }, limits, search_alone))
+    Ok(history.judge(
+        &MutexModel { begins_free },
+        inquiry,
+        search_alone,
+        |is_held, _| {
+            (if *is_held == Some(true) {
+                "held"
+            } else {
+                "free"
+            })
+            .to_owned()
+        },
+    ))
 }

@@ -11,9 +11,9 @@ use std::{collections::BTreeMap, hash::Hash};
 use super::{
     Judgement, Model, TREE_MIN,
     finding::{MethodResult, Partition, Refutation},
-    typed::TypedHistory,
+    typed::{Inquiry, TypedHistory},
 };
-use crate::{check::CheckLimits, input::ActionTable};
+use crate::input::ActionTable;
 
 /// A part of an operation. Keys are numbered from 0.
 pub(super) enum ContentStep<T> {
@@ -169,6 +169,32 @@ impl<'a, T: Ord + Clone> SequenceModel<'a, T> {
     }
 }
 
+impl<T> SequenceModel<'_, T> {
+    /// Describes the keys that an operation used.
+    fn describe(
+        &self,
+        state: &BTreeMap<usize, SequenceContent<T>>,
+        call: &[ContentStep<T>],
+        show: impl Fn(usize, &[T]) -> String,
+    ) -> String {
+        let last_steps: BTreeMap<usize, &ContentStep<T>> =
+            call.iter().map(|step| (step.key(), step)).collect();
+        let texts = last_steps.into_iter().map(|(key, step)| {
+            match (state.get(&key).unwrap_or(&self.initial[key]), step) {
+                (_, ContentStep::Write(_, parts)) => show(key, parts),
+                (SequenceContent::Prefix { from, length, .. }, _) => {
+                    show(key, &self.keys[key].sorted[*from][..*length])
+                }
+                (_, ContentStep::Append(_, parts)) => {
+                    format!("{} after a part that nobody read", show(key, parts))
+                }
+                (_, ContentStep::Read(_)) => "unchanged".to_owned(),
+            }
+        });
+        texts.collect::<Vec<_>>().join(", ")
+    }
+}
+
 impl<T: Ord + Clone + Hash> Model for SequenceModel<'_, T> {
     type Call = Vec<ContentStep<T>>;
     type Answer = SequenceReads<T>;
@@ -234,16 +260,20 @@ impl<T> ContentStep<T> {
     }
 }
 
-/// Judges a history on `keys` keys. `initial` is the content of each at the beginning, `None` if it is unknown.
+/// Judges a history on `keys` keys. `initial` is the content of each at the beginning, `None` if it is unknown. `show`
+/// describes a key with its content.
 pub(super) fn check<T: Ord + Clone + Hash>(
     history: &SequenceHistory<T>,
     actions: &ActionTable,
     (keys, initial): (usize, Option<&[T]>),
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
     method: impl Fn(&SequencePartition<'_, T>) -> MethodResult,
+    show: impl Fn(usize, &[T]) -> String,
 ) -> Judgement {
     let model = SequenceModel::of(history, keys, initial);
-    let mut verdict = history.judge(&model, limits, method);
+    let mut verdict = history.judge(&model, inquiry, method, |state, call| {
+        model.describe(state, call, &show)
+    });
     if let Judgement::Violation(
         partition,
         Refutation {

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Judgement, ModelVerdict, bank, counter, etcd, guess::SIGNS, mutex, queue, set, text,
-    transactions, typed::Premises,
+    Judgement, ModelVerdict, bank, counter, etcd,
+    guess::SIGNS,
+    mutex, queue, set, text, transactions,
+    typed::{Inquiry, Premises},
 };
 use crate::{
     check::CheckLimits,
@@ -65,7 +67,7 @@ pub fn check_actions(
         skips_nil: matches!(initial, InitialState::Value(_)),
     };
     let judgement =
-        SystemKind::Standard(model).check(&ActionTable::of(actions), premises, limits)?;
+        SystemKind::Standard(model).check(&ActionTable::of(actions), premises, limits.into())?;
     Ok(ModelReport {
         verdict: judgement.into(),
         operations: actions.len(),
@@ -112,21 +114,21 @@ impl SystemKind {
         self,
         actions: &ActionTable,
         premises: Premises<'_>,
-        limits: CheckLimits,
+        inquiry: Inquiry<'_>,
     ) -> Result<Judgement, String> {
         match self {
             SystemKind::Standard(model) => match model {
                 StandardModel::Registers => Err("registers have a checker of their own".to_owned()),
-                StandardModel::Text => text::check(actions, premises, limits),
-                StandardModel::Transactions => transactions::check(actions, premises, limits),
-                StandardModel::Set => set::check(actions, premises, limits),
-                StandardModel::Queue => queue::check(actions, false, premises, limits),
-                StandardModel::FifoQueue => queue::check(actions, true, premises, limits),
-                StandardModel::Mutex => mutex::check(actions, premises, limits),
-                StandardModel::Bank => bank::check(actions, premises, limits),
+                StandardModel::Text => text::check(actions, premises, inquiry),
+                StandardModel::Transactions => transactions::check(actions, premises, inquiry),
+                StandardModel::Set => set::check(actions, premises, inquiry),
+                StandardModel::Queue => queue::check(actions, false, premises, inquiry),
+                StandardModel::FifoQueue => queue::check(actions, true, premises, inquiry),
+                StandardModel::Mutex => mutex::check(actions, premises, inquiry),
+                StandardModel::Bank => bank::check(actions, premises, inquiry),
             },
-            SystemKind::Etcd => etcd::check(actions, premises, limits),
-            SystemKind::Counter => counter::check(actions, premises, limits),
+            SystemKind::Etcd => etcd::check(actions, premises, inquiry),
+            SystemKind::Counter => counter::check(actions, premises, inquiry),
         }
     }
 }

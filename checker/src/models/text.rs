@@ -6,10 +6,9 @@ use rustc_hash::FxHashMap;
 use super::{
     Judgement,
     sequences::{self, ContentStep},
-    typed::{Premises, TypedHistory, foreign, search_alone},
+    typed::{Inquiry, Premises, TypedHistory, foreign, search_alone},
 };
 use crate::{
-    check::CheckLimits,
     history::InitialState,
     input::{ActionTable, Datum},
 };
@@ -18,7 +17,7 @@ use crate::{
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     let mut keys = FxHashMap::default();
     let history = TypedHistory::of(actions, |_, action| {
@@ -56,8 +55,9 @@ pub(super) fn check(
         &history,
         actions,
         (keys.len(), initial),
-        limits,
+        inquiry,
         search_alone,
+        |_, text| Datum::Text(String::from_utf8_lossy(text)).brief(),
     ))
 }
 

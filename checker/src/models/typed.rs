@@ -9,6 +9,7 @@ use super::{
     Judgement, Model, TimedOperation,
     finding::{Finding, MethodResult, Partition},
     judge::judge,
+    points::{self, LinearizationPoint},
 };
 use crate::{
     check::CheckLimits,
@@ -41,6 +42,29 @@ impl<'a> Premises<'a> {
     /// Returns the answer of a read, or `None` if it says nothing.
     pub(super) fn read<'b>(&self, answer: Option<&'b Datum<'b>>) -> Option<&'b Datum<'b>> {
         answer.filter(|answer| !self.skips_nil || **answer != Datum::Nil)
+    }
+}
+
+/// The limits of a check, and the linearization points that it reports.
+#[derive(Clone, Copy)]
+pub(crate) struct Inquiry<'a> {
+    pub limits: CheckLimits,
+    /// `None` if only the verdict is wanted.
+    pub points: Option<PointRequest<'a>>,
+}
+
+/// The operations of the file whose points are wanted, and the receiver of those of each partition that has an order.
+type PointRequest<'a> = (
+    &'a dyn Fn(usize) -> bool,
+    &'a dyn Fn(Vec<LinearizationPoint>),
+);
+
+impl From<CheckLimits> for Inquiry<'_> {
+    fn from(limits: CheckLimits) -> Self {
+        Inquiry {
+            limits,
+            points: None,
+        }
     }
 }
 
@@ -95,17 +119,29 @@ impl<C, A> TypedHistory<C, A> {
         })
     }
 
-    /// Judges the history: each partition by `method`, and by the search if that does not decide.
+    /// Judges the history: each partition by `method`, and by the search if that does not decide. `show` describes the state
+    /// after a call.
     pub fn judge<M: Model<Call = C, Answer = A>>(
         &self,
         model: &M,
-        limits: CheckLimits,
+        inquiry: Inquiry<'_>,
         method: impl Fn(&Partition<'_, C, A>) -> MethodResult,
+        show: impl Fn(&M::State, &C) -> String,
     ) -> Judgement {
         let partitions = self.partitions.iter().map(|(name, indexes)| {
             Partition::new(name, &self.operations, indexes, |at| self.origins[at])
         });
-        judge(model, partitions, limits, method, |_, _| {})
+        judge(
+            model,
+            partitions,
+            inquiry.limits,
+            method,
+            |partition, order| {
+                if let Some((wanted, receive)) = inquiry.points {
+                    receive(points::of(model, partition, order, wanted, &show));
+                }
+            },
+        )
     }
 }
 

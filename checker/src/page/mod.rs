@@ -14,16 +14,19 @@ use serde::Serialize;
 
 pub use picture::{Picture, ShownOperation};
 
+pub(crate) use picture::Explanation;
+
 const TEMPLATE: &str = include_str!("assets/template.html");
 const STYLE: &str = include_str!("assets/style.css");
 
 /// The parts of the script, which share one scope.
-const SCRIPT: [&str; 7] = [
+const SCRIPT: [&str; 8] = [
     include_str!("assets/base.js"),
     include_str!("assets/text.js"),
     include_str!("assets/layout.js"),
     include_str!("assets/draw.js"),
     include_str!("assets/timeline.js"),
+    include_str!("assets/explain.js"),
     include_str!("assets/table.js"),
     include_str!("assets/main.js"),
 ];

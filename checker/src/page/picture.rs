@@ -3,18 +3,21 @@
 //! A long history is shown in part, because a browser must still open the page: the operations nearest to the
 //! contradiction, and the clients that took part in them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
 use super::render;
-use crate::history::FaultMark;
+use crate::{history::FaultMark, models::LinearizationPoint};
 
 /// The most operations on the page: about 2 MB.
 const OPERATIONS_MAX: usize = 6_000;
 
 /// The most clients on the page.
 const CLIENTS_MAX: usize = 60;
+
+/// The most operations of a contradiction without a cycle that are numbered. The last ones show most.
+const CITED_MAX: usize = 16;
 
 /// The beginnings of the names that Jepsen gives to the end of a fault.
 const ENDS: [&str; 5] = ["stop", "heal", "recover", "restart", "resume"];
@@ -57,6 +60,18 @@ pub struct Picture<'a> {
     pub faults: &'a [FaultMark],
 }
 
+/// The reason for a violation.
+#[derive(Default)]
+pub(crate) struct Explanation<'a> {
+    /// The sentence, which calls the operations of the contradiction 1, 2 and so on.
+    pub sentence: String,
+    /// The kinds and reasons of the dependencies, if the first of these operations form a cycle.
+    pub cycle: Vec<(&'a str, &'a str)>,
+}
+
+/// The time of a linearization point in microseconds, and the state after it.
+type TimedPoint = (u64, String);
+
 impl Picture<'_> {
     /// Renders the page of a history with these operations.
     pub fn html(
@@ -64,16 +79,69 @@ impl Picture<'_> {
         operations: &[(u64, Option<u64>)],
         show: impl Fn(usize) -> ShownOperation,
     ) -> String {
-        let ends = operations.iter().map(|(from, to)| to.unwrap_or(*from));
-        let end = ends.max().unwrap_or(0).max(1);
-        let contradicting = self.contradiction.iter();
-        let spans = contradicting.filter_map(|at| operations.get(*at as usize));
-        let failed_us = spans.map(|(from, to)| to.unwrap_or(*from)).max();
-        let shown = self.select(operations, failed_us.unwrap_or(end), show);
+        self.explained(operations, show, &Explanation::default(), |_| Vec::new())
+    }
+
+    /// Does the same with an explanation. `points` returns the linearization points of the wanted operations, for each key in order.
+    pub(crate) fn explained(
+        &self,
+        operations: &[(u64, Option<u64>)],
+        show: impl Fn(usize) -> ShownOperation,
+        explanation: &Explanation<'_>,
+        points: impl FnOnce(&dyn Fn(usize) -> bool) -> Vec<Vec<LinearizationPoint>>,
+    ) -> String {
+        let end_of = |(from, to): &(u64, Option<u64>)| to.unwrap_or(*from);
+        let end = operations.iter().map(end_of).max().unwrap_or(0).max(1);
+        let skipped = explanation
+            .cycle
+            .is_empty()
+            .then(|| self.contradiction.len().saturating_sub(CITED_MAX));
+        let cited = (1..)
+            .zip(&self.contradiction)
+            .skip(skipped.unwrap_or_default());
+        let cited = cited.map(|(number, at)| (number, *at as usize));
+        let cited: Vec<(usize, usize)> = cited.filter(|(_, at)| *at < operations.len()).collect();
+        let is_cited = |at: usize| cited.iter().any(|(_, cited)| *cited == at);
+        let mut centres: Vec<u64> = cited
+            .iter()
+            .map(|(_, at)| end_of(&operations[*at]))
+            .collect();
+        let failed_us = centres.iter().copied().max();
+        centres.extend(failed_us.is_none().then_some(end));
+        let shown = select(operations, &centres, is_cited, &show);
         let omitted = operations.len() - shown.len();
-        let is_contradicting =
-            |operation: &ShownOperation| self.contradiction.contains(&operation.id);
-        let key_events = shown.iter().filter(|operation| is_contradicting(operation));
+        let ids: BTreeSet<usize> = shown
+            .iter()
+            .map(|operation| operation.id as usize)
+            .collect();
+        let mut orders = points(&|at| ids.contains(&at));
+        orders.retain(|order| !order.is_empty());
+        // The timeline has the states of one key: that of the contradiction, or the only one.
+        let key = cited.last().map(|(_, at)| show(*at).key);
+        let is_focus = |order: &Vec<LinearizationPoint>| match &key {
+            Some(key) => show(order[0].operation).key == *key,
+            None => orders.len() == 1,
+        };
+        let focus = orders.iter().find(|order| is_focus(order));
+        let spans = shown.iter().map(|one| {
+            (
+                one.id,
+                (
+                    one.from_us,
+                    one.to_us.filter(|_| one.has_answer).unwrap_or(end),
+                ),
+            )
+        });
+        let spans: BTreeMap<u64, (u64, u64)> = spans.collect();
+        let states: Vec<TimedPoint> = focus
+            .into_iter()
+            .flat_map(|order| timed(order, &spans))
+            .map(|(_, point)| point)
+            .collect();
+        let points: BTreeMap<u64, TimedPoint> = orders
+            .iter()
+            .flat_map(|order| timed(order, &spans))
+            .collect();
         let data = json!({
             "seed": null,
             "result": {
@@ -84,7 +152,9 @@ impl Picture<'_> {
                 "reference": "Herlihy and Wing, 1990",
                 "message": self.message,
                 "us": failed_us.unwrap_or(end),
-                "key_events": key_events.map(key_event).collect::<Vec<_>>(),
+                "sentence": explanation.sentence,
+                "cycle": explanation.cycle,
+                "key_events": cited.iter().map(|(number, at)| key_event(*number, &show(*at))).collect::<Vec<_>>(),
                 "sequence": [],
             },
             "commands": [],
@@ -93,10 +163,11 @@ impl Picture<'_> {
             "faults": [],
             "injected": self.injected(end),
             "lanes": self.fault_lane(),
-            "operations": shown.iter().map(|shown| operation(shown, is_contradicting(shown))).collect::<Vec<_>>(),
+            "operations": shown.iter().map(|shown| operation(shown, is_cited(shown.id as usize), points.get(&shown.id))).collect::<Vec<_>>(),
+            "states": states,
             "messages": [],
-            "names": ["request", "response", "no response"],
-            "rows": rows(&shown),
+            "names": ["request", "response", "no response", "state after it"],
+            "rows": rows(&shown, &points),
             "omitted": match omitted {
                 0 => Vec::new(),
                 omitted => vec![format!("{omitted} operations further from the contradiction")],
@@ -106,39 +177,6 @@ impl Picture<'_> {
             "likelihood": null,
         });
         render(self.title, &data)
-    }
-
-    /// Returns the operations nearest to a time, of few enough clients. The contradicting ones come first.
-    fn select(
-        &self,
-        operations: &[(u64, Option<u64>)],
-        around_us: u64,
-        show: impl Fn(usize) -> ShownOperation,
-    ) -> Vec<ShownOperation> {
-        let mut nearest: Vec<(bool, u64, usize)> = operations
-            .iter()
-            .enumerate()
-            .map(|(at, (from, to))| {
-                let distance = around_us.abs_diff(to.unwrap_or(*from));
-                (!self.contradiction.contains(&(at as u64)), distance, at)
-            })
-            .collect();
-        if nearest.len() > OPERATIONS_MAX {
-            nearest.select_nth_unstable(OPERATIONS_MAX);
-            nearest.truncate(OPERATIONS_MAX);
-        }
-        nearest.sort_unstable();
-        let mut clients = BTreeSet::new();
-        let mut shown = Vec::new();
-        for (_, _, at) in nearest {
-            let operation = show(at);
-            if clients.len() < CLIENTS_MAX || clients.contains(&operation.process) {
-                clients.insert(operation.process);
-                shown.push(operation);
-            }
-        }
-        shown.sort_unstable_by_key(|operation| (operation.from_us, operation.id));
-        shown
     }
 
     /// Returns the faults as bars. A fault lasts until the next report of its process; a report that ends one has no bar.
@@ -167,8 +205,65 @@ impl Picture<'_> {
     }
 }
 
-fn key_event(operation: &ShownOperation) -> Value {
+/// Returns the operations nearest to some times, of few enough clients. The cited ones come first.
+fn select(
+    operations: &[(u64, Option<u64>)],
+    centres_us: &[u64],
+    is_cited: impl Fn(usize) -> bool,
+    show: impl Fn(usize) -> ShownOperation,
+) -> Vec<ShownOperation> {
+    let mut nearest: Vec<(bool, u64, usize)> = operations
+        .iter()
+        .enumerate()
+        .map(|(at, (from, to))| {
+            let distances = centres_us
+                .iter()
+                .map(|centre| centre.abs_diff(to.unwrap_or(*from)));
+            (!is_cited(at), distances.min().unwrap_or_default(), at)
+        })
+        .collect();
+    if nearest.len() > OPERATIONS_MAX {
+        nearest.select_nth_unstable(OPERATIONS_MAX);
+        nearest.truncate(OPERATIONS_MAX);
+    }
+    nearest.sort_unstable();
+    let mut clients = BTreeSet::new();
+    let mut shown = Vec::new();
+    for (is_other, _, at) in nearest {
+        let operation = show(at);
+        if !is_other || clients.len() < CLIENTS_MAX || clients.contains(&operation.process) {
+            clients.insert(operation.process);
+            shown.push(operation);
+        }
+    }
+    shown.sort_unstable_by_key(|operation| (operation.from_us, operation.id));
+    shown
+}
+
+/// Gives each point of an order a time within the span of its operation: the middle of what the other points leave to it.
+fn timed(
+    order: &[LinearizationPoint],
+    spans: &BTreeMap<u64, (u64, u64)>,
+) -> Vec<(u64, TimedPoint)> {
+    let span = |point: &LinearizationPoint| spans[&(point.operation as u64)];
+    let latest = order.iter().rev().scan(u64::MAX, |latest, point| {
+        *latest = span(point).1.min(*latest);
+        Some(*latest)
+    });
+    let (latest, mut earliest) = (latest.collect::<Vec<u64>>(), 0);
+    let points = order
+        .iter()
+        .zip(latest.into_iter().rev())
+        .map(|(point, latest)| {
+            earliest = span(point).0.max(earliest).midpoint(latest);
+            (point.operation as u64, (earliest, point.state.clone()))
+        });
+    points.collect()
+}
+
+fn key_event(number: usize, operation: &ShownOperation) -> Value {
     json!({
+        "number": number,
         "us": operation.to_us.unwrap_or(operation.from_us),
         "lane": format!("c{}", operation.process),
         "text": format!("{}: {}", operation.call, operation.answer),
@@ -178,7 +273,7 @@ fn key_event(operation: &ShownOperation) -> Value {
     })
 }
 
-fn operation(shown: &ShownOperation, illegal: bool) -> Value {
+fn operation(shown: &ShownOperation, illegal: bool, point: Option<&TimedPoint>) -> Value {
     json!({
         "op": shown.id,
         "client": shown.process,
@@ -191,17 +286,24 @@ fn operation(shown: &ShownOperation, illegal: bool) -> Value {
         "key": shown.key,
         "writes": !shown.is_read,
         "attempts": [],
-        "linearization_us": null,
+        "linearization_us": point.map(|(us, _)| us),
+        "state": point.map(|(_, state)| state),
         "illegal": illegal,
     })
 }
 
 /// Returns the events of the operations, ordered by time.
-fn rows(shown: &[ShownOperation]) -> Vec<(u64, String, usize, &str)> {
+fn rows<'a>(
+    shown: &'a [ShownOperation],
+    points: &'a BTreeMap<u64, TimedPoint>,
+) -> Vec<(u64, String, usize, &'a str)> {
     let mut rows: Vec<(u64, String, usize, &str)> = Vec::new();
     for operation in shown {
         let client = format!("c{}", operation.process);
         rows.push((operation.from_us, client.clone(), 0, &operation.call));
+        if let Some((us, state)) = points.get(&operation.id) {
+            rows.push((*us, client.clone(), 3, state));
+        }
         if let Some(to_us) = operation.to_us {
             let name = if operation.has_answer { 1 } else { 2 };
             rows.push((to_us, client, name, &operation.answer));

@@ -5,6 +5,7 @@ mod brute_force;
 mod etcd;
 mod forms;
 mod meanings;
+mod pages;
 mod random;
 mod scale;
 mod tables;

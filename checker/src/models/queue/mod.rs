@@ -14,13 +14,10 @@ use self::passages::Passages;
 use super::{
     Judgement, Model,
     finding::{Finding, MethodResult, Partition},
-    typed::{Premises, TypedHistory, foreign, in_initial},
+    typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
-use crate::{
-    check::CheckLimits,
-    input::{ActionTable, Datum},
-};
+use crate::input::{ActionTable, Datum};
 
 /// The credits after a drain with an unknown outcome, which may take any number of elements.
 const UNLIMITED: usize = usize::MAX;
@@ -162,7 +159,7 @@ pub(super) fn check(
     actions: &ActionTable,
     is_ordered: bool,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     let mut values = ValueTable::default();
     let unknown = || {
@@ -202,7 +199,17 @@ pub(super) fn check(
         is_ordered,
         initial,
     };
-    Ok(history.judge(&model, limits, |partition| {
-        model.examine(partition, &values)
-    }))
+    let show = |queue: &QueueContent, _: &QueueCall| match (
+        values.list(queue.elements.iter()),
+        queue.credits,
+    ) {
+        (elements, 0) => elements,
+        (elements, _) => format!("{elements}, less what dequeues with unknown outcomes took"),
+    };
+    Ok(history.judge(
+        &model,
+        inquiry,
+        |partition| model.examine(partition, &values),
+        show,
+    ))
 }

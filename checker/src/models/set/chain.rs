@@ -130,7 +130,14 @@ impl<'a> GrowingSet<'a> {
                         format!("{add} ended before {later} began, yet {read} has the element of {later} without that of {add}.")
                     }));
                 }
-                (Some(read), _) => {
+                (Some(last), _) => {
+                    // No placed read has the element.
+                    let placed = self.placed.iter().map(|(_, at)| *at);
+                    let reads = placed.filter(|at| super::element(self.partition, *at).is_none());
+                    let read = reads
+                        .filter(|at| self.partition.precedes(*add, *at))
+                        .min()
+                        .unwrap_or(last);
                     return Err(lost(self.partition, *add, read, self.values.name(element)));
                 }
             }

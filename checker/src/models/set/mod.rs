@@ -12,10 +12,10 @@ use self::{
 use super::{
     Judgement, Model,
     finding::{Finding, MethodResult, Partition, Refutation},
-    typed::{Premises, TypedHistory, foreign, in_initial},
+    typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
-use crate::{check::CheckLimits, input::ActionTable};
+use crate::input::ActionTable;
 
 /// A set.
 struct SetModel {
@@ -125,7 +125,7 @@ fn place(elements: &mut Vec<ValueNumber>, element: ValueNumber, is_member: bool)
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     let mut values = ValueTable::default();
     let sorted = |mut elements: Vec<ValueNumber>| {
@@ -146,9 +146,12 @@ pub(super) fn check(
         Ok([(call, Some(read.map(sorted)))])
     })?;
     let model = SetModel { initial };
-    Ok(history.judge(&model, limits, |partition| {
-        examine(partition, model.initial.as_deref(), &values)
-    }))
+    Ok(history.judge(
+        &model,
+        inquiry,
+        |partition| examine(partition, model.initial.as_deref(), &values),
+        |set, _| values.list(set.present.iter()),
+    ))
 }
 
 /// Checks each element that is removed, and all others as a set that only grows.

@@ -15,13 +15,10 @@ use self::dependencies::DependencyMethod;
 use super::{
     Judgement,
     sequences::{self, ContentStep, SequencePartition, SequenceReads},
-    typed::{Premises, TypedHistory, foreign, in_initial},
+    typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
-use crate::{
-    check::CheckLimits,
-    input::{ActionTable, ActionView, Datum},
-};
+use crate::input::{ActionTable, ActionView, Datum};
 
 /// The part that ends the content of a single value, so that it differs from every list.
 const NO_LIST: ValueNumber = ValueNumber::MAX;
@@ -48,7 +45,7 @@ struct KeyNames {
 pub(super) fn check(
     actions: &ActionTable,
     premises: Premises<'_>,
-    limits: CheckLimits,
+    inquiry: Inquiry<'_>,
 ) -> Result<Judgement, String> {
     let mut parser = TransactionParser::default();
     let initial = premises
@@ -81,14 +78,23 @@ pub(super) fn check(
         initial: initial.as_deref(),
         values: &parser.values,
         names: &parser.names,
-        limits,
+        limits: inquiry.limits,
+    };
+    let show = |key: usize, content: &[ValueNumber]| {
+        let values = &parser.values;
+        format!(
+            "{} = {}",
+            values.name(parser.names.all[key]),
+            content_text(values, content)
+        )
     };
     Ok(sequences::check(
         &history,
         actions,
         keys,
-        limits,
+        inquiry,
         |partition| method.examine(partition),
+        show,
     ))
 }
 

@@ -39,7 +39,7 @@ const messages = D.messages.map(([from, to, sent, received, kind, row]) => (
 /** Events: {us, source, name, text, index}. */
 const events = D.rows.map(([us, source, name, text], index) => ({ us, source, name: D.names[name], text, index }));
 
-const keyEvents = D.result.key_events.map((event, index) => ({ ...event, number: index + 1 }));
+const keyEvents = D.result.key_events.map((event, index) => ({ number: index + 1, ...event }));
 
 /** The first index in a sorted list whose time is not before `us`. */
 function search(list, us, time) {

@@ -336,6 +336,7 @@ function drawMain() {
   }
   if (state.pinned && state.pinned.attempts) drawAttempts(pen, state.pinned);
   drawGutter(pen);
+  if (stateLane) drawStates(pen, stateLane);
   drawViolation(pen);
   drawKeyEvents(pen);
   drawCursor(pen);

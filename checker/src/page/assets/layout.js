@@ -19,7 +19,7 @@ function stack(faults, rowsMax) {
 }
 
 /** The boxes of the lanes. Their heights do not depend on the visible time range, so lanes keep their positions. */
-let lanes = [], clientLanes = [], height = 0, callouts = [];
+let lanes = [], clientLanes = [], stateLane = null, height = 0, callouts = [];
 function layOut() {
   let y = TOP + calloutRows() * CALLOUT + 8;
   lanes = D.lanes.map(lane => {
@@ -33,7 +33,12 @@ function layOut() {
     y += 17;
     return box;
   });
-  const clients = state.clients ? [...new Set(D.operations.map(op => op.client))].sort((a, b) => a - b) : [];
+  if (!isRun && D.states.length) {
+    stateLane = { top: y, middle: y + 10, bottom: y + 20 };
+    y += 25;
+  }
+  const all = [...opening.map(op => op.client), ...D.operations.map(op => op.client).sort((a, b) => a - b)];
+  const clients = state.clients ? [...new Set(all)] : [];
   y += clients.length ? 4 : 0;
   clientLanes = clients.map(client => {
     const box = { client, name: "c" + client, operations: D.operations.filter(op => op.client === client), top: y, middle: y + 10, bottom: y + 20 };

@@ -16,14 +16,15 @@ const isDark = location.hash.includes("dark") ? true : location.hash.includes("l
 document.documentElement.classList.toggle("dark", isDark);
 readColours();
 $("theme").addEventListener("click", () => setTheme(!document.documentElement.classList.contains("dark")));
-showResult();
 showTools();
 showLegend();
 if (isRun) {
+  showResult();
   showSequence();
   showLikelihood();
   showPlan();
 } else {
+  showExplanation();
   hideRunParts();
 }
 listenToTimeline();
@@ -32,4 +33,5 @@ showFailure();
 draw();
 filterTable();
 if (D.result.failed) selectRow(search(filtered, D.result.us, event => event.us));
+document.documentElement.dataset.range = `${Math.floor(state.from)} ${Math.ceil(state.to)}`;
 document.documentElement.dataset.drawn = "yes";

@@ -6,14 +6,14 @@ function badge(event) {
 
 function showResult() {
   const result = D.result;
-  const mark = result.failed ? el("span", { class: "badge" }, result.oracle) : el("span", { class: "badge passed" }, isRun ? "passed" : result.oracle);
-  const headline = !isRun ? result.title : result.failed ? `Seed ${D.seed} violates: ${result.title}` : `Seed ${D.seed}`;
+  const mark = result.failed ? el("span", { class: "badge" }, result.oracle) : el("span", { class: "badge passed" }, "passed");
+  const headline = result.failed ? `Seed ${D.seed} violates: ${result.title}` : `Seed ${D.seed}`;
   $("headline").append(el("h1", {}, mark, headline));
-  if (result.failed || !isRun) {
+  if (result.failed) {
     $("result").append(
       el("div", { class: "card" },
-        el("h3", {}, result.failed ? "Violated property" : "Property"), el("p", {}, result.property), el("p", { class: "soft" }, "Source: " + result.reference),
-        el("h3", { style: "margin-top:8px" }, isRun ? "Message of the oracle" : "Verdict"), el("pre", {}, result.message)),
+        el("h3", {}, "Violated property"), el("p", {}, result.property), el("p", { class: "soft" }, "Source: " + result.reference),
+        el("h3", { style: "margin-top:8px" }, "Message of the oracle"), el("pre", {}, result.message)),
       keyEvents.length ? contradiction() : "");
   }
   const commands = el("div", { class: "commands" });

@@ -23,26 +23,17 @@ const showAll = () => showRange(0, D.end);
 
 /** Shows the time range of the key events, or only of the contradicting ones if they span half of the run. */
 function showFailure() {
-  if (!D.result.failed && isRun) return showAll();
-  if (!D.result.failed) return showRange(Math.min(...D.operations.map(op => op.from)), D.end);
+  if (!isRun) return showOperations(opening, 0.2);
+  if (!D.result.failed) return showAll();
   const times = keyEvents.map(event => event.us).concat(D.result.us);
   const contradicting = keyEvents.filter(event => event.contradicts).map(event => event.us).concat(D.result.us);
   let low = Math.min(...times), high = Math.max(...contradicting);
   if (high - low > D.end * 0.5) low = Math.min(...contradicting);
-  // The other operations of a recorded history may be far away. The list above the timeline leads to them.
-  if (!isRun) low = Math.max(low, high - Math.max(24000, 20 * longestKeyOperation()));
-  const operations = !isRun ? [] : keyEvents.filter(event => event.op !== null).map(event => D.operations.find(op => op.op === event.op));
+  const operations = keyEvents.filter(event => event.op !== null).map(event => D.operations.find(op => op.op === event.op));
   const starts = operations.filter(op => op && op.from > high - (high - low) * 2 - 60000).map(op => op.from);
   low = Math.min(low, ...starts);
   const span = Math.max(high - low, 24000);
   showRange(low - span * 0.22, high + span * 0.16);
-}
-
-/** The duration of the longest operation among the key events. */
-function longestKeyOperation() {
-  const numbers = new Set(keyEvents.map(event => event.op));
-  const durations = D.operations.filter(op => numbers.has(op.op) && op.to !== null).map(op => op.to - op.from);
-  return Math.max(0, ...durations);
 }
 
 /** Moves the cursor to a time, and scrolls there if it is not visible. */
@@ -83,6 +74,8 @@ function tooltipAt(px, py) {
     const isInNote = px >= start && px <= start + wide && py >= top && py <= top + 36;
     if (isInNote || Math.hypot(px - point, py - y) < 11) return { title: `Key event ${keyEvent.number}, ${keyEvent.lane}`, text: keyEvent.text, us: keyEvent.us };
   }
+  const held = stateLane && py >= stateLane.top && py <= stateLane.bottom && latest(D.states, us, ([at]) => at);
+  if (held) return { title: "State", text: held[1], us: held[0] };
   const client = clientLanes.find(box => py >= box.top - 2 && py <= box.bottom + 3);
   if (client) return operationTooltip(client, us);
   let best = null, least = 6;
@@ -111,9 +104,10 @@ function operationTooltip(box, us) {
     const request = attempt.request ? ` as request ${attempt.request}` : "";
     return `sent at ${exactMs(attempt.from)} ms to n${attempt.node}${request}: ${attempt.response || "no response"}`;
   });
-  const illegal = op.illegal ? " NO LINEARIZATION EXPLAINS THIS RESPONSE." : "";
+  const illegal = !op.illegal ? "" : isRun ? " NO LINEARIZATION EXPLAINS THIS RESPONSE." : " It belongs to the contradiction.";
+  const after = op.state ? ` Linearized at ${exactMs(op.linearization_us)} ms; state after it: ${op.state}.` : "";
   const name = op.operation ? `operation ${op.operation}` : isRun ? "final read" : `operation ${op.op}`;
-  return { title: `c${op.client}, ${name}: ${op.call}`, text: `${op.response}.${illegal} ${attempts.join("; ")}`, us: op.from, item: op };
+  return { title: `c${op.client}, ${name}: ${op.call}`, text: `${op.response}.${illegal}${after} ${attempts.join("; ")}`, us: op.from, item: op };
 }
 
 function laneTooltip(box, us, py) {
@@ -236,5 +230,5 @@ function showLegend() {
   add(swatch("var(--ok-soft)"), "read done");
   add(swatch("none", { stroke: "var(--failed)" }), "not done");
   add(swatch("none", { stroke: "var(--unknown)", "stroke-width": 2 }), "unknown");
-  if (isRun) add(el("span", {}, "◇"), "linearization point");
+  add(el("span", {}, "◇"), "linearization point");
 }
