@@ -136,26 +136,52 @@ mod simulated {
     }
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "the checker reads and writes real files")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the checker reads and writes real files"
+    )]
     fn a_browser_opens_a_recorded_history_on_its_cycle() {
         let Some(browser) = needs::tool(&needs::CHROMIUM) else {
             return;
         };
         let history = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cycle.edn");
         let events = |(at, steps)| {
-            let event = |kind, time| format!("{{:process 0 :type :{kind} :value [{steps}] :time {time}}}\n");
+            let event = |kind, time| {
+                format!("{{:process 0 :type :{kind} :value [{steps}] :time {time}}}\n")
+            };
             event("invoke", at * 1_000_000_u64) + &event("ok", at * 1_000_000 + 500_000)
         };
-        let transactions = [(1, "[:append x 1]"), (2, "[:r x [1]]"), (9_000, "[:r x []]"), (20_000, "[:append y 1]")];
+        let transactions = [
+            (1, "[:append x 1]"),
+            (2, "[:r x [1]]"),
+            (9_000, "[:r x []]"),
+            (20_000, "[:append y 1]"),
+        ];
         std::fs::write(&history, transactions.map(events).concat()).unwrap();
         let page = history.with_extension("html");
-        assert_eq!(command::run(&CheckArgs::of_file(history, page.clone())).unwrap().code, 1);
+        assert_eq!(
+            command::run(&CheckArgs::of_file(history, page.clone()))
+                .unwrap()
+                .code,
+            1
+        );
         let dom = rendered_by(browser, &std::fs::read_to_string(page).unwrap());
         let tag = root(&dom);
-        assert!(tag.contains("data-drawn=\"yes\"") && !tag.contains("data-error"), "{tag}");
-        let range = tag.split("data-range=\"").nth(1).unwrap().split(['"', ' ']).take(2);
+        assert!(
+            tag.contains("data-drawn=\"yes\"") && !tag.contains("data-error"),
+            "{tag}"
+        );
+        let range = tag
+            .split("data-range=\"")
+            .nth(1)
+            .unwrap()
+            .split(['"', ' '])
+            .take(2);
         let range: Vec<i64> = range.map(|us| us.parse().unwrap()).collect();
-        assert!(range[0] <= 1_000 && (9_000_500..20_000_000).contains(&range[1]), "{range:?}");
+        assert!(
+            range[0] <= 1_000 && (9_000_500..20_000_000).contains(&range[1]),
+            "{range:?}"
+        );
         for (what, count) in [
             ("<p id=\"sentence\">G-single-realtime: ", 1),
             ("class=\"pair cited\"", 2),

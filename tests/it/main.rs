@@ -3,6 +3,7 @@
 
 mod api;
 mod backups;
+mod chaos;
 mod cluster;
 mod end_to_end;
 mod etcd;

@@ -98,6 +98,15 @@ pub enum Outcome<T = Bytes> {
     },
 }
 
+/// A step of a transaction on lists, each of which has a number.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ListStep {
+    /// Appends this element.
+    Append(u64, u64),
+    /// Reads the list. The answer has its elements as the store returned them.
+    Read(u64, Option<Vec<String>>),
+}
+
 /// The result of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen<T = Bytes> {

@@ -5,9 +5,9 @@ use std::io;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use serde::{Serialize, Serializer, ser::SerializeMap};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{Call, Event, EventKind, InitialState, Outcome};
+use super::{Call, Event, EventKind, InitialState, ListStep, OpId, Outcome};
 
 /// Writes `event` as a line, without the line feed.
 pub(crate) fn encode(out: &mut (impl io::Write + ?Sized), event: &Event) -> io::Result<()> {
@@ -34,6 +34,35 @@ pub(super) fn encode_fault(
         "process": "nemesis", "time_us": time_us, "kind": "unknown", "call": name, "value": detail,
     });
     write!(out, "{line}")
+}
+
+/// Writes an event of a transaction as a line, without the line feed.
+pub(super) fn encode_lists(
+    out: &mut (impl io::Write + ?Sized),
+    (process, op, time_us): (u64, OpId, u64),
+    kind: &str,
+    steps: &[ListStep],
+) -> io::Result<()> {
+    let steps = steps.iter().map(|step| match step {
+        ListStep::Append(list, element) => json!(["append", list, element]),
+        ListStep::Read(list, read) => {
+            let element = |text: &String| match text.parse::<u64>() {
+                Ok(number) if number.to_string() == *text => json!(number),
+                _ => json!(text),
+            };
+            json!([
+                "r",
+                list,
+                read.as_ref()
+                    .map(|all| all.iter().map(element).collect::<Value>())
+            ])
+        }
+    });
+    let steps: Value = steps.collect();
+    write!(
+        out,
+        r#"{{"process":{process},"op":{op},"time_us":{time_us},"kind":"{kind}","call":"txn","value":{steps}}}"#
+    )
 }
 
 /// An event whose fields are written in a fixed order, the most readable ones first.

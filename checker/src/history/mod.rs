@@ -52,7 +52,7 @@ mod text;
 #[cfg(test)]
 mod tests;
 
-pub use event::{Call, Event, EventKind, OpId, Outcome, Revision, Seen};
+pub use event::{Call, Event, EventKind, ListStep, OpId, Outcome, Revision, Seen};
 pub use operation::{Completion, Operation};
 pub use pairing::PairError;
 pub use recorder::Recorder;

@@ -4,7 +4,9 @@ use std::{fmt, io, sync::Arc};
 
 use parking_lot::Mutex;
 
-use super::{Call, Event, EventKind, History, InitialState, OpId, Outcome, PairError, line};
+use super::{
+    Call, Event, EventKind, History, InitialState, ListStep, OpId, Outcome, PairError, line,
+};
 
 /// A recorder that all clients of one process share. Call [`invoke`](Recorder::invoke) before the request is
 /// sent, and the completion after the answer arrived: the order of these calls is the order of the history.
@@ -73,6 +75,23 @@ impl Recorder {
     /// Records that it is unknown whether the operation has or will have an effect.
     pub fn unknown(&self, process: u64, op: OpId, time_us: u64, reason: impl Into<String>) {
         self.complete(process, op, time_us, EventKind::Unknown(reason.into()));
+    }
+
+    /// Records in a file that `process` is about to send a transaction on lists. Returns the operation's id.
+    pub fn invoke_lists(&self, process: u64, time_us: u64, steps: &[ListStep]) -> OpId {
+        let mut shared = self.shared.lock();
+        let op = shared.next_op;
+        shared.next_op += 1;
+        shared
+            .sink
+            .write(|out| line::encode_lists(out, (process, op, time_us), "invoke", steps));
+        op
+    }
+
+    /// Records in a file that a transaction on lists took effect. Its steps have the lists that it read.
+    pub fn ok_lists(&self, process: u64, op: OpId, time_us: u64, steps: &[ListStep]) {
+        let sink = &mut self.shared.lock().sink;
+        sink.write(|out| line::encode_lists(out, (process, op, time_us), "ok", steps));
     }
 
     /// Records a fault, or its end, in a file. The checker shows it in the picture.

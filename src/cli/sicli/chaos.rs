@@ -22,7 +22,7 @@ use super::{
     args::{Api, WorkloadArgs},
     files,
     output::Output,
-    workload,
+    workload::{self, Workload},
 };
 use crate::{
     client::{Client, Connections},
@@ -52,6 +52,9 @@ pub(super) struct ChaosArgs {
     /// Number of concurrent clients
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pub clients: u64,
+    /// Requests of the clients
+    #[arg(long, value_enum, default_value_t)]
+    pub workload: Workload,
     /// The server program; by default `sisyphus` beside this one
     #[arg(long, value_name = "FILE")]
     pub server: Option<PathBuf>,
@@ -159,6 +162,7 @@ fn free_ports() -> std::io::Result<Vec<u16>> {
 
 fn load(args: &ChaosArgs) -> WorkloadArgs {
     WorkloadArgs {
+        workload: args.workload,
         clients: args.clients,
         duration: args.duration,
         keys: KEYS,

@@ -22,7 +22,8 @@ pub(super) fn run(check: &CheckCommand, output: &Output) -> CommandResult {
             printed = output.answer(text, &Value::Null);
         }
     };
-    let answer = command::run_bounded(&check.args, check.steps, print).map_err(CommandError::usage)?;
+    let answer =
+        command::run_bounded(&check.args, check.steps, print).map_err(CommandError::usage)?;
     printed?;
     if output.is_json() {
         output.answer(&answer.text, &answer.json)?;

@@ -14,6 +14,7 @@
 mod bare;
 mod client;
 mod fill;
+mod list_append;
 mod redis;
 mod report;
 
@@ -31,6 +32,7 @@ use parking_lot::Mutex;
 use self::{
     bare::BareClient,
     client::{LoadClient, StoreClient},
+    list_append::ListClient,
     redis::RedisClient,
     report::LoadStats,
 };
@@ -53,6 +55,16 @@ use sisyphus_checker::history::{InitialState, Recorder};
 /// Interval between updates of the progress bar.
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
+/// The requests of the clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Workload {
+    /// Operations on single keys
+    #[default]
+    Registers,
+    /// Transactions that read and append to the lists of several keys
+    ListAppend,
+}
+
 /// State shared by all clients of a load test.
 struct Load {
     args: WorkloadArgs,
@@ -62,6 +74,8 @@ struct Load {
     recorder: Option<Recorder>,
     /// Operations completed so far, for the progress bar.
     done: AtomicU64,
+    /// The number of elements that the clients have drawn for their lists.
+    elements: AtomicU64,
     /// Set when the clients must stop.
     over: AtomicBool,
     /// Shared by all clients, because one per client would take megabytes and miss the CPU caches.
@@ -74,14 +88,22 @@ pub(super) async fn run(
     args: WorkloadArgs,
     output: &Output,
 ) -> CommandResult {
+    let has_lists = args.workload == Workload::ListAppend;
+    if has_lists
+        && (args.fill
+            || args.deletes + args.compares > 0.0
+            || matches!(args.api, Api::Bare | Api::Redis))
+    {
+        let problem = "--workload list-append needs --api sisyphus or etcd, and has no --fill, --deletes or --compares";
+        return Err(CommandError::usage(problem));
+    }
     if args.fill {
         fill::run(connections.clone(), call_timeout, &args).await?;
     }
-    let prefix = args.prefix.clone();
     // A random prefix is new. Keys with a given one may exist, for example from a previous test.
-    let initial = match prefix {
-        None => InitialState::Absent,
-        Some(_) => InitialState::Unknown,
+    let initial = match args.prefix.is_none() || has_lists {
+        true => InitialState::Absent,
+        false => InitialState::Unknown,
     };
     let record = args.record.as_deref();
     let recorder = record.map(|path| record_to(path, initial)).transpose()?;
@@ -108,12 +130,19 @@ pub(super) async fn run_recorded(
         _ => Vec::new(),
     };
     let mut rng = machine_rng();
-    let prefix = args.prefix.clone();
+    let new = format!("load-{:016x}/", rng.next_u64());
+    let prefix = match (&args.prefix, args.workload) {
+        (Some(prefix), Workload::Registers) => prefix.clone(),
+        // Lists must begin empty, or their elements would not be unique.
+        (Some(prefix), Workload::ListAppend) => format!("{prefix}{new}"),
+        (None, _) => new,
+    };
     let load = Arc::new(Load {
-        prefix: prefix.unwrap_or_else(|| format!("load-{:016x}/", rng.next_u64())),
+        prefix,
         clock,
         recorder,
         done: AtomicU64::new(0),
+        elements: AtomicU64::new(0),
         over: AtomicBool::new(false),
         stats: Mutex::default(),
         args,
@@ -137,8 +166,22 @@ pub(super) async fn run_recorded(
                 StoreClient::Redis(RedisClient::new(address.to_owned(), call_timeout))
             }
         };
-        let load_client = LoadClient::new(load.clone(), client, number, rng);
-        spawn(load_client.run())
+        let load = load.clone();
+        match (client, load.args.workload) {
+            (StoreClient::Etcd(client), Workload::ListAppend) => {
+                let client = *client;
+                spawn(
+                    ListClient {
+                        load,
+                        client,
+                        number,
+                        rng,
+                    }
+                    .run(),
+                )
+            }
+            (client, _) => spawn(LoadClient::new(load, client, number, rng).run()),
+        }
     });
     let clients: Vec<JoinHandle<()>> = clients.collect();
     wait_with_progress(&load).await;

@@ -20,6 +20,8 @@ pub(super) struct LoadStats {
     refused: u64,
     /// Writes of unknown outcome.
     unknown: u64,
+    /// Transactions whose condition did not hold.
+    conflicts: u64,
     /// The first error, as an example for the report.
     error: Option<ClientError>,
 }
@@ -34,6 +36,7 @@ impl Default for LoadStats {
             not_done: 0,
             refused: 0,
             unknown: 0,
+            conflicts: 0,
             error: None,
         }
     }
@@ -58,6 +61,11 @@ impl LoadStats {
             ClientError::Unknown { .. } => self.unknown += 1,
         }
         self.error.get_or_insert(error);
+    }
+
+    /// Records a transaction that another one has overtaken.
+    pub fn conflict(&mut self) {
+        self.conflicts += 1;
     }
 
     /// Number of successful operations.
@@ -90,6 +98,7 @@ impl LoadStats {
             (self.not_done, "not done"),
             (self.refused, "rejected"),
             (self.unknown, "of unknown outcome"),
+            (self.conflicts, "in conflict with another transaction"),
         ];
         for (count, what) in errors.iter().filter(|(count, _)| *count > 0) {
             lines.push(format!("{count} {what}"));
@@ -107,6 +116,7 @@ impl LoadStats {
             "ops_per_s": self.succeeded() as f64 / took.as_secs_f64(),
             "writes": json_of(&self.writes, took),
             "reads": json_of(&self.reads, took),
+            "conflicts": self.conflicts,
             "not_done": self.not_done,
             "refused": self.refused,
             "unknown": self.unknown,
