@@ -3,11 +3,11 @@
 use std::io::{self, BufWriter, Write};
 
 use clap::Parser;
-use sisyphus_checker::generate::{Workload, WorkloadShape, write_workload};
+use sisyphus_checker::generate::{WorkloadKind, WorkloadShape, write_workload};
 
 #[derive(Parser)]
 struct WorkloadArguments {
-    workload: Workload,
+    workload: WorkloadKind,
     operations: usize,
     #[arg(long, default_value_t = 10)]
     clients: usize,

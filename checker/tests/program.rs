@@ -9,7 +9,9 @@ use std::{
 
 use serde_json::Value;
 use sisyphus_checker::{
-    generate::{HistoryShape, Workload, WorkloadShape, correct_events, make_stale, write_workload},
+    generate::{
+        HistoryShape, WorkloadKind, WorkloadShape, correct_events, make_stale, write_workload,
+    },
     history::{Event, EventKind, InitialState, Recorder},
 };
 
@@ -153,7 +155,7 @@ fn the_timeout_also_ends_a_check_that_waits_for_its_input() {
 #[test]
 fn the_memory_also_bounds_a_method() {
     let shape = WorkloadShape {
-        workload: Workload::ListAppend,
+        workload: WorkloadKind::ListAppend,
         operations: 100_000,
         clients: 10,
         unknown_per_mille: 50,

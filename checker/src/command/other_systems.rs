@@ -10,9 +10,9 @@ use super::{
 };
 use crate::{
     check::CheckLimits,
-    history::InitialState,
+    history::{InitialState, LinearizationPoint},
     input::{ActionTable, ActionView, FileFacts},
-    models::{Inquiry, Judgement, LinearizationPoint, Premises, Refutation, SystemKind},
+    models::{Inquiry, Judgement, Premises, Refutation, SystemKind},
     page::{Explanation, Picture, ShownOperation},
 };
 

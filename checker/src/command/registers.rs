@@ -10,8 +10,7 @@ use super::{
 use crate::{
     check::{Report, Verdict, check_in_parallel, orders, state_after},
     guarantees::guarantees,
-    history::{Call, Completion, History, InitialState, Operation},
-    models::LinearizationPoint,
+    history::{Call, Completion, History, InitialState, LinearizationPoint, Operation},
     page::{Explanation, Picture, ShownOperation},
 };
 

@@ -1,4 +1,7 @@
 //! Generated histories of a correct store, for tests and measurements.
+//!
+//! Clients take turns at random. Each operation has three steps: its invocation, its effect on a plain store, and its completion.
+//! So every history is linearizable, unless a mistake is planted. This file has the registers, and `workloads.rs` the other models.
 
 mod workloads;
 
@@ -7,7 +10,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use fastrand::Rng;
 
-pub use workloads::{Workload, WorkloadShape, write_workload};
+pub use workloads::{WorkloadKind, WorkloadShape, write_workload};
 
 use crate::history::{Call, Event, EventKind, OpId, Outcome, Recorder, Revision, Seen};
 

@@ -19,7 +19,7 @@ const LAG: usize = 20;
 /// A workload, with its mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 #[non_exhaustive]
-pub enum Workload {
+pub enum WorkloadKind {
     /// Adds of new elements; one is lost.
     Set,
     /// Adds of 1 to 5; one read is stale.
@@ -38,7 +38,7 @@ pub enum Workload {
 #[derive(Clone, Copy, Debug)]
 pub struct WorkloadShape {
     /// The workload.
-    pub workload: Workload,
+    pub workload: WorkloadKind,
     /// The number of operations.
     pub operations: usize,
     /// The number of clients.
@@ -152,7 +152,7 @@ pub fn write_workload(shape: WorkloadShape, seed: u64, out: &mut impl io::Write)
 impl WorkloadSystem {
     fn new(shape: WorkloadShape, seed: u64) -> WorkloadSystem {
         let mut rng = Rng::with_seed(seed);
-        let accounts = if shape.workload == Workload::Bank {
+        let accounts = if shape.workload == WorkloadKind::Bank {
             WIDTH
         } else {
             0
@@ -173,19 +173,19 @@ impl WorkloadSystem {
     fn request(&mut self, is_last: bool) -> WorkloadCall {
         let is_read = self.rng.bool();
         match self.shape.workload {
-            Workload::Set if is_last || self.rng.usize(..self.shape.operations) < SET_READS => {
+            WorkloadKind::Set if is_last || self.rng.usize(..self.shape.operations) < SET_READS => {
                 WorkloadCall::Read
             }
-            Workload::Counter | Workload::Bank if is_read => WorkloadCall::Read,
-            Workload::FifoQueue if is_read => WorkloadCall::Dequeue,
-            Workload::Set | Workload::FifoQueue => WorkloadCall::Add(self.value()),
-            Workload::Counter => WorkloadCall::Add(self.rng.i64(1..=5)),
-            Workload::Bank => {
+            WorkloadKind::Counter | WorkloadKind::Bank if is_read => WorkloadCall::Read,
+            WorkloadKind::FifoQueue if is_read => WorkloadCall::Dequeue,
+            WorkloadKind::Set | WorkloadKind::FifoQueue => WorkloadCall::Add(self.value()),
+            WorkloadKind::Counter => WorkloadCall::Add(self.rng.i64(1..=5)),
+            WorkloadKind::Bank => {
                 let from = self.rng.usize(..WIDTH);
                 let to = (from + self.rng.usize(1..WIDTH)) % WIDTH;
                 WorkloadCall::Transfer(from, to, self.rng.i64(1..=5))
             }
-            Workload::ListAppend | Workload::RwRegister => {
+            WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
                 WorkloadCall::Transaction((0..self.rng.usize(1..=4)).map(|_| self.step()).collect())
             }
         }
@@ -210,7 +210,7 @@ impl WorkloadSystem {
     fn function(&self, call: &WorkloadCall) -> &'static str {
         match call {
             WorkloadCall::Read => "read",
-            WorkloadCall::Add(_) if self.shape.workload == Workload::FifoQueue => "enqueue",
+            WorkloadCall::Add(_) if self.shape.workload == WorkloadKind::FifoQueue => "enqueue",
             WorkloadCall::Add(_) => "add",
             WorkloadCall::Transfer(..) => "transfer",
             WorkloadCall::Transaction(_) => "txn",
@@ -220,7 +220,7 @@ impl WorkloadSystem {
 
     /// Returns the value of an invocation. With `executes`, a transaction is executed, and has the values that it read.
     fn argument(&mut self, call: &WorkloadCall, executes: bool) -> String {
-        let is_list = self.shape.workload == Workload::ListAppend;
+        let is_list = self.shape.workload == WorkloadKind::ListAppend;
         let step = |(key, value): &(usize, Option<i64>)| match (value, &mut self.keys[*key]) {
             (Some(value), written) => {
                 written.extend(executes.then_some(value));
@@ -252,8 +252,10 @@ impl WorkloadSystem {
             return answer;
         }
         match (call, self.shape.workload) {
-            (WorkloadCall::Read, Workload::Counter) => return self.count.to_string(),
-            (WorkloadCall::Read, Workload::Set) => return format!("#{{{}}}", joined(&self.cells)),
+            (WorkloadCall::Read, WorkloadKind::Counter) => return self.count.to_string(),
+            (WorkloadCall::Read, WorkloadKind::Set) => {
+                return format!("#{{{}}}", joined(&self.cells));
+            }
             (WorkloadCall::Read, _) => {
                 let balances = self.cells.iter().enumerate();
                 return format!(
@@ -282,8 +284,8 @@ impl WorkloadSystem {
     /// Executes a request wrongly, if it is one that the mistake of the workload affects.
     fn mistake(&mut self, call: &WorkloadCall) -> Option<String> {
         match (call, self.shape.workload) {
-            (WorkloadCall::Add(_), Workload::Set) => Some(self.argument(call, false)),
-            (WorkloadCall::Read, Workload::Counter) => {
+            (WorkloadCall::Add(_), WorkloadKind::Set) => Some(self.argument(call, false)),
+            (WorkloadCall::Read, WorkloadKind::Counter) => {
                 let recent: i64 = self.cells.iter().rev().take(LAG * self.shape.clients).sum();
                 Some((self.count - recent).to_string())
             }

@@ -53,6 +53,7 @@ mod text;
 mod tests;
 
 pub use event::{Call, Event, EventKind, ListStep, OpId, Outcome, Revision, Seen};
+pub(crate) use operation::LinearizationPoint;
 pub use operation::{Completion, Operation};
 pub use pairing::PairError;
 pub use recorder::Recorder;

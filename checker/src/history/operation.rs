@@ -39,6 +39,15 @@ pub enum Completion<T = Bytes> {
     Unknown,
 }
 
+/// An operation in an order that explains the answers.
+#[derive(Clone, Debug)]
+pub(crate) struct LinearizationPoint {
+    /// The index of the operation among those of the file.
+    pub operation: usize,
+    /// The state after it, as text.
+    pub state: String,
+}
+
 impl<T> Operation<T> {
     /// Returns the index of the completion, or `None` if the operation never completed.
     pub fn completed(&self) -> Option<u32> {

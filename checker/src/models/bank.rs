@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     Judgement, Model, TREE_MIN,
     counter::amount,
-    finding::{Finding, MethodResult, Partition, Refutation},
+    finding::{MethodEnd, MethodResult, Partition, Refutation},
     sums::{Ledger, LedgerEntry},
     typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
@@ -176,7 +176,7 @@ impl BankModel {
             _ => Some(LedgerEntry::Idle),
         };
         let Some(entries) = partition.all().map(entry).collect() else {
-            return Ok(Finding::NoAnomaly(
+            return Ok(MethodEnd::NoAnomaly(
                 "all reads have the same total, but not the same accounts",
             ));
         };

@@ -14,7 +14,7 @@ pub(super) struct Partition<'a, C, A> {
 }
 
 /// The result of a method.
-pub(super) enum Finding {
+pub(super) enum MethodEnd {
     /// An order of the operations. It proves nothing before it is replayed.
     Order(Vec<usize>),
     /// The method found neither an anomaly nor an order. The text says what it has checked.
@@ -24,7 +24,7 @@ pub(super) enum Finding {
 }
 
 /// The result of a method, or the proof that no order exists.
-pub(super) type MethodResult = Result<Finding, Refutation>;
+pub(super) type MethodResult = Result<MethodEnd, Refutation>;
 
 /// The proof that no order exists.
 #[derive(Clone, Debug, Default)]

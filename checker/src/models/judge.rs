@@ -2,7 +2,7 @@
 
 use super::{
     Model, ModelVerdict,
-    finding::{Finding, MethodResult, Partition, Refutation},
+    finding::{MethodEnd, MethodResult, Partition, Refutation},
     replay,
     search::{ModelSearch, SearchEnd},
 };
@@ -62,11 +62,11 @@ pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
     for partition in partitions {
         match method(&partition) {
             Err(refutation) => return Judgement::Violation(partition.name.to_owned(), refutation),
-            Ok(Finding::Order(order)) if replay::holds(model, &partition.operations, &order) => {
+            Ok(MethodEnd::Order(order)) if replay::holds(model, &partition.operations, &order) => {
                 explained(&partition, &order);
             }
-            Ok(Finding::NoAnomaly(checked)) => open.push((partition, Some(checked))),
-            Ok(Finding::Order(_) | Finding::Unsuited) => open.push((partition, None)),
+            Ok(MethodEnd::NoAnomaly(checked)) => open.push((partition, Some(checked))),
+            Ok(MethodEnd::Order(_) | MethodEnd::Unsuited) => open.push((partition, None)),
         }
     }
     // Hard partitions wait until all others are judged, so that the time limit affects them alone.

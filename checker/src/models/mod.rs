@@ -59,11 +59,10 @@ pub use standard::{ModelReport, StandardModel, check_actions};
 pub(crate) use finding::Refutation;
 pub(crate) use guess::guess;
 pub(crate) use judge::Judgement;
-pub(crate) use points::LinearizationPoint;
 pub(crate) use standard::SystemKind;
 pub(crate) use typed::{Inquiry, Premises};
 
-use self::finding::{Finding, Partition};
+use self::finding::{MethodEnd, Partition};
 use crate::check::{CheckLimits, Limit};
 
 /// The number of entries for which the smallest `BTreeMap` has room. Its nodes are at least half full.
@@ -178,7 +177,7 @@ pub fn check_model<M: Model>(
         model,
         partitions,
         limits,
-        |_| Ok(Finding::Unsuited),
+        |_| Ok(MethodEnd::Unsuited),
         |_, _| {},
     )
     .into()

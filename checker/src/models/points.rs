@@ -1,15 +1,7 @@
 //! The linearization points of an order, with the state after each.
 
 use super::{Model, judge::PartitionOf};
-
-/// An operation in an order that explains the answers.
-#[derive(Clone, Debug)]
-pub(crate) struct LinearizationPoint {
-    /// The index of the operation among those of the file.
-    pub operation: usize,
-    /// The state after it, as text.
-    pub state: String,
-}
+use crate::history::LinearizationPoint;
 
 /// Returns the points of the operations that are `wanted`. `show` describes the state after a call.
 pub(super) fn of<M: Model>(

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use super::{
     Judgement, Model, TimedOperation,
-    finding::{Finding, MethodResult, Partition},
+    finding::{MethodEnd, MethodResult, Partition},
     judge::judge,
-    points::{self, LinearizationPoint},
+    points,
 };
 use crate::{
     check::CheckLimits,
-    history::InitialState,
+    history::{InitialState, LinearizationPoint},
     input::{ActionTable, ActionView, Datum},
 };
 
@@ -147,7 +147,7 @@ impl<C, A> TypedHistory<C, A> {
 
 /// The method of a model that has none but the search.
 pub(super) fn search_alone<C, A>(_: &Partition<'_, C, A>) -> MethodResult {
-    Ok(Finding::Unsuited)
+    Ok(MethodEnd::Unsuited)
 }
 
 /// Returns the error for a function that a model does not have.

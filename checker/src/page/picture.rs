@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::render;
-use crate::{history::FaultMark, models::LinearizationPoint};
+use crate::history::{FaultMark, LinearizationPoint};
 
 /// The most operations on the page: about 2 MB.
 const OPERATIONS_MAX: usize = 6_000;

@@ -1,10 +1,10 @@
 //! Long histories with unknown outcomes are decided by the method of their workload alone.
 
-use sisyphus_checker::generate::{Workload, WorkloadShape, write_workload};
+use sisyphus_checker::generate::{WorkloadKind, WorkloadShape, write_workload};
 
 use crate::{judge, judge_within, script};
 
-fn is_decided(workload: Workload, flags: &str, anomaly: &str) {
+fn is_decided(workload: WorkloadKind, flags: &str, anomaly: &str) {
     for (seed, clients) in [(1, 1), (2, 5), (3, 10), (4, 15)] {
         for has_mistake in [false, true] {
             let shape = WorkloadShape {
@@ -38,37 +38,41 @@ fn is_decided(workload: Workload, flags: &str, anomaly: &str) {
 
 #[test]
 fn sets() {
-    is_decided(Workload::Set, "", "lost element");
+    is_decided(WorkloadKind::Set, "", "lost element");
 }
 
 #[test]
 fn counters() {
-    is_decided(Workload::Counter, "", "read too low");
+    is_decided(WorkloadKind::Counter, "", "read too low");
 }
 
 #[test]
 fn banks() {
-    is_decided(Workload::Bank, "", "wrong total");
+    is_decided(WorkloadKind::Bank, "", "wrong total");
 }
 
 #[test]
 fn list_appends() {
-    is_decided(Workload::ListAppend, "", "G-single");
+    is_decided(WorkloadKind::ListAppend, "", "G-single");
 }
 
 #[test]
 fn register_transactions() {
-    is_decided(Workload::RwRegister, "", "G-single");
+    is_decided(WorkloadKind::RwRegister, "", "G-single");
 }
 
 #[test]
 fn queues() {
     is_decided(
-        Workload::FifoQueue,
+        WorkloadKind::FifoQueue,
         "--model fifo-queue",
         "duplicate element",
     );
-    is_decided(Workload::FifoQueue, "--model queue", "duplicate element");
+    is_decided(
+        WorkloadKind::FifoQueue,
+        "--model queue",
+        "duplicate element",
+    );
 }
 
 #[test]

@@ -327,7 +327,7 @@ pub(super) enum Api {
 pub(super) struct WorkloadArgs {
     /// Requests of the clients
     #[arg(long, value_enum, default_value_t)]
-    pub workload: super::workload::Workload,
+    pub workload: super::workload::LoadKind,
     /// Number of concurrent clients, each with one request in flight
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub clients: u64,

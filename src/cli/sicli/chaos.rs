@@ -22,7 +22,7 @@ use super::{
     args::{Api, WorkloadArgs},
     files,
     output::Output,
-    workload::{self, Workload},
+    workload::{self, LoadKind},
 };
 use crate::{
     client::{Client, Connections},
@@ -54,7 +54,7 @@ pub(super) struct ChaosArgs {
     pub clients: u64,
     /// Requests of the clients
     #[arg(long, value_enum, default_value_t)]
-    pub workload: Workload,
+    pub workload: LoadKind,
     /// The server program; by default `sisyphus` beside this one
     #[arg(long, value_name = "FILE")]
     pub server: Option<PathBuf>,

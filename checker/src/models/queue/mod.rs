@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use self::passages::Passages;
 use super::{
     Judgement, Model,
-    finding::{Finding, MethodResult, Partition},
+    finding::{MethodEnd, MethodResult, Partition},
     typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
@@ -115,14 +115,14 @@ impl QueueModel {
     /// Looks for an anomaly, and then for an order.
     fn examine(&self, partition: &QueuePartition<'_>, values: &ValueTable) -> MethodResult {
         if !self.initial.is_empty() {
-            return Ok(Finding::Unsuited);
+            return Ok(MethodEnd::Unsuited);
         }
         let Some(passages) = Passages::of(partition, self.is_ordered, values)? else {
-            return Ok(Finding::Unsuited);
+            return Ok(MethodEnd::Unsuited);
         };
         passages.check()?;
         let checked = "no element is lost, duplicated, unexpected or out of order";
-        Ok(order::derive(&passages).map_or(Finding::NoAnomaly(checked), Finding::Order))
+        Ok(order::derive(&passages).map_or(MethodEnd::NoAnomaly(checked), MethodEnd::Order))
     }
 
     fn enqueue(&self, content: &mut QueueContent, element: ValueNumber) {

@@ -17,7 +17,7 @@ use crate::models::{
 pub(super) type SetRead<'a> = (usize, Cow<'a, [ValueNumber]>);
 
 /// An operation's earliest moment: the invocation of this operation. `None` is the beginning.
-type Moment = Option<usize>;
+type EarliestMoment = Option<usize>;
 
 /// The derivation of an order.
 pub(super) struct GrowingSet<'a> {
@@ -26,7 +26,7 @@ pub(super) struct GrowingSet<'a> {
     /// The adds of each element that no read has shown yet, in the order of their invocations.
     adds: FxHashMap<ValueNumber, Vec<usize>>,
     /// The operations with their moments. Operations are numbered by invocation, so moments compare as times do.
-    placed: Vec<(Moment, usize)>,
+    placed: Vec<(EarliestMoment, usize)>,
 }
 
 impl<'a> GrowingSet<'a> {
@@ -62,7 +62,7 @@ impl<'a> GrowingSet<'a> {
             let adds = self.adds.remove(element).into_iter().flatten();
             self.placed.extend(adds.map(|add| (Some(add), add)));
         }
-        let mut now: Moment = None;
+        let mut now: EarliestMoment = None;
         for equal in reads.chunk_by(|(_, one), (_, other)| one == other) {
             let (first, elements) = (equal[0].0, &equal[0].1[..]);
             let added: Vec<ValueNumber> = difference(elements, known).collect();
@@ -102,14 +102,14 @@ impl<'a> GrowingSet<'a> {
         Ok(self.placed.into_iter().map(|(_, at)| at).collect())
     }
 
-    fn place(&mut self, now: Moment, operation: usize) -> Moment {
+    fn place(&mut self, now: EarliestMoment, operation: usize) -> EarliestMoment {
         let moment = now.max(Some(operation));
         self.placed.push((moment, operation));
         moment
     }
 
     /// Returns the operation whose invocation makes `now` too late for another one.
-    fn too_late(&self, now: Moment, operation: usize) -> Option<usize> {
+    fn too_late(&self, now: EarliestMoment, operation: usize) -> Option<usize> {
         now.filter(|cause| self.partition.precedes(operation, *cause))
     }
 
@@ -117,7 +117,7 @@ impl<'a> GrowingSet<'a> {
     fn place_adds(
         &mut self,
         element: ValueNumber,
-        now: Moment,
+        now: EarliestMoment,
         last_read: Option<usize>,
     ) -> Result<Option<usize>, Refutation> {
         let adds = self.adds.remove(&element).unwrap_or_default();

@@ -1,4 +1,7 @@
 //! Sets with `add`, `remove` and `read`. A read returns all elements.
+//!
+//! The history of some elements is linearizable if the whole is. So those that are never removed are judged together and exactly
+//! (`chain.rs`), and each of the others by itself (`presence.rs`). Only a set without removes gets an order in this way.
 
 mod chain;
 mod presence;
@@ -11,7 +14,7 @@ use self::{
 };
 use super::{
     Judgement, Model,
-    finding::{Finding, MethodResult, Partition, Refutation},
+    finding::{MethodEnd, MethodResult, Partition, Refutation},
     typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
@@ -213,8 +216,8 @@ fn examine(
     let adds = changes().filter(|(_, element)| !removed.contains_key(element));
     let order = GrowingSet::new(partition, values, adds).order(staying.as_deref(), reads)?;
     Ok(match removed.is_empty() {
-        true => Finding::Order(order),
-        false => Finding::NoAnomaly("no element is lost, revived or unexpected"),
+        true => MethodEnd::Order(order),
+        false => MethodEnd::NoAnomaly("no element is lost, revived or unexpected"),
     })
 }
 

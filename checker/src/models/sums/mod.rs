@@ -7,15 +7,15 @@ mod beginnings;
 mod bounds;
 mod order;
 
-use super::finding::{Finding, MethodResult, Partition};
+use super::finding::{MethodEnd, MethodResult, Partition};
 use crate::check::CheckLimits;
 
 /// The effect of an operation: two accounts, each with the amount that it gains.
-pub(super) type Change = [(usize, i128); 2];
+pub(super) type Gains = [(usize, i128); 2];
 
 /// An operation of a ledger.
 pub(super) enum LedgerEntry {
-    Change(Change),
+    Change(Gains),
     /// A read, with the balance of each account.
     Read(Box<[i128]>),
     /// A read that says nothing.
@@ -37,7 +37,7 @@ impl<C, A> Ledger<'_, C, A> {
     pub fn examine(&self, limits: CheckLimits, name: impl Fn(usize) -> String) -> MethodResult {
         bounds::check(self, name)?;
         let checked = "every read lies within the bounds that the other operations set";
-        Ok(order::find(self, limits).map_or(Finding::NoAnomaly(checked), Finding::Order))
+        Ok(order::find(self, limits).map_or(MethodEnd::NoAnomaly(checked), MethodEnd::Order))
     }
 
     /// Returns the balances that an operation read.
@@ -54,7 +54,7 @@ impl<C, A> Ledger<'_, C, A> {
             LedgerEntry::Change(change @ [(from, _), (to, gain)]) if from != to || *gain == 0 => {
                 *change
             }
-            _ => Change::default(),
+            _ => Gains::default(),
         };
         change.into_iter().filter(|(_, gain)| *gain != 0)
     }

@@ -1,6 +1,6 @@
 //! The steps of all transactions by key, and the anomalies that need no cycle.
 
-use super::{KeyNames, NO_LIST, TransactionPartition, graph::Node};
+use super::{KeyNames, NO_LIST, TransactionPartition, graph::Vertex};
 use crate::models::{
     finding::Refutation,
     sequences::ContentStep,
@@ -9,32 +9,32 @@ use crate::models::{
 
 /// The kind of a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum AccessKind {
+pub(super) enum StepKind {
     Read,
     Write,
     Append,
 }
 
 /// A step of a transaction, with the content that it read or wrote.
-pub(super) struct Access<'a> {
+pub(super) struct KeyStep<'a> {
     pub key: u32,
-    pub transaction: Node,
-    pub kind: AccessKind,
+    pub transaction: Vertex,
+    pub kind: StepKind,
     pub content: &'a [ValueNumber],
 }
 
 /// Returns the steps in the order of their keys, and then of their transactions. Reads that say nothing are left out.
-pub(super) fn by_key<'a>(partition: &TransactionPartition<'a>) -> Vec<Access<'a>> {
+pub(super) fn by_key<'a>(partition: &TransactionPartition<'a>) -> Vec<KeyStep<'a>> {
     let mut all = Vec::new();
     for (transaction, operation) in (0..).zip(&partition.operations) {
         let mut reads = operation.completed.iter().flat_map(|(_, reads)| reads);
         for step in &operation.call {
             let (kind, content) = match step {
-                ContentStep::Read(_) => (AccessKind::Read, reads.next().and_then(Option::as_ref)),
-                ContentStep::Write(_, content) => (AccessKind::Write, Some(content)),
-                ContentStep::Append(_, content) => (AccessKind::Append, Some(content)),
+                ContentStep::Read(_) => (StepKind::Read, reads.next().and_then(Option::as_ref)),
+                ContentStep::Write(_, content) => (StepKind::Write, Some(content)),
+                ContentStep::Append(_, content) => (StepKind::Append, Some(content)),
             };
-            all.extend(content.map(|content| Access {
+            all.extend(content.map(|content| KeyStep {
                 key: step.key() as u32,
                 transaction,
                 kind,
@@ -49,7 +49,7 @@ pub(super) fn by_key<'a>(partition: &TransactionPartition<'a>) -> Vec<Access<'a>
 /// The steps on one key.
 pub(super) struct KeyAccesses<'a> {
     pub number: u32,
-    pub all: &'a [Access<'a>],
+    pub all: &'a [KeyStep<'a>],
     /// The content at the beginning, if it is known.
     pub initial: Option<&'a [ValueNumber]>,
     pub partition: &'a TransactionPartition<'a>,
@@ -59,12 +59,12 @@ pub(super) struct KeyAccesses<'a> {
 
 impl<'a> KeyAccesses<'a> {
     /// Returns the steps of each transaction.
-    pub fn by_transaction(&self) -> impl Iterator<Item = &'a [Access<'a>]> + use<'a> {
+    pub fn by_transaction(&self) -> impl Iterator<Item = &'a [KeyStep<'a>]> + use<'a> {
         (self.all).chunk_by(|one, next| one.transaction == next.transaction)
     }
 
     /// Returns whether a step is of this kind.
-    pub fn has(&self, kind: AccessKind) -> bool {
+    pub fn has(&self, kind: StepKind) -> bool {
         self.all.iter().any(|access| access.kind == kind)
     }
 
@@ -76,9 +76,9 @@ impl<'a> KeyAccesses<'a> {
     /// Errors: a transaction read its own later write, or a write that is not the last one of its transaction.
     pub fn check_source(
         &self,
-        writer: Node,
+        writer: Vertex,
         is_last: bool,
-        reader: Node,
+        reader: Vertex,
     ) -> Result<(), Refutation> {
         if writer == reader {
             return Err(self.internal(reader));
@@ -94,7 +94,7 @@ impl<'a> KeyAccesses<'a> {
     }
 
     /// Explains a transaction whose read contradicts its own other steps.
-    pub fn internal(&self, transaction: Node) -> Refutation {
+    pub fn internal(&self, transaction: Vertex) -> Refutation {
         self.partition.refutation("internal", |cite| {
             let (transaction, key) = (cite.of(transaction as usize), self.name());
             format!("A read of key {key} in {transaction} contradicts another step of the same transaction.")
@@ -102,7 +102,7 @@ impl<'a> KeyAccesses<'a> {
     }
 
     /// Explains a read of a content that no transaction with an effect wrote.
-    pub fn unwritten(&self, reader: Node, content: &[ValueNumber]) -> Refutation {
+    pub fn unwritten(&self, reader: Vertex, content: &[ValueNumber]) -> Refutation {
         let (key, shown) = (self.name(), super::content_text(self.values, content));
         let failed = match content {
             [value] | [value, NO_LIST] => self.names.failed_writes.get(&(self.number, *value)),

@@ -13,7 +13,7 @@ use std::{cmp::Reverse, collections::VecDeque};
 
 use super::{
     TransactionPartition,
-    graph::{ACYCLIC, Edge, EdgeKind, Evidence, Graph, Node},
+    graph::{ACYCLIC, Edge, EdgeKind, Evidence, Graph, Vertex},
 };
 use crate::models::finding::{Citations, Dependency, Refutation};
 
@@ -32,7 +32,7 @@ const VISITS_MIN: usize = 1_000_000;
 const VISITS_FACTOR: usize = 3;
 
 /// Edges between transactions, each of which leaves the one that the edge before it enters.
-type Cycle = Vec<Edge>;
+type DependencyCycle = Vec<Edge>;
 
 /// Explains a cycle, if the graph has one. `key` returns the name of a key.
 pub(super) fn find(
@@ -42,7 +42,7 @@ pub(super) fn find(
 ) -> Option<Refutation> {
     let components = graph.components(|_| true);
     components.iter().find(|component| **component != ACYCLIC)?;
-    let mut cycles: Vec<Cycle> = Vec::new();
+    let mut cycles: Vec<DependencyCycle> = Vec::new();
     for times in [0, EdgeKind::RealTime as u8] {
         for (first, others) in CLASSES {
             let best = cycles.last().map_or(usize::MAX, Vec::len);
@@ -61,7 +61,7 @@ fn shortest(
     within: &[u32],
     (first, others): (u8, u8),
     mut best: usize,
-) -> Option<Cycle> {
+) -> Option<DependencyCycle> {
     let is_inside = |components: &[u32], edge: &Edge| {
         let component = components[edge.from as usize];
         component != ACYCLIC && component == components[edge.to as usize]
@@ -79,7 +79,7 @@ fn shortest(
     });
     let mut search = PathSearch {
         graph,
-        reached: vec![None; graph.nodes()],
+        reached: vec![None; graph.vertices()],
         visits_left: VISITS_MIN + VISITS_FACTOR * graph.edges.len(),
     };
     let mut found = None;
@@ -99,7 +99,7 @@ fn shortest(
 /// A breadth-first search in which the edges that leave a hub have no length.
 struct PathSearch<'a> {
     graph: &'a Graph,
-    /// The length of the path to each node that was reached, and its last edge.
+    /// The length of the path to each vertex that was reached, and its last edge.
     reached: Vec<Option<(usize, &'a Edge)>>,
     visits_left: usize,
 }
@@ -111,7 +111,7 @@ impl<'a> PathSearch<'a> {
         start: &'a Edge,
         best: usize,
         is_step: impl Fn(&Edge) -> bool,
-    ) -> Option<Cycle> {
+    ) -> Option<DependencyCycle> {
         let (mut queue, mut touched) = (VecDeque::from([(1, start)]), Vec::new());
         while let Some((length, edge)) = queue.pop_front()
             && self.reached[start.from as usize].is_none()
@@ -132,21 +132,21 @@ impl<'a> PathSearch<'a> {
             }
         }
         let cycle = self.path(start);
-        (touched.into_iter()).for_each(|node| self.reached[node as usize] = None);
+        (touched.into_iter()).for_each(|vertex| self.reached[vertex as usize] = None);
         cycle
     }
 
     /// Returns the cycle that was found, without its hubs.
-    fn path(&self, start: &Edge) -> Option<Cycle> {
-        let (mut cycle, mut to, mut node) = (Vec::new(), start.from, start.from);
+    fn path(&self, start: &Edge) -> Option<DependencyCycle> {
+        let (mut cycle, mut to, mut vertex) = (Vec::new(), start.from, start.from);
         loop {
-            let (_, edge) = self.reached[node as usize]?;
-            node = edge.from;
+            let (_, edge) = self.reached[vertex as usize]?;
+            vertex = edge.from;
             if edge.kind != EdgeKind::Link {
                 cycle.push(Edge { to, ..*edge });
-                to = node;
+                to = vertex;
             }
-            if node == start.from {
+            if vertex == start.from {
                 cycle.reverse();
                 return Some(cycle);
             }
@@ -154,7 +154,7 @@ impl<'a> PathSearch<'a> {
     }
 }
 
-fn name(cycle: &Cycle) -> String {
+fn name(cycle: &DependencyCycle) -> String {
     let count = |kind| cycle.iter().filter(|edge| edge.bits() & kind != 0).count();
     let class = match (count(RW), count(WR)) {
         (0, 0) => "G0",
@@ -171,8 +171,8 @@ fn name(cycle: &Cycle) -> String {
 /// Describes a cycle, and mentions the most severe one if that is another.
 fn explain(
     partition: &TransactionPartition<'_>,
-    cycle: &Cycle,
-    severest: &Cycle,
+    cycle: &DependencyCycle,
+    severest: &DependencyCycle,
     key: impl Fn(u32) -> String,
 ) -> Refutation {
     let mut dependencies = Vec::new();
@@ -199,7 +199,7 @@ fn explain(
 }
 
 fn dependency(edge: &Edge, key: impl Fn(u32) -> String, cite: &mut Citations<'_>) -> Dependency {
-    let mut number = |node: Node| cite.of(node as usize);
+    let mut number = |vertex: Vertex| cite.of(vertex as usize);
     let (from, to, key) = (number(edge.from), number(edge.to), || key(edge.key));
     let (kind, reason) = match edge.kind {
         EdgeKind::WriteWrite => ("ww", format!("{from} wrote key {} before {to} did", key())),

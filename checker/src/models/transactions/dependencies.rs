@@ -6,7 +6,7 @@
 
 use super::{
     KeyNames, TransactionPartition,
-    accesses::{self, AccessKind, KeyAccesses},
+    accesses::{self, KeyAccesses, StepKind},
     cycles,
     graph::{Edges, Graph},
     lists::ListKey,
@@ -16,7 +16,7 @@ use super::{
 use crate::{
     check::CheckLimits,
     models::{
-        finding::{Finding, MethodResult, Refutation},
+        finding::{MethodEnd, MethodResult, Refutation},
         values::{ValueNumber, ValueTable},
     },
 };
@@ -45,7 +45,7 @@ impl DependencyMethod<'_> {
         // A value that was read may also have been there at the beginning.
         match self.initial {
             Some(_) => result,
-            None => result.or(Ok(Finding::Unsuited)),
+            None => result.or(Ok(MethodEnd::Unsuited)),
         }
     }
 
@@ -69,12 +69,12 @@ impl DependencyMethod<'_> {
         let locks = locks.map(|(lock, key)| key.claim(partition, lock, &has_effect, &mut claims));
         let locks = locks.collect();
         let Some(order) = Schedule::new(&graph, &claims, locks).run(self.limits) else {
-            return Ok(Finding::NoAnomaly(
+            return Ok(MethodEnd::NoAnomaly(
                 "the dependencies of the transactions form no cycle",
             ));
         };
-        let order = order.into_iter().map(|node| node as usize);
-        Ok(Finding::Order(
+        let order = order.into_iter().map(|vertex| vertex as usize);
+        Ok(MethodEnd::Order(
             order
                 .filter(|at| has_effect.get(*at) == Some(&true))
                 .collect(),
@@ -98,11 +98,11 @@ impl DependencyMethod<'_> {
                 values: self.values,
                 names: self.names,
             };
-            if !key.has(AccessKind::Write) {
+            if !key.has(StepKind::Write) {
                 if let Some(list) = ListKey::of(&key) {
                     list.infer(&mut edges, &mut has_effect)?;
                 }
-            } else if !key.has(AccessKind::Append)
+            } else if !key.has(StepKind::Append)
                 && let Some(register) = RegisterKey::of(&key)?
             {
                 register.infer(partition, inference, &mut edges, &mut has_effect);

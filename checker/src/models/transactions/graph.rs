@@ -1,12 +1,12 @@
 //! The graph of dependencies between transactions. An edge means that one must precede the other.
 //!
-//! Where many transactions precede many others, they are joined through a *hub*, a node that is no transaction. So is real time:
+//! Where many transactions precede many others, they are joined through a *hub*, a vertex that is no transaction. So is real time:
 //! each completion has a hub, which leads to the next one and to the transactions that begin before that.
 
 use super::TransactionPartition;
 
 /// A transaction by its index in the partition, or a hub.
-pub(super) type Node = u32;
+pub(super) type Vertex = u32;
 
 /// The kind of an edge, as one bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,16 +30,16 @@ pub(super) enum Evidence {
     /// The two transactions show it.
     None,
     /// This transaction read the order of the appends.
-    Read(Node),
+    Read(Vertex),
     /// The first wrote or read the earlier value, and ended before the second began, which wrote or read the later one.
-    Times(Node, Node),
+    Times(Vertex, Vertex),
 }
 
 /// An edge.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Edge {
-    pub from: Node,
-    pub to: Node,
+    pub from: Vertex,
+    pub to: Vertex,
     pub kind: EdgeKind,
     /// The number of the key.
     pub key: u32,
@@ -59,7 +59,7 @@ impl Edge {
 /// A graph in the making.
 pub(super) struct Edges {
     all: Vec<Edge>,
-    nodes: Node,
+    vertices: Vertex,
 }
 
 impl Edges {
@@ -67,7 +67,7 @@ impl Edges {
     pub fn of_real_time(partition: &TransactionPartition<'_>) -> Edges {
         let mut edges = Edges {
             all: Vec::new(),
-            nodes: partition.operations.len() as Node,
+            vertices: partition.operations.len() as Vertex,
         };
         let answered = partition.all().filter(|at| partition.answer(*at).is_some());
         let mut answered: Vec<usize> = answered.collect();
@@ -81,16 +81,27 @@ impl Edges {
                 let hub = edges.hub();
                 edges.link(now.replace(hub), hub);
                 while let Some(ended) = answered.next_if(|at| partition.precedes(*at, next)) {
-                    edges.add((ended as Node, hub), EdgeKind::RealTime, 0, Evidence::None);
+                    edges.add(
+                        (ended as Vertex, hub),
+                        EdgeKind::RealTime,
+                        0,
+                        Evidence::None,
+                    );
                 }
             }
-            edges.link(now, next as Node);
+            edges.link(now, next as Vertex);
         }
         edges
     }
 
     /// Adds an edge, unless it leads from a transaction to itself.
-    pub fn add(&mut self, (from, to): (Node, Node), kind: EdgeKind, key: u32, evidence: Evidence) {
+    pub fn add(
+        &mut self,
+        (from, to): (Vertex, Vertex),
+        kind: EdgeKind,
+        key: u32,
+        evidence: Evidence,
+    ) {
         if from != to {
             self.all.push(Edge {
                 from,
@@ -104,7 +115,7 @@ impl Edges {
 
     /// Adds that the `readers` of a version precede the `writers` of later ones, with a number of edges that is linear in both.
     /// Both lists are in order.
-    pub fn overwrite(&mut self, readers: &[Node], writers: &[Node], key: u32) {
+    pub fn overwrite(&mut self, readers: &[Vertex], writers: &[Vertex], key: u32) {
         let add =
             |edges: &mut Edges, ends| edges.add(ends, EdgeKind::ReadWrite, key, Evidence::None);
         let target = match writers {
@@ -133,12 +144,12 @@ impl Edges {
         }
     }
 
-    fn hub(&mut self) -> Node {
-        self.nodes += 1;
-        self.nodes - 1
+    fn hub(&mut self) -> Vertex {
+        self.vertices += 1;
+        self.vertices - 1
     }
 
-    fn link(&mut self, hub: Option<Node>, to: Node) {
+    fn link(&mut self, hub: Option<Vertex>, to: Vertex) {
         if let Some(hub) = hub {
             self.add((hub, to), EdgeKind::Link, 0, Evidence::None);
         }
@@ -146,7 +157,7 @@ impl Edges {
 
     /// Completes the graph.
     pub fn into_graph(self) -> Graph {
-        let mut starts = vec![0; self.nodes as usize + 1];
+        let mut starts = vec![0; self.vertices as usize + 1];
         (self.all.iter()).for_each(|edge| starts[edge.from as usize] += 1);
         (1..starts.len()).for_each(|at| starts[at] += starts[at - 1]);
         let mut leaving = vec![0; self.all.len()];
@@ -165,60 +176,60 @@ impl Edges {
 /// A complete graph.
 pub(super) struct Graph {
     pub edges: Vec<Edge>,
-    /// The position of each node's first edge in `leaving`, and the end of that list.
+    /// The position of each vertex's first edge in `leaving`, and the end of that list.
     starts: Vec<usize>,
-    /// The indexes of the edges, in the order of the nodes that they leave.
+    /// The indexes of the edges, in the order of the vertices that they leave.
     leaving: Vec<u32>,
 }
 
-/// The component of a node that lies on no cycle.
+/// The component of a vertex that lies on no cycle.
 pub(super) const ACYCLIC: u32 = u32::MAX;
 
 impl Graph {
-    /// Returns the number of nodes.
-    pub fn nodes(&self) -> usize {
+    /// Returns the number of vertices.
+    pub fn vertices(&self) -> usize {
         self.starts.len() - 1
     }
 
-    /// Returns the edges that leave a node.
-    pub fn from(&self, node: Node) -> impl Iterator<Item = &Edge> {
-        let leaving = &self.leaving[self.starts[node as usize]..self.starts[node as usize + 1]];
+    /// Returns the edges that leave a vertex.
+    pub fn from(&self, vertex: Vertex) -> impl Iterator<Item = &Edge> {
+        let leaving = &self.leaving[self.starts[vertex as usize]..self.starts[vertex as usize + 1]];
         leaving.iter().map(|at| &self.edges[*at as usize])
     }
 
-    /// Returns the strongly connected component of each node (Tarjan), with the edges that are `allowed`.
+    /// Returns the strongly connected component of each vertex (Tarjan), with the edges that are `allowed`.
     pub fn components(&self, allowed: impl Fn(&Edge) -> bool) -> Vec<u32> {
         const FINISHED: u32 = u32::MAX;
-        let mut components = vec![ACYCLIC; self.nodes()];
-        // For each node: the least number of a visit that it reaches; 0 before its own.
-        let (mut lowest, mut visits) = (vec![0; self.nodes()], 0);
+        let mut components = vec![ACYCLIC; self.vertices()];
+        // For each vertex: the least number of a visit that it reaches; 0 before its own.
+        let (mut lowest, mut visits) = (vec![0; self.vertices()], 0);
         let (mut open, mut path) = (Vec::new(), Vec::new());
-        for root in 0..self.nodes() {
+        for root in 0..self.vertices() {
             let mut entered = (lowest[root] == 0).then_some(root);
             loop {
-                if let Some(node) = entered.take() {
+                if let Some(vertex) = entered.take() {
                     visits += 1;
-                    lowest[node] = visits;
-                    path.push((node, visits, self.starts[node], open.len()));
-                    open.push(node);
+                    lowest[vertex] = visits;
+                    path.push((vertex, visits, self.starts[vertex], open.len()));
+                    open.push(vertex);
                 }
-                let Some((node, visit, next, depth)) = path.last_mut() else {
+                let Some((vertex, visit, next, depth)) = path.last_mut() else {
                     break;
                 };
-                if *next < self.starts[*node + 1] {
+                if *next < self.starts[*vertex + 1] {
                     let edge = &self.edges[self.leaving[*next] as usize];
                     match lowest[edge.to as usize] {
                         _ if !allowed(edge) => *next += 1,
                         // The edge is looked at again after the visit.
                         0 => entered = Some(edge.to as usize),
                         reached => {
-                            lowest[*node] = lowest[*node].min(reached);
+                            lowest[*vertex] = lowest[*vertex].min(reached);
                             *next += 1;
                         }
                     }
                     continue;
                 }
-                if lowest[*node] == *visit {
+                if lowest[*vertex] == *visit {
                     let is_cycle = open.len() > *depth + 1;
                     for member in open.drain(*depth..) {
                         lowest[member] = FINISHED;

@@ -1,8 +1,8 @@
 //! The dependencies on a key to which every element is appended once. Its longest read shows the order of the appends.
 
 use super::{
-    accesses::{Access, AccessKind, KeyAccesses},
-    graph::{EdgeKind, Edges, Evidence, Node},
+    accesses::{KeyAccesses, KeyStep, StepKind},
+    graph::{EdgeKind, Edges, Evidence, Vertex},
 };
 use crate::models::{finding::Refutation, values::ValueNumber};
 
@@ -10,7 +10,7 @@ use crate::models::{finding::Refutation, values::ValueNumber};
 #[derive(Clone, Copy)]
 struct Append {
     element: ValueNumber,
-    transaction: Node,
+    transaction: Vertex,
     /// The element that its transaction appended to the key before.
     previous: Option<ValueNumber>,
     /// Its transaction appends nothing to the key afterwards.
@@ -20,7 +20,7 @@ struct Append {
 /// The reads of a transaction, without the elements that the key began with.
 #[derive(Clone, Copy)]
 struct ListRead<'a> {
-    reader: Node,
+    reader: Vertex,
     /// The elements of its last read.
     elements: &'a [ValueNumber],
     /// The number of those at the end that it had appended itself.
@@ -38,7 +38,7 @@ impl<'a> ListKey<'a> {
     /// Returns `None` if an element is appended twice.
     pub fn of(key: &'a KeyAccesses<'a>) -> Option<ListKey<'a>> {
         let mut appends: Vec<Append> = Vec::new();
-        for access in key.all.iter().filter(|one| one.kind == AccessKind::Append) {
+        for access in key.all.iter().filter(|one| one.kind == StepKind::Append) {
             let last = appends.last_mut();
             let previous = last.filter(|last| last.transaction == access.transaction);
             let previous = previous.map(|previous| {
@@ -104,7 +104,7 @@ impl<'a> ListKey<'a> {
         let mut read: Vec<ValueNumber> = longest.elements.to_vec();
         read.sort_unstable();
         let unread = (self.appends.iter()).filter(|one| read.binary_search(&one.element).is_err());
-        let mut unread: Vec<Node> = unread.map(|append| append.transaction).collect();
+        let mut unread: Vec<Vertex> = unread.map(|append| append.transaction).collect();
         unread.sort_unstable();
         unread.dedup();
         edges.overwrite(&latest, &unread, key);
@@ -132,8 +132,8 @@ impl<'a> ListKey<'a> {
         for accesses in self.key.by_transaction() {
             let (reader, mut last, mut foreign) = (accesses[0].transaction, None, None);
             own.clear();
-            for Access { kind, content, .. } in accesses {
-                if *kind == AccessKind::Append {
+            for KeyStep { kind, content, .. } in accesses {
+                if *kind == StepKind::Append {
                     own.push(content[0]);
                     continue;
                 }
@@ -211,7 +211,7 @@ impl<'a> ListKey<'a> {
         elements.iter().map(append).collect()
     }
 
-    fn incompatible(&self, one: Node, other: Node) -> Refutation {
+    fn incompatible(&self, one: Vertex, other: Vertex) -> Refutation {
         self.key.partition.refutation("incompatible order", |cite| {
             let (one, other) = (
                 cite.of(one.min(other) as usize),

@@ -1,5 +1,12 @@
 //! Transactions over several keys, as in Jepsen's tests of lists and registers: `[[:r x [1 2]] [:append y 3] [:w z 4]]`.
 //! An absent key is the empty list.
+//!
+//! This file reads them; `dependencies.rs` is the method that judges them before the search does:
+//!
+//! ```text
+//!   accesses ──► lists, registers ──► graph ──► cycles     an anomaly
+//!   by key       the edges of a key         └─► schedule   an order
+//! ```
 
 mod accesses;
 mod cycles;

@@ -7,9 +7,9 @@ use rustc_hash::FxHashMap;
 
 use super::{
     TransactionPartition,
-    accesses::{AccessKind, KeyAccesses},
-    graph::{EdgeKind, Edges, Evidence, Node},
-    schedule::Claim,
+    accesses::{KeyAccesses, StepKind},
+    graph::{EdgeKind, Edges, Evidence, Vertex},
+    schedule::RegisterUse,
 };
 use crate::models::{finding::Refutation, values::ValueNumber};
 
@@ -26,19 +26,19 @@ pub(super) enum TimeInference {
 }
 
 /// The value that a transaction left in a key.
-struct Version {
-    writer: Node,
+struct RegisterVersion {
+    writer: Vertex,
     /// The transactions that read it, in order.
-    readers: Vec<Node>,
+    readers: Vec<Vertex>,
 }
 
 /// A key with single values.
 pub(super) struct RegisterKey {
     number: u32,
     /// The readers of the initial value, in order.
-    initial: Vec<Node>,
+    initial: Vec<Vertex>,
     /// The versions in the order of their writers.
-    versions: Vec<Version>,
+    versions: Vec<RegisterVersion>,
 }
 
 impl RegisterKey {
@@ -49,11 +49,9 @@ impl RegisterKey {
         let mut sources: FxHashMap<&[ValueNumber], (usize, bool)> = FxHashMap::default();
         for accesses in key.by_transaction() {
             let transaction = accesses[0].transaction;
-            let last = accesses
-                .iter()
-                .rposition(|one| one.kind == AccessKind::Write);
+            let last = accesses.iter().rposition(|one| one.kind == StepKind::Write);
             for (at, access) in accesses.iter().enumerate() {
-                if access.kind == AccessKind::Write {
+                if access.kind == StepKind::Write {
                     let source = (versions.len(), Some(at) == last);
                     let is_repeated = sources.insert(access.content, source).is_some();
                     if is_repeated || Some(access.content) == key.initial {
@@ -65,7 +63,7 @@ impl RegisterKey {
                     return Err(key.internal(transaction));
                 }
             }
-            versions.extend(last.map(|_| Version {
+            versions.extend(last.map(|_| RegisterVersion {
                 writer: transaction,
                 readers: Vec::new(),
             }));
@@ -96,9 +94,9 @@ impl RegisterKey {
         edges: &mut Edges,
         is_seen: &mut [bool],
     ) {
-        let writers: Vec<Node> = self.versions.iter().map(|one| one.writer).collect();
+        let writers: Vec<Vertex> = self.versions.iter().map(|one| one.writer).collect();
         edges.overwrite(&self.initial, &writers, self.number);
-        for Version { writer, readers } in &self.versions {
+        for RegisterVersion { writer, readers } in &self.versions {
             is_seen[*writer as usize] |= !readers.is_empty();
             for reader in readers {
                 edges.add(
@@ -108,8 +106,8 @@ impl RegisterKey {
                     Evidence::None,
                 );
             }
-            let is_writer = |reader: &Node| writers.binary_search(reader).is_ok();
-            let next: Vec<Node> = readers.iter().copied().filter(is_writer).collect();
+            let is_writer = |reader: &Vertex| writers.binary_search(reader).is_ok();
+            let next: Vec<Vertex> = readers.iter().copied().filter(is_writer).collect();
             edges.overwrite(readers, &next, self.number);
         }
         self.infer_from_times(partition, inference, edges);
@@ -126,7 +124,7 @@ impl RegisterKey {
             .versions
             .iter()
             .map(|one| (one.first_to_end(partition), one));
-        let mut by_end: Vec<(Node, &Version)> = ends.collect();
+        let mut by_end: Vec<(Vertex, &RegisterVersion)> = ends.collect();
         by_end.sort_unstable_by_key(|(ended, _)| partition.completed(*ended as usize));
         // Of the versions up to each, the two that begin last.
         let latest = by_end
@@ -137,8 +135,8 @@ impl RegisterKey {
                 *two = [two[0].max(own), two[1].max(two[0].min(own))];
                 Some(*two)
             });
-        let latest: Vec<[Option<(Node, usize)>; 2]> = latest.collect();
-        let ended_before = |begun: Node| {
+        let latest: Vec<[Option<(Vertex, usize)>; 2]> = latest.collect();
+        let ended_before = |begun: Vertex| {
             by_end.partition_point(|(ended, _)| partition.precedes(*ended as usize, begun as usize))
         };
         for (own, (_, later)) in by_end.iter().enumerate() {
@@ -176,14 +174,14 @@ impl RegisterKey {
         partition: &TransactionPartition<'_>,
         lock: usize,
         has_effect: &[bool],
-        claims: &mut [Vec<Claim>],
+        claims: &mut [Vec<RegisterUse>],
     ) -> u32 {
         let readers = self.versions.iter().flat_map(|version| &version.readers);
         for reader in readers.chain(&self.initial) {
-            claims[*reader as usize].push(Claim::Read(lock));
+            claims[*reader as usize].push(RegisterUse::Read(lock));
         }
         let versions = || (self.versions.iter()).filter(|one| has_effect[one.writer as usize]);
-        let span = |one: &Version| {
+        let span = |one: &RegisterVersion| {
             let begun = one.last_to_begin(TimeInference::Readers) as usize;
             let ended = one.first_to_end(partition) as usize;
             (partition.invoked(begun), partition.completed(ended))
@@ -196,8 +194,8 @@ impl RegisterKey {
             let before = ends.partition_point(|other| *other < begin);
             let after = begins.len() - begins.partition_point(|other| *other < end);
             let ordered = before + after - 2 * usize::from(end < begin);
-            let has_read = own.last() == Some(&Claim::Read(lock));
-            own.push(Claim::Write {
+            let has_read = own.last() == Some(&RegisterUse::Read(lock));
+            own.push(RegisterUse::Write {
                 lock,
                 readers: version.readers.len() as u32,
                 has_read,
@@ -209,14 +207,14 @@ impl RegisterKey {
     }
 }
 
-impl Version {
-    fn first_to_end(&self, partition: &TransactionPartition<'_>) -> Node {
+impl RegisterVersion {
+    fn first_to_end(&self, partition: &TransactionPartition<'_>) -> Vertex {
         let all = self.readers.iter().copied().chain([self.writer]);
         let first = all.min_by_key(|one| partition.completed(*one as usize));
         first.unwrap_or(self.writer)
     }
 
-    fn last_to_begin(&self, inference: TimeInference) -> Node {
+    fn last_to_begin(&self, inference: TimeInference) -> Vertex {
         let reader = self
             .readers
             .last()

@@ -57,7 +57,7 @@ const PROGRESS_EVERY: Duration = Duration::from_millis(200);
 
 /// The requests of the clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Workload {
+pub(super) enum LoadKind {
     /// Operations on single keys
     #[default]
     Registers,
@@ -88,7 +88,7 @@ pub(super) async fn run(
     args: WorkloadArgs,
     output: &Output,
 ) -> CommandResult {
-    let has_lists = args.workload == Workload::ListAppend;
+    let has_lists = args.workload == LoadKind::ListAppend;
     if has_lists
         && (args.fill
             || args.deletes + args.compares > 0.0
@@ -132,9 +132,9 @@ pub(super) async fn run_recorded(
     let mut rng = machine_rng();
     let new = format!("load-{:016x}/", rng.next_u64());
     let prefix = match (&args.prefix, args.workload) {
-        (Some(prefix), Workload::Registers) => prefix.clone(),
+        (Some(prefix), LoadKind::Registers) => prefix.clone(),
         // Lists must begin empty, or their elements would not be unique.
-        (Some(prefix), Workload::ListAppend) => format!("{prefix}{new}"),
+        (Some(prefix), LoadKind::ListAppend) => format!("{prefix}{new}"),
         (None, _) => new,
     };
     let load = Arc::new(Load {
@@ -168,7 +168,7 @@ pub(super) async fn run_recorded(
         };
         let load = load.clone();
         match (client, load.args.workload) {
-            (StoreClient::Etcd(client), Workload::ListAppend) => {
+            (StoreClient::Etcd(client), LoadKind::ListAppend) => {
                 let client = *client;
                 spawn(
                     ListClient {
