@@ -10,7 +10,7 @@ const WIDTH: usize = 8;
 /// The number of writes after which a key of the transactions is replaced by a new one, as in Elle's generator.
 const WRITES_PER_KEY: usize = 32;
 
-/// The average number of reads in a history of a set. Each returns all elements.
+/// The number of reads in a history of a set. Each returns all elements.
 const SET_READS: usize = 20;
 
 /// The number of operations by which a mistaken read lags, for each client.
@@ -106,7 +106,7 @@ pub fn write_workload(shape: WorkloadShape, seed: u64, out: &mut impl io::Write)
             None => {
                 begun += 1;
                 system.errs |= shape.has_mistake && begun == shape.operations / 2;
-                let call = system.request(begun == shape.operations);
+                let call = system.request(shape.operations - begun);
                 event(
                     "invoke",
                     system.function(&call),
@@ -170,10 +170,11 @@ impl WorkloadSystem {
         }
     }
 
-    fn request(&mut self, is_last: bool) -> WorkloadCall {
+    /// Draws a request, after which so many are left.
+    fn request(&mut self, left: usize) -> WorkloadCall {
         let is_read = self.rng.bool();
         match self.shape.workload {
-            WorkloadKind::Set if is_last || self.rng.usize(..self.shape.operations) < SET_READS => {
+            WorkloadKind::Set if left.is_multiple_of(self.shape.operations.div_ceil(SET_READS)) => {
                 WorkloadCall::Read
             }
             WorkloadKind::Counter | WorkloadKind::Bank if is_read => WorkloadCall::Read,
@@ -296,7 +297,7 @@ impl WorkloadSystem {
             (WorkloadCall::Dequeue, _) => self.delivered.map(|element| element.to_string()),
             (WorkloadCall::Transaction(steps), _) => match steps[..] {
                 [(key, None)] if self.keys[key].len() > WRITES_PER_KEY * 3 / 4 => {
-                    let newer = self.keys[key].split_off(1);
+                    let newer = self.keys[key].split_off(0);
                     let answer = self.argument(call, true);
                     self.keys[key].extend(newer);
                     Some(answer)

@@ -149,7 +149,9 @@ impl<'a> Scanner<'a> {
         if rest.starts_with('{') {
             self.at += 1;
             let mut set = self.list(b'}')?;
-            if let Datum::List(elements) = &mut set {
+            if let Datum::List(elements) = &mut set
+                && !elements.is_sorted_by_key(Datum::rank)
+            {
                 elements.sort_by_cached_key(Datum::rank);
             }
             return Ok(set);

@@ -5,8 +5,6 @@
 
 use std::borrow::Cow;
 
-use rustc_hash::FxHashMap;
-
 use super::{SetPartition, lost};
 use crate::models::{
     finding::Refutation,
@@ -23,21 +21,19 @@ type EarliestMoment = Option<usize>;
 pub(super) struct GrowingSet<'a> {
     partition: &'a SetPartition<'a>,
     values: &'a ValueTable,
-    /// The adds of each element that no read has shown yet, in the order of their invocations.
-    adds: FxHashMap<ValueNumber, Vec<usize>>,
+    /// The elements with their adds, in order.
+    adds: &'a [(ValueNumber, usize)],
     /// The operations with their moments. Operations are numbered by invocation, so moments compare as times do.
     placed: Vec<(EarliestMoment, usize)>,
 }
 
 impl<'a> GrowingSet<'a> {
-    /// Prepares the derivation with all adds, in the order of their invocations.
+    /// Prepares the derivation with the sorted list of the elements and their adds.
     pub fn new(
         partition: &'a SetPartition<'a>,
         values: &'a ValueTable,
-        all: impl Iterator<Item = (usize, ValueNumber)>,
+        adds: &'a [(ValueNumber, usize)],
     ) -> GrowingSet<'a> {
-        let mut adds: FxHashMap<ValueNumber, Vec<usize>> = FxHashMap::default();
-        all.for_each(|(add, element)| adds.entry(element).or_default().push(add));
         GrowingSet {
             partition,
             values,
@@ -59,8 +55,8 @@ impl<'a> GrowingSet<'a> {
             _ => (None, initial.unwrap_or_default()),
         };
         for element in known {
-            let adds = self.adds.remove(element).into_iter().flatten();
-            self.placed.extend(adds.map(|add| (Some(add), add)));
+            let adds = self.adds_of(*element).iter();
+            self.placed.extend(adds.map(|(_, add)| (Some(*add), *add)));
         }
         let mut now: EarliestMoment = None;
         for equal in reads.chunk_by(|(_, one), (_, other)| one == other) {
@@ -71,9 +67,13 @@ impl<'a> GrowingSet<'a> {
             }
             let mut complete = now;
             for element in &added {
-                let earliest = self.place_adds(*element, now, last_read)?;
-                let earliest = earliest.ok_or_else(|| self.unexpected(first, *element))?;
-                complete = complete.max(Some(earliest));
+                let adds = self.adds_of(*element);
+                let (_, earliest) = adds
+                    .first()
+                    .ok_or_else(|| self.unexpected(first, *element))?;
+                complete = complete.max(Some(*earliest));
+                adds.iter()
+                    .try_for_each(|add| self.place_add(*add, now, last_read))?;
             }
             for (read, _) in equal {
                 if let Some(cause) = self.too_late(complete, *read) {
@@ -83,10 +83,10 @@ impl<'a> GrowingSet<'a> {
             }
             (last_read, known) = (Some(first), elements);
         }
-        let mut unread: Vec<ValueNumber> = self.adds.keys().copied().collect();
-        unread.sort_unstable();
-        for element in unread {
-            self.place_adds(element, now, last_read)?;
+        for &(element, add) in self.adds {
+            if self.partition.answer(add).is_some() && known.binary_search(&element).is_err() {
+                self.place_add((element, add), now, last_read)?;
+            }
         }
         let is_idle = |at: &usize| {
             self.partition.answer(*at) == Some(&None)
@@ -113,36 +113,41 @@ impl<'a> GrowingSet<'a> {
         now.filter(|cause| self.partition.precedes(operation, *cause))
     }
 
-    /// Places the adds of an element that `last_read` lacks, and returns the first one.
-    fn place_adds(
+    fn adds_of(&self, element: ValueNumber) -> &'a [(ValueNumber, usize)] {
+        let rest = &self.adds[self.adds.partition_point(|(other, _)| *other < element)..];
+        &rest[..rest
+            .iter()
+            .take_while(|(other, _)| *other == element)
+            .count()]
+    }
+
+    /// Places the add of an element that `last_read` lacks.
+    fn place_add(
         &mut self,
-        element: ValueNumber,
+        (element, add): (ValueNumber, usize),
         now: EarliestMoment,
         last_read: Option<usize>,
-    ) -> Result<Option<usize>, Refutation> {
-        let adds = self.adds.remove(&element).unwrap_or_default();
-        for add in &adds {
-            match (self.too_late(now, *add), last_read) {
-                (None, _) => drop(self.place(now, *add)),
-                (Some(later), Some(read)) if super::element(self.partition, later).is_some() => {
-                    return Err(self.partition.refutation("lost element", |cite| {
-                        let (add, later, read) = (cite.of(*add), cite.of(later), cite.of(read));
+    ) -> Result<(), Refutation> {
+        match (self.too_late(now, add), last_read) {
+            (None, _) => drop(self.place(now, add)),
+            (Some(later), Some(read)) if super::element(self.partition, later).is_some() => {
+                return Err(self.partition.refutation("lost element", |cite| {
+                        let (add, later, read) = (cite.of(add), cite.of(later), cite.of(read));
                         format!("{add} ended before {later} began, yet {read} has the element of {later} without that of {add}.")
                     }));
-                }
-                (Some(last), _) => {
-                    // No placed read has the element.
-                    let placed = self.placed.iter().map(|(_, at)| *at);
-                    let reads = placed.filter(|at| super::element(self.partition, *at).is_none());
-                    let read = reads
-                        .filter(|at| self.partition.precedes(*add, *at))
-                        .min()
-                        .unwrap_or(last);
-                    return Err(lost(self.partition, *add, read, self.values.name(element)));
-                }
+            }
+            (Some(last), _) => {
+                // No placed read has the element.
+                let placed = self.placed.iter().map(|(_, at)| *at);
+                let reads = placed.filter(|at| super::element(self.partition, *at).is_none());
+                let read = reads
+                    .filter(|at| self.partition.precedes(add, *at))
+                    .min()
+                    .unwrap_or(last);
+                return Err(lost(self.partition, add, read, self.values.name(element)));
             }
         }
-        Ok(adds.first().copied())
+        Ok(())
     }
 
     /// Explains a read that ended before `cause` began: an add of one of its elements, or a read without those that were `added`.

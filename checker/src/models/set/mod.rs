@@ -214,7 +214,9 @@ fn examine(
         })?;
     }
     let adds = changes().filter(|(_, element)| !removed.contains_key(element));
-    let order = GrowingSet::new(partition, values, adds).order(staying.as_deref(), reads)?;
+    let mut adds: Vec<(ValueNumber, usize)> = adds.map(|(add, element)| (element, add)).collect();
+    adds.sort_unstable();
+    let order = GrowingSet::new(partition, values, &adds).order(staying.as_deref(), reads)?;
     Ok(match removed.is_empty() {
         true => MethodEnd::Order(order),
         false => MethodEnd::NoAnomaly("no element is lost, revived or unexpected"),
