@@ -3,6 +3,7 @@
 mod anomalies;
 mod brute_force;
 mod etcd;
+mod etcd_random;
 mod forms;
 mod meanings;
 mod pages;

@@ -271,9 +271,14 @@ fn edn(value: &Value) -> String {
     }
 }
 
+/// Returns the number of histories for each test.
+pub fn histories() -> u64 {
+    std::env::var("CHECKER_HISTORIES").map_or(1_000, |count| count.parse().unwrap())
+}
+
 /// `decided` is the share of the histories, in percent, that the method of the workload must decide without the search.
 fn agrees_with_brute_force(model: &str, form: Form, decided: u64) {
-    let count = std::env::var("CHECKER_HISTORIES").map_or(1_000, |count| count.parse().unwrap());
+    let count = histories();
     let (mut seen, mut by_method) = ([0; 3], 0);
     for seed in 0..count {
         let rng = &mut Rng::with_seed(seed);
