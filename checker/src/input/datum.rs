@@ -29,8 +29,8 @@ impl<'a> Datum<'a> {
     /// Returns a non-negative integer.
     pub fn number(&self) -> Option<u64> {
         match self {
-            // Clojure marks large integers with an N.
-            Datum::Number(digits) => digits.strip_suffix('N').unwrap_or(digits).parse().ok(),
+            // Clojure may write `1N`, and a spreadsheet `1.0`.
+            Datum::Number(digits) => (digits.parse().ok()).or_else(|| self.canonical().parse().ok()),
             _ => None,
         }
     }

@@ -33,3 +33,10 @@ fn a_damaged_row_is_refused() {
     );
     assert_refused("column `type`", &format!("{header}0,start,write,1\n"), "");
 }
+
+#[test]
+fn whole_numbers_may_have_a_point_or_an_exponent() {
+    let rows = "process,type,f,value,time\n1.0,invoke,write,4,1E+03\n1,ok,write,4,2000.0\n";
+    assert_code(0, rows, "");
+    assert_refused("whole number", &rows.replace("1.0", "1.5"), "");
+}
