@@ -30,7 +30,9 @@ impl<'a> Datum<'a> {
     pub fn number(&self) -> Option<u64> {
         match self {
             // Clojure may write `1N`, and a spreadsheet `1.0`.
-            Datum::Number(digits) => (digits.parse().ok()).or_else(|| self.canonical().parse().ok()),
+            Datum::Number(digits) => {
+                (digits.parse().ok()).or_else(|| self.canonical().parse().ok())
+            }
             _ => None,
         }
     }

@@ -9,6 +9,7 @@
 //! 2. Data cannot become markup: it is embedded as JSON without `<`, and the script inserts text only.
 
 mod picture;
+mod points;
 
 use serde::Serialize;
 

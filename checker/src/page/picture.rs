@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::render;
+use super::{
+    points::{PagePoints, TimedPoint},
+    render,
+};
 use crate::history::{FaultMark, LinearizationPoint};
 
 /// The most operations on the page: about 2 MB.
@@ -69,9 +72,6 @@ pub(crate) struct Explanation<'a> {
     pub cycle: Vec<(&'a str, &'a str)>,
 }
 
-/// The time of a linearization point in microseconds, and the state after it.
-type TimedPoint = (u64, String);
-
 impl Picture<'_> {
     /// Renders the page of a history with these operations.
     pub fn html(
@@ -110,38 +110,13 @@ impl Picture<'_> {
         centres.extend(failed_us.is_none().then_some(end));
         let shown = select(operations, &centres, is_cited, &show);
         let omitted = operations.len() - shown.len();
-        let ids: BTreeSet<usize> = shown
-            .iter()
-            .map(|operation| operation.id as usize)
-            .collect();
-        let mut orders = points(&|at| ids.contains(&at));
-        orders.retain(|order| !order.is_empty());
-        // The timeline has the states of one key: that of the contradiction, or the only one.
-        let key = cited.last().map(|(_, at)| show(*at).key);
-        let is_focus = |order: &Vec<LinearizationPoint>| match &key {
-            Some(key) => show(order[0].operation).key == *key,
-            None => orders.len() == 1,
-        };
-        let focus = orders.iter().find(|order| is_focus(order));
-        let spans = shown.iter().map(|one| {
-            (
-                one.id,
-                (
-                    one.from_us,
-                    one.to_us.filter(|_| one.has_answer).unwrap_or(end),
-                ),
-            )
-        });
-        let spans: BTreeMap<u64, (u64, u64)> = spans.collect();
-        let states: Vec<TimedPoint> = focus
-            .into_iter()
-            .flat_map(|order| timed(order, &spans))
-            .map(|(_, point)| point)
-            .collect();
-        let points: BTreeMap<u64, TimedPoint> = orders
-            .iter()
-            .flat_map(|order| timed(order, &spans))
-            .collect();
+        let by_id: BTreeMap<u64, &ShownOperation> = shown.iter().map(|one| (one.id, one)).collect();
+        let orders = points(&|at| by_id.contains_key(&(at as u64)));
+        let focus = cited.last().map(|(_, at)| show(*at).key);
+        let PagePoints {
+            by_operation: points,
+            states,
+        } = PagePoints::of(orders, &by_id, focus.as_deref(), end);
         let data = json!({
             "seed": null,
             "result": {
@@ -238,27 +213,6 @@ fn select(
     }
     shown.sort_unstable_by_key(|operation| (operation.from_us, operation.id));
     shown
-}
-
-/// Gives each point of an order a time within the span of its operation: the middle of what the other points leave to it.
-fn timed(
-    order: &[LinearizationPoint],
-    spans: &BTreeMap<u64, (u64, u64)>,
-) -> Vec<(u64, TimedPoint)> {
-    let span = |point: &LinearizationPoint| spans[&(point.operation as u64)];
-    let latest = order.iter().rev().scan(u64::MAX, |latest, point| {
-        *latest = span(point).1.min(*latest);
-        Some(*latest)
-    });
-    let (latest, mut earliest) = (latest.collect::<Vec<u64>>(), 0);
-    let points = order
-        .iter()
-        .zip(latest.into_iter().rev())
-        .map(|(point, latest)| {
-            earliest = span(point).0.max(earliest).midpoint(latest);
-            (point.operation as u64, (earliest, point.state.clone()))
-        });
-    points.collect()
 }
 
 fn key_event(number: usize, operation: &ShownOperation) -> Value {
