@@ -60,12 +60,7 @@ pub(super) fn check(
             "release" | "unlock" => MutexCall::Release,
             other => return Err(foreign(other, "acquire, release")),
         };
-        match action.answer {
-            Some(Datum::Flag(false)) => {
-                Err("the answer is false; write `fail` for a request without effect".to_owned())
-            }
-            _ => Ok([(call, Some(()))]),
-        }
+        Ok([(call, Some(()))])
     })?;
     Ok(history.judge(
         &MutexModel { begins_free },

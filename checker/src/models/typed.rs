@@ -94,8 +94,9 @@ impl<C, A> TypedHistory<C, A> {
         let mut partitions: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (at, action) in actions.iter().enumerate() {
             let row = action.row;
-            let parsed =
-                parse(at, &action).map_err(|problem| format!("line {}: {problem}", row.line))?;
+            let parsed = refuse_denial(&action)
+                .and_then(|()| parse(at, &action))
+                .map_err(|problem| format!("line {}: {problem}", row.line))?;
             let key = action.key.unwrap_or_default();
             let partition = match partitions.get_mut(key) {
                 Some(partition) => partition,
@@ -142,6 +143,16 @@ impl<C, A> TypedHistory<C, A> {
                 }
             },
         )
+    }
+}
+
+/// Errors: a request that changes something is reported as done, but its answer says that it was not.
+fn refuse_denial(action: &ActionView<'_>) -> Result<(), String> {
+    let no = Datum::Flag(false);
+    let returns_values = matches!(action.function, "read" | "get" | "r" | "dequeue");
+    match action.answer.as_ref() == Some(&no) && action.argument != no && !returns_values {
+        true => Err("the answer is false; write `fail` for a request without effect".to_owned()),
+        false => Ok(()),
     }
 }
 

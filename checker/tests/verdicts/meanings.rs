@@ -180,3 +180,18 @@ fn a_value_that_nobody_wrote_violates_every_guarantee() {
     assert!(holding("write 1; read nil -> 2", "--initial unknown"));
     assert!(holding("write 1; read nil -> 2", "--initial 2"));
 }
+
+#[test]
+fn a_change_that_answers_false_is_refused() {
+    for change in [
+        "add 1",
+        "remove 1",
+        "enqueue 1",
+        "transfer {:from 0 :to 1 :amount 1}",
+        "append 1",
+        "acquire nil",
+    ] {
+        assert_refused("write `fail`", &script(&format!("{change} -> false")), "");
+    }
+    assert_code(0, &script("enqueue false; dequeue nil -> false"), "");
+}
