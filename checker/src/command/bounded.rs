@@ -79,7 +79,13 @@ pub fn run_bounded(
             verdict
         }
         (Some((limit, flag)), None) => {
-            let text = format!("undecided: the check ran out of {limit}; use a greater {flag}");
+            let page = if args.html.is_some() {
+                ", and wrote no page"
+            } else {
+                ""
+            };
+            let text =
+                format!("undecided: the check ran out of {limit}{page}; use a greater {flag}");
             Answer {
                 code: UNDECIDED,
                 json: json!({ "verdict": "undecided", "reason": text }),

@@ -129,14 +129,18 @@ impl Judged for JudgedSystem {
             Judgement::Violation(partition, found) => violation(partition, found, &contradiction),
             Judgement::Undecided(partition, limit, checked) => {
                 let (key, limit) = (of_key(partition), format!("{limit:?}").to_lowercase());
+                let advice = match facts.initial {
+                    Some(InitialState::Unknown) => {
+                        "use fewer clients for each key, or state the beginning with --initial"
+                    }
+                    _ => "use fewer clients for each key",
+                };
                 match checked {
                     Some(checked) => format!(
                         "no anomaly found: {key}{checked}. That is no proof, and the search for an order ran out of {limit}; \
-                     use a shorter history, or fewer clients"
+                         use a shorter history, or fewer clients"
                     ),
-                    None => format!(
-                        "undecided: {key}the search ran out of {limit}; use fewer clients for each key"
-                    ),
+                    None => format!("undecided: {key}the search ran out of {limit}; {advice}"),
                 }
             }
         };

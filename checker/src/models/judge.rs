@@ -76,7 +76,8 @@ pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
         for (partition, checked) in std::mem::take(&mut open) {
             let mut limits = CheckLimits { steps, ..whole };
             let count = partition.operations.len();
-            if checked.is_some() && count > SMALL_MAX {
+            let is_brief = checked.is_some() && count > SMALL_MAX;
+            if is_brief {
                 limits.steps = limits.steps.min(LARGE_STEPS * count as u64);
                 limits.memory_bytes = limits.memory_bytes.min(LARGE_BYTES * count);
             }
@@ -92,6 +93,12 @@ pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
                     return Judgement::Violation(name, smallest(model, &partition, effort));
                 }
                 SearchEnd::Stopped(limit) => {
+                    // More memory would not prolong a brief search.
+                    let limit = if is_brief && limit == Limit::Memory {
+                        Limit::Steps
+                    } else {
+                        limit
+                    };
                     undecided = undecided.or(Some(Judgement::Undecided(name, limit, checked)));
                     open.push((partition, checked));
                 }
@@ -115,7 +122,8 @@ fn smallest<M: Model>(model: &M, partition: &PartitionOf<'_, M>, mut effort: Eff
     let mut operations: Vec<usize> = facts.iter().map(|at| partition.origins[*at]).collect();
     operations.dedup();
     Refutation {
-        reason: "No order of these operations explains all answers.".to_owned(),
+        reason: "No order explains these answers, whichever of the other operations took effect."
+            .to_owned(),
         operations,
         ..Refutation::default()
     }

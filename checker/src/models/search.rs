@@ -7,8 +7,11 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{Model, TimedOperation, judge::PartitionOf};
 use crate::check::{Effort, Fingerprints, Limit, Timeline};
 
-/// The memory for one remembered position, without its state.
-const POSITION_BYTES: usize = 64;
+/// The memory for one remembered position, without its state, in a table that has just grown.
+const POSITION_BYTES: usize = 112;
+
+/// The memory that the allocator and the table add to one state.
+const STATE_BYTES: usize = 64;
 
 /// The result of a search.
 pub(super) enum SearchEnd {
@@ -122,7 +125,8 @@ impl<'a, M: Model> ModelSearch<'a, M> {
             }
             let number = self.states.get(&after).copied().unwrap_or_else(|| {
                 // The table has a copy, and a frame may have one.
-                state_bytes += 2 * (size_of::<M::State>() + self.model.heap_bytes(&after));
+                state_bytes +=
+                    STATE_BYTES + 4 * size_of::<M::State>() + 2 * self.model.heap_bytes(&after);
                 self.states.insert(after.clone(), self.states.len() as u32);
                 self.states.len() as u32 - 1
             });
