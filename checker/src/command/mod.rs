@@ -74,10 +74,6 @@ const UNDECIDED: u8 = 3;
 /// The note on a file that ends within an event.
 const TRUNCATED: &str = "The last event is incomplete and was left out.";
 
-/// The hint for a violation that rests on an assumption.
-const ASSUMED_ABSENT: &str = "This holds if no key existed before the recording. If keys may have existed, use --initial unknown: \
-                              then the history is linearizable.";
-
 /// The most time and placements for a hint, and for the linearization points of the page.
 const EXTRA_TIME: Duration = Duration::from_secs(2);
 const EXTRA_STEPS: u64 = 200_000;

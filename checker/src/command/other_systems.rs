@@ -5,13 +5,13 @@ use std::cell::RefCell;
 use serde_json::json;
 
 use super::{
-    ASSUMED_ABSENT, Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED,
+    Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED,
     page::{heading, times},
 };
 use crate::{
     check::CheckLimits,
     history::{InitialState, LinearizationPoint},
-    input::{ActionTable, ActionView, FileFacts},
+    input::{ActionTable, ActionView, Datum, FileFacts, returns_value},
     models::{Inquiry, Judgement, Premises, Refutation, SystemKind},
     page::{Explanation, Picture, ShownOperation},
 };
@@ -21,6 +21,10 @@ const SHOWN_MAX: usize = 8;
 
 /// The number of times that a history is shortened to find its part before the first violation.
 const CUTS_MAX: usize = 8;
+
+/// The hint for a violation that rests on an assumption.
+const ASSUMED_EMPTY: &str = "This holds if the system was empty before the recording. If it may not have been, use --initial unknown: \
+                             then the history is linearizable.";
 
 /// The greatest history that is judged a second time for a hint.
 const HINTED_MAX: usize = 10_000;
@@ -174,7 +178,7 @@ impl Judged for JudgedSystem {
         let rows = actions.rows().iter();
         let times = times(rows.map(|row| {
             (
-                (row.invoked, row.completed),
+                (row.invoked, row.completed.or(row.failed)),
                 (row.invoked_us, row.completed_us),
             )
         }));
@@ -192,6 +196,12 @@ impl Judged for JudgedSystem {
         let explanation = match &self.judgement {
             Judgement::Violation(partition, found) => Explanation {
                 sentence: format!("{}{}{}", of_key(partition), of_anomaly(found), found.reason),
+                failed: found
+                    .operations
+                    .iter()
+                    .filter(|at| **at >= actions.effective())
+                    .map(|at| *at as u64)
+                    .collect(),
                 cycle: found
                     .cycle
                     .iter()
@@ -206,13 +216,17 @@ impl Judged for JudgedSystem {
 
     fn hints(&self) -> Vec<String> {
         let history = &self.history;
-        let is_due = self.refutation().is_some()
+        // An unknown beginning would excuse the read of a write that failed.
+        let is_effective = |at: &usize| *at < history.actions.effective();
+        let is_due = self
+            .refutation()
+            .is_some_and(|found| found.operations.iter().all(is_effective))
             && history.facts.initial.is_none()
             && history.actions.effective() <= HINTED_MAX;
         let other =
             is_due.then(|| history.check(Some(&InitialState::Unknown), self.resources.for_extra()));
         match other {
-            Some(Ok(Judgement::Linearizable)) => vec![ASSUMED_ABSENT.to_owned()],
+            Some(Ok(Judgement::Linearizable)) => vec![ASSUMED_EMPTY.to_owned()],
             _ => Vec::new(),
         }
     }
@@ -274,20 +288,34 @@ fn call(action: &ActionView<'_>) -> String {
         .answer
         .as_ref()
         .filter(|answer| action.function == "txn" && answer.list().is_some());
-    format!(
-        "{}{key} {}",
-        action.function,
-        steps.unwrap_or(&action.argument).brief()
-    )
+    match steps.unwrap_or(&action.argument) {
+        Datum::Nil => format!("{}{key}", action.function),
+        argument => format!("{}{key} {}", action.function, argument.brief()),
+    }
 }
 
 fn answer(action: &ActionView<'_>) -> String {
     match &action.answer {
-        Some(_) if action.function == "txn" => "done".to_owned(),
+        Some(answer)
+            if action.function == "txn"
+                || (*answer == action.argument && !returns_value(action.function)) =>
+        {
+            "done".to_owned()
+        }
         Some(answer) => answer.brief(),
-        None if action.row.has_failed => "failed".to_owned(),
+        None if action.row.failed.is_some() => "failed".to_owned(),
         None => "outcome unknown".to_owned(),
     }
+}
+
+/// Returns whether an operation is a transaction without a write.
+fn only_reads(action: &ActionView<'_>) -> bool {
+    let is_read = |step: &Datum<'_>| matches!(step.list(), Some([name, ..]) if matches!(&name.canonical()[..], "r" | "read"));
+    action.function == "txn"
+        && action
+            .argument
+            .list()
+            .is_some_and(|steps| steps.iter().all(is_read))
 }
 
 fn shown(
@@ -301,8 +329,8 @@ fn shown(
         key: action.key.unwrap_or_default().to_owned(),
         call: call(action),
         answer: answer(action),
-        is_read: matches!(action.function, "read" | "get"),
-        has_answer: action.answer.is_some() || action.row.has_failed,
+        is_read: matches!(action.function, "read" | "get") || only_reads(action),
+        has_answer: action.answer.is_some(),
         from_us,
         to_us,
     }

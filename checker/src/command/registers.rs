@@ -3,8 +3,7 @@
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
-    ASSUMED_ABSENT, Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED,
-    json,
+    Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED, json,
     page::{heading, times},
 };
 use crate::{
@@ -13,6 +12,10 @@ use crate::{
     history::{Call, Completion, History, InitialState, LinearizationPoint, Operation},
     page::{Explanation, Picture, ShownOperation},
 };
+
+/// The hint for a violation that rests on an assumption.
+const ASSUMED_ABSENT: &str = "This holds if no key existed before the recording. If keys may have existed, use --initial unknown: \
+                              then the history is linearizable.";
 
 /// A history of registers with its verdict.
 pub(super) struct JudgedRegisters {

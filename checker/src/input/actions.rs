@@ -7,7 +7,7 @@ use super::{
     fields::{EventPhase, Fields},
     layout::Layout,
     packed::{Unpacker, pack, pack_name},
-    table::{ActionRow, ActionTable},
+    table::{ActionRow, ActionTable, returns_value},
 };
 use crate::history::{EventClock, EventHead, FaultMark, TextBuffer};
 
@@ -154,7 +154,7 @@ impl OperationSink for ActionReader {
                     completed_us: None,
                     revision: None,
                     line: line(),
-                    has_failed: false,
+                    failed: None,
                     request: self.packed.len(),
                     answer: None,
                 });
@@ -171,8 +171,9 @@ impl OperationSink for ActionReader {
                 self.packed += answer.map_err(Mismatch::Other)?;
             }
             Some(EventPhase::Fail) => {
-                let row = &mut self.rows[self.clock.fail(head)?.operation];
-                (row.has_failed, row.completed_us) = (true, head.time_us);
+                let place = self.clock.fail(head)?;
+                let row = &mut self.rows[place.operation];
+                (row.failed, row.completed_us) = (Some(place.index), head.time_us);
             }
             _ => {
                 if let Some(place) = self.clock.give_up(head)? {
@@ -203,7 +204,7 @@ impl ActionEvent {
                 "the answer has the key `{other}`, but its invocation on line {line} does not"
             ));
         }
-        if !self.has_value && matches!(function, "get" | "read" | "r" | "dequeue" | "drain") {
+        if !self.has_value && returns_value(function) {
             return Err("field `value`: is missing".to_owned());
         }
         Ok(answer.0)

@@ -64,7 +64,7 @@ pub use actions::{Actions, RecordedAction};
 pub use datum::Datum;
 
 pub(crate) use batch::FileFacts;
-pub(crate) use table::{ActionTable, ActionView};
+pub(crate) use table::{ActionTable, ActionView, returns_value};
 
 use self::{
     layout::Layout,

@@ -24,8 +24,8 @@ pub(crate) struct ActionRow {
     pub revision: Option<u64>,
     /// The line of the invocation, from 1.
     pub line: usize,
-    /// The operation certainly had no effect.
-    pub has_failed: bool,
+    /// The index of the report that the operation certainly had no effect.
+    pub failed: Option<u32>,
     /// The position of the packed function, key and argument.
     pub(super) request: usize,
     /// The position of the packed answer.
@@ -54,9 +54,9 @@ pub(crate) struct ActionTable {
 impl ActionTable {
     /// Creates the table of rows whose texts are in `packed`, and orders them by their invocations.
     pub(super) fn new(mut rows: Vec<ActionRow>, packed: String) -> ActionTable {
-        rows.sort_unstable_by_key(|row| (row.has_failed, row.invoked));
+        rows.sort_unstable_by_key(|row| (row.failed.is_some(), row.invoked));
         ActionTable {
-            effective: rows.partition_point(|row| !row.has_failed),
+            effective: rows.partition_point(|row| row.failed.is_none()),
             rows,
             packed: Arc::new(packed),
         }
@@ -83,7 +83,7 @@ impl ActionTable {
                 completed_us: action.completed_us,
                 revision: action.revision,
                 line: action.line,
-                has_failed: false,
+                failed: None,
                 request,
                 answer,
             }
@@ -169,4 +169,9 @@ impl From<ActionView<'_>> for RecordedAction {
             line: action.row.line,
         }
     }
+}
+
+/// Returns whether the answer of a function is a value, and not just a confirmation.
+pub(crate) fn returns_value(function: &str) -> bool {
+    matches!(function, "get" | "read" | "r" | "dequeue" | "drain")
 }

@@ -2,7 +2,11 @@
 
 use std::fmt;
 
-use super::TimedOperation;
+use super::{
+    TimedOperation,
+    values::{ValueNumber, ValueTable},
+};
+use crate::input::ActionTable;
 
 /// The operations of one key, or of a whole system without keys.
 pub(super) struct Partition<'a, C, A> {
@@ -46,6 +50,16 @@ pub(crate) struct Dependency {
     pub kind: &'static str,
     /// The reason as a clause.
     pub reason: String,
+}
+
+/// The places where an element may come from.
+#[derive(Clone, Copy)]
+pub(super) struct ElementSources<'a> {
+    /// All operations of the file, also those that failed.
+    pub actions: &'a ActionTable,
+    pub values: &'a ValueTable,
+    /// The function that puts an element in.
+    pub function: &'static str,
 }
 
 /// The operations that a sentence mentions.
@@ -112,6 +126,33 @@ impl<'a, C, A> Partition<'a, C, A> {
     /// Returns the indexes of all operations.
     pub fn all(&self) -> std::ops::Range<usize> {
         0..self.operations.len()
+    }
+
+    /// Explains a read of an element that no operation with an effect put in.
+    pub fn unexpected(
+        &self,
+        read: usize,
+        element: ValueNumber,
+        sources: ElementSources<'_>,
+    ) -> Refutation {
+        let ElementSources {
+            actions,
+            values,
+            function,
+        } = sources;
+        let is_source = |at: &usize| {
+            let action = actions.get(*at);
+            (action.function, action.key.unwrap_or_default()) == (function, self.name)
+                && values.find(&action.argument) == Some(element)
+        };
+        let failed = (actions.effective()..actions.rows().len()).find(is_source);
+        self.refutation("unexpected element", |cite| {
+            let (read, element) = (cite.of(read), values.name(element));
+            match failed.map(|failed| cite.of_file(failed)) {
+                Some(failed) => format!("{read} returned the element {element}, although its {function}, {failed}, failed."),
+                None => format!("{read} returned the element {element}, which has no {function}."),
+            }
+        })
     }
 
     /// Describes an anomaly. `reason` writes the sentence, and cites its operations.

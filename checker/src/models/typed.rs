@@ -14,7 +14,7 @@ use super::{
 use crate::{
     check::CheckLimits,
     history::{InitialState, LinearizationPoint},
-    input::{ActionTable, ActionView, Datum},
+    input::{ActionTable, ActionView, Datum, returns_value},
 };
 
 /// Facts about a history that its operations do not contain.
@@ -149,8 +149,10 @@ impl<C, A> TypedHistory<C, A> {
 /// Errors: a request that changes something is reported as done, but its answer says that it was not.
 fn refuse_denial(action: &ActionView<'_>) -> Result<(), String> {
     let no = Datum::Flag(false);
-    let returns_values = matches!(action.function, "read" | "get" | "r" | "dequeue");
-    match action.answer.as_ref() == Some(&no) && action.argument != no && !returns_values {
+    match action.answer.as_ref() == Some(&no)
+        && action.argument != no
+        && !returns_value(action.function)
+    {
         true => Err("the answer is false; write `fail` for a request without effect".to_owned()),
         false => Ok(()),
     }

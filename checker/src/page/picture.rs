@@ -70,6 +70,8 @@ pub(crate) struct Explanation<'a> {
     pub sentence: String,
     /// The kinds and reasons of the dependencies, if the first of these operations form a cycle.
     pub cycle: Vec<(&'a str, &'a str)>,
+    /// Those of these operations that certainly had no effect.
+    pub failed: Vec<u64>,
 }
 
 impl Picture<'_> {
@@ -138,7 +140,7 @@ impl Picture<'_> {
             "faults": [],
             "injected": self.injected(end),
             "lanes": self.fault_lane(),
-            "operations": shown.iter().map(|shown| operation(shown, is_cited(shown.id as usize), points.get(&shown.id))).collect::<Vec<_>>(),
+            "operations": shown.iter().map(|shown| operation(shown, is_cited(shown.id as usize), explanation, points.get(&shown.id))).collect::<Vec<_>>(),
             "states": states,
             "messages": [],
             "names": ["request", "response", "no response", "state after it"],
@@ -227,14 +229,24 @@ fn key_event(number: usize, operation: &ShownOperation) -> Value {
     })
 }
 
-fn operation(shown: &ShownOperation, illegal: bool, point: Option<&TimedPoint>) -> Value {
+fn operation(
+    shown: &ShownOperation,
+    illegal: bool,
+    explanation: &Explanation<'_>,
+    point: Option<&TimedPoint>,
+) -> Value {
+    let result = match shown.has_answer {
+        _ if explanation.failed.contains(&shown.id) => "NotDone",
+        true => "Done",
+        false => "Unknown",
+    };
     json!({
         "op": shown.id,
         "client": shown.process,
         "operation": 0,
         "from": shown.from_us,
         "to": shown.to_us,
-        "result": if shown.has_answer { "Done" } else { "Unknown" },
+        "result": result,
         "call": shown.call,
         "response": shown.answer,
         "key": shown.key,

@@ -209,7 +209,9 @@ fn anomalies_without_a_cycle() {
         ),
         ("lost element", 2, "add 1; remove 1; add 1; read nil -> []"),
         ("revived element", 2, "add 1; remove 1; read nil -> [1]"),
-        ("unexpected element", 1, "add 1 -> !; read nil -> [1]"),
+        ("unexpected element", 1, "add 2 -> !; read nil -> [1]"),
+        ("unexpected element", 2, "add 1 -> !; read nil -> [1]"),
+        ("unexpected element", 2, "enqueue 1 -> !; dequeue nil -> 1"),
         ("read from the future", 2, "read nil -> [1]; add 1"),
         ("duplicate element", 1, "add 1; read nil -> [1 1]"),
         (

@@ -104,3 +104,18 @@ fn distant_operations_of_a_contradiction_are_on_the_page_in_the_order_of_its_sen
         );
     }
 }
+
+#[test]
+fn a_failed_write_that_was_read_is_shown_as_failed() {
+    let data = page(
+        "failed",
+        &script("txn [[:append x 1]] -> !; txn [[:r x [1]]]"),
+        "",
+    );
+    let (failed, reader) = (&data["operations"][0], &data["operations"][1]);
+    assert_eq!(
+        (&failed["result"], &reader["writes"]),
+        (&"NotDone".into(), &false.into())
+    );
+    assert!(failed["to"].as_u64().unwrap() < reader["from"].as_u64().unwrap());
+}

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use self::passages::Passages;
 use super::{
     Judgement, Model,
-    finding::{MethodEnd, MethodResult, Partition},
+    finding::{ElementSources, MethodEnd, MethodResult, Partition},
     typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
@@ -113,11 +113,11 @@ impl Model for QueueModel {
 
 impl QueueModel {
     /// Looks for an anomaly, and then for an order.
-    fn examine(&self, partition: &QueuePartition<'_>, values: &ValueTable) -> MethodResult {
+    fn examine(&self, partition: &QueuePartition<'_>, sources: ElementSources<'_>) -> MethodResult {
         if !self.initial.is_empty() {
             return Ok(MethodEnd::Unsuited);
         }
-        let Some(passages) = Passages::of(partition, self.is_ordered, values)? else {
+        let Some(passages) = Passages::of(partition, self.is_ordered, sources)? else {
             return Ok(MethodEnd::Unsuited);
         };
         passages.check()?;
@@ -199,6 +199,11 @@ pub(super) fn check(
         is_ordered,
         initial,
     };
+    let sources = ElementSources {
+        actions,
+        values: &values,
+        function: "enqueue",
+    };
     let show = |queue: &QueueContent, _: &QueueCall| match (
         values.list(queue.elements.iter()),
         queue.credits,
@@ -209,7 +214,7 @@ pub(super) fn check(
     Ok(history.judge(
         &model,
         inquiry,
-        |partition| model.examine(partition, &values),
+        |partition| model.examine(partition, sources),
         show,
     ))
 }

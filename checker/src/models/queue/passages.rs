@@ -7,8 +7,8 @@ use rustc_hash::FxHashMap;
 
 use super::{QueueCall, QueuePartition};
 use crate::models::{
-    finding::Refutation,
-    values::{ValueNumber, ValueTable},
+    finding::{ElementSources, Refutation},
+    values::ValueNumber,
 };
 
 /// An element that was enqueued, or a dequeue that found none.
@@ -42,7 +42,7 @@ impl<'a> Passages<'a> {
     pub fn of(
         partition: &'a QueuePartition<'a>,
         is_ordered: bool,
-        values: &ValueTable,
+        sources: ElementSources<'_>,
     ) -> Result<Option<Passages<'a>>, Refutation> {
         let (mut all, mut lost_dequeues, mut lost_drain) = (Vec::new(), Vec::new(), None);
         let (mut places, mut taken) = (FxHashMap::default(), Vec::new());
@@ -66,7 +66,7 @@ impl<'a> Passages<'a> {
         }
         for (dequeue, element) in taken {
             let passage = places.get(&element).map(|place| &mut all[*place]);
-            pair(partition, passage, dequeue, element, values)?;
+            pair(partition, passage, dequeue, element, sources)?;
         }
         all.retain(|one| one.dequeue.is_some() || partition.answer(one.first()).is_some());
         Ok(Some(Passages {
@@ -142,6 +142,7 @@ impl<'a> Passages<'a> {
                 false => format!("{} took the element of {follower}", cite.of(dequeue)),
             };
             let fate = match fate {
+                Ok(late) if cite.of(late) == cite.of(dequeue) => format!(" before that of {enqueue}"),
                 Ok(late) => format!(" before {} took that of {enqueue}", cite.of(late)),
                 Err(0) => format!(", and nobody took that of {enqueue}"),
                 Err(excused) => format!(
@@ -159,14 +160,11 @@ fn pair(
     passage: Option<&mut Passage>,
     dequeue: usize,
     element: ValueNumber,
-    values: &ValueTable,
+    sources: ElementSources<'_>,
 ) -> Result<(), Refutation> {
-    let name = || values.name(element);
+    let name = || sources.values.name(element);
     let Some(passage) = passage else {
-        return Err(partition.refutation("unexpected element", |cite| {
-            let (dequeue, name) = (cite.of(dequeue), name());
-            format!("{dequeue} returned the element {name}, which no operation enqueued.")
-        }));
+        return Err(partition.unexpected(dequeue, element, sources));
     };
     if let Some(earlier) = passage.dequeue.replace(dequeue) {
         return Err(partition.refutation("duplicate element", |cite| {

@@ -7,8 +7,8 @@ use std::borrow::Cow;
 
 use super::{SetPartition, lost};
 use crate::models::{
-    finding::Refutation,
-    values::{ValueNumber, ValueTable},
+    finding::{ElementSources, Refutation},
+    values::ValueNumber,
 };
 
 /// A read and its elements, in order.
@@ -20,7 +20,7 @@ type EarliestMoment = Option<usize>;
 /// The derivation of an order.
 pub(super) struct GrowingSet<'a> {
     partition: &'a SetPartition<'a>,
-    values: &'a ValueTable,
+    sources: ElementSources<'a>,
     /// The elements with their adds, in order.
     adds: &'a [(ValueNumber, usize)],
     /// The operations with their moments. Operations are numbered by invocation, so moments compare as times do.
@@ -31,12 +31,12 @@ impl<'a> GrowingSet<'a> {
     /// Prepares the derivation with the sorted list of the elements and their adds.
     pub fn new(
         partition: &'a SetPartition<'a>,
-        values: &'a ValueTable,
+        sources: ElementSources<'a>,
         adds: &'a [(ValueNumber, usize)],
     ) -> GrowingSet<'a> {
         GrowingSet {
             partition,
-            values,
+            sources,
             adds,
             placed: Vec::with_capacity(partition.operations.len()),
         }
@@ -70,14 +70,19 @@ impl<'a> GrowingSet<'a> {
                 let adds = self.adds_of(*element);
                 let (_, earliest) = adds
                     .first()
-                    .ok_or_else(|| self.unexpected(first, *element))?;
+                    .ok_or_else(|| self.partition.unexpected(first, *element, self.sources))?;
                 complete = complete.max(Some(*earliest));
                 adds.iter()
                     .try_for_each(|add| self.place_add(*add, now, last_read))?;
             }
             for (read, _) in equal {
                 if let Some(cause) = self.too_late(complete, *read) {
-                    return Err(self.read_too_early(*read, cause, &added, last_read));
+                    return Err(self.read_too_early(
+                        *read,
+                        cause,
+                        &added,
+                        last_read.filter(|_| initial.is_none()),
+                    ));
                 }
                 now = now.max(self.place(complete, *read));
             }
@@ -144,13 +149,19 @@ impl<'a> GrowingSet<'a> {
                     .filter(|at| self.partition.precedes(add, *at))
                     .min()
                     .unwrap_or(last);
-                return Err(lost(self.partition, add, read, self.values.name(element)));
+                return Err(lost(
+                    self.partition,
+                    add,
+                    read,
+                    self.sources.values.name(element),
+                ));
             }
         }
         Ok(())
     }
 
     /// Explains a read that ended before `cause` began: an add of one of its elements, or a read without those that were `added`.
+    /// `last_read` lacks these; it is given if the beginning is unknown.
     fn read_too_early(
         &self,
         read: usize,
@@ -161,25 +172,27 @@ impl<'a> GrowingSet<'a> {
         let Some(element) = super::element(self.partition, cause) else {
             return self.partition.refutation("lost element", |cite| {
                 let (read, cause) = (cite.of(read), cite.of(cause));
-                let element = self.values.name(added[0]);
+                let element = self.sources.values.name(added[0]);
                 format!("{read} had returned the element {element} before {cause} began, which lacks it.")
             });
         };
         self.partition.refutation("read from the future", |cite| {
-            let (read, add, name) = (cite.of(read), cite.of(cause), self.values.name(element));
+            let (read, add, name) = (
+                cite.of(read),
+                cite.of(cause),
+                self.sources.values.name(element),
+            );
             let lacking = last_read.filter(|_| added.contains(&element));
-            let lacking = lacking.map(|other| format!(", and {} lacks it", cite.of(other)));
+            let lacking = lacking.map(|other| {
+                format!(
+                    ", and {} shows that the set did not begin with it",
+                    cite.of(other)
+                )
+            });
             format!(
                 "{read} returned the element {name} before its first add, {add}, began{}.",
                 lacking.unwrap_or_default()
             )
-        })
-    }
-
-    fn unexpected(&self, read: usize, element: ValueNumber) -> Refutation {
-        self.partition.refutation("unexpected element", |cite| {
-            let (read, element) = (cite.of(read), self.values.name(element));
-            format!("{read} returned the element {element}, which no operation added.")
         })
     }
 
@@ -189,7 +202,7 @@ impl<'a> GrowingSet<'a> {
         (first, only_first): (Option<usize>, ValueNumber),
         (second, only_second): (usize, Option<&ValueNumber>),
     ) -> Refutation {
-        let (partition, name) = (self.partition, |element| self.values.name(element));
+        let (partition, name) = (self.partition, |element| self.sources.values.name(element));
         let (Some(first), Some(&only_second)) = (first, only_second) else {
             return partition.refutation("lost element", |cite| {
                 let (read, element) = (cite.of(second), name(only_first));
@@ -202,7 +215,7 @@ impl<'a> GrowingSet<'a> {
             match adds.clone().find(|add| partition.precedes(*add, lacks)) {
                 Some(add) => return lost(partition, add, lacks, name(element)),
                 None if has == second && adds.next().is_none() => {
-                    return self.unexpected(has, element);
+                    return self.partition.unexpected(has, element, self.sources);
                 }
                 None => {}
             }

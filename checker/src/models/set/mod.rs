@@ -14,7 +14,7 @@ use self::{
 };
 use super::{
     Judgement, Model,
-    finding::{MethodEnd, MethodResult, Partition, Refutation},
+    finding::{ElementSources, MethodEnd, MethodResult, Partition, Refutation},
     typed::{Inquiry, Premises, TypedHistory, foreign, in_initial},
     values::{ValueNumber, ValueTable},
 };
@@ -149,10 +149,15 @@ pub(super) fn check(
         Ok([(call, Some(read.map(sorted)))])
     })?;
     let model = SetModel { initial };
+    let sources = ElementSources {
+        actions,
+        values: &values,
+        function: "add",
+    };
     Ok(history.judge(
         &model,
         inquiry,
-        |partition| examine(partition, model.initial.as_deref(), &values),
+        |partition| examine(partition, model.initial.as_deref(), sources),
         |set, _| values.list(set.present.iter()),
     ))
 }
@@ -161,8 +166,9 @@ pub(super) fn check(
 fn examine(
     partition: &SetPartition<'_>,
     initial: Option<&[ValueNumber]>,
-    values: &ValueTable,
+    sources: ElementSources<'_>,
 ) -> MethodResult {
+    let values = sources.values;
     let read = |at| Some((at, Cow::Borrowed(partition.answer(at)?.as_deref()?)));
     let mut reads: Vec<SetRead<'_>> = partition.all().filter_map(read).collect();
     for (read, elements) in &reads {
@@ -216,7 +222,7 @@ fn examine(
     let adds = changes().filter(|(_, element)| !removed.contains_key(element));
     let mut adds: Vec<(ValueNumber, usize)> = adds.map(|(add, element)| (element, add)).collect();
     adds.sort_unstable();
-    let order = GrowingSet::new(partition, values, &adds).order(staying.as_deref(), reads)?;
+    let order = GrowingSet::new(partition, sources, &adds).order(staying.as_deref(), reads)?;
     Ok(match removed.is_empty() {
         true => MethodEnd::Order(order),
         false => MethodEnd::NoAnomaly("no element is lost, revived or unexpected"),

@@ -103,10 +103,13 @@ impl<'a> KeyAccesses<'a> {
 
     /// Explains a read of a content that no transaction with an effect wrote.
     pub fn unwritten(&self, reader: Vertex, content: &[ValueNumber]) -> Refutation {
-        let (key, shown) = (self.name(), super::content_text(self.values, content));
-        let failed = match content {
-            [value] | [value, NO_LIST] => self.names.failed_writes.get(&(self.number, *value)),
-            _ => None,
+        let key = self.name();
+        let (shown, failed) = match content {
+            [value] | [value, NO_LIST] if *value != NO_LIST => (
+                self.values.name(*value).to_owned(),
+                self.names.failed_writes.get(&(self.number, *value)),
+            ),
+            _ => (super::content_text(self.values, content), None),
         };
         match failed {
             Some(writer) => self.partition.refutation("G1a", |cite| {

@@ -65,7 +65,7 @@ function shortLabel(op) {
   const [verb, ...rest] = op.call.split(" ");
   const response = op.result === "Done" ? op.response.replace(/ at revision \d+$/, "") : "?";
   const failedCondition = /^(condition not met|not as expected)/.test(response) ? " (condition not met)" : "";
-  if (["read", "scan", "count"].includes(verb)) return `${rest.join(" ")} = ${response}`;
+  if (["read", "scan", "count"].includes(verb)) return `${rest.join(" ") || verb} = ${response}`;
   if (op.call.includes(" = ")) return op.call.replaceAll("put ", "") + failedCondition;
   const words = rest.join(" ").replaceAll('"', "").replaceAll("…", "").split(" ");
   if (verb === "put") return words[0] + " := " + words.slice(1).join(" ");

@@ -8,7 +8,7 @@ const opening = isRun ? [] : cited.length ? cited.map(({ op }) => op) : D.operat
 
 function showExplanation() {
   const result = D.result;
-  $("headline").append(el("h1", {}, el("span", { class: result.failed ? "badge" : "badge passed" }, result.oracle), result.title));
+  $("headline").append(el("h1", {}, el("span", { class: result.failed ? "badge" : result.oracle === "undecided" ? "badge open" : "badge passed" }, result.oracle), result.title));
   const card = el("div", { class: result.cycle.length ? "card" : "card wide" }, el("p", { id: "sentence" }, result.sentence || result.message));
   if (cited.length && cited[0].event.number > 1) {
     card.append(el("p", { class: "soft" }, `${cited[0].event.number - 1} earlier operations belong to the contradiction; the text output lists them.`));
