@@ -139,6 +139,12 @@ fn cycles_through_real_time() {
         let found = assert_anomaly(name, operations, &script(history), "");
         assert_eq!(found.join(" "), cycle, "{name}");
     }
+    let disagreeing =
+        overlapping(&["[:w x 2]", "[:w x 3]"]) + &script("txn [[:r x 2]]; txn [[:r x 3]]");
+    assert_eq!(
+        assert_anomaly("G-single-realtime", 4, &disagreeing, ""),
+        ["rt", "rw"]
+    );
     // The second transaction spans the others: the first precedes the last, whose read precedes it, whose read precedes the first.
     let event = |process, kind, steps| {
         format!("{{:process {process} :type :{kind} :f :txn :value [{steps}]}}\n")

@@ -219,7 +219,7 @@ fn dependency(edge: &Edge, key: impl Fn(u32) -> String, cite: &mut Citations<'_>
         Evidence::Times(earlier, later) => {
             let (earlier, later) = (number(earlier), number(later));
             format!(
-                "{reason} (the older value is that of {earlier}, which ended before {later} began)"
+                "{reason} ({earlier} has the older value, and ended before {later} began, which has the newer one)"
             )
         }
     };

@@ -55,14 +55,17 @@ impl DependencyMethod<'_> {
             graph,
             registers,
             has_effect,
-        } = self.infer(partition, TimeInference::Readers)?;
+        } = self.infer(partition, TimeInference::Everything)?;
         if let Some(refutation) = cycles::find(partition, &graph, name) {
             if registers.is_empty() {
                 return Err(refutation);
             }
             drop((graph, registers));
-            let simpler = self.infer(partition, TimeInference::Writers)?.graph;
-            return Err(cycles::find(partition, &simpler, name).unwrap_or(refutation));
+            for inference in [TimeInference::Writers, TimeInference::Readers] {
+                let simpler = self.infer(partition, inference)?.graph;
+                cycles::find(partition, &simpler, name).map_or(Ok(()), Err)?;
+            }
+            return Err(refutation);
         }
         let mut claims = vec![Vec::new(); partition.operations.len()];
         let locks = registers.into_iter().enumerate();

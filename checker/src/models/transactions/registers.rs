@@ -23,6 +23,8 @@ pub(super) enum TimeInference {
     Writers,
     /// Also its readers.
     Readers,
+    /// The same, with edges between the writers. They guide the schedule, but a cycle of them would pass for G0.
+    Everything,
 }
 
 /// The value that a transaction left in a key.
@@ -160,7 +162,7 @@ impl RegisterKey {
                         evidence,
                     );
                 }
-                if inference == TimeInference::Readers {
+                if inference == TimeInference::Everything {
                     let ends = (earlier.writer, later.writer);
                     edges.add(ends, EdgeKind::WriteWrite, self.number, evidence);
                 }
@@ -218,7 +220,7 @@ impl RegisterVersion {
         let reader = self
             .readers
             .last()
-            .filter(|_| inference == TimeInference::Readers);
+            .filter(|_| inference != TimeInference::Writers);
         reader.map_or(self.writer, |reader| self.writer.max(*reader))
     }
 }
