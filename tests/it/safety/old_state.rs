@@ -129,7 +129,7 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
         .into();
     [0, 1].into_iter().for_each(|at| cluster.restart(at));
     let one = Caller::of(&cluster, 0).await.ready().await;
-    one.put("key", "without node 3").await;
+    one.put("other", "without node 3").await;
     cluster.caught_up().await;
     cluster.launch.arguments.clear();
     cluster.restart(2);
@@ -139,8 +139,12 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
     eventually("an alarm", async || alarms().await == json!([alarm])).await;
     assert!(cluster.data_dir(2).join("evidence/log").is_dir());
     let three = Caller::of(&cluster, 2).await.ready().await;
-    let read = three.must("kv/range", json!({ "key": b64("key") })).await;
+    let read = three.must("kv/range", json!({ "key": b64("other") })).await;
     assert_eq!(read["kvs"][0]["value"], b64("without node 3"));
+    // If the others' last entry had the index and term of one of node 3, they have also taken over the rest of its log.
+    let key = json!({ "key": b64("key") });
+    let read = three.must("kv/range", key.clone()).await;
+    assert_eq!(read["kvs"], one.must("kv/range", key).await["kvs"]);
     three.put("key", "with node 3").await;
     let disarm = super::with(alarm.clone(), json!({ "action": "DEACTIVATE" }));
     assert_eq!(
