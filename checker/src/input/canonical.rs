@@ -17,16 +17,20 @@ use super::{
 const ZEROS_MAX: i64 = 400;
 
 impl<'a> Datum<'a> {
-    /// Parses a value of the command line: a list, set or map in JSON or EDN, a number, or else a string.
-    pub(crate) fn of_argument(text: &'a str) -> Datum<'a> {
-        let parsed = [Notation::Json, Notation::Edn]
+    /// Parses a text that is one value in JSON or EDN, and nothing else.
+    pub(super) fn of_whole(text: &'a str) -> Option<Datum<'a>> {
+        [Notation::Json, Notation::Edn]
             .into_iter()
             .find_map(|notation| {
                 let mut scanner = Scanner::new(text, notation);
                 scanner.datum().ok().filter(|_| scanner.at == text.len())
-            });
-        let parsed =
-            parsed.filter(|value| value.is_composed() || matches!(value, Datum::Number(_)));
+            })
+    }
+
+    /// Parses a value of the command line: a list, set or map in JSON or EDN, a number, or else a string.
+    pub(crate) fn of_argument(text: &'a str) -> Datum<'a> {
+        let parsed = Datum::of_whole(text)
+            .filter(|value| value.is_composed() || matches!(value, Datum::Number(_)));
         parsed.unwrap_or(Datum::Text(Cow::Borrowed(text)))
     }
 

@@ -9,12 +9,7 @@
 
 use std::borrow::Cow;
 
-use super::{
-    datum::Datum,
-    fields::Fields,
-    layout::BlockEnd,
-    scanner::{Notation, Scanner, SyntaxError},
-};
+use super::{datum::Datum, fields::Fields, layout::BlockEnd, scanner::SyntaxError};
 
 /// Returns the separator if a line is a header that names the process and the kind of an event.
 pub(super) fn separator(line: &str) -> Option<char> {
@@ -90,13 +85,7 @@ pub(super) fn read<'a>(
 fn value<'a>(cell: Cow<'a, str>, column: &str) -> Datum<'a> {
     let text = &cell[..];
     let is_name = matches!(column, "process" | "type" | "kind" | "f" | "call");
-    let parsed = [Notation::Json, Notation::Edn]
-        .into_iter()
-        .find_map(|notation| {
-            let mut scanner = Scanner::new(text, notation);
-            scanner.datum().ok().filter(|_| scanner.at == text.len())
-        });
-    match parsed {
+    match Datum::of_whole(text) {
         _ if text.is_empty() => Datum::Nil,
         // Digits with a leading zero are a string.
         Some(Datum::Number(_))
