@@ -32,10 +32,10 @@ impl ValueTable {
         if *value == Datum::Nil {
             return Err("expected a value, not nil".to_owned());
         }
-        if let Some(number) = self.find(value) {
+        let text = value.canonical();
+        if let Some(number) = self.find_text(&text, value.is_composed()) {
             return Ok(number);
         }
-        let text = value.canonical();
         // The list is at most a few times longer than the number of values.
         match index(&text).filter(|at| *at < 8 * self.count as usize + 4_096) {
             Some(at) => {
@@ -52,11 +52,14 @@ impl ValueTable {
 
     /// Returns the number of a value that has one.
     pub fn find(&self, value: &Datum<'_>) -> Option<ValueNumber> {
-        let text = value.canonical();
-        let small = index(&text).and_then(|at| self.small.get(at));
+        self.find_text(&value.canonical(), value.is_composed())
+    }
+
+    fn find_text(&self, text: &str, is_composed: bool) -> Option<ValueNumber> {
+        let small = index(text).and_then(|at| self.small.get(at));
         let small = small.filter(|number| **number != UNUSED);
-        let texts = &self.texts[usize::from(value.is_composed())];
-        small.or_else(|| texts.get(&*text)).copied()
+        let texts = &self.texts[usize::from(is_composed)];
+        small.or_else(|| texts.get(text)).copied()
     }
 
     /// Returns the numbers of a list's elements; `nil` has none. Errors: the value is no list.
