@@ -147,8 +147,8 @@ pub(crate) fn orders(
         .collect()
 }
 
-/// The number of placements for each key in the first round.
-const QUICK_STEPS: u64 = 100_000;
+/// The number of placements for each key or partition in the first round.
+pub(crate) const QUICK_STEPS: u64 = 100_000;
 
 /// Returns for each key an order of its operations that explains the answers, by their ids. For a key with a violation,
 /// it explains the answers before the violation. Keys for which the search runs out of steps are left out.

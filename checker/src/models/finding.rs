@@ -128,6 +128,13 @@ impl<'a, C, A> Partition<'a, C, A> {
         0..self.operations.len()
     }
 
+    /// Returns the indexes of the operations with an answer, in the order of their completions.
+    pub fn by_completion(&self) -> Vec<usize> {
+        let mut answered: Vec<usize> = self.all().filter(|at| self.answer(*at).is_some()).collect();
+        answered.sort_unstable_by_key(|at| self.completed(*at));
+        answered
+    }
+
     /// Explains a read of an element that no operation with an effect put in.
     pub fn unexpected(
         &self,

@@ -6,10 +6,7 @@ use super::{
     replay,
     search::{ModelSearch, SearchEnd},
 };
-use crate::check::{CheckLimits, Effort, Limit, reduce};
-
-/// The number of placements for each partition in the first round.
-const QUICK_STEPS: u64 = 100_000;
+use crate::check::{CheckLimits, Effort, Limit, QUICK_STEPS, reduce};
 
 /// The greatest partition that the search may use all time and memory for, after a method has found no anomaly.
 const SMALL_MAX: usize = 10_000;
@@ -110,10 +107,7 @@ pub(super) fn judge<'a, M: Model<Call: 'a, Answer: 'a>>(
 
 /// Reduces an impossible partition to the answers that contradict each other.
 fn smallest<M: Model>(model: &M, partition: &PartitionOf<'_, M>, mut effort: Effort) -> Refutation {
-    let answered = partition.all().filter(|at| partition.answer(*at).is_some());
-    let mut facts: Vec<usize> = answered.collect();
-    facts.sort_unstable_by_key(|at| partition.completed(*at));
-    let facts = reduce(&facts, &mut effort, |facts, effort| {
+    let facts = reduce(&partition.by_completion(), &mut effort, |facts, effort| {
         let mut is_fact = vec![false; partition.operations.len()];
         facts.for_each(|at| is_fact[at] = true);
         let end = ModelSearch::new(model, partition, &is_fact).run(effort);

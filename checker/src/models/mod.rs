@@ -62,7 +62,7 @@ pub(crate) use judge::Judgement;
 pub(crate) use standard::SystemKind;
 pub(crate) use typed::{Inquiry, Premises};
 
-use self::finding::{MethodEnd, Partition};
+use self::finding::Partition;
 use crate::check::{CheckLimits, Limit};
 
 /// The number of entries for which the smallest `BTreeMap` has room. Its nodes are at least half full.
@@ -173,12 +173,5 @@ pub fn check_model<M: Model>(
     let partitions = partitions
         .iter()
         .map(|(name, indexes)| Partition::new(name, operations, indexes, |at| at));
-    judge::judge(
-        model,
-        partitions,
-        limits,
-        |_| Ok(MethodEnd::Unsuited),
-        |_, _| {},
-    )
-    .into()
+    judge::judge(model, partitions, limits, typed::search_alone, |_, _| {}).into()
 }

@@ -69,10 +69,7 @@ impl Edges {
             all: Vec::new(),
             vertices: partition.operations.len() as Vertex,
         };
-        let answered = partition.all().filter(|at| partition.answer(*at).is_some());
-        let mut answered: Vec<usize> = answered.collect();
-        answered.sort_unstable_by_key(|at| partition.completed(*at));
-        let (mut answered, mut now) = (answered.into_iter().peekable(), None);
+        let (mut answered, mut now) = (partition.by_completion().into_iter().peekable(), None);
         for next in partition.all() {
             if answered
                 .peek()
