@@ -13,7 +13,7 @@ use crate::{
     rng::Rng,
     rpc::proto::mvccpb::KeyValue,
 };
-use sisyphus_checker::history::{Call, Outcome, Seen};
+use sisyphus_checker::history::{Call, OpId, Outcome, Recorder, Seen};
 
 /// A client of the tested store.
 pub(super) enum StoreClient {
@@ -73,10 +73,7 @@ impl LoadClient {
         if let Some((recorder, op)) = op {
             match &result {
                 Ok(outcome) => recorder.ok(self.number, op, now_us, outcome.clone()),
-                Err(error @ ClientError::Unknown { .. }) => {
-                    recorder.unknown(self.number, op, now_us, error.to_string());
-                }
-                Err(error) => recorder.fail(self.number, op, now_us, error.to_string()),
+                Err(error) => record_error(recorder, self.number, op, now_us, error),
             }
         }
         match result {
@@ -202,5 +199,19 @@ pub(super) fn seen(kv: KeyValue) -> Seen {
     Seen {
         mod_revision: u64::try_from(kv.mod_revision).ok(),
         value: kv.value,
+    }
+}
+
+/// Records an operation that ended in an error: as failed, unless it may have taken effect.
+pub(super) fn record_error(
+    recorder: &Recorder,
+    process: u64,
+    op: OpId,
+    time_us: u64,
+    error: &ClientError,
+) {
+    match error {
+        ClientError::Unknown { .. } => recorder.unknown(process, op, time_us, error.to_string()),
+        _ => recorder.fail(process, op, time_us, error.to_string()),
     }
 }

@@ -8,7 +8,10 @@ use std::sync::{Arc, atomic::Ordering};
 use bytes::Bytes;
 use sisyphus_checker::history::ListStep;
 
-use super::{Load, client::key};
+use super::{
+    Load,
+    client::{key, record_error},
+};
 use crate::{
     client::{Client, ClientError},
     rng::Rng,
@@ -49,10 +52,7 @@ impl ListClient {
                 match &result {
                     Ok(true) => recorder.ok_lists(number, op, now_us, &steps),
                     Ok(false) => recorder.fail(number, op, now_us, "a list has changed"),
-                    Err(error @ ClientError::Unknown { .. }) => {
-                        recorder.unknown(number, op, now_us, error.to_string());
-                    }
-                    Err(error) => recorder.fail(number, op, now_us, error.to_string()),
+                    Err(error) => record_error(recorder, number, op, now_us, error),
                 }
             }
             let is_read = steps.iter().all(|step| matches!(step, ListStep::Read(..)));
