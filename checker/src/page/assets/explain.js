@@ -11,7 +11,7 @@ function showExplanation() {
   $("headline").append(el("h1", {}, el("span", { class: result.failed ? "badge" : result.oracle === "undecided" ? "badge open" : "badge passed" }, result.oracle), result.title));
   const card = el("div", { class: result.cycle.length ? "card" : "card wide" }, el("p", { id: "sentence" }, result.sentence || result.message));
   if (cited.length && cited[0].event.number > 1) {
-    card.append(el("p", { class: "soft" }, `${cited[0].event.number - 1} earlier operations belong to the contradiction; the text output lists them.`));
+    card.append(el("p", { class: "soft" }, `${cited[0].event.number - 1} earlier operations belong to the contradiction; --output json lists them.`));
   }
   if (cited.length) card.append(citedOperations(), el("p", { class: "soft" }, "The bars show which operations overlap, not how long they took."));
   card.append(el("p", { class: "soft" }, `${result.property} (${result.reference})`));
