@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use toml::{Table, Value};
 
 use super::{
@@ -132,12 +132,7 @@ impl Config {
     /// Parses `text` (TOML), overrides it with `settings`, and validates the result. A setting is a path,
     /// such as `limits.tick_ms`, and a value.
     pub fn load(text: &str, settings: Vec<(String, Value)>) -> Result<Config, ConfigError> {
-        let mut table: Table = text
-            .parse()
-            .map_err(|error| parse_error(&error, "correct the TOML syntax"))?;
-        for (path, value) in settings {
-            set(&mut table, &path, value)?;
-        }
+        let mut table = Config::merge(text, settings)?;
         let joins = table.contains_key("join");
         for (field, remedy) in REQUIRED {
             let is_named = field == "node" && table.contains_key("name");
@@ -146,14 +141,31 @@ impl Config {
             }
         }
         let http = HttpAddresses::take(&mut table)?;
-        let mut config: Config = table
-            .try_into()
-            .map_err(|error| parse_error(&error, "see docs/operations.md for all fields"))?;
+        let mut config: Config = Config::parse_section(table)?;
         config.name_members();
         config.resolve_name()?;
         config.check()?;
         http.apply(&mut config)?;
         Ok(config)
+    }
+
+    /// Parses `text` (TOML) and overrides it with `settings`, without validation.
+    #[doc(hidden)]
+    pub fn merge(text: &str, settings: Vec<(String, Value)>) -> Result<Table, ConfigError> {
+        let mut table: Table = text
+            .parse()
+            .map_err(|error| parse_error(&error, "correct the TOML syntax"))?;
+        for (path, value) in settings {
+            set(&mut table, &path, value)?;
+        }
+        Ok(table)
+    }
+
+    /// Converts a part of the merged settings to its type.
+    #[doc(hidden)]
+    pub fn parse_section<T: DeserializeOwned>(table: Table) -> Result<T, ConfigError> {
+        let parsed = table.try_into();
+        parsed.map_err(|error| parse_error(&error, "see docs/operations.md for all fields"))
     }
 
     /// The cluster id: a 64-bit hash of the cluster's name, used in files and handshakes.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::options::SecurityOptions;
 use crate::{
     client::{ClientSecurity, Login},
     config::{Config, ConfigError, TlsFiles},
@@ -24,7 +25,11 @@ pub(super) struct Certificates {
 
 impl Certificates {
     /// Reads the configured files. Errors: the first file that cannot be used.
-    pub async fn load(config: &Config, clock: &Clock) -> Result<Certificates, ConfigError> {
+    pub async fn load(
+        config: &Config,
+        _options: &SecurityOptions,
+        clock: &Clock,
+    ) -> Result<Certificates, ConfigError> {
         let load = async |path, files: &TlsFiles, more| match files.is_enabled() {
             true => {
                 let loaded = TlsContext::load(path, files, more, clock.clone()).await;

@@ -33,6 +33,8 @@ mod bootstrap;
 #[cfg(not(feature = "simulated"))]
 mod certificates;
 #[cfg(not(feature = "simulated"))]
+mod client_services;
+#[cfg(not(feature = "simulated"))]
 mod connections;
 #[cfg(not(feature = "simulated"))]
 mod console;
@@ -40,6 +42,8 @@ mod console;
 mod dispatch;
 #[cfg(all(test, not(feature = "simulated")))]
 mod error_table;
+#[cfg(not(feature = "simulated"))]
+mod etcd_directory;
 pub mod grpc;
 #[cfg(not(feature = "simulated"))]
 mod health;
@@ -55,6 +59,8 @@ mod log_archiver;
 mod membership_sync;
 #[cfg(not(feature = "simulated"))]
 pub mod metrics;
+#[cfg(not(feature = "simulated"))]
+pub(crate) mod options;
 #[cfg(not(feature = "simulated"))]
 mod ports;
 mod request;

@@ -2,27 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use axum::{http::Uri, response::Response};
-use tonic::{Status, service::Routes};
-
 use super::{
-    auth::{Authenticator, Passwords, Tokens},
+    auth::Tokens,
     certificates::Certificates,
-    connections::{
-        BodyRules, ConnectionLimits, FileShares, Http2Settings, STREAM_MESSAGE_BYTES_MAX,
-        ServerPort,
-    },
-    console,
-    dispatch::{ClientHandler, GrpcServices, ServiceHandler},
-    grpc::{
-        AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
-        MaintenanceService, WatchService,
-    },
-    health,
+    client_services::STREAMING_SERVICES,
+    connections::{BodyRules, ConnectionLimits, FileShares, Http2Settings, ServerPort},
+    dispatch::{ClientHandler, ServiceHandler},
     http::App,
-    json,
     listen::{FurtherListeners, Listeners},
     metrics::Metrics,
+    options::NodeOptions,
     server::ListenerGroup,
 };
 use crate::{
@@ -30,35 +19,16 @@ use crate::{
     config::{Config, Limits},
     env::{
         Clock,
-        task::{Semaphore, Tasks, spawn, watch},
+        task::{Tasks, spawn, watch},
     },
     gateway::Gateway,
     node::Node,
     rpc::{
         peers::{PeerService, PeerTraffic},
-        proto::{
-            etcdserverpb::{
-                auth_server::AuthServer, cluster_server::ClusterServer, lease_server::LeaseServer,
-                maintenance_server::MaintenanceServer, watch_server::WatchServer,
-            },
-            peer::peer_server::PeerServer,
-            v3electionpb::election_server::ElectionServer,
-            v3lockpb::lock_server::LockServer,
-        },
+        proto::peer::peer_server::PeerServer,
     },
     types::NodeId,
 };
-
-/// Maximum size of a gRPC message in addition to two of the largest values: keys and small operations. The
-/// transport rejects larger messages; up to this size, validation names the field that is too large.
-const MESSAGE_OVERHEAD: usize = 2 << 20;
-
-/// The paths of client calls whose messages may begin at any time.
-const STREAMING_SERVICES: &[&str] = &[
-    "/etcdserverpb.Watch/",
-    "/etcdserverpb.Lease/LeaseKeepAlive",
-    "/grpc.health.v1.Health/Watch",
-];
 
 /// Maximum size in bytes of the first message of a peer, which identifies it.
 const HELLO_BYTES_MAX: usize = 4 << 10;
@@ -69,6 +39,7 @@ const SMALL_BUDGET: usize = 4 << 20;
 /// Everything that the ports need.
 pub(super) struct Ports<'a> {
     pub config: &'a Config,
+    pub options: &'a NodeOptions,
     pub node: NodeId,
     pub host: &'a Node,
     pub gateway: &'a Gateway,
@@ -90,15 +61,7 @@ impl Ports<'_> {
     ) -> (ListenerGroup, ListenerGroup) {
         let (close_clients, stopping) = watch::channel(false);
         let (close_peers, parting) = watch::channel(false);
-        let passwords = Passwords::new(self.config.auth.bcrypt_cost);
-        let auth = Authenticator::new(self.gateway.clone(), self.tokens.clone(), passwords);
-        let app = App::new(
-            self.gateway.clone(),
-            auth,
-            self.metrics.clone(),
-            self.config,
-            self.certificates.client.clone(),
-        );
+        let app = self.app();
         let files = FileShares::of_node();
         // Clones of the port share its limits and certificates.
         let port = self.client_port(app.clone(), files, tasks, stopping.clone());
@@ -154,49 +117,6 @@ impl Ports<'_> {
         }
     }
 
-    fn client_handler(
-        &self,
-        app: App,
-        files: FileShares,
-        tasks: &mut Tasks,
-        stopping: watch::Receiver<bool>,
-    ) -> ClientHandler {
-        let limits = &self.config.limits;
-        let cluster = self.config.cluster_id();
-        let auth = app.authenticator().clone();
-        let frontend = Frontend::new(self.gateway.clone(), auth, cluster, self.node, limits);
-        let watches = WatchService::new(frontend.clone(), stopping.clone());
-        let watches = WatchServer::new(watches).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
-        let leases = LeaseService::new(frontend.clone(), stopping.clone());
-        let leases = LeaseServer::new(leases).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
-        let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
-        let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
-        let health = health.max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
-        let message_bytes = 2 * limits.value_bytes_max + MESSAGE_OVERHEAD;
-        let kv = KvService::new(frontend.clone());
-        let others = Routes::new(ClusterServer::new(ClusterService::new(
-            frontend.clone(),
-            self.directory.clone(),
-        )))
-        .add_service(MaintenanceServer::new(MaintenanceService::new(
-            frontend.clone(),
-        )))
-        .add_service(AuthServer::new(AuthService::new(frontend)))
-        .add_service(watches)
-        .add_service(leases)
-        .add_service(LockServer::new(queues.clone()))
-        .add_service(ElectionServer::new(queues))
-        .add_service(health);
-        let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
-        let grpc = GrpcServices::new(kv, message_bytes, others, self.metrics.clone());
-        let others = json::routes(grpc.clone()).merge(console::routes());
-        ClientHandler {
-            http: ServiceHandler(app.router(others)),
-            grpc,
-            reports: Arc::new(Semaphore::new(files.reports)),
-        }
-    }
-
     fn peer_port(
         &self,
         connections: usize,
@@ -240,10 +160,4 @@ impl Ports<'_> {
     fn body_timeout(&self) -> Duration {
         Duration::from_millis(self.config.limits.request_timeout_ms)
     }
-}
-
-/// Handles methods of etcd that are not supported.
-async fn unsupported_method(uri: Uri) -> Response {
-    let method = uri.path();
-    Status::unimplemented(format!("etcdserver: {method} is not supported")).into_http()
 }

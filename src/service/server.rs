@@ -10,10 +10,12 @@ use super::{
     auth::Tokens,
     bootstrap::{Dialer, bootstrap, known_members, others},
     certificates::Certificates,
+    etcd_directory,
     listen::{Addresses, FurtherListeners, Listeners},
     log_archiver::LogArchiver,
     membership_sync::{MembershipSync, cluster_view, load_members, node_config},
     metrics::Metrics,
+    options::{NodeOptions, SecurityOptions},
     ports::Ports,
     scheduled_backups::ScheduledBackups,
     start_error::StartError,
@@ -71,9 +73,17 @@ pub(super) struct ListenerGroup {
 impl Server {
     /// Binds the configured addresses, recovers the data directory, and starts serving.
     pub async fn start(config: Config) -> Result<Server, StartError> {
+        Server::start_with(config, NodeOptions::default()).await
+    }
+
+    /// Does the same, with further settings.
+    pub(crate) async fn start_with(
+        config: Config,
+        options: NodeOptions,
+    ) -> Result<Server, StartError> {
         config.check()?;
         let listeners = Listeners::bind(&config).await?;
-        Server::start_on(config, listeners).await
+        sisyphus_env::task::boxed(Server::assemble(config, options, listeners, Vec::new())).await
     }
 
     /// Recovers the data directory and starts serving on `listeners`.
@@ -90,11 +100,17 @@ impl Server {
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> impl Future<Output = Result<Server, StartError>> + Send {
-        sisyphus_env::task::boxed(Server::assemble(config, listeners, optional))
+        sisyphus_env::task::boxed(Server::assemble(
+            config,
+            NodeOptions::default(),
+            listeners,
+            optional,
+        ))
     }
 
     async fn assemble(
         config: Config,
+        options: NodeOptions,
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> Result<Server, StartError> {
@@ -104,9 +120,10 @@ impl Server {
             Some(schedule) => Some((open_backups(&schedule)?, schedule)),
             None => None,
         };
-        let certificates = Certificates::load(&config, &clock).await?;
+        let certificates = Certificates::load(&config, &options.security, &clock).await?;
         let tokens = Tokens::load(&config.auth, &clock).await?;
-        let stateful_set = StatefulSet::load(&config, &clock).await?;
+        let stateful_set = StatefulSet::load(&config, certificates.for_clients(), &clock).await?;
+        let config = etcd_directory::adopt(config).await?;
         let metrics = Arc::new(Metrics::new(clock.clone()));
         let disk = metrics.measure_disk(Arc::new(OsDisk::open(&config.data_dir)?));
         let weak = Arc::downgrade(&disk);
@@ -170,6 +187,7 @@ impl Server {
         let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
         let ports = Ports {
             config: &config,
+            options: &options,
             node: local.node,
             host: &host,
             gateway: &gateway,
@@ -239,6 +257,9 @@ impl Server {
             tasks,
             ..
         } = self;
+        if let Some(stateful_set) = &stateful_set {
+            stateful_set.await_turn(&host, &gateway).await;
+        }
         let clock = Clock::system();
         // Before the listeners close, so that requests in the meantime are forwarded to the new leader.
         if timeout(TRANSFER_TIMEOUT, host.step_down()).await.is_err() {
@@ -292,7 +313,7 @@ pub async fn has_started(config: &Config) -> Result<bool, StartError> {
         return Ok(true);
     }
     let clock = Clock::system();
-    let certificates = Certificates::load(config, &clock).await?;
+    let certificates = Certificates::load(config, &SecurityOptions::default(), &clock).await?;
     let dialer = Dialer {
         security: certificates.for_clients(),
         clock,

@@ -3,15 +3,19 @@
 
 mod api;
 mod backups;
+mod certificates;
 mod chaos;
 mod cluster;
 mod end_to_end;
 mod etcd;
+mod etcd_settings;
+mod etcd_snapshots;
 mod format1;
 mod full_disk;
 mod kube;
 mod peers;
 mod program;
+mod protocol;
 mod record;
 mod releases;
 mod robustness;

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     config::{Config, ConfigError},
-    service::Server,
+    service::{Server, options::NodeOptions},
 };
 
 /// The configuration file that is read if it exists and `--config` is not given.
@@ -38,24 +38,29 @@ pub(in crate::cli) struct ConfigSource {
 impl ConfigSource {
     /// Loads the configuration and starts logging with its filter.
     pub(in crate::cli) fn load(self) -> Result<Config, ProgramError> {
+        Ok(self.load_all()?.0)
+    }
+
+    /// Does the same, and also returns the settings that only a server needs.
+    pub(in crate::cli) fn load_all(self) -> Result<(Config, NodeOptions), ProgramError> {
         let text = match &self.config {
             Some(file) => read(file)?,
             None if Path::new(DEFAULT_FILE).exists() => read(Path::new(DEFAULT_FILE))?,
             None => String::new(),
         };
-        let config = Config::load(&text, self.flags.into_settings(&hostname())?)?;
+        let (config, options) = NodeOptions::load(&text, self.flags.into_settings(&hostname())?)?;
         start_logging(&config.log)?;
-        Ok(config)
+        Ok((config, options))
     }
 }
 
 impl Serve {
     /// Serves until a signal arrives.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
-        let config = self.source.load()?;
+        let (config, options) = self.source.load_all()?;
         warn_of_two_ports(&config);
         run_until_stopped(false, async || {
-            let server = Server::start(config.clone()).await?;
+            let server = Server::start_with(config.clone(), options.clone()).await?;
             let node = server.node().0;
             announce(format_args!("node {node}: {}", server.describe_addresses()));
             Ok(vec![(node, server)])

@@ -65,7 +65,11 @@ pub(super) struct StatefulSet {
 impl StatefulSet {
     /// Returns the configured StatefulSet, or `None` if the node is not in one. Errors: the node does not have the name of a pod,
     /// or the certificate of the Kubernetes API cannot be read.
-    pub async fn load(config: &Config, clock: &Clock) -> Result<Option<StatefulSet>, ConfigError> {
+    pub async fn load(
+        config: &Config,
+        _security: crate::client::ClientSecurity,
+        clock: &Clock,
+    ) -> Result<Option<StatefulSet>, ConfigError> {
         let Some(name) = &config.stateful_set else {
             return Ok(None);
         };
@@ -89,6 +93,9 @@ impl StatefulSet {
             clock: clock.clone(),
         }))
     }
+
+    /// Waits until the cluster can do without this node.
+    pub async fn await_turn(&self, _host: &Node, _gateway: &Gateway) {}
 
     /// Removes this node from the cluster if the set was scaled down and has no place for its pod any more.
     pub async fn leave(&self, node: NodeId, gateway: &Gateway) {

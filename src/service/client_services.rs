@@ -1,0 +1,106 @@
+//! The services and routes of the port for clients.
+
+use std::sync::Arc;
+
+use axum::{http::Uri, response::Response};
+use tonic::{Status, service::Routes};
+
+use super::{
+    auth::{Authenticator, Passwords},
+    connections::{FileShares, STREAM_MESSAGE_BYTES_MAX},
+    console,
+    dispatch::{ClientHandler, GrpcServices, ServiceHandler},
+    grpc::{
+        AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
+        WatchService,
+    },
+    health,
+    http::App,
+    json,
+    ports::Ports,
+};
+use crate::{
+    env::task::{Semaphore, Tasks, watch},
+    rpc::proto::{
+        etcdserverpb::{
+            auth_server::AuthServer, cluster_server::ClusterServer, lease_server::LeaseServer,
+            maintenance_server::MaintenanceServer, watch_server::WatchServer,
+        },
+        v3electionpb::election_server::ElectionServer,
+        v3lockpb::lock_server::LockServer,
+    },
+};
+
+/// Maximum size of a gRPC message in addition to two of the largest values: keys and small operations. The
+/// transport rejects larger messages; up to this size, validation names the field that is too large.
+const MESSAGE_OVERHEAD: usize = 2 << 20;
+
+/// The paths of client calls whose messages may begin at any time.
+pub(super) const STREAMING_SERVICES: &[&str] = &[
+    "/etcdserverpb.Watch/",
+    "/etcdserverpb.Lease/LeaseKeepAlive",
+    "/grpc.health.v1.Health/Watch",
+];
+
+impl Ports<'_> {
+    /// Returns the state of the HTTP routes.
+    pub(super) fn app(&self) -> App {
+        let passwords = Passwords::new(self.config.auth.bcrypt_cost);
+        let auth = Authenticator::new(self.gateway.clone(), self.tokens.clone(), passwords);
+        App::new(
+            self.gateway.clone(),
+            auth,
+            self.metrics.clone(),
+            self.config,
+            self.certificates.client.clone(),
+        )
+    }
+
+    /// Returns the handler of all requests of clients.
+    pub(super) fn client_handler(
+        &self,
+        app: App,
+        files: FileShares,
+        tasks: &mut Tasks,
+        stopping: watch::Receiver<bool>,
+    ) -> ClientHandler {
+        let limits = &self.config.limits;
+        let cluster = self.config.cluster_id();
+        let auth = app.authenticator().clone();
+        let frontend = Frontend::new(self.gateway.clone(), auth, cluster, self.node, limits);
+        let watches = WatchService::new(frontend.clone(), stopping.clone());
+        let watches = WatchServer::new(watches).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
+        let leases = LeaseService::new(frontend.clone(), stopping.clone());
+        let leases = LeaseServer::new(leases).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
+        let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
+        let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
+        let health = health.max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
+        let message_bytes = 2 * limits.value_bytes_max + MESSAGE_OVERHEAD;
+        let kv = KvService::new(frontend.clone());
+        let others = Routes::new(ClusterServer::new(ClusterService::new(
+            frontend.clone(),
+            self.directory.clone(),
+        )))
+        .add_service(MaintenanceServer::new(self.maintenance(frontend.clone())))
+        .add_service(AuthServer::new(AuthService::new(frontend)))
+        .add_service(watches)
+        .add_service(leases)
+        .add_service(LockServer::new(queues.clone()))
+        .add_service(ElectionServer::new(queues))
+        .add_service(health);
+        let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
+        let grpc = GrpcServices::new(kv, message_bytes, others, self.metrics.clone());
+        let others = json::routes(grpc.clone()).merge(console::routes());
+        ClientHandler {
+            http: ServiceHandler(app.router(others)),
+            grpc,
+            reports: Arc::new(Semaphore::new(files.reports)),
+        }
+    }
+}
+
+/// Handles methods of etcd that are not supported.
+async fn unsupported_method(uri: Uri) -> Response {
+    let method = uri.path();
+    Status::unimplemented(format!("etcdserver: {method} is not supported")).into_http()
+}

@@ -1,0 +1,1 @@
+//! Certificates, their restrictions, and changes of the cluster secret.

@@ -1,0 +1,1 @@
+//! The server with etcd's flags, variables and configuration file.

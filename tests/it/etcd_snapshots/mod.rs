@@ -1,0 +1,1 @@
+//! Snapshots that etcd's tools verify and restore.

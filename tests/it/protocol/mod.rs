@@ -1,0 +1,1 @@
+//! Details of etcd's protocols that clients and operators rely on.
