@@ -1,9 +1,9 @@
-//! Flags for the backups that the servers take by themselves.
+//! Flags for backups: those that the servers take by themselves, and the snapshots that clients save.
 
 use clap::Args;
 use toml::Value;
 
-/// The flags for scheduled backups.
+/// The flags for backups.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct BackupFlags {
     /// Take backups regularly, to s3://BUCKET/PATH or a directory that all nodes share
@@ -23,21 +23,29 @@ pub(super) struct BackupFlags {
     /// Archive all changes between two backups as well, so that every moment can be restored
     #[arg(long, env = "SISYPHUS_BACKUP_ARCHIVE_LOG", value_name = "BOOL")]
     backup_archive_log: Option<bool>,
+    /// Format of the file that `etcdctl snapshot save` receives; etcd's tools restore only `etcd` [default: sisyphus]
+    #[arg(
+        long,
+        env = "SISYPHUS_SNAPSHOT_FORMAT",
+        value_name = "FORMAT",
+        value_parser = ["sisyphus", "etcd"]
+    )]
+    snapshot_format: Option<String>,
 }
 
 impl BackupFlags {
     /// Converts the flags to pairs of a path in the configuration file and a value.
     pub(super) fn into_settings(self) -> impl Iterator<Item = (String, Value)> {
+        let keep = self.backup_keep.map(|number| Value::Integer(number.into()));
+        let archive_log = self.backup_archive_log.map(Value::Boolean);
         let settings = [
-            ("to", self.backup_to.map(Value::String)),
-            ("every", self.backup_every.map(Value::String)),
-            (
-                "keep",
-                self.backup_keep.map(|number| Value::Integer(number.into())),
-            ),
-            ("archive_log", self.backup_archive_log.map(Value::Boolean)),
+            ("backup.to", self.backup_to.map(Value::String)),
+            ("backup.every", self.backup_every.map(Value::String)),
+            ("backup.keep", keep),
+            ("backup.archive_log", archive_log),
+            ("snapshot.format", self.snapshot_format.map(Value::String)),
         ];
         let settings = settings.into_iter();
-        settings.filter_map(|(field, value)| Some((format!("backup.{field}"), value?)))
+        settings.filter_map(|(path, value)| Some((path.to_owned(), value?)))
     }
 }

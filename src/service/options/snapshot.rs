@@ -10,12 +10,26 @@ use crate::service::{
 /// The file that `Maintenance.Snapshot` sends.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct SnapshotOptions {}
+pub(crate) struct SnapshotOptions {
+    /// The format for clients that ask for none.
+    pub format: SnapshotFormat,
+}
+
+/// The format of a snapshot file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum SnapshotFormat {
+    /// The stream that nodes send each other.
+    #[default]
+    Sisyphus,
+    /// A bbolt database, which etcd's tools verify and restore.
+    Etcd,
+}
 
 impl Ports<'_> {
     /// Returns the Maintenance service, which sends snapshots in the configured format.
     pub(in crate::service) fn maintenance(&self, frontend: Frontend) -> MaintenanceService {
-        let SnapshotOptions {} = self.options.snapshot;
+        let SnapshotOptions { format: _ } = self.options.snapshot;
         MaintenanceService::new(frontend)
     }
 }
