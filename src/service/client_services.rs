@@ -54,6 +54,7 @@ impl Ports<'_> {
             self.config,
             self.certificates.client.clone(),
         )
+        .with_console_hosts(&self.options.api.console_hosts)
     }
 
     /// Returns the handler of all requests of clients.
@@ -67,7 +68,8 @@ impl Ports<'_> {
         let limits = &self.config.limits;
         let cluster = self.config.cluster_id();
         let auth = app.authenticator().clone();
-        let frontend = Frontend::new(self.gateway.clone(), auth, cluster, self.node, limits);
+        let frontend = Frontend::new(self.gateway.clone(), auth, cluster, self.node, limits)
+            .with_progress_interval(self.options.api.watch_progress_interval());
         let watches = WatchService::new(frontend.clone(), stopping.clone());
         let watches = WatchServer::new(watches).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let leases = LeaseService::new(frontend.clone(), stopping.clone());

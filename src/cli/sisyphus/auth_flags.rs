@@ -1,9 +1,9 @@
-//! Flags for the authentication of clients, with the names that etcd uses.
+//! Flags for clients: their authentication, with the names that etcd uses, and the section `[api]`.
 
 use clap::Args;
 use toml::Value;
 
-/// The flags for the authentication of clients.
+/// The flags for clients.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct AuthFlags {
     /// Kind of the tokens that clients receive for their password: simple, or jwt with its options
@@ -25,18 +25,45 @@ pub(super) struct AuthFlags {
     /// Effort to hash a password; each step doubles it
     #[arg(long, env = "SISYPHUS_BCRYPT_COST", value_name = "STEPS")]
     bcrypt_cost: Option<u32>,
+    /// Further host name at which browsers may open the console; repeat the flag, or separate names with ','
+    #[arg(
+        long = "console-host",
+        env = "SISYPHUS_CONSOLE_HOSTS",
+        hide_env_values = true,
+        value_name = "NAME",
+        value_delimiter = ','
+    )]
+    console_hosts: Vec<String>,
+    /// Milliseconds between the progress notifications of an idle watch
+    #[arg(
+        long,
+        env = "SISYPHUS_WATCH_PROGRESS_INTERVAL_MS",
+        hide_env_values = true,
+        value_name = "MS"
+    )]
+    watch_progress_interval_ms: Option<u32>,
 }
 
 impl AuthFlags {
     /// Converts the flags to pairs of a path in the configuration file and a value.
     pub(super) fn into_settings(self) -> impl Iterator<Item = (String, Value)> {
         let number = |number: u32| Value::Integer(number.into());
+        let hosts = self.console_hosts.iter().map(|host| host.trim());
+        let hosts: Vec<&str> = hosts.filter(|host| !host.is_empty()).collect();
         let settings = [
-            ("token", self.auth_token.map(Value::String)),
-            ("token_ttl_s", self.auth_token_ttl.map(number)),
-            ("bcrypt_cost", self.bcrypt_cost.map(number)),
+            ("auth.token", self.auth_token.map(Value::String)),
+            ("auth.token_ttl_s", self.auth_token_ttl.map(number)),
+            ("auth.bcrypt_cost", self.bcrypt_cost.map(number)),
+            (
+                "api.console_hosts",
+                (!hosts.is_empty()).then(|| hosts.into()),
+            ),
+            (
+                "api.watch_progress_interval_ms",
+                self.watch_progress_interval_ms.map(number),
+            ),
         ];
         let settings = settings.into_iter();
-        settings.filter_map(|(field, value)| Some((format!("auth.{field}"), value?)))
+        settings.filter_map(|(path, value)| Some((path.to_owned(), value?)))
     }
 }

@@ -34,6 +34,9 @@ const REQUIRES_LEADER: &str = "hasleader";
 /// Maximum time reserved for the response.
 const RESPONSE_TIME_MAX: Duration = Duration::from_millis(50);
 
+/// The default interval at which watches that request it receive their progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The metadata with the token of a user, in order of precedence. Clients of the JSON API send the second.
 const TOKENS: [&str; 2] = ["token", "authorization"];
 
@@ -44,6 +47,8 @@ pub struct Frontend {
     pub(super) gateway: Gateway,
     /// Identifies the callers.
     pub(super) auth: Authenticator,
+    /// The interval at which watches that request it receive their progress.
+    pub(super) progress_interval: Duration,
     cluster: u64,
     node: NodeId,
     timeout: Duration,
@@ -62,9 +67,19 @@ impl Frontend {
         Frontend {
             gateway,
             auth,
+            progress_interval: PROGRESS_INTERVAL,
             cluster,
             node,
             timeout,
+        }
+    }
+
+    /// Sets the interval of progress notifications; `None` for the default.
+    #[cfg(not(feature = "simulated"))]
+    pub(in crate::service) fn with_progress_interval(self, interval: Option<Duration>) -> Self {
+        Frontend {
+            progress_interval: interval.unwrap_or(PROGRESS_INTERVAL),
+            ..self
         }
     }
 

@@ -37,9 +37,6 @@ use crate::{
     types::Revision,
 };
 
-/// The interval at which watches that request it receive their progress.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-
 /// The interval at which the stream checks that there is a leader, if the client requires one.
 const LEADER_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -127,9 +124,10 @@ impl WatchSession {
     /// Serves the stream until its client has gone. One that sends no more requests still receives events.
     pub async fn run(mut self, mut requests: Receiver<WatchRequest>) {
         let mut has_requests = true;
-        let mut until_progress = PROGRESS_INTERVAL;
+        let interval = self.frontend.progress_interval;
+        let mut until_progress = interval;
         let mut stopping = self.stopping.clone();
-        let mut tick = Box::pin(sleep(LEADER_INTERVAL));
+        let mut tick = Box::pin(sleep(until_progress.min(LEADER_INTERVAL)));
         loop {
             let step = select! {
                 biased;
@@ -143,12 +141,12 @@ impl WatchSession {
                 },
                 () = self.responses.closed() => return,
                 () = &mut tick => {
-                    tick = Box::pin(sleep(LEADER_INTERVAL));
-                    until_progress = until_progress.saturating_sub(LEADER_INTERVAL);
+                    let is_due = until_progress <= LEADER_INTERVAL;
+                    until_progress = if is_due { interval } else { until_progress - LEADER_INTERVAL };
+                    tick = Box::pin(sleep(until_progress.min(LEADER_INTERVAL)));
                     if self.requires_leader && self.frontend.gateway.is_leader_absent() {
                         self.end(errors::no_leader()).await
-                    } else if until_progress.is_zero() {
-                        until_progress = PROGRESS_INTERVAL;
+                    } else if is_due {
                         self.notify().await
                     } else {
                         Ok(())

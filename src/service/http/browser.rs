@@ -3,12 +3,14 @@
 //! A browser sends requests to any address that a page names, also to private ones, and to GET with parameters even
 //! without asking the server. So a request that comes from a browser must belong to a page of this node:
 //!
-//! * `Host` is an IP address, `localhost`, or the name that the node advertises. Any other name may be one that the
-//!   page's owner has pointed at this node.
-//! * `Origin` and `Referer`, if present, name the same host, and `Sec-Fetch-Site` does not name another site.
+//! * `Host` is an IP address, `localhost`, the name that the node advertises, or one of `api.console_hosts`. Any other
+//!   name may be one that the page's owner has pointed at this node.
+//! * `Origin` and `Referer`, if present, name the same host, and `Sec-Fetch-Site` does not name another site. A proxy may
+//!   have changed `Host`, so they may also name one of `api.console_hosts`.
 //! * A request that can write has proof of that: one of these headers.
 //!
-//! Requests of programs have none of these headers and are not restricted.
+//! Requests of programs have none of these headers and are not restricted. Over plain HTTP a browser may send none of them
+//! either, so its `User-Agent` counts as well.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -24,18 +26,28 @@ use super::error::HttpError;
 /// The relation between the page and the requested address, as the browser states it.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Middleware that rejects requests from pages of other servers. The state is the advertised host name.
+/// Parts of a `User-Agent` that mark a program, although it begins like that of a browser.
+const PROGRAMS: [&str; 2] = ["PowerShell/", "(compatible;"];
+
+/// Parts of a `User-Agent` that name the engine of a browser. They take precedence over [`PROGRAMS`].
+const ENGINES: [&str; 4] = ["AppleWebKit/", "Gecko", "Trident/", "MSIE "];
+
+/// The host names under which this node serves pages.
+#[derive(Clone)]
+pub(super) struct OwnNames {
+    /// The name that the node advertises to clients.
+    pub advertised: String,
+    /// The names of proxies in front of the node.
+    pub proxies: Vec<String>,
+}
+
+/// Middleware that rejects requests from pages of other servers.
 pub(super) async fn reject_foreign_pages(
-    State(own_name): State<Arc<str>>,
+    State(names): State<Arc<OwnNames>>,
     request: Request,
     next: Next,
 ) -> Response {
-    match problem(
-        request.method(),
-        request.uri(),
-        request.headers(),
-        &own_name,
-    ) {
+    match problem(request.method(), request.uri(), request.headers(), &names) {
         None => next.run(request).await,
         Some(problem) => {
             let error = format!("this request comes from a web browser, and {problem}");
@@ -45,26 +57,32 @@ pub(super) async fn reject_foreign_pages(
 }
 
 /// Returns the reason why a request must be rejected, if there is one.
-fn problem(method: &Method, uri: &Uri, headers: &HeaderMap, own_name: &str) -> Option<String> {
+fn problem(method: &Method, uri: &Uri, headers: &HeaderMap, names: &OwnNames) -> Option<String> {
     let text = |name: &HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     let site = text(&FETCH_SITE);
     let pages = [text(&header::ORIGIN), text(&header::REFERER)];
     let is_named = site.is_some() || pages.iter().any(Option::is_some);
     let agent = text(&header::USER_AGENT).unwrap_or_default();
-    if !is_named && !agent.starts_with("Mozilla/") {
+    if !is_named && !is_browser(agent) {
         return None;
     }
     let host = text(&header::HOST).or_else(|| uri.authority().map(|host| host.as_str()));
     let host = host.unwrap_or_default();
-    if !is_own(host, own_name) {
+    if !names.is_own(host) {
         return Some(format!(
-            "{host:?} is not a name of this node: use its address"
+            "{host:?} is not a name of this node: use its address, or allow the name with --console-host"
         ));
     }
     let is_foreign = |page: &str| {
-        page.split("://")
+        let origin = page
+            .split("://")
             .nth(1)
-            .is_none_or(|rest| rest.split('/').next() != Some(host))
+            .and_then(|rest| rest.split('/').next());
+        origin.is_none_or(|origin| {
+            // Another port of a proxy's host may belong to another server.
+            let is_this_port = site == Some("same-origin") || !origin.contains(':');
+            origin != host && !(names.is_proxy(origin) && is_this_port)
+        })
     };
     if let Some(page) = pages.into_iter().flatten().find(|page| is_foreign(page)) {
         return Some(format!("the page {page:?} belongs to another server"));
@@ -78,14 +96,38 @@ fn problem(method: &Method, uri: &Uri, headers: &HeaderMap, own_name: &str) -> O
     }
 }
 
-/// Returns true if a `Host` header names this node in a way that no one else controls.
-fn is_own(host: &str, own_name: &str) -> bool {
+fn is_browser(agent: &str) -> bool {
+    let has_any = |parts: &[&str]| parts.iter().any(|part| agent.contains(part));
+    agent.starts_with("Mozilla/") && (has_any(&ENGINES) || !has_any(&PROGRAMS))
+}
+
+impl OwnNames {
+    /// Returns true if a `Host` header names this node in a way that no one else controls.
+    fn is_own(&self, host: &str) -> bool {
+        let address = name_of(host).trim_matches(['[', ']']);
+        is_same(host, "localhost")
+            || is_same(host, &self.advertised)
+            || address.parse::<IpAddr>().is_ok()
+            || self.is_proxy(host)
+    }
+
+    fn is_proxy(&self, host: &str) -> bool {
+        self.proxies.iter().any(|proxy| is_same(host, proxy))
+    }
+}
+
+/// Returns true if two hosts have the same DNS name, whatever their ports.
+fn is_same(host: &str, other: &str) -> bool {
+    name_of(host).eq_ignore_ascii_case(name_of(other))
+}
+
+/// Returns a host without its port and without a final dot.
+fn name_of(host: &str) -> &str {
     let name = match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
         _ => host,
     };
-    let address = name.trim_matches(['[', ']']);
-    name == "localhost" || name == own_name || address.parse::<IpAddr>().is_ok()
+    name.strip_suffix('.').unwrap_or(name)
 }
 
 fn can_write(method: &Method, uri: &Uri) -> bool {
@@ -105,7 +147,11 @@ mod tests {
             .map(|(name, value)| (HeaderName::from_static(name), value.parse().unwrap()));
         let headers: HeaderMap = headers.collect();
         let method = method.parse().unwrap();
-        problem(&method, &path.parse().unwrap(), &headers, "db1.internal").is_none()
+        let names = OwnNames {
+            advertised: "db1.internal".to_owned(),
+            proxies: Vec::new(),
+        };
+        problem(&method, &path.parse().unwrap(), &headers, &names).is_none()
     }
 
     #[test]

@@ -64,7 +64,7 @@ use axum::{
     routing::{MethodFilter, MethodRouter, any, get, on},
 };
 
-use self::members::MemberReports;
+use self::{browser::OwnNames, members::MemberReports};
 use super::{auth::Authenticator, metrics::Metrics};
 use crate::{config::Config, gateway::Gateway, rpc::tls::TlsContext, types::Endpoint};
 
@@ -78,8 +78,8 @@ pub struct App {
     value_bytes_max: usize,
     /// The configuration with which the node runs.
     config: Arc<Config>,
-    /// The host name that the node advertises to clients.
-    own_name: Arc<str>,
+    /// The host names under which browsers may reach the node.
+    names: Arc<OwnNames>,
     reports: MemberReports,
 }
 
@@ -101,9 +101,18 @@ impl App {
             timeout: Duration::from_millis(limits.request_timeout_ms),
             value_bytes_max: limits.value_bytes_max,
             config: Arc::new(config.clone()),
-            own_name: client.map_or_else(|_| "".into(), |client| client.host().into()),
+            names: Arc::new(OwnNames {
+                advertised: client.map_or_else(|_| String::new(), |client| client.host().into()),
+                proxies: Vec::new(),
+            }),
             reports: MemberReports::new(tls),
         }
+    }
+
+    /// Also serves browsers under these host names.
+    pub(super) fn with_console_hosts(mut self, hosts: &[String]) -> Self {
+        Arc::make_mut(&mut self.names).proxies = hosts.to_vec();
+        self
     }
 
     /// Returns what identifies the callers of requests.
@@ -130,7 +139,7 @@ impl App {
             .fallback(error::unknown_path)
             .method_not_allowed_fallback(error::unsupported_method)
             .layer(middleware::from_fn_with_state(
-                self.own_name.clone(),
+                self.names.clone(),
                 browser::reject_foreign_pages,
             ))
             .layer(middleware::from_fn_with_state(
