@@ -186,17 +186,17 @@ impl WatchSession {
     async fn create(&mut self, create: &WatchCreateRequest) -> Step {
         let range = match etcd::watch(create) {
             Ok(range) => range,
-            Err(error) => return self.refuse(NO_WATCH, &error.to_string()).await,
+            Err(error) => return self.refuse(&error.to_string()).await,
         };
         if let Err(error) = self.check_caller(&range.keys).await {
             let reason = errors::watch_denial(error);
-            return self.refuse(create.watch_id, &reason).await;
+            return self.refuse(&reason).await;
         }
         let id = match create.watch_id {
             0 => self.free_id(),
             id if self.watches.contains_key(&id) => {
                 let reason = "mvcc: duplicate watch ID provided on the WatchStream";
-                return self.refuse(NO_WATCH, reason).await;
+                return self.refuse(reason).await;
             }
             id => id,
         };
@@ -360,10 +360,10 @@ impl WatchSession {
         Ok(())
     }
 
-    /// Rejects a request for a watch.
-    async fn refuse(&self, watch_id: i64, reason: &str) -> Step {
+    /// Rejects a request for a watch. The response has no id: the client would end another watch that has it.
+    async fn refuse(&self, reason: &str) -> Step {
         self.send(WatchResponse {
-            watch_id,
+            watch_id: NO_WATCH,
             created: true,
             canceled: true,
             cancel_reason: reason.to_owned(),
