@@ -21,8 +21,8 @@ use crate::{env::Clock, machine::AuthenticatedUser};
 /// The number of tokens that are verified once. Further ones are verified with each request.
 const KNOWN_MAX: usize = 65_536;
 
-/// The time of the last use is recorded in steps of this many milliseconds.
-const USE_STEP_MS: u64 = 500;
+/// The time of the last use is recorded in steps of this fraction of the lifetime, as a divisor.
+const USE_STEPS: u64 = 500;
 
 /// Issues and verifies tokens.
 pub struct SimpleTokens {
@@ -67,7 +67,7 @@ impl SimpleTokens {
         {
             let used_ms = known.used_ms.load(Ordering::Relaxed);
             if is_fresh(used_ms) {
-                if now_ms > used_ms + USE_STEP_MS {
+                if now_ms > used_ms + self.ttl_ms / USE_STEPS {
                     known.used_ms.store(now_ms, Ordering::Relaxed);
                 }
                 return Some(known.user.clone());
