@@ -230,42 +230,55 @@ fn compare(request: pb::Compare) -> Result<Compare, InvalidRequest> {
     let kind = CompareTarget::try_from(request.target)
         .map_err(|_| InvalidRequest::InvalidField("a condition has an invalid target"))?;
     let KeyRange { start, end } = key_range(request.key, request.range_end)?;
+    let (relation, target) = condition(relation, kind, request.target_union)?;
     Ok(Compare {
         key: start,
         end,
-        target: target(kind, request.target_union)?,
+        target,
         relation,
     })
 }
 
-fn target(kind: CompareTarget, union: Option<TargetUnion>) -> Result<Target, InvalidRequest> {
+fn condition(
+    relation: Relation,
+    kind: CompareTarget,
+    union: Option<TargetUnion>,
+) -> Result<(Relation, Target), InvalidRequest> {
     // An absent operand is zero or empty, as in every protobuf message.
-    match (kind, union) {
-        (CompareTarget::Version, None) => Ok(Target::Version(0)),
+    Ok(match (kind, union) {
+        (CompareTarget::Version, None) => (relation, Target::Version(0)),
         (CompareTarget::Version, Some(TargetUnion::Version(number))) => {
-            counter(number).map(Target::Version)
+            counter(relation, Target::Version, number)
         }
-        (CompareTarget::Create, None) => Ok(Target::CreateRevision(0)),
+        (CompareTarget::Create, None) => (relation, Target::CreateRevision(0)),
         (CompareTarget::Create, Some(TargetUnion::CreateRevision(number))) => {
-            counter(number).map(Target::CreateRevision)
+            counter(relation, Target::CreateRevision, number)
         }
-        (CompareTarget::Mod, None) => Ok(Target::ModRevision(0)),
+        (CompareTarget::Mod, None) => (relation, Target::ModRevision(0)),
         (CompareTarget::Mod, Some(TargetUnion::ModRevision(number))) => {
-            counter(number).map(Target::ModRevision)
+            counter(relation, Target::ModRevision, number)
         }
-        (CompareTarget::Value, None) => Ok(Target::Value(Bytes::new())),
-        (CompareTarget::Value, Some(TargetUnion::Value(value))) => Ok(Target::Value(value)),
-        (CompareTarget::Lease, None) => Ok(Target::Lease(0)),
-        (CompareTarget::Lease, Some(TargetUnion::Lease(id))) => Ok(Target::Lease(id)),
-        (_, Some(_)) => Err(InvalidRequest::InvalidField(
-            "a condition's target and operand differ in type",
-        )),
-    }
+        (CompareTarget::Value, None) => (relation, Target::Value(Bytes::new())),
+        (CompareTarget::Value, Some(TargetUnion::Value(value))) => (relation, Target::Value(value)),
+        (CompareTarget::Lease, None) => (relation, Target::Lease(0)),
+        (CompareTarget::Lease, Some(TargetUnion::Lease(id))) => (relation, Target::Lease(id)),
+        (_, Some(_)) => {
+            return Err(InvalidRequest::InvalidField(
+                "a condition's target and operand differ in type",
+            ));
+        }
+    })
 }
 
-fn counter(number: i64) -> Result<u64, InvalidRequest> {
-    u64::try_from(number)
-        .map_err(|_| InvalidRequest::InvalidField("a condition has a negative operand"))
+/// Converts the comparison of a version or revision. Every such counter exceeds a negative operand, so that condition
+/// becomes one that always or never holds. It keeps its keys, which the caller must be permitted to read, and members of
+/// every release evaluate it alike.
+fn counter(relation: Relation, target: fn(u64) -> Target, operand: i64) -> (Relation, Target) {
+    match (u64::try_from(operand), relation) {
+        (Ok(operand), _) => (relation, target(operand)),
+        (Err(_), Relation::Greater | Relation::NotEqual) => (Relation::NotEqual, target(u64::MAX)),
+        (Err(_), Relation::Less | Relation::Equal) => (Relation::Less, target(0)),
+    }
 }
 
 /// Converts a revision or limit. A negative one means 0, as in etcd.

@@ -147,7 +147,10 @@ fn conditions_are_parsed() {
         compare(Version, created).is_err(),
         "target and operand differ"
     );
-    assert!(compare(Version, Some(TargetUnion::Version(-1))).is_err());
+    assert_eq!(
+        compare(Version, Some(TargetUnion::Version(-1))),
+        Ok(Target::Version(u64::MAX))
+    );
     assert_eq!(compare(Lease, None), Ok(Target::Lease(0)));
 }
 

@@ -72,7 +72,8 @@ impl ConcurrencyService {
             compares: vec![Compare::of(
                 key,
                 Relation::Equal,
-                Target::CreateRevision(u64::try_from(created).unwrap_or(0)),
+                // No key has a negative revision, and 0 would match one that does not exist.
+                Target::CreateRevision(u64::try_from(created).unwrap_or(u64::MAX)),
             )],
             success: vec![op],
             ..Txn::default()

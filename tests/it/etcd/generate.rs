@@ -76,7 +76,7 @@ fn lease(rng: &mut Rng) -> i64 {
 }
 
 /// A revision around those of the store; mostly 0, which stands for the present. etcd reads the present for a negative one
-/// as well, but not within transactions, and compares with it. This server rejects such conditions.
+/// as well, but not within transactions.
 fn past(rng: &mut Rng, revision: i64) -> i64 {
     let past = match rng.below(4) {
         0 => revision - rng.below(40) as i64,
@@ -163,12 +163,20 @@ fn operation(rng: &mut Rng, revision: i64, depth: u64) -> RequestOp {
 }
 
 fn compare(rng: &mut Rng, revision: i64) -> Compare {
+    let negative = rng.chance(0.15).then(|| *rng.pick(&[-1, -7, i64::MIN]));
+    let or_negative = |number| negative.unwrap_or(number);
     let (target, union) = match rng.below(5) {
-        0 => (0, TargetUnion::Version(rng.below(4) as i64)),
-        1 => (1, TargetUnion::CreateRevision(past(rng, revision))),
-        2 => (2, TargetUnion::ModRevision(past(rng, revision))),
+        0 => (0, TargetUnion::Version(or_negative(rng.below(4) as i64))),
+        1 => (
+            1,
+            TargetUnion::CreateRevision(or_negative(past(rng, revision))),
+        ),
+        2 => (
+            2,
+            TargetUnion::ModRevision(or_negative(past(rng, revision))),
+        ),
         3 => (3, TargetUnion::Value(value(rng))),
-        _ => (4, TargetUnion::Lease(lease(rng))),
+        _ => (4, TargetUnion::Lease(or_negative(lease(rng)))),
     };
     Compare {
         result: rng.below(4) as i32,
