@@ -23,6 +23,7 @@ use super::{
     connections::{Handler, InflatedBody, PendingResponse, RequestBody, is_grpc},
     grpc::KvService,
     http::error::HttpError,
+    json::without_beta,
     metrics::{GrpcCall, Metrics},
     unary::respond,
 };
@@ -170,12 +171,17 @@ impl ClientHandler {
 pub(super) struct ServiceHandler<S>(pub S);
 
 impl Handler for ClientHandler {
-    fn call(&self, request: Request<RequestBody>) -> PendingResponse {
-        match is_grpc(&request) {
-            true => self.grpc.dispatch(request),
-            false if request.uri().path().starts_with(REPORTS_PATH) => self.call_member(request),
-            false => self.http.call(request),
+    fn call(&self, mut request: Request<RequestBody>) -> PendingResponse {
+        if is_grpc(&request) {
+            return self.grpc.dispatch(request);
         }
+        if request.uri().path().starts_with(REPORTS_PATH) {
+            return self.call_member(request);
+        }
+        if let Some(uri) = without_beta(request.uri()) {
+            *request.uri_mut() = uri;
+        }
+        self.http.call(request)
     }
 }
 

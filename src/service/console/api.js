@@ -56,8 +56,8 @@ async function post(method, body, headers, signal) {
   const options = { method: "POST", body, headers: { ...headers, ...authorization } };
   const response = await send(`/v3/${method}`, options, signal);
   if (response.ok) return response;
-  const { error, code } = await response.json().catch(() => ({ error: response.statusText, code: null }));
-  throw new ApiError(error.replace(/^etcdserver: /, ""), code ?? null);
+  const { error, message, code } = await response.json().catch(() => ({ error: response.statusText, code: null }));
+  throw new ApiError((message ?? error).replace(/^etcdserver: /, ""), code ?? null);
 }
 
 /** Executes `attempt`, after a login if it needs one. */

@@ -227,11 +227,15 @@ impl Election for ConcurrencyService {
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
-        let caller = self
+        let context = self.frontend.admit("Election/Observe", &request).await?;
+        // A call that cannot read the election fails before its stream begins.
+        let head = self
             .frontend
-            .admit("Election/Observe", &request)
-            .await?
-            .caller;
+            .gateway
+            .queue_head(&request.get_ref().name, &context)
+            .await;
+        head.map_err(errors::of_request)?;
+        let caller = context.caller;
         let interruption = self
             .frontend
             .interruption(request.metadata(), self.stopping.clone());

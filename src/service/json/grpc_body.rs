@@ -40,12 +40,6 @@ impl GrpcMessages {
         }
     }
 
-    /// Errors: the call was refused before any message.
-    pub fn check_accepted(&mut self) -> Result<(), Status> {
-        let refusal = self.status.take_if(|status| status.code() != Code::Ok);
-        refusal.map_or(Ok(()), Err)
-    }
-
     /// Returns the next message, or `None` at the end. Errors: the call has failed.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {

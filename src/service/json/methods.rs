@@ -140,6 +140,11 @@ impl JsonMethod {
         self.0.is_server_streaming()
     }
 
+    /// Returns true if the first message of the stream may take any time.
+    pub fn may_be_silent(&self) -> bool {
+        matches!(self.0.name(), "Watch" | "Observe")
+    }
+
     /// Encodes the JSON of a request as protobuf: one message, or any number if the method takes a stream. Errors: the
     /// reason why the JSON is invalid.
     pub fn parse(&self, json: &[u8]) -> Result<Vec<Bytes>, String> {

@@ -10,7 +10,8 @@
 //! As in etcd: keys, values and other bytes are base64; 64-bit integers are strings; fields with their default are left
 //! out; unknown fields are ignored. A call that responds with a stream returns lines, each `{"result": …}`, until the
 //! client disconnects. An error has the HTTP status that fits its gRPC code, and the body
-//! `{"error": text, "code": gRPC code, "message": text}`.
+//! `{"error": text, "code": gRPC code, "message": text}`. In the error of a stream, `error` is an object with `code` and
+//! `message`. It has that status as well, unless a result came before it. `/v3beta/` is an older name of `/v3/`.
 //!
 //! * `methods`: the paths and their methods, with the types of their messages.
 //! * `grpc_body`: the messages in the body of a gRPC call.
@@ -18,13 +19,13 @@
 mod grpc_body;
 mod methods;
 
-use std::convert::Infallible;
+use std::{convert::Infallible, time::Duration};
 
 use axum::{
     Router,
     body::{Body, to_bytes},
     extract::{Request, State},
-    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, request::Parts},
     response::{IntoResponse, Response},
     routing::any,
 };
@@ -40,7 +41,7 @@ use self::{
 };
 use super::dispatch::GrpcServices;
 use crate::{
-    env::task::{Sender, channel, select, spawn},
+    env::task::{Sender, channel, select, spawn, timeout},
     rpc::tls::explain,
 };
 
@@ -49,6 +50,20 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 
 /// The beginning of headers that become metadata of the call.
 const METADATA_PREFIX: &str = "grpc-metadata-";
+
+/// The time for which a stream that may remain silent withholds its status, in case it fails.
+const SILENCE_MAX: Duration = Duration::from_millis(200);
+
+/// The next message of a stream, `None` at its end, or its failure.
+type NextMessage = Result<Option<Bytes>, Status>;
+
+/// Returns the address under `/v3/` for one under `/v3beta/`; `None` for all others.
+pub(super) fn without_beta(uri: &Uri) -> Option<Uri> {
+    let method = uri.path().strip_prefix("/v3beta/")?;
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = format!("/v3/{method}").parse().ok();
+    Uri::from_parts(parts).ok()
+}
 
 /// Returns the route for all methods.
 pub(super) fn routes<S: Clone + Send + Sync + 'static>(services: GrpcServices) -> Router<S> {
@@ -75,14 +90,8 @@ async fn execute(services: &GrpcServices, request: Request) -> Result<Response, 
     let messages = method.parse(&json).map_err(Status::invalid_argument)?;
     let call = grpc_request(&method, &parts, encode_messages(&messages))?;
     let mut responses = GrpcMessages::new(services.call(call).await);
-    responses.check_accepted()?;
     if method.returns_stream() {
-        let (lines, stream) = channel(1);
-        spawn(send_lines(method, responses, lines));
-        return Ok(json_response(
-            StatusCode::OK,
-            Body::from_stream(ReceiverStream::new(stream)),
-        ));
+        return Ok(stream_response(method, responses).await);
     }
     let message = responses.next().await?;
     let message = message.ok_or_else(|| Status::internal("the call returned no message"))?;
@@ -90,6 +99,23 @@ async fn execute(services: &GrpcServices, request: Request) -> Result<Response, 
         StatusCode::OK,
         method.format(message)?.into(),
     ))
+}
+
+/// Returns the response of a stream, once its first message has decided the status.
+async fn stream_response(method: JsonMethod, mut responses: GrpcMessages) -> Response {
+    let first = match method.may_be_silent() {
+        true => timeout(SILENCE_MAX, responses.next()).await.ok(),
+        false => Some(responses.next().await),
+    };
+    if let Some(Err(status)) = &first {
+        return json_response(http_status(status.code()), error_line(status).into());
+    }
+    let (lines, stream) = channel(1);
+    spawn(send_lines(method, first, responses, lines));
+    json_response(
+        StatusCode::OK,
+        Body::from_stream(ReceiverStream::new(stream)),
+    )
 }
 
 /// Creates the gRPC call of a request.
@@ -120,14 +146,18 @@ fn metadata(headers: &HeaderMap) -> impl Iterator<Item = (HeaderName, HeaderValu
 /// Sends the responses of a stream as lines until it ends, or the client has gone.
 async fn send_lines(
     method: JsonMethod,
+    mut first: Option<NextMessage>,
     mut responses: GrpcMessages,
     lines: Sender<Result<Bytes, Infallible>>,
 ) {
     loop {
-        let next = select! {
-            biased;
-            () = lines.closed() => return,
-            next = responses.next() => next,
+        let next = match first.take() {
+            Some(first) => first,
+            None => select! {
+                biased;
+                () = lines.closed() => return,
+                next = responses.next() => next,
+            },
         };
         let result = match next {
             Ok(Some(message)) => method.format(message),
@@ -136,16 +166,19 @@ async fn send_lines(
         };
         let (line, is_last) = match result {
             Ok(result) => ([&b"{\"result\":"[..], &result, b"}\n"].concat(), false),
-            Err(status) => {
-                let error =
-                    json!({ "error": { "code": code(&status), "message": status.message() } });
-                (format!("{error}\n").into_bytes(), true)
-            }
+            Err(status) => (error_line(&status), true),
         };
         if lines.send(Ok(line.into())).await.is_err() || is_last {
             return;
         }
     }
+}
+
+/// Returns the last line of a stream that has failed.
+fn error_line(status: &Status) -> Vec<u8> {
+    let (code, text) = (code(status), status.message());
+    let line = json!({ "error": { "code": code, "message": text }, "code": code, "message": text });
+    format!("{line}\n").into_bytes()
 }
 
 fn error_response(status: &Status) -> Response {
