@@ -136,16 +136,21 @@ impl Gateway {
         }
     }
 
-    /// Executes a request. A new cluster supports it as soon as a majority has started.
+    /// Executes a request. A new cluster supports it as soon as a majority has started. One with older members does not,
+    /// however late the deadline is, so the wait has a limit of its own.
     pub(super) async fn execute_when_supported(
         &self,
         request: Request,
         context: &RequestContext,
     ) -> Result<WriteReply, RequestError> {
+        let mut attempts = self.limits.request_timeout_ms / self.limits.tick_ms;
         loop {
             match self.execute(request.clone(), context).await {
                 Err(RequestError::Refused(Refusal::VersionTooLow { .. }))
-                    if context.identity.is_none() && self.pause(context).await => {}
+                    if context.identity.is_none() && attempts > 0 && self.pause(context).await =>
+                {
+                    attempts -= 1;
+                }
                 result => return result,
             }
         }

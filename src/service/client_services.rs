@@ -9,7 +9,7 @@ use super::{
     auth::{Authenticator, Passwords},
     connections::{FileShares, STREAM_MESSAGE_BYTES_MAX},
     console,
-    dispatch::{ClientHandler, GrpcServices, ServiceHandler},
+    dispatch::{ClientHandler, GrpcServices, LongRequests, ServiceHandler},
     grpc::{
         AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
         WatchService,
@@ -75,6 +75,7 @@ impl Ports<'_> {
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
         let leases = LeaseServer::new(leases).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
+        let long_requests = LongRequests::new(self.gateway.clone(), stopping.clone());
         let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
         let health = health.max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let message_bytes = 2 * limits.value_bytes_max + MESSAGE_OVERHEAD;
@@ -91,7 +92,13 @@ impl Ports<'_> {
         .add_service(ElectionServer::new(queues))
         .add_service(health);
         let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
-        let grpc = GrpcServices::new(kv, message_bytes, others, self.metrics.clone());
+        let grpc = GrpcServices::new(
+            kv,
+            message_bytes,
+            others,
+            self.metrics.clone(),
+            long_requests,
+        );
         let others = json::routes(grpc.clone()).merge(console::routes());
         ClientHandler {
             http: ServiceHandler(app.router(others)),

@@ -5,7 +5,14 @@
 //! transactions that have arrived in one piece bypass its codec as well, which treats every call as two streams. All
 //! other messages, including the invalid ones, are left to tonic; compressed ones are inflated on their way to it.
 
-use std::{convert::Infallible, pin::Pin, sync::Arc, time::Duration};
+mod long_requests;
+
+use std::{
+    convert::Infallible,
+    pin::{Pin, pin},
+    sync::Arc,
+    time::Duration,
+};
 
 use axum::{BoxError, Router, response::IntoResponse};
 use bytes::Bytes;
@@ -19,10 +26,11 @@ use tonic::{
     service::Routes,
 };
 
+pub(super) use self::long_requests::LongRequests;
 use super::{
     connections::{Handler, InflatedBody, PendingResponse, RequestBody, is_grpc},
-    grpc::KvService,
-    http::error::HttpError,
+    grpc::{KvService, errors},
+    http::{asked_timeout, error::HttpError},
     json::without_beta,
     metrics::{GrpcCall, Metrics},
     unary::respond,
@@ -58,16 +66,24 @@ pub(super) struct GrpcServices {
     /// All other services.
     others: Routes,
     metrics: Arc<Metrics>,
+    long_requests: Arc<LongRequests>,
 }
 
 impl GrpcServices {
     /// Creates the KV service and all `others`.
-    pub fn new(kv: KvService, message_bytes: usize, others: Routes, metrics: Arc<Metrics>) -> Self {
+    pub fn new(
+        kv: KvService,
+        message_bytes: usize,
+        others: Routes,
+        metrics: Arc<Metrics>,
+        long_requests: Arc<LongRequests>,
+    ) -> Self {
         GrpcServices {
             kv: Arc::new(kv),
             message_bytes,
             others: others.prepare(),
             metrics,
+            long_requests,
         }
     }
 
@@ -82,6 +98,7 @@ impl GrpcServices {
     {
         let path = request.uri().path();
         let measured = GrpcCall::begin(&self.metrics, path);
+        let cutoff = self.long_requests.of_call(&request);
         let call: BoxFuture<Response<Body>, Infallible> =
             match service_of(path) == KvServer::<KvService>::NAME {
                 true => KvServer::from_arc(self.kv.clone())
@@ -90,8 +107,11 @@ impl GrpcServices {
                 false => Box::pin(self.others.clone().call(request.map(Body::new))),
             };
         async move {
-            let Ok(response) = call.await;
-            measured.answered(response)
+            let response = pin!(async {
+                let Ok(response) = call.await;
+                response
+            });
+            measured.answered(cutoff.limit(response).await.unwrap_or_else(ended_early))
         }
     }
 
@@ -129,15 +149,21 @@ impl GrpcServices {
             return self.call_through_tonic(request);
         };
         let measured = GrpcCall::begin(&self.metrics, request.uri().path());
+        let cutoff = self.long_requests.of_call(&request);
         let (parts, _) = request.into_parts();
         let metadata = MetadataMap::from_headers(parts.headers);
         let request = tonic::Request::from_parts(metadata, parts.extensions, message);
         let kv = self.kv.clone();
         Box::pin(async move {
-            let result = method(&kv, request).await;
-            measured.answered(respond(result))
+            let response = pin!(async { respond(method(&kv, request).await) });
+            measured.answered(cutoff.limit(response).await.unwrap_or_else(ended_early))
         })
     }
+}
+
+/// Returns the response to a call that was ended before its deadline.
+fn ended_early(error: RequestError) -> Response<Body> {
+    errors::of_request(error).into_http()
 }
 
 /// Everything that the client port serves.
@@ -181,7 +207,17 @@ impl Handler for ClientHandler {
         if let Some(uri) = without_beta(request.uri()) {
             *request.uri_mut() = uri;
         }
-        self.http.call(request)
+        // The route refuses an invalid timeout.
+        let asked = asked_timeout(request.headers()).ok().flatten();
+        let cutoff = self
+            .grpc
+            .long_requests
+            .of_timeout(asked.unwrap_or_default());
+        let response = self.http.call(request);
+        Box::pin(async move {
+            let response = cutoff.limit(pin!(response)).await;
+            response.unwrap_or_else(|error| HttpError::from(error).into_response().map(Body::new))
+        })
     }
 }
 

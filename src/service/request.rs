@@ -1,6 +1,9 @@
 //! Request metadata that all protocols share.
 
+use std::time::Duration;
+
 use crate::{
+    gateway::Gateway,
     rpc::etcd::{CLIENT_ID, SEQUENCE, SESSION_START},
     types::{Index, RequestId, WriteIdentity},
 };
@@ -8,6 +11,24 @@ use crate::{
 /// The start of a session whose client sends none. It precedes every entry, so the state machine accepts an unknown client
 /// only while it has evicted no session. A later index would let the retry of an evicted session pass as a new request.
 const BEGINNING_OF_LOG: Index = 0;
+
+/// The longest wait for a leader, as a multiple of the configured timeout. It outlasts a restart of the majority, and
+/// leaves a client with a deadline of a minute the time to ask other nodes.
+pub(super) const LEADERLESS_TIMEOUTS: u32 = 3;
+
+/// Returns the timeout of a request whose client has `asked` for one, or else the `usual` one. The gateway limits it to ten
+/// minutes.
+pub(super) fn granted_timeout(
+    gateway: &Gateway,
+    asked: Option<Duration>,
+    usual: Duration,
+) -> Duration {
+    let leaderless = usual * LEADERLESS_TIMEOUTS;
+    match asked {
+        Some(asked) if asked > leaderless && gateway.is_leader_absent() => leaderless,
+        asked => asked.unwrap_or(usual),
+    }
+}
 
 /// Parses the identity that makes a write exactly-once. `text` returns a part by its key. `None` if no part is
 /// given. The start of the session is optional. Errors: another part is missing, or a part is not a number; the

@@ -19,6 +19,7 @@ use crate::{
     service::{
         access::Need,
         auth::{Authenticator, Credentials},
+        request::granted_timeout,
         write_identity,
     },
     types::{NodeId, Revision, Term, WriteIdentity},
@@ -103,8 +104,8 @@ impl Frontend {
         )
     }
 
-    /// Creates the context of a call of `method`, with its caller and without an identity. The deadline is the client's, but
-    /// at most the configured timeout. Errors: the client requires a leader and there is none, or may not call the method.
+    /// Creates the context of a call of `method`, with its caller and without an identity. The deadline is the client's, or
+    /// else the configured timeout. Errors: the client requires a leader and there is none, or may not call the method.
     pub(super) fn admit<'s, T>(
         &'s self,
         method: &'static str,
@@ -151,20 +152,28 @@ impl Frontend {
     }
 
     fn timeout(&self, metadata: &MetadataMap) -> Duration {
-        client_timeout(metadata).map_or(self.timeout, |asked| asked.min(self.timeout))
+        granted_timeout(&self.gateway, client_timeout(metadata), self.timeout)
     }
 }
 
 /// Returns the time that a client waits for a response, without that for sending it; `None` if it names none.
 pub(super) fn client_timeout(metadata: &MetadataMap) -> Option<Duration> {
-    let asked = parse_timeout(header(metadata, "grpc-timeout")?.to_str().ok()?)?;
+    timeout_in(metadata.as_ref())
+}
+
+/// Does the same for the headers of a call.
+pub(in crate::service) fn timeout_in(headers: &HeaderMap) -> Option<Duration> {
+    let asked = parse_timeout(find(headers, "grpc-timeout")?.to_str().ok()?)?;
     Some(asked - (asked / RESPONSE_SHARE).min(RESPONSE_TIME_MAX))
 }
 
 /// Returns the value of a name in lower case. A request has few headers, and comparing them all costs less than parsing
 /// and hashing the name.
 pub(super) fn header<'a>(metadata: &'a MetadataMap, name: &str) -> Option<&'a HeaderValue> {
-    let headers: &HeaderMap = metadata.as_ref();
+    find(metadata.as_ref(), name)
+}
+
+fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a HeaderValue> {
     let found = headers.iter().find(|(key, _)| key.as_str() == name);
     found.map(|(_, value)| value)
 }
@@ -185,7 +194,12 @@ pub(super) fn credentials<T>(request: &Request<T>) -> Credentials {
 
 /// Returns true if a client wants an error at once if there is no leader.
 pub(super) fn requires_leader(metadata: &MetadataMap) -> bool {
-    let value = header(metadata, REQUIRES_LEADER);
+    requires_leader_in(metadata.as_ref())
+}
+
+/// Does the same for the headers of a call.
+pub(in crate::service) fn requires_leader_in(headers: &HeaderMap) -> bool {
+    let value = find(headers, REQUIRES_LEADER);
     value.is_some_and(|value| value == "true")
 }
 

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     env::task::{Sender, channel, spawn},
-    gateway::{Consistency, RangePages, WriteReply},
-    machine::{Caller, RangeEnd, Txn},
+    gateway::{Consistency, RangePages, RequestContext, WriteReply},
+    machine::{RangeEnd, Txn},
     rpc::{
         etcd::{self, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
         proto::etcdserverpb::{
@@ -50,11 +50,11 @@ impl KvService {
 }
 
 impl KvService {
-    /// Sends a range page by page. The time for each page is limited, but not the time for all.
+    /// Sends a range page by page. Each page has the usual time or that of the call; the time for all is not limited.
     async fn send_range(
         self,
         read: RangeRead,
-        caller: Caller,
+        call: RequestContext,
         parts: Sender<Result<RangeStreamResponse, Status>>,
     ) {
         let consistency = match read.stale {
@@ -64,7 +64,8 @@ impl KvService {
         let mut pages = RangePages::new(read.query, consistency);
         let mut count = None;
         while !pages.is_complete() {
-            let context = self.frontend.step_context(&caller);
+            let mut context = self.frontend.step_context(&call.caller);
+            context.deadline_us = context.deadline_us.max(call.deadline_us);
             let page = self.frontend.gateway.next_page(&mut pages, &context).await;
             let part = page.map_err(errors::of_request).and_then(|reply| {
                 let count = *count.get_or_insert(reply.page.count);
@@ -137,18 +138,14 @@ impl Kv for KvService {
         &self,
         request: Request<RangeRequest>,
     ) -> Result<Response<Self::RangeStreamStream>, Status> {
-        let caller = self
-            .frontend
-            .admit("KV/RangeStream", &request)
-            .await?
-            .caller;
+        let context = self.frontend.admit("KV/RangeStream", &request).await?;
         let read = etcd::range(request.into_inner()).map_err(errors::of_invalid_request)?;
         if read.post.needs_all() {
             let unsupported = InvalidRequest::Unsupported("a sorted or filtered stream");
             return Err(errors::of_invalid_request(unsupported));
         }
         let (parts, stream) = channel(1);
-        spawn(self.clone().send_range(read, caller, parts));
+        spawn(self.clone().send_range(read, context, parts));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 

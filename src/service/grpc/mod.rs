@@ -40,6 +40,8 @@ pub use cluster::ClusterService;
 #[cfg(not(feature = "simulated"))]
 pub use concurrency::ConcurrencyService;
 pub use frontend::Frontend;
+#[cfg(not(feature = "simulated"))]
+pub(super) use frontend::{requires_leader_in, timeout_in};
 pub use kv::KvService;
 #[cfg(not(feature = "simulated"))]
 pub use lease::LeaseService;

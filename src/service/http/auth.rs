@@ -11,7 +11,6 @@ use bytes::Bytes;
 use super::{
     App,
     error::{HttpError, HttpResult},
-    request::timeout,
 };
 use crate::{
     gateway::RequestContext,
@@ -33,9 +32,7 @@ pub(super) async fn admit(
     if need != Need::Nothing {
         let authorization = request.headers().get(header::AUTHORIZATION).cloned();
         let name = request.extensions().get().cloned();
-        let context = app
-            .gateway
-            .context(timeout(request.headers(), app.timeout)?);
+        let context = app.gateway.context(app.timeout_of(request.headers())?);
         let caller = app.caller(need, authorization, name, context).await?;
         request.extensions_mut().insert(caller);
     }

@@ -18,7 +18,7 @@ use super::{
     bytes::json_field,
     error::HttpResult,
     kv::{REVISION, add_staleness},
-    request::{Params, timeout},
+    request::Params,
 };
 use crate::{
     env::task::{Sender, channel, spawn},
@@ -63,7 +63,7 @@ pub(super) async fn list(
     };
     let mut listing = KeyListing {
         consistency: params.consistency()?,
-        timeout: timeout(&headers, app.timeout)?,
+        timeout: app.timeout_of(&headers)?,
         query: Query {
             revision: params.number("revision")?,
             limit: limit.min(PAGE_KEYS),

@@ -64,6 +64,7 @@ use axum::{
     routing::{MethodFilter, MethodRouter, any, get, on},
 };
 
+pub(super) use self::request::asked_timeout;
 use self::{browser::OwnNames, members::MemberReports};
 use super::{auth::Authenticator, metrics::Metrics};
 use crate::{config::Config, gateway::Gateway, rpc::tls::TlsContext, types::Endpoint};

@@ -13,11 +13,11 @@ use super::{
 use crate::{
     gateway::{Consistency, RequestContext},
     machine::{Caller, Compare, KeyRange, Op, Query, Relation, Target, Txn},
-    service::write_identity,
+    service::{request::granted_timeout, write_identity},
     types::WriteIdentity,
 };
 
-/// Header with the timeout of a request in milliseconds. The configured timeout is the maximum.
+/// Header with the timeout of a request in milliseconds.
 const TIMEOUT: HeaderName = HeaderName::from_static("sisyphus-timeout-ms");
 
 /// The parameters of the query string. Of several with the same name the last one applies.
@@ -83,26 +83,30 @@ pub(super) fn key_in_path(path: &str, prefix: &str) -> HttpResult<Bytes> {
     Ok(key)
 }
 
-/// Returns the timeout of a request, at most `limit`.
-pub(super) fn timeout(headers: &HeaderMap, limit: Duration) -> HttpResult<Duration> {
+/// Returns the timeout that a client asks for; `None` if it names none.
+pub(in crate::service) fn asked_timeout(headers: &HeaderMap) -> HttpResult<Option<Duration>> {
     let Some(value) = headers.get(TIMEOUT) else {
-        return Ok(limit);
+        return Ok(None);
     };
     let ms = value.to_str().ok().and_then(|text| text.parse().ok());
-    let asked = ms.map(Duration::from_millis);
-    let asked =
-        asked.ok_or_else(|| HttpError::bad_request(format!("{TIMEOUT} must be an integer")));
-    Ok(asked?.min(limit))
+    let ms = ms.ok_or_else(|| HttpError::bad_request(format!("{TIMEOUT} must be an integer")))?;
+    Ok(Some(Duration::from_millis(ms)))
 }
 
 impl App {
+    /// Returns the timeout of a request.
+    pub(super) fn timeout_of(&self, headers: &HeaderMap) -> HttpResult<Duration> {
+        let asked = asked_timeout(headers)?;
+        Ok(granted_timeout(&self.gateway, asked, self.timeout))
+    }
+
     /// Creates the context of a caller's request from its headers, without an identity.
     pub(super) fn context(
         &self,
         headers: &HeaderMap,
         caller: Caller,
     ) -> HttpResult<RequestContext> {
-        let context = self.gateway.context(timeout(headers, self.timeout)?);
+        let context = self.gateway.context(self.timeout_of(headers)?);
         Ok(context.for_caller(caller))
     }
 
