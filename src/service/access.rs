@@ -84,7 +84,8 @@ const TABLE: &[(&str, Need)] = &[
     ("Auth/RoleDelete", Need::Root),
     ("Auth/RoleGrantPermission", Need::Root),
     ("Auth/RoleRevokePermission", Need::Root),
-    // The standard health service is a library's, and asks nobody.
+    // The standard services for health and reflection are those of libraries, and ask nobody.
+    ("ServerReflection/ServerReflectionInfo", Need::Nothing),
     ("Health/Check", Need::Nothing),
     ("Health/Watch", Need::Nothing),
     ("/livez", Need::Nothing),

@@ -1,5 +1,7 @@
 //! The services and routes of the port for clients.
 
+mod reflection;
+
 use std::sync::Arc;
 
 use axum::{http::Uri, response::Response};
@@ -40,6 +42,7 @@ pub(super) const STREAMING_SERVICES: &[&str] = &[
     "/etcdserverpb.Watch/",
     "/etcdserverpb.Lease/LeaseKeepAlive",
     "/grpc.health.v1.Health/Watch",
+    "/grpc.reflection.",
 ];
 
 impl Ports<'_> {
@@ -91,6 +94,7 @@ impl Ports<'_> {
         .add_service(LockServer::new(queues.clone()))
         .add_service(ElectionServer::new(queues))
         .add_service(health);
+        let others = reflection::add_to(others);
         let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
         let grpc = GrpcServices::new(
             kv,
