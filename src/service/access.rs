@@ -90,6 +90,8 @@ const TABLE: &[(&str, Need)] = &[
     ("Health/Watch", Need::Nothing),
     ("/livez", Need::Nothing),
     ("/readyz", Need::Nothing),
+    ("/livez/{check}", Need::Nothing),
+    ("/readyz/{check}", Need::Nothing),
     ("/startupz", Need::Nothing),
     ("/health", Need::Nothing),
     ("/version", Need::Nothing),

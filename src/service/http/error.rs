@@ -44,6 +44,11 @@ impl HttpError {
         HttpError::new(StatusCode::CONFLICT, error)
     }
 
+    /// The text for the client.
+    pub(super) fn reason(&self) -> &str {
+        &self.error
+    }
+
     fn outcome(&self) -> &'static str {
         match self.status {
             StatusCode::INTERNAL_SERVER_ERROR

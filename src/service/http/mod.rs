@@ -7,7 +7,7 @@
 //! | `DELETE /v1/kv/{key}` | deletes the key; 404 if it does not exist |
 //! | `GET /v1/kv?prefix=&limit=` | streams keys and values of one revision as JSON lines |
 //! | `/put?key=&val=` `/get?key=` `/delete?key=` | the same for simple clients, with any method; `HEAD`, `OPTIONS` and `TRACE` never write |
-//! | `GET /livez /readyz /startupz` | probes, see `probes` |
+//! | `GET /livez /readyz /startupz` `GET /livez/{check} /readyz/{check}` | probes, see `checks` |
 //! | `GET /metrics` `GET /v1/status` | Prometheus metrics; the node's state as JSON |
 //! | `GET /v1/members/{id}/metrics` `GET /v1/members/{id}/status` | the same of another member, see `members` |
 //! | `GET /v1/config` | the configuration with which the node runs, as JSON; for administrators |
@@ -46,6 +46,7 @@
 mod auth;
 mod browser;
 mod bytes;
+mod checks;
 mod config;
 pub(super) mod error;
 mod kv;
@@ -169,8 +170,10 @@ fn writing<T: 'static>(handler: impl Handler<T, App>) -> MethodRouter<App> {
 /// The endpoints for operators, none of which shows or changes keys.
 fn probe_routes() -> Router<App> {
     Router::new()
-        .route("/livez", get(probes::livez))
-        .route("/readyz", get(probes::readyz))
+        .route("/livez", get(checks::livez))
+        .route("/livez/{check}", get(checks::livez_check))
+        .route("/readyz", get(checks::readyz))
+        .route("/readyz/{check}", get(checks::readyz_check))
         .route("/startupz", get(probes::startupz))
         .route("/metrics", get(probes::metrics))
         .route("/v1/status", get(probes::status))

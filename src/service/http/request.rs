@@ -1,6 +1,6 @@
 //! Parsing of requests: parameters, conditions, identity, deadline.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, header};
 use bytes::Bytes;
@@ -22,7 +22,7 @@ const TIMEOUT: HeaderName = HeaderName::from_static("sisyphus-timeout-ms");
 
 /// The parameters of the query string. Of several with the same name the last one applies.
 #[derive(Debug, Default)]
-pub(super) struct Params(BTreeMap<Bytes, Bytes>);
+pub(super) struct Params(Vec<(Bytes, Bytes)>);
 
 impl Params {
     pub(super) fn parse(query: Option<&str>) -> HttpResult<Params> {
@@ -36,7 +36,13 @@ impl Params {
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&Bytes> {
-        self.0.get(name.as_bytes())
+        let found = self.0.iter().rfind(|(given, _)| given == name);
+        found.map(|(_, value)| value)
+    }
+
+    /// Returns true if any parameter of this name has this value.
+    pub(super) fn has(&self, name: &str, value: &str) -> bool {
+        self.0.iter().any(|pair| pair.0 == name && pair.1 == value)
     }
 
     /// Returns the parameter `key`, which must not be empty.

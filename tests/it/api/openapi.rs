@@ -14,7 +14,7 @@ use crate::api::{
 const METHODS: [&str; 4] = ["get", "put", "post", "delete"];
 
 /// Requests with their expected status, in an order in which they work: request line, header, body.
-const REQUESTS: [(&str, &str, &str, u16); 35] = [
+const REQUESTS: [(&str, &str, &str, u16); 38] = [
     ("PUT /v1/kv/a%2Fb", "", "value", 200),
     ("PUT /v1/kv/%FF", "if-none-match: *", "\0", 200),
     ("PUT /v1/kv/%FF", "if-none-match: *", "", 412),
@@ -38,6 +38,9 @@ const REQUESTS: [(&str, &str, &str, u16); 35] = [
     ("POST /delete?key=a", "", "", 404),
     ("GET /livez", "", "", 200),
     ("GET /readyz", "", "", 200),
+    ("GET /livez/serializable_read", "", "", 200),
+    ("GET /readyz/linearizable_read?verbose", "", "", 200),
+    ("GET /readyz/other", "", "", 404),
     ("GET /startupz", "", "", 200),
     ("GET /metrics", "", "", 200),
     ("GET /health", "", "", 200),

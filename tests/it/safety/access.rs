@@ -100,6 +100,8 @@ const ROUTES: &[(&str, &str, Open)] = &[
     ("/v1/config", "GET /v1/config", Open::Root),
     ("/livez", "GET /livez", Open::All),
     ("/readyz", "GET /readyz", Open::All),
+    ("/livez/{check}", "GET /livez/serializable_read", Open::All),
+    ("/readyz/{check}", "GET /readyz/non_learner", Open::All),
     ("/startupz", "GET /startupz", Open::All),
     ("/health", "GET /health", Open::All),
     ("/version", "GET /version", Open::All),
