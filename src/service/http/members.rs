@@ -9,15 +9,16 @@ use std::{future::poll_fn, sync::Arc, time::Duration};
 use axum::{
     body::{Body, to_bytes},
     extract::{Path, State},
-    http::{Request, StatusCode, header},
-    response::{IntoResponse, Response},
+    http::{HeaderMap, Request, StatusCode, header},
+    response::IntoResponse,
 };
+use bytes::Bytes;
 use tonic::codegen::Service;
 
 use super::{
     App,
     error::{HttpError, HttpResult},
-    probes,
+    exposition, probes,
 };
 use crate::{
     env::task::{Semaphore, timeout},
@@ -44,15 +45,26 @@ pub(super) struct MemberReports {
 pub(super) async fn status(State(app): State<App>, Path(id): Path<String>) -> HttpResult {
     match app.other_member(&id)? {
         None => Ok(probes::status(State(app)).await.into_response()),
-        Some(member) => app.reports.get(&member, "/v1/status").await,
+        Some(member) => {
+            let json = app.reports.get(&member, "/v1/status").await?;
+            Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+        }
     }
 }
 
-pub(super) async fn metrics(State(app): State<App>, Path(id): Path<String>) -> HttpResult {
-    match app.other_member(&id)? {
-        None => Ok(probes::metrics(State(app)).await.into_response()),
-        Some(member) => app.reports.get(&member, "/metrics").await,
-    }
+pub(super) async fn metrics(
+    State(app): State<App>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> HttpResult {
+    let text = match app.other_member(&id)? {
+        None => app.metrics.render(),
+        Some(member) => {
+            let report = app.reports.get(&member, "/metrics").await?;
+            String::from_utf8_lossy(&report).into_owned()
+        }
+    };
+    Ok(exposition::respond(&headers, text))
 }
 
 impl App {
@@ -89,7 +101,7 @@ impl MemberReports {
         }
     }
 
-    async fn get(&self, member: &Endpoint, path: &'static str) -> HttpResult {
+    async fn get(&self, member: &Endpoint, path: &'static str) -> HttpResult<Bytes> {
         let Ok(_slot) = self.slots.try_acquire() else {
             let error = format!("{REPORTS_MAX} reports are being requested: try again");
             return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, error));
@@ -100,21 +112,18 @@ impl MemberReports {
             .map_err(|error| HttpError::new(StatusCode::BAD_GATEWAY, format!("{member}: {error}")))
     }
 
-    async fn request(&self, member: &Endpoint, path: &'static str) -> Result<Response, String> {
+    async fn request(&self, member: &Endpoint, path: &'static str) -> Result<Bytes, String> {
         let mut channel = connect(member, self.tls.as_ref(), |settings| settings).await?;
         let ready = poll_fn(|context| channel.poll_ready(context)).await;
         ready.map_err(|error| explain(&error))?;
         let request = Request::get(path).body(tonic::body::Body::empty());
         let request = request.map_err(|error| explain(&error))?;
         let response = channel.call(request).await;
-        let (mut parts, body) = response.map_err(|error| explain(&error))?.into_parts();
+        let (parts, body) = response.map_err(|error| explain(&error))?.into_parts();
         if parts.status != StatusCode::OK {
             return Err(format!("it responded with {}", parts.status));
         }
         let body = to_bytes(Body::new(body), REPORT_BYTES_MAX).await;
-        let body = body.map_err(|error| explain(&error))?;
-        let format = parts.headers.remove(header::CONTENT_TYPE);
-        let format = format.map(|format| [(header::CONTENT_TYPE, format)]);
-        Ok((format, body).into_response())
+        body.map_err(|error| explain(&error))
     }
 }

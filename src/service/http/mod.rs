@@ -49,6 +49,7 @@ mod bytes;
 mod checks;
 mod config;
 pub(super) mod error;
+mod exposition;
 mod kv;
 mod list;
 mod members;

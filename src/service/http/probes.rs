@@ -5,12 +5,12 @@
 use axum::{
     Json,
     extract::State,
-    http::{StatusCode, Uri, header},
+    http::{HeaderMap, StatusCode, Uri},
     response::IntoResponse,
 };
 use serde_json::json;
 
-use super::{App, error::HttpResult, request::Params};
+use super::{App, error::HttpResult, exposition, request::Params};
 use crate::{gateway::Consistency, rpc::etcd::ETCD_VERSION};
 
 /// Reports in etcd's format whether the cluster accepts requests. `serializable=true` concerns this node alone;
@@ -55,7 +55,6 @@ pub(super) async fn status(State(app): State<App>) -> impl IntoResponse {
     Json(json!({ "version": version, "status": app.gateway.status() }))
 }
 
-pub(super) async fn metrics(State(app): State<App>) -> impl IntoResponse {
-    let format = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, format)], app.metrics.render())
+pub(super) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {
+    exposition::respond(&headers, app.metrics.render())
 }
