@@ -27,7 +27,7 @@ impl Certificates {
     /// Reads the configured files. Errors: the first file that cannot be used.
     pub async fn load(
         config: &Config,
-        _options: &SecurityOptions,
+        options: &SecurityOptions,
         clock: &Clock,
     ) -> Result<Certificates, ConfigError> {
         let load = async |path, files: &TlsFiles, more| match files.is_enabled() {
@@ -43,10 +43,12 @@ impl Certificates {
             client: load("tls.client", &config.tls.client, authorities).await?,
             peer: PeerSecurity {
                 tls: load("tls.peer", &config.tls.peer, Vec::new()).await?,
-                secret: match &config.cluster_secret_file {
-                    Some(file) => Some(ClusterSecret::load(file).await?),
-                    None => None,
-                },
+                secret: ClusterSecret::load_step(
+                    config.cluster_secret_file.as_deref(),
+                    options.accept_cluster_secret_file.as_deref(),
+                    options.accept_peers_without_secret,
+                )
+                .await?,
             },
             join_user: match &config.join_user_file {
                 Some(file) => Some(read_login(file).await?),
@@ -54,7 +56,16 @@ impl Certificates {
             },
         };
         let PeerSecurity { tls, secret } = &certificates.peer;
-        if tls.is_none() && secret.is_none() && !config.is_on_loopback() {
+        if tls.is_some() && secret.is_some() {
+            tracing::info!(
+                "peers with TLS are authenticated by their certificates; the cluster secret applies to the others"
+            );
+        } else if secret.is_some() && options.accept_peers_without_secret {
+            tracing::warn!(
+                "peers without the cluster secret are accepted: remove --accept-peers-without-secret when all members \
+                 send it"
+            );
+        } else if tls.is_none() && secret.is_none() && !config.is_on_loopback() {
             tracing::warn!(
                 "peers are not authenticated: anyone who reaches {} can act as a member, and change or delete all \
                  data; use --peer-cert-file, or at least --cluster-secret-file",

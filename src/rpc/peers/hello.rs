@@ -2,7 +2,7 @@
 
 use tonic::{Request, metadata::MetadataMap};
 
-use super::ClusterSecret;
+use super::secret::{Signer, hello_text};
 use crate::{
     cluster::{Hello, StatedOrigin},
     rpc::proto::peer,
@@ -36,7 +36,7 @@ pub(super) fn origin(metadata: &MetadataMap) -> Option<StatedOrigin> {
 }
 
 /// Converts a hello for sending, and signs it if there is a secret.
-pub(super) fn encode(hello: &Hello, secret: Option<&ClusterSecret>) -> peer::Hello {
+pub(super) fn encode(hello: &Hello, signer: Signer<'_>) -> peer::Hello {
     peer::Hello {
         cluster: hello.cluster,
         from: hello.from.0,
@@ -44,9 +44,7 @@ pub(super) fn encode(hello: &Hello, secret: Option<&ClusterSecret>) -> peer::Hel
         founders_digest: hello.founders_digest,
         data_dir_id: hello.data_dir_id,
         peer_url: hello.peer.as_ref().map(ToString::to_string),
-        mac: secret
-            .map_or_else(Vec::new, |secret| secret.sign_hello(hello))
-            .into(),
+        mac: signer.sign(&hello_text(hello)).into(),
     }
 }
 

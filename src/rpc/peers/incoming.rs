@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use super::{ClusterSecret, MESSAGE_BYTES_MAX, PeerSecurity, PeerTraffic, hello, secret::REMEDY};
+use super::{
+    MESSAGE_BYTES_MAX, PeerSecurity, PeerTraffic, hello,
+    secret::{REMEDY, Signer, hello_text, rejection_text},
+};
 use crate::{
     cluster::{AcceptedStream, Directory, Hello, PeerRejected, StatedOrigin},
     env::{
@@ -66,7 +69,7 @@ impl PeerService {
     ) -> Result<(), StreamEnd> {
         let mut stopping = self.stopping.clone();
         let mut changes = self.directory.watch();
-        let (hello, accepted) = self.accept(&mut stream, security).await?;
+        let (hello, signer, accepted) = self.accept(&mut stream, security).await?;
         let admitted = self.directory.admit_origin(hello.from, origin);
         admitted.map_err(|reason| self.refuse(&hello, Code::FailedPrecondition, reason))?;
         let traffic = self.traffic.of(accepted.from());
@@ -75,7 +78,7 @@ impl PeerService {
                 biased;
                 _ = stopping.wait_for(|stopping| *stopping) => None,
                 _ = changes.changed() => {
-                    accepted.check().map_err(|rejected| self.reject(&hello, rejected))?;
+                    accepted.check().map_err(|rejected| reject(&hello, signer, rejected))?;
                     if security == Security::Plain {
                         self.check_plain(&hello)?;
                     }
@@ -93,12 +96,12 @@ impl PeerService {
         }
     }
 
-    /// Reads the first message of a stream, and verifies its sender.
+    /// Reads the first message of a stream, and verifies its sender. Also returns the signer of a rejection.
     async fn accept(
         &self,
         stream: &mut Streaming<Batch>,
         security: Security,
-    ) -> Result<(Hello, AcceptedStream), StreamEnd> {
+    ) -> Result<(Hello, Signer<'_>, AcceptedStream), StreamEnd> {
         let first = stream.message().await?;
         let Some(received) = first.and_then(|batch| batch.hello) else {
             let problem = "the first message of a stream must be a hello";
@@ -107,22 +110,22 @@ impl PeerService {
         let hello = hello::decode(&received)
             .map_err(|error| Status::invalid_argument(format!("peer URL: {error}")))?;
         // Before anything else, so that a stranger leaves no traces in the directory.
-        if security == Security::Plain {
-            self.authenticate(&hello, &received.mac)?;
-        }
+        let signer = match security {
+            Security::Plain => self.authenticate(&hello, &received.mac)?,
+            Security::Tls => Signer::default(),
+        };
         match self.directory.accept(hello.clone()) {
-            Ok(accepted) => Ok((hello, accepted)),
-            Err(rejected) => Err(self.reject(&hello, rejected)),
+            Ok(accepted) => Ok((hello, signer, accepted)),
+            Err(rejected) => Err(reject(&hello, signer, rejected)),
         }
     }
 
     /// Verifies the sender of a stream without TLS.
-    fn authenticate(&self, hello: &Hello, mac: &[u8]) -> Result<(), Status> {
+    fn authenticate(&self, hello: &Hello, mac: &[u8]) -> Result<Signer<'_>, Status> {
         let from = hello.from;
         self.check_plain(hello)?;
-        let is_known = |secret: &ClusterSecret| secret.verify_hello(hello, mac);
-        if self.security.secret.as_ref().is_none_or(is_known) {
-            return Ok(());
+        if let Some(signer) = self.security.verify(&hello_text(hello), mac) {
+            return Ok(signer);
         }
         let reason = format!("{from} does not know the secret of this cluster: {REMEDY}");
         Err(self.refuse(hello, Code::Unauthenticated, reason))
@@ -146,23 +149,19 @@ impl PeerService {
         self.directory.log_rejection(hello.from, &reason);
         Status::new(code, reason)
     }
+}
 
-    /// Returns the end of the stream of a rejected peer.
-    fn reject(&self, hello: &Hello, rejected: PeerRejected) -> StreamEnd {
-        let PeerRejected {
-            reason,
-            is_permanent,
-        } = rejected;
-        if !is_permanent {
-            return Status::failed_precondition(reason).into();
-        }
-        let secret = self.security.secret.as_ref();
-        let mac = secret.map_or_else(Vec::new, |secret| secret.sign_rejection(hello, &reason));
-        StreamEnd::Rejected(Rejection {
-            reason,
-            mac: mac.into(),
-        })
+/// Returns the end of the stream of a rejected peer.
+fn reject(hello: &Hello, signer: Signer<'_>, rejected: PeerRejected) -> StreamEnd {
+    let PeerRejected {
+        reason,
+        is_permanent,
+    } = rejected;
+    if !is_permanent {
+        return Status::failed_precondition(reason).into();
     }
+    let mac = signer.sign(&rejection_text(hello, &reason)).into();
+    StreamEnd::Rejected(Rejection { reason, mac })
 }
 
 impl From<Status> for StreamEnd {

@@ -41,7 +41,7 @@ mod hello;
 mod incoming;
 mod outgoing;
 mod queue;
-mod secret;
+pub(crate) mod secret;
 #[cfg(test)]
 mod tests;
 mod traffic;

@@ -8,11 +8,11 @@ use parking_lot::{Mutex, RwLock};
 use tonic::transport::{self, Channel};
 
 use super::{
-    ACCEPTED_AFTER, BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, ClusterSecret, FAREWELL, KEEP_ALIVE,
-    PeerSecurity, hello,
+    ACCEPTED_AFTER, BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, FAREWELL, KEEP_ALIVE, PeerSecurity,
+    hello,
     queue::{FrameQueue, queue},
     queue_limits,
-    secret::REMEDY,
+    secret::{REMEDY, rejection_text},
     traffic::{PeerTraffic, TrafficCounters},
     url_rotation::UrlRotation,
 };
@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// Maximum number of characters of an error from another machine that are logged.
-const REASON_CHARS_MAX: usize = 300;
+const REASON_CHARS_MAX: usize = 400;
 
 /// The transport to all peers. Closes its streams when dropped.
 #[derive(Debug)]
@@ -246,7 +246,7 @@ impl LaneTask {
         };
         let directory = &self.dialer.directory;
         let hello = directory.hello(self.to);
-        let signed = hello::encode(&hello, self.dialer.security.secret.as_ref());
+        let signed = hello::encode(&hello, self.dialer.security.signer());
         let (queue, batches) = queue(signed, queue_limits(self.lane));
         *self.queue.lock() = Some(queue);
         tracing::debug!(peer = self.to.0, lane = ?self.lane, endpoint = %url, "connected");
@@ -269,11 +269,9 @@ impl LaneTask {
     /// Processes the permanent rejection of `hello`. Returns the reason.
     fn rejected(&self, hello: &Hello, rejection: Rejection, security: Security) -> String {
         let reason = printable(&rejection.reason);
-        let is_authentic = |secret: &ClusterSecret| {
-            secret.verify_rejection(hello, &rejection.reason, &rejection.mac)
-        };
-        let secret = self.dialer.security.secret.as_ref();
-        if security == Security::Plain && !secret.is_none_or(is_authentic) {
+        let text = rejection_text(hello, &rejection.reason);
+        let is_authentic = self.dialer.security.verify(&text, &rejection.mac).is_some();
+        if security == Security::Plain && !is_authentic {
             return format!("{REMEDY}; the peer reports: {reason}");
         }
         self.dialer.directory.rejected_by(self.to, &reason);
