@@ -4,6 +4,9 @@
 //! reachable. A server must process entries and vote requests of servers that are not in its latest
 //! configuration (thesis §4.2.1): otherwise a majority that it belongs to might never elect a leader. A founder
 //! that another founder does not list is an error in the configuration, and is rejected.
+//!
+//! A permanent rejection states a finding, and advises nothing. The node that rejects may be the outdated one: after a
+//! restore, a survivor of the old cluster takes the restored majority for members that have lost their disks.
 
 use super::{ClusterView, Member};
 use crate::types::{Endpoint, NodeId};
@@ -82,20 +85,15 @@ impl ClusterView {
         }
         // A configured list may omit a member by mistake; a replicated one does not.
         if self.founders_digest == 0 && self.agreed.was_removed(from) {
-            let remedy =
-                "to bring this machine back, empty its data directory and start it with --join";
-            return reject(
-                format!("{} was removed from the cluster: {remedy}", sender()),
-                true,
-            );
+            return reject(format!("{} was removed from the cluster", sender()), true);
         }
         if self.has_other_data_dir(hello) {
-            let remedy =
-                "empty its data directory and start it again, and it joins as a new member";
             return reject(
                 format!(
-                    "{} has lost its disk, and with it its votes and acknowledged entries: {remedy}",
-                    sender()
+                    "{} has lost its disk, and with it its votes and acknowledged entries; or either it or {} has \
+                     data from before a restore",
+                    sender(),
+                    self.node
                 ),
                 true,
             );

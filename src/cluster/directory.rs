@@ -209,7 +209,7 @@ impl Directory {
         if let Some(suppressed) = self.shared.warnings.permit() {
             tracing::warn!(
                 "{by} rejects this node, which continues until a majority of the members does: \
-                 {reason}{suppressed}"
+                 {reason}. Keep the data of this node, because {by} may be the outdated one{suppressed}"
             );
         }
         self.shared.view.send_modify(|view| {

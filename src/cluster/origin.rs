@@ -67,8 +67,9 @@ impl ClusterOrigin {
             (Some(own), Some(other)) if own != other => {
                 let [own, other] = [own, other].map(describe);
                 return Err(format!(
-                    "the sender began with {other}, the receiver with {own}: stop the wrong one and empty its data \
-                     directory; then start it beside a running majority, or import or restore as on the others"
+                    "the sender began with {other}, the receiver with {own}: keep the data of the members that \
+                     serve requests together. Stop the node that differs from them and empty its data directory; then \
+                     start it beside them, or import or restore as on them"
                 ));
             }
             _ => {}

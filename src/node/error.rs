@@ -126,6 +126,10 @@ pub enum StartError {
     )]
     Removed(u64),
     /// A majority of the members permanently rejects this node: it is not a member, or has lost its votes.
-    #[error("this node cannot continue as a member; the others report: {0}")]
+    #[error(
+        "this node cannot continue as a member; the others report: {0}. If they serve requests without this node \
+         (`sicli cluster status`), empty its data directory and start it with --join. If they do not, keep the data \
+         of all nodes"
+    )]
     Dismissed(String),
 }

@@ -142,9 +142,10 @@ async fn a_member_that_was_removed_while_it_was_down_exits() {
     cluster.restart(1);
     assert_eq!(cluster.ended(2).await, Some(1));
     let log = cluster.log(2);
-    let remedy =
-        "was removed from the cluster: to bring this machine back, empty its data directory";
-    assert!(log.contains(remedy), "{log}");
+    let (warning, end) = log.split_once("cannot continue as a member").expect(&log);
+    assert!(!warning.contains("empty its data directory"), "{log}");
+    let says = ["was removed from the cluster", "empty its data directory"];
+    assert!(says.iter().all(|part| end.contains(part)), "{log}");
 }
 
 /// Answers every request at `address` with 403, like a proxy that does not know the path. Counts the requests.

@@ -114,6 +114,42 @@ async fn members_with_different_data_form_no_cluster() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_survivor_does_not_advise_emptying_the_restored_majority() {
+    let mut cluster = Cluster::start("restore-survivor", 3);
+    let node = Caller::of(&cluster, 2).await.ready().await;
+    node.put("k", "saved").await;
+    cluster.caught_up().await;
+    let place = cluster.dir().join("backups");
+    run(cluster.sicli().args(["backup", "save"]).arg(&place));
+    for at in [0, 1] {
+        cluster.wipe(at);
+        restore(&cluster, at, &place, &[]);
+    }
+    cluster.kill(2);
+    [0, 1, 2].into_iter().for_each(|at| cluster.restart(at));
+    assert_eq!(cluster.ended(2).await, Some(1));
+    for at in 0..3 {
+        let log = cluster.log(at);
+        let mut advice = log.lines().filter(|line| line.contains("empty its data"));
+        match at {
+            2 => assert!(
+                advice.all(|line| line.contains("this node cannot continue")),
+                "{log}"
+            ),
+            _ => assert_eq!(advice.next(), None),
+        }
+    }
+    assert!(
+        cluster
+            .log(2)
+            .contains("If they serve requests without this node")
+    );
+    let majority = Caller::of(&cluster, 0).await.ready().await;
+    let read = majority.must("kv/range", json!({ "key": b64("k") })).await;
+    assert_eq!(read["kvs"][0]["value"], b64("saved"));
+}
+
 /// The sample is a restored node whose log has an unsealing, tags, a selection and an alarm for corruption.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_on_the_sample_of_cluster_version_4() {
