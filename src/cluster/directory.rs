@@ -108,6 +108,12 @@ impl Directory {
         }
     }
 
+    /// Sets the URL that this node announces in further streams.
+    #[doc(hidden)]
+    pub fn set_peer_url(&self, url: Option<Endpoint>) {
+        self.shared.view.send_modify(|view| view.peer_url = url);
+    }
+
     /// The client URLs of all known members that have published one.
     pub fn client_urls(&self) -> Vec<String> {
         let view = self.shared.view.borrow();
