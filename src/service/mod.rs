@@ -14,7 +14,7 @@
 //! | `console` | a page for operators | no |
 //! | `dispatch`, `unary`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
 //! | `server`, `listen` | start and stop of a node with its peers and front ends; its sockets | no |
-//! | `stateful_set` | leaving the cluster when Kubernetes scales it down | no |
+//! | `stateful_set` | scaling and rollouts in Kubernetes | no |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | no |
 //! | `auth` | identification of callers by tokens, passwords and certificates | yes |
 //! | `access` | the permission that each method and route needs | yes |
@@ -70,7 +70,7 @@ mod scheduled_backups;
 mod server;
 mod start_error;
 #[cfg(not(feature = "simulated"))]
-mod stateful_set;
+pub(crate) mod stateful_set;
 #[cfg(not(feature = "simulated"))]
 mod unary;
 

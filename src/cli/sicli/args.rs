@@ -168,6 +168,9 @@ pub(super) enum ClientCommand {
     Repl,
     /// Print a script that completes commands in a shell
     Completions(CompletionsArgs),
+    /// Create the cluster secret and check an upgrade, in a Job of the Helm chart
+    #[command(hide = true)]
+    PrepareRollout(super::rollout::RolloutArgs),
 }
 
 #[derive(Debug, ClapArgs)]

@@ -48,6 +48,7 @@ mod redis;
 mod repl;
 mod restore;
 mod roles;
+mod rollout;
 mod txn;
 mod users;
 mod watch;
@@ -207,6 +208,7 @@ fn is_local(command: &ClientCommand) -> bool {
         ClientCommand::Check(_)
             | ClientCommand::Cert(_)
             | ClientCommand::Completions(_)
+            | ClientCommand::PrepareRollout(_)
             | ClientCommand::Record(_)
             | ClientCommand::Test(_)
     )
@@ -223,6 +225,7 @@ fn execute_locally(
             ClientCommand::Check(args) => check::run(&args, output),
             ClientCommand::Cert(args) => cert::run(&args, output),
             ClientCommand::Completions(args) => completions::run(&args),
+            ClientCommand::PrepareRollout(args) => rollout::run(args, output).await,
             ClientCommand::Record(args) => record::run(&args, output).await,
             ClientCommand::Test(TestCommand::Chaos(args)) => {
                 chaos::run(&args, timeout, output).await

@@ -12,32 +12,59 @@
 //!
 //! A pod that returns later joins as a new member, and discards the data on its old volume (`node/data_dir/removal`).
 //!
-//! The pod's service account must be permitted to read its StatefulSet, and nothing else.
+//! A pod that the majority depends on waits before it stops ([`turn`]).
+//!
+//! Once the cluster has a leader, a node writes `SISYPHUS_JOIN` to the ConfigMap that the set names in an annotation. Pods take
+//! their variables from there, so none that starts later founds a second cluster.
+//!
+//! The pod's service account must be permitted to read its StatefulSet and to patch that ConfigMap, and nothing else. A Job
+//! with another account prepares each rollout ([`prepare`]).
+//!
+//! Left out: an operator that orders rollouts itself. It would need the permission to change pods, and `kubectl rollout` and
+//! `helm --wait` would not work.
 
+mod api;
 mod pods;
+mod prepare;
+mod rollout;
+mod turn;
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
-use self::pods::{WantedPods, ordinal};
+use serde_json::json;
+
+use self::{
+    api::{CONFIG_MAPS, KubernetesApi, KubernetesError, STATEFUL_SETS},
+    pods::{WantedPods, ordinal},
+    turn::{Reliance, Turn},
+};
+pub(crate) use self::{
+    prepare::{PlannedRollout, PrepareError},
+    rollout::PeerSecrets,
+};
+use super::Dialer;
 use crate::{
-    cluster::AdminCommand,
-    config::{Config, ConfigError, TlsFiles},
-    env::{Clock, read_file, task::timeout},
+    client::ClientSecurity,
+    cluster::{AdminCommand, Member},
+    config::{Config, ConfigError},
+    env::{
+        Clock, machine_rng,
+        task::{spawn, timeout},
+    },
     gateway::{Gateway, SHARD},
     machine::Caller,
     node::Node,
-    rpc::tls::{TlsContext, fetch},
-    types::{Endpoint, NodeId},
+    types::NodeId,
 };
 
-/// The files that Kubernetes gives to a pod which may use its API.
-const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The annotation of a StatefulSet that names the ConfigMap which records that the cluster has formed.
+const FOUNDED_ANNOTATION: &str = "sisyphus-founded-config-map";
 
-/// The Kubernetes API, under the name that every cluster gives it.
-const API: &str = "https://kubernetes.default.svc:443";
+/// The time that another voter has for a linearizable read. It is longer than an election.
+const READY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The timeout of a request to the Kubernetes API.
-const API_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause between two checks of a pod that waits for its turn.
+const TURN_PAUSE: Duration = Duration::from_secs(2);
 
 /// The time that a node has to leave the cluster. The pod's grace period must be longer than this and the other steps of a
 /// shutdown together.
@@ -57,8 +84,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) struct StatefulSet {
     name: String,
     ordinal: u32,
-    tls: TlsContext,
-    api: Endpoint,
+    api: KubernetesApi,
+    /// Asks the other members whether they are ready.
+    dialer: Dialer,
     clock: Clock,
 }
 
@@ -67,7 +95,7 @@ impl StatefulSet {
     /// or the certificate of the Kubernetes API cannot be read.
     pub async fn load(
         config: &Config,
-        _security: crate::client::ClientSecurity,
+        security: ClientSecurity,
         clock: &Clock,
     ) -> Result<Option<StatefulSet>, ConfigError> {
         let Some(name) = &config.stateful_set else {
@@ -80,22 +108,75 @@ impl StatefulSet {
                 "set SISYPHUS_NAME to the name of the pod, which ends in a dash and a number";
             ConfigError::new("stateful_set", format!("{name:?}"), &problem, remedy)
         })?;
-        let files = TlsFiles {
-            trusted_ca_file: Some(Path::new(ACCOUNT_DIR).join("ca.crt")),
-            ..TlsFiles::default()
+        let dialer = Dialer {
+            // The list of members needs no user.
+            security: ClientSecurity {
+                login: None,
+                ..security
+            },
+            clock: clock.clone(),
+            rng: machine_rng(),
         };
-        let tls = TlsContext::load("stateful_set", &files, Vec::new(), clock.clone()).await?;
         Ok(Some(StatefulSet {
             name: name.clone(),
             ordinal,
-            tls,
-            api: API.parse().expect("a constant URL"),
+            api: KubernetesApi::load(clock).await?,
+            dialer,
             clock: clock.clone(),
         }))
     }
 
-    /// Waits until the cluster can do without this node.
-    pub async fn await_turn(&self, _host: &Node, _gateway: &Gateway) {}
+    /// Waits while the majority depends on this node, unless all pods are to stop. The grace period of the pod bounds the wait.
+    pub async fn await_turn(&self, host: &Node, gateway: &Gateway) {
+        let (mut turn, mut is_waiting) = (Turn::new(self.ordinal), false);
+        while gateway.status().failure.is_none() {
+            let (reliance, unready) = self.reliance(host).await;
+            if turn.has_come(reliance) {
+                return;
+            }
+            match self.wanted().await {
+                Ok(Some(_)) => {}
+                // A brief failure of the API must not end a wait. A pod that never reaches it cannot tell a pause from a rollout.
+                Err(KubernetesError::Failed(_)) if is_waiting => {}
+                Ok(None) | Err(_) => return,
+            }
+            if reliance == Reliance::Needed && !std::mem::replace(&mut is_waiting, true) {
+                tracing::warn!(
+                    "the majority depends on this node, so it keeps serving until another member is ready; not ready: {}. \
+                     To stop it regardless: kubectl delete pod {}-{} --now",
+                    unready.join(", "),
+                    self.name,
+                    self.ordinal
+                );
+            }
+            self.clock.sleep(TURN_PAUSE).await;
+        }
+    }
+
+    /// Asks the other voters for a linearizable read. Returns the importance of this node, and the names of those that failed.
+    async fn reliance(&self, host: &Node) -> (Reliance, Vec<String>) {
+        let roster = host.roster(SHARD).map(|roster| roster.borrow().clone());
+        let roster = roster.unwrap_or_default();
+        if !roster.membership.is_voter(host.id()) {
+            return (Reliance::Spare, Vec::new());
+        }
+        let is_other =
+            |member: &&Member| member.id != host.id() && roster.membership.is_voter(member.id);
+        let reads = roster.members.iter().filter(is_other).map(|member| {
+            let addresses = Vec::from_iter(member.client.iter().map(ToString::to_string));
+            let client = self.dialer.client(&addresses, READY_TIMEOUT);
+            let read = async move { client.ok()?.members().await.ok() };
+            (&member.name, spawn(read))
+        });
+        let reads: Vec<_> = reads.collect();
+        let (others, mut unready) = (reads.len(), Vec::new());
+        for (name, read) in reads {
+            if !matches!(read.await, Ok(Some(_))) {
+                unready.push(name.clone());
+            }
+        }
+        (Reliance::of(others + 1, others - unready.len()), unready)
+    }
 
     /// Removes this node from the cluster if the set was scaled down and has no place for its pod any more.
     pub async fn leave(&self, node: NodeId, gateway: &Gateway) {
@@ -126,9 +207,20 @@ impl StatefulSet {
         }
     }
 
-    /// Removes members whose pods were scaled away, as long as this node leads.
+    /// Records that the cluster has formed. Then removes members whose pods were scaled away, as long as this node leads.
     pub async fn remove_absent(self, host: Node, gateway: Gateway) {
+        while !gateway.has_leader() {
+            self.clock.sleep(PAUSE).await;
+        }
+        let mut is_recorded = false;
         loop {
+            if !is_recorded {
+                let recorded = self.record_founding().await;
+                is_recorded = recorded.is_ok();
+                if let Err(reason) = recorded {
+                    tracing::warn!("cannot record yet that the cluster has formed: {reason}");
+                }
+            }
             self.clock.sleep(CHECK_INTERVAL).await;
             if host.leader(SHARD) != Some(host.id()) {
                 continue;
@@ -159,27 +251,29 @@ impl StatefulSet {
         }
     }
 
-    /// Reads the wanted pods. Errors: the Kubernetes API does not answer, or refuses to.
-    async fn wanted(&self) -> Result<Option<WantedPods>, String> {
-        let read = async |file: &str| {
-            let bytes = read_file(&Path::new(ACCOUNT_DIR).join(file)).await;
-            let bytes = bytes.map_err(|error| format!("{ACCOUNT_DIR}/{file}: {error}"))?;
-            Ok::<_, String>(String::from_utf8_lossy(&bytes).trim().to_owned())
-        };
-        // Read again each time, because Kubernetes replaces the token every hour.
-        let (namespace, token) = (read("namespace").await?, read("token").await?);
-        let path = format!(
-            "/apis/apps/v1/namespaces/{namespace}/statefulsets/{}",
-            self.name
-        );
-        let answer = timeout(API_TIMEOUT, fetch(&self.tls, &self.api, &path, &token)).await;
-        let (status, body) = answer.map_err(|_| format!("{} does not answer", self.api))??;
-        match status {
-            200 => WantedPods::parse(&body),
-            403 => Err(format!(
-                "{path}: permit the service account of this pod to get it"
-            )),
-            _ => Err(format!("{path}: status {status}")),
+    /// Makes pods that start from now on join this cluster, if the set names a ConfigMap for that.
+    async fn record_founding(&self) -> Result<(), KubernetesError> {
+        let set = self
+            .api
+            .get(STATEFUL_SETS, &self.name)
+            .await?
+            .unwrap_or_default();
+        if let Some(name) = set["metadata"]["annotations"][FOUNDED_ANNOTATION].as_str() {
+            let patch = json!({ "data": { "SISYPHUS_JOIN": format!("{}:2379", self.name) } });
+            if !self.api.patch(CONFIG_MAPS, name, &patch).await? {
+                return Err(KubernetesError::Failed(format!(
+                    "ConfigMap {name} does not exist"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the wanted pods. `None` if all pods are to stop.
+    async fn wanted(&self) -> Result<Option<WantedPods>, KubernetesError> {
+        match self.api.get(STATEFUL_SETS, &self.name).await? {
+            Some(set) => WantedPods::parse(&set).map_err(KubernetesError::Failed),
+            None => Ok(None),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The pods that a StatefulSet should have, as its specification says.
 
 use serde::Deserialize;
+use serde_json::Value;
 
 /// The part of a StatefulSet object that determines its pods.
 #[derive(Debug, Deserialize)]
@@ -38,10 +39,10 @@ pub(super) struct WantedPods {
 }
 
 impl WantedPods {
-    /// Parses a StatefulSet in JSON. Returns `None` if the set is being deleted or has no replicas: all its pods stop,
+    /// Reads a StatefulSet. Returns `None` if the set is being deleted or has no replicas: all its pods stop,
     /// and the cluster is to continue later. Errors: the object is incomplete.
-    pub fn parse(json: &[u8]) -> Result<Option<WantedPods>, String> {
-        let object: Object = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+    pub fn parse(set: &Value) -> Result<Option<WantedPods>, String> {
+        let object = Object::deserialize(set).map_err(|error| error.to_string())?;
         let Spec { replicas, ordinals } = object.spec;
         let is_paused = replicas == 0 || object.metadata.deletion_timestamp.is_some();
         Ok((!is_paused).then_some(WantedPods {
@@ -65,11 +66,13 @@ pub(super) fn ordinal(set: &str, pod: &str) -> Option<u32> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn lacking(metadata: &str, spec: &str) -> Option<Vec<u32>> {
         let json = format!("{{\"metadata\": {metadata}, \"spec\": {spec}, \"status\": {{}}}}");
-        let pods = WantedPods::parse(json.as_bytes()).unwrap()?;
+        let pods = WantedPods::parse(&json.parse().unwrap()).unwrap()?;
         Some((0..6).filter(|ordinal| pods.lack(*ordinal)).collect())
     }
 
@@ -89,8 +92,8 @@ mod tests {
 
     #[test]
     fn an_incomplete_object_is_an_error() {
-        assert!(WantedPods::parse(b"{}").is_err());
-        assert!(WantedPods::parse(br#"{"metadata": {}, "spec": {}}"#).is_err());
+        assert!(WantedPods::parse(&json!({})).is_err());
+        assert!(WantedPods::parse(&json!({"metadata": {}, "spec": {}})).is_err());
     }
 
     #[test]
