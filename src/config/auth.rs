@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::ConfigError;
+use super::{ConfigError, go_duration_ns};
 
 /// The flag that sets the kind of tokens.
 const TOKEN_REMEDY: &str =
@@ -12,18 +12,6 @@ const TOKEN_REMEDY: &str =
 
 /// The names of the options of JSON web tokens.
 const JWT_OPTIONS: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
-
-/// The units of Go's durations, in nanoseconds.
-const UNITS_NS: [(&str, f64); 8] = [
-    ("ns", 1.0),
-    ("us", 1e3),
-    ("\u{b5}s", 1e3),
-    ("\u{3bc}s", 1e3),
-    ("ms", 1e6),
-    ("s", 1e9),
-    ("m", 60e9),
-    ("h", 3_600e9),
-];
 
 /// The way in which clients authenticate, once there are users. The names and values are those of etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,19 +130,9 @@ impl Auth {
     }
 }
 
-/// Parses a duration in Go's notation, such as `90s`, `1h30m` or `1.5h`, and rounds it up to seconds. `None` if it is
-/// invalid or negative.
+/// Parses a duration in Go's notation, and rounds it up to seconds.
 fn seconds(text: &str) -> Option<u64> {
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut total_ns) = (text.strip_prefix('+').unwrap_or(text), 0.0);
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c))?);
-        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
-        let (_, unit_ns) = UNITS_NS.iter().find(|(name, _)| *name == unit)?;
-        total_ns += (number.parse::<f64>().ok()? * unit_ns).round();
-        rest = tail;
-    }
-    Some((total_ns / 1e9).ceil() as u64)
+    Some(go_duration_ns(text)?.div_ceil(1_000_000_000))
 }
 
 #[cfg(test)]

@@ -42,6 +42,8 @@ use sisyphus_base::{rng, types};
 pub use address::{ADDRESS_BYTES_MAX, NAME_BYTES_MAX};
 pub use auth::{Auth, JwtOptions};
 pub use backup::BackupSchedule;
+#[doc(hidden)]
+pub use duration::go_duration_ns;
 pub use error::ConfigError;
 pub use history::HistoryLimit;
 pub use limits::Limits;

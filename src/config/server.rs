@@ -28,6 +28,9 @@ const REQUIRED: [(&str, &str); 2] = [
     ),
 ];
 
+/// The beginning of a cluster name that states the cluster id.
+const ID_PREFIX: &str = "id:";
+
 /// The configuration of a node. [`Config::load`] validates it; call [`Config::check`] after changing a
 /// field.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -168,9 +171,19 @@ impl Config {
         parsed.map_err(|error| parse_error(&error, "see docs/operations.md for all fields"))
     }
 
-    /// The cluster id: a 64-bit hash of the cluster's name, used in files and handshakes.
+    /// The cluster id, used in files and handshakes: a 64-bit hash of the cluster's name. A name of `id:` and 16
+    /// hexadecimal digits states the id itself, because a cluster that was founded with etcd's settings has no name.
     pub fn cluster_id(&self) -> u64 {
-        digest(&self.cluster)
+        let digits = self.cluster.strip_prefix(ID_PREFIX);
+        let digits = digits.filter(|digits| digits.len() == 16);
+        let stated = digits.and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        stated.unwrap_or_else(|| digest(&self.cluster))
+    }
+
+    /// Returns the name that stands for the cluster with this id.
+    #[doc(hidden)]
+    pub fn cluster_of_id(id: u64) -> String {
+        format!("{ID_PREFIX}{id:016x}")
     }
 
     /// Digest of the settings on which all initial members must agree: the cluster's name, its voters, and
