@@ -21,6 +21,10 @@
 //! This requires a member that knows. While a cluster forms, there are founders that have not met another one yet.
 //! Two of three that meet with empty disks form a cluster, although the third may have met one of them before. An
 //! operator who replaces a founder's disk before all others have started must therefore use `join`.
+//!
+//! A node with etcd's settings follows etcd's rules instead (`initial_cluster`).
+
+mod initial_cluster;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -79,7 +83,7 @@ pub async fn bootstrap(
 ) -> Result<LocalMember, StartError> {
     let own = config.member();
     let rng = &dialer.rng;
-    let founders = Members::configured(config);
+    let founders = founders(config);
     // Checked before the cluster is contacted: with an unusable directory every start would add a member.
     let unusable = |error| StartError::Node {
         dir: config.data_dir.display().to_string(),
@@ -110,9 +114,8 @@ pub async fn bootstrap(
 /// Returns the client addresses at which the node looks for other members. In a StatefulSet these include all pods: the
 /// founders may have lost their disks, or there may be a single one.
 pub(super) fn others(config: &Config, own: &config::InitialMember) -> Vec<String> {
-    let founders = config.members.iter().map(|member| &member.client);
     let mut addresses: Vec<String> = match config.join.is_empty() {
-        true => founders.cloned().collect(),
+        true => founder_addresses(config).cloned().collect(),
         false => config.join.clone(),
     };
     if let Some(set) = &config.stateful_set
@@ -166,7 +169,22 @@ fn check_owner(
 
 /// Returns the configured member as a founder whose data directory is empty.
 pub fn founding_member(config: &Config, rng: &Rng) -> LocalMember {
-    founding(config.member().id, Members::configured(config), rng)
+    founding(config.member().id, founders(config), rng)
+}
+
+/// Returns the initial members. Those whose address for clients is unknown publish it when they start.
+fn founders(config: &Config) -> Members {
+    let configured = Members::configured(config);
+    Members::founding(configured.iter().map(|member| Member {
+        client: member.client.clone().filter(|client| client.port != 0),
+        ..member.clone()
+    }))
+}
+
+/// Returns the initial members' addresses for clients. etcd's settings do not have them; port 0 stands for that.
+pub(super) fn founder_addresses(config: &Config) -> impl Iterator<Item = &String> {
+    let addresses = config.members.iter().map(|member| &member.client);
+    addresses.filter(|address| !address.ends_with(":0"))
 }
 
 /// Returns a founder with an empty data directory.
@@ -192,7 +210,7 @@ fn restarted(config: &Config, owner: &Identity, founders: Members) -> LocalMembe
     } = *owner;
     let own = config.member();
     if own.id != node && own.id != NodeId(0) {
-        tracing::warn!(
+        tracing::info!(
             "`node` = {} was the id of {} when the cluster was founded; now it is member {}",
             own.id.0,
             own.name,

@@ -17,14 +17,14 @@ use crate::{
 };
 
 /// The timeout of a request to the cluster.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of attempts to join. After that the process ends, and its supervisor restarts it.
-const ATTEMPTS_MAX: u32 = 60;
+pub(super) const ATTEMPTS_MAX: u32 = 60;
 
 /// The pause between two attempts. Most obstacles are temporary: another membership change, or the recent activity
 /// of the member to replace.
-const PAUSE: Duration = Duration::from_secs(1);
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
 
 const LOGIN_REMEDY: &str =
     "start this node with --join-user-file, or add it with `sicli cluster add` at its peer address";
@@ -77,9 +77,11 @@ async fn try_join(
         return Err(ClientError::Refused {
             endpoint: config.join.join(","),
             reason: format!(
-                "it belongs to cluster {cluster:x}, and `cluster` = {:?} is {:x}",
+                "it belongs to cluster {cluster:x}, and `cluster` = {:?} is {:x}; a cluster that was founded with \
+                 etcd's settings has the name {:?}",
                 config.cluster,
-                config.cluster_id()
+                config.cluster_id(),
+                Config::cluster_of_id(cluster)
             ),
         });
     }
@@ -143,6 +145,7 @@ fn is_own(member: &pb::Member, own: &config::InitialMember) -> bool {
     member.name == own.name || (member.name.is_empty() && has_own_address(member, own))
 }
 
-fn has_own_address(member: &pb::Member, own: &config::InitialMember) -> bool {
+/// Returns true if a listed member has the peer URL of this node.
+pub(super) fn has_own_address(member: &pb::Member, own: &config::InitialMember) -> bool {
     first_endpoint(&member.peer_urls).is_some_and(|peer| peer.authority() == own.peer)
 }

@@ -4,7 +4,7 @@ use std::{fmt, io, net::SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
-use super::start_error::StartError;
+use super::{options::StartupOptions, start_error::StartError};
 use crate::config::Config;
 
 /// Maximum number of connections that wait to be accepted. The system may allow fewer.
@@ -36,13 +36,22 @@ pub struct Addresses {
 impl Listeners {
     /// Binds the configured addresses. Port 0 selects any free port.
     pub async fn bind(config: &Config) -> Result<Listeners, StartError> {
+        Listeners::bind_naming(config, "").await
+    }
+
+    /// Does the same. A remedy names the flags with this suffix.
+    pub(super) async fn bind_naming(
+        config: &Config,
+        suffix: &str,
+    ) -> Result<Listeners, StartError> {
+        let flag = |purpose| format!("--listen-{purpose}{suffix}");
         let metrics = match &config.listen.metrics {
-            Some(address) => Some(bind("metrics", address.clone(), "--listen-metrics").await?),
+            Some(address) => Some(bind("metrics", address.clone(), &flag("metrics")).await?),
             None => None,
         };
         Ok(Listeners {
-            peer: bind("peers", config.listen_peer(), "--listen-peer").await?,
-            client: bind("clients", config.listen_client(), "--listen-client").await?,
+            peer: bind("peers", config.listen_peer(), &flag("peer")).await?,
+            client: bind("clients", config.listen_client(), &flag("client")).await?,
             metrics,
         })
     }
@@ -62,27 +71,62 @@ impl Listeners {
     }
 }
 
-/// Further sockets that serve the same as the port for clients: the addresses that release 0.1 had.
-#[derive(Debug)]
-pub(super) struct FurtherListeners(pub Vec<TcpListener>);
+/// The sockets that serve the same as one of [`Listeners`].
+#[derive(Debug, Default)]
+pub(super) struct FurtherListeners {
+    /// For clients.
+    pub clients: Vec<TcpListener>,
+    /// For peers.
+    pub peers: Vec<TcpListener>,
+    /// For probes and metrics.
+    pub metrics: Vec<TcpListener>,
+}
 
 impl FurtherListeners {
-    /// Binds the configured address for HTTP, unless it is that for all clients, and those of `optional` that are free.
+    /// Binds all listen URLs but the first of each list, in their order. For clients it adds the addresses that release 0.1
+    /// had: the configured one for HTTP, and those of `optional` that are free.
     pub(super) async fn bind(
         config: &Config,
+        options: &StartupOptions,
         optional: Vec<SocketAddr>,
     ) -> Result<FurtherListeners, StartError> {
-        let (address, mut listeners) = (config.listen_http(), Vec::new());
-        if address != config.listen_client() {
-            listeners.push(bind("HTTP clients", address, "--listen-http").await?);
+        let mut further = FurtherListeners::default();
+        let [clients, peers, metrics] = options.addresses();
+        for (purpose, flag, addresses, listeners) in [
+            (
+                "clients",
+                "--listen-client-urls",
+                clients,
+                &mut further.clients,
+            ),
+            ("peers", "--listen-peer-urls", peers, &mut further.peers),
+            (
+                "metrics",
+                "--listen-metrics-urls",
+                metrics,
+                &mut further.metrics,
+            ),
+        ] {
+            for listen in addresses.into_iter().skip(1) {
+                listeners.push(bind(purpose, listen.address, flag).await?);
+            }
         }
-        listeners.extend(optional.into_iter().flat_map(listen_on));
-        Ok(FurtherListeners(listeners))
+        let address = config.listen_http();
+        if address != config.listen_client() {
+            further
+                .clients
+                .push(bind("HTTP clients", address, "--listen-http").await?);
+        }
+        further
+            .clients
+            .extend(optional.into_iter().flat_map(listen_on));
+        Ok(further)
     }
 
     /// The addresses of the sockets.
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        self.0.iter().flat_map(TcpListener::local_addr).collect()
+        let all = self.clients.iter().chain(&self.peers).chain(&self.metrics);
+        all.flat_map(TcpListener::local_addr).collect()
     }
 }
 

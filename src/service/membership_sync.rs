@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use super::bootstrap::{Dialer, LocalMember, ask_members};
+use super::bootstrap::{Dialer, LocalMember, ask_members, founder_addresses};
 use crate::{
     cluster::{AdminCommand, ClusterView, Directory, Member, Members, Roster},
     config::Config,
@@ -15,9 +15,10 @@ use crate::{
         Clock,
         task::{Tasks, select},
     },
-    gateway::{Gateway, RequestContext, SHARD},
+    gateway::{Consistency, Gateway, RequestContext, SHARD},
     machine,
-    node::{Node, NodeConfig},
+    node::{Node, NodeConfig, RequestError},
+    types::Endpoint,
 };
 
 /// The timeout of a request to the cluster.
@@ -84,9 +85,56 @@ pub struct MembershipSync {
     pub dialer: Dialer,
 }
 
+/// The source of the peer URL that a node publishes.
+#[derive(Clone, Copy, Debug)]
+enum PeerUrlSource {
+    /// The node has moved if the list has another one.
+    Configuration,
+    /// The configured address counts only if the list has none.
+    List,
+}
+
+impl PeerUrlSource {
+    /// Returns the entry that `members` should have for the node that is configured as `own`.
+    fn entry(self, own: &Member, members: &Members) -> Member {
+        let listed = members.get(own.id).and_then(|listed| listed.peer.clone());
+        let peer = match (self, listed, &own.peer) {
+            // The scheme tells the others whether this node has certificates.
+            (PeerUrlSource::List, Some(listed), Some(configured)) => {
+                Some(listed.with_scheme(configured.scheme))
+            }
+            _ => own.peer.clone(),
+        };
+        Member {
+            peer,
+            ..own.clone()
+        }
+    }
+}
+
 impl MembershipSync {
     /// Starts the tasks. They run as long as the node.
     pub fn begin(self, tasks: &mut Tasks) {
+        let own = self.published();
+        self.begin_as(own, PeerUrlSource::Configuration, tasks);
+    }
+
+    /// Does the same for a node with etcd's settings, which advertises `client`. Its configured peer URL is an initial
+    /// one: only `member update` changes the listed URL.
+    #[doc(hidden)]
+    pub fn begin_with_listed_url(self, client: Endpoint, tasks: &mut Tasks) {
+        let own = self.published().map(|own| Member {
+            client: Some(client),
+            ..own
+        });
+        self.begin_as(own, PeerUrlSource::List, tasks);
+    }
+
+    fn published(&self) -> Option<Member> {
+        published(&self.config, &self.local, self.host.supported_version())
+    }
+
+    fn begin_as(self, own: Option<Member>, source: PeerUrlSource, tasks: &mut Tasks) {
         let (host, directory) = (self.host.clone(), self.directory.clone());
         tasks.spawn(follow_members(host.clone(), directory.clone()));
         let clock = self.dialer.clock.clone();
@@ -94,39 +142,45 @@ impl MembershipSync {
         tasks.spawn(self.gateway.clone().catch_up());
         tasks.spawn(self.clone().report_quarantine());
         tasks.spawn(self.clone().look_for_leader());
-        tasks.spawn(self.introduce());
+        if let Some(own) = own {
+            tasks.spawn(self.introduce(own, source));
+        }
     }
 
     /// Publishes the configured name and URLs of this node until the replicated list contains them. Until there is a
     /// list, asks others for theirs: a node that joins rejects unknown peers.
-    async fn introduce(self) {
-        let MembershipSync {
-            gateway,
-            config,
-            dialer: Dialer { clock, .. },
-            local,
-            ..
-        } = &self;
-        let supported_version = self.host.supported_version();
-        let Some(own) = published(config, local, supported_version) else {
-            return;
-        };
+    async fn introduce(self, own: Member, source: PeerUrlSource) {
         loop {
-            let members = gateway.members();
-            match members.get(local.node) {
-                Some(listed) if *listed == own => return,
+            let members = self.gateway.members();
+            match members.get(own.id) {
+                Some(listed) if *listed == source.entry(&own, &members) => return,
                 Some(_) => {
                     // Retried after any error: the command has the same effect every time.
-                    if let Some(command) = introduction(&own)
-                        && let Err(error) = gateway.admin(&command, &self.context()).await
-                    {
+                    if let Err(error) = self.publish(&own, source).await {
                         tracing::debug!("not introduced yet: {error}");
                     }
                 }
                 None => self.learn_from_others(&members).await,
             }
-            clock.sleep(PAUSE).await;
+            self.dialer.clock.sleep(PAUSE).await;
         }
+    }
+
+    /// Requests the change of this node's entry, once.
+    async fn publish(&self, own: &Member, source: PeerUrlSource) -> Result<(), RequestError> {
+        let (gateway, context) = (&self.gateway, self.context());
+        let entry = match source {
+            PeerUrlSource::Configuration => own.clone(),
+            // The node's own list may lack an update that was made while it was down.
+            PeerUrlSource::List => {
+                let roster = gateway.roster(Consistency::Linearizable, &context).await?;
+                source.entry(own, &roster.members)
+            }
+        };
+        if let Some(command) = introduction(&entry) {
+            gateway.admin(&command, &context).await?;
+        }
+        Ok(())
     }
 
     /// Raises an alarm if this node has set a wrong state aside, once.
@@ -178,8 +232,7 @@ impl MembershipSync {
     /// Asks all known nodes for the members, at their configured and their listed addresses.
     async fn ask_others(&self) -> Option<Members> {
         let config = &self.config;
-        let founders = config.members.iter().map(|member| &member.client);
-        let configured = config.join.iter().chain(founders);
+        let configured = config.join.iter().chain(founder_addresses(config));
         let url = |address: &String| Some(config.urls(address, address)?.1.to_string());
         let own = url(&config.member().client);
         let mut others: Vec<String> = configured.filter_map(url).collect();

@@ -1,13 +1,19 @@
 //! The ports of a node and what each of them serves.
 
-use std::{sync::Arc, time::Duration};
+mod client_filter;
+mod member_list;
 
+use std::{iter::once, sync::Arc, time::Duration};
+
+pub(super) use self::member_list::ask_peer;
+use self::{client_filter::ClientFilter, member_list::PeerHandler};
 use super::{
     auth::Tokens,
     certificates::Certificates,
     client_services::STREAMING_SERVICES,
-    connections::{BodyRules, ConnectionLimits, FileShares, Http2Settings, ServerPort},
+    connections::{BodyRules, ConnectionLimits, FileShares, Handler, Http2Settings, ServerPort},
     dispatch::{ClientHandler, ServiceHandler},
+    grpc::{ClusterService, Frontend},
     http::App,
     listen::{FurtherListeners, Listeners},
     metrics::Metrics,
@@ -23,10 +29,7 @@ use crate::{
     },
     gateway::Gateway,
     node::Node,
-    rpc::{
-        peers::{PeerService, PeerTraffic},
-        proto::peer::peer_server::PeerServer,
-    },
+    rpc::peers::{PeerService, PeerTraffic},
     types::NodeId,
 };
 
@@ -63,17 +66,35 @@ impl Ports<'_> {
         let (close_peers, parting) = watch::channel(false);
         let app = self.app();
         let files = FileShares::of_node();
-        // Clones of the port share its limits and certificates.
-        let port = self.client_port(app.clone(), files, tasks, stopping.clone());
-        let sockets = std::iter::once(listeners.client).chain(further.0);
-        let mut clients: Vec<_> = sockets
-            .map(|listener| spawn(port.clone().serve(listener, stopping.clone())))
-            .collect();
-        if let Some(listener) = listeners.metrics {
-            let port = self.small_port("metrics", files.metrics, ServiceHandler(app.probes()));
-            clients.push(spawn(port.serve(listener, stopping)));
+        let [client_urls, _, metrics_urls] = self.options.startup.addresses();
+        // Clones of a port share its limits and certificates.
+        let client = self.client_port(app.clone(), files, tasks, stopping.clone());
+        let mut clients = Vec::new();
+        for (at, listener) in once(listeners.client).chain(further.clients).enumerate() {
+            let mut port = client.clone();
+            if let Some(url) = client_urls.get(at) {
+                port.tls = port.tls.filter(|_| url.is_encrypted);
+                port.allow_plain |= url.is_plain;
+            }
+            clients.push(spawn(port.serve(listener, stopping.clone())));
         }
-        let peers = self.peer_port(files.peers, parting.clone());
+        let peer = self.peer_port(&app, files.peers, parting.clone());
+        let metrics = self.small_port("metrics", files.metrics, ServiceHandler(app.probes()));
+        for (at, listener) in listeners
+            .metrics
+            .into_iter()
+            .chain(further.metrics)
+            .enumerate()
+        {
+            let mut port = metrics.clone();
+            if let Some(url) = metrics_urls.get(at) {
+                port.tls = client.tls.clone().filter(|_| url.is_encrypted);
+                port.allow_plain = url.is_plain;
+            }
+            clients.push(spawn(port.serve(listener, stopping.clone())));
+        }
+        let peers = once(listeners.peer).chain(further.peers);
+        let peers = peers.map(|listener| spawn(peer.clone().serve(listener, parting.clone())));
         (
             ListenerGroup {
                 close: close_clients,
@@ -81,7 +102,7 @@ impl Ports<'_> {
             },
             ListenerGroup {
                 close: close_peers,
-                serving: vec![spawn(peers.serve(listeners.peer, parting))],
+                serving: peers.collect(),
             },
         )
     }
@@ -92,7 +113,7 @@ impl Ports<'_> {
         files: FileShares,
         tasks: &mut Tasks,
         stopping: watch::Receiver<bool>,
-    ) -> ServerPort<ClientHandler> {
+    ) -> ServerPort<ClientFilter<ClientHandler>> {
         let Limits {
             value_bytes_max,
             connections_max,
@@ -113,20 +134,33 @@ impl Ports<'_> {
             },
             streams: STREAMING_SERVICES,
             limits,
-            handler: self.client_handler(app, files, tasks, stopping),
+            handler: ClientFilter {
+                options: Arc::new(self.options.startup.clone()),
+                inner: self.client_handler(app, files, tasks, stopping),
+            },
         }
     }
 
     fn peer_port(
         &self,
+        app: &App,
         connections: usize,
         stopping: watch::Receiver<bool>,
-    ) -> ServerPort<ServiceHandler<PeerServer<PeerService>>> {
+    ) -> ServerPort<PeerHandler<impl Handler + use<>>> {
         let inbound = Arc::new(self.host.clone());
         let security = self.certificates.peer.clone();
         let tls = security.tls.clone();
         let (directory, traffic) = (self.directory.clone(), self.traffic.clone());
         let service = PeerService::service(directory, inbound, security, traffic, stopping);
+        let (gateway, auth) = (self.gateway.clone(), app.authenticator().clone());
+        let (cluster, limits) = (self.config.cluster_id(), &self.config.limits);
+        let frontend = Frontend::new(gateway.clone(), auth, cluster, self.node, limits);
+        let handler = PeerHandler {
+            streams: ServiceHandler(service),
+            members: ClusterService::new(frontend, self.directory.clone()),
+            gateway,
+            security: self.certificates.peer.clone(),
+        };
         ServerPort {
             tls,
             // The service decides it for each member.
@@ -136,7 +170,7 @@ impl Ports<'_> {
                 timeout: self.body_timeout(),
                 first_bytes_max: HELLO_BYTES_MAX,
             },
-            ..self.small_port("peer", connections, ServiceHandler(service))
+            ..self.small_port("peer", connections, handler)
         }
     }
 

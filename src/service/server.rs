@@ -1,5 +1,7 @@
 //! Start and stop of a complete node: storage, consensus, connections to peers, and front ends.
 
+mod entry;
+
 use std::{
     net::SocketAddr,
     sync::{Arc, Weak},
@@ -8,7 +10,7 @@ use std::{
 
 use super::{
     auth::Tokens,
-    bootstrap::{Dialer, bootstrap, known_members, others},
+    bootstrap::{Dialer, known_members, others},
     certificates::Certificates,
     etcd_directory,
     listen::{Addresses, FurtherListeners, Listeners},
@@ -26,7 +28,7 @@ use crate::{
     cluster::Directory,
     config::{BackupSchedule, Config, ConfigError},
     env::{
-        Clock, Disk, OsDisk, machine_rng,
+        Clock, Disk, machine_rng,
         task::{JoinHandle, Tasks, timeout, watch},
     },
     gateway::Gateway,
@@ -48,7 +50,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Server {
     node: NodeId,
     addresses: Addresses,
-    /// Further addresses for clients.
+    /// Further addresses that the node listens on.
     further_addresses: Vec<SocketAddr>,
     gateway: Gateway,
     host: Node,
@@ -78,11 +80,16 @@ impl Server {
 
     /// Does the same, with further settings.
     pub(crate) async fn start_with(
-        config: Config,
+        mut config: Config,
         options: NodeOptions,
     ) -> Result<Server, StartError> {
         config.check()?;
-        let listeners = Listeners::bind(&config).await?;
+        options.startup.set_first_addresses(&mut config);
+        let suffix = match options.startup.listen_client_urls.is_empty() {
+            true => "",
+            false => "-urls",
+        };
+        let listeners = Listeners::bind_naming(&config, suffix).await?;
         sisyphus_env::task::boxed(Server::assemble(config, options, listeners, Vec::new())).await
     }
 
@@ -109,12 +116,12 @@ impl Server {
     }
 
     async fn assemble(
-        config: Config,
+        mut config: Config,
         options: NodeOptions,
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> Result<Server, StartError> {
-        let further = FurtherListeners::bind(&config, optional).await?;
+        let further = FurtherListeners::bind(&config, &options.startup, optional).await?;
         let clock = Clock::system();
         let backups = match config.backup.clone() {
             Some(schedule) => Some((open_backups(&schedule)?, schedule)),
@@ -123,16 +130,17 @@ impl Server {
         let certificates = Certificates::load(&config, &options.security, &clock).await?;
         let tokens = Tokens::load(&config.auth, &clock).await?;
         let stateful_set = StatefulSet::load(&config, certificates.for_clients(), &clock).await?;
-        let config = etcd_directory::adopt(config).await?;
+        config = etcd_directory::adopt(config).await?;
         let metrics = Arc::new(Metrics::new(clock.clone()));
-        let disk = metrics.measure_disk(Arc::new(OsDisk::open(&config.data_dir)?));
+        let disk = metrics.measure_disk(etcd_directory::open(&config, &options).await?);
         let weak = Arc::downgrade(&disk);
         let dialer = Dialer {
             security: certificates.for_clients(),
             clock: clock.clone(),
             rng: machine_rng(),
         };
-        let local = bootstrap(&config, &disk, &dialer).await?;
+        let (startup, peers) = (&options.startup, &certificates.peer);
+        let local = entry::enter(&mut config, startup, &disk, &dialer, peers).await?;
         let directory = Directory::new(cluster_view(&config, &local), clock.clone());
         let transport = PeerTransport::start(&directory, &clock, certificates.peer.clone());
         let traffic = transport.traffic();
@@ -163,7 +171,12 @@ impl Server {
             dialer,
         };
         let mut tasks = Tasks::default();
-        membership_sync.begin(&mut tasks);
+        match &startup.initial_cluster {
+            Some(initial) => {
+                membership_sync.begin_with_listed_url(initial.client_url.clone(), &mut tasks)
+            }
+            None => membership_sync.begin(&mut tasks),
+        }
         if let Some(stateful_set) = stateful_set.clone() {
             tasks.spawn(stateful_set.remove_absent(host.clone(), gateway.clone()));
         }

@@ -27,8 +27,8 @@ pub enum StartError {
     Disk(#[from] DiskError),
     /// The node could not join the cluster.
     #[error(
-        "cannot join the cluster at {addresses}: {reason}; remedy: check --join and `cluster`, and that \
-         a majority of the members is running"
+        "cannot join the cluster at {addresses}: {reason}; remedy: check --join and `cluster`, or \
+         --initial-cluster, and that a majority of the members is running"
     )]
     Join {
         /// The members that were contacted.

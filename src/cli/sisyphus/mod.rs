@@ -4,6 +4,7 @@
 //! `import` founds a cluster with the data of an etcd.
 //! `migrate` converts a directory of release 0.1.
 //! `force-new-cluster` restores service from one survivor after permanent loss of the majority.
+//! Under the name `etcd`, the program has no commands: it serves, with the settings and defaults of etcd.
 //!
 //! The addresses that a node listens on go to standard output, its log to standard error. SIGTERM and
 //! SIGINT stop the server gracefully within a bounded time; a second signal stops it at once. A node
@@ -13,6 +14,7 @@
 mod auth_flags;
 mod backup_flags;
 mod dev;
+mod etcd;
 mod flags;
 mod force_new_cluster;
 #[cfg(test)]
@@ -22,14 +24,18 @@ mod migrate;
 mod output;
 mod run;
 mod serve;
+mod systemd;
 mod tls_flags;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, error::ErrorKind};
 
-use self::output::{abort_on_panic, end_output, print_last_words, report_error};
 pub(in crate::cli) use self::serve::ConfigSource;
+use self::{
+    etcd::Invocation,
+    output::{abort_on_panic, end_output, print_last_words, report_error},
+};
 use crate::{
     config::ConfigError,
     migration::{ImportError, MigrateError},
@@ -63,6 +69,9 @@ enum ServerCommand {
     ForceNewCluster(Box<force_new_cluster::ForceNewCluster>),
     /// Run a local cluster in one process, for development
     Dev(dev::Dev),
+    /// Print the reference of etcd's settings, as the manual has it
+    #[command(hide = true)]
+    EtcdSettings,
 }
 
 /// An error that ends the program.
@@ -89,23 +98,50 @@ impl From<ConfigError> for ProgramError {
     }
 }
 
+/// Returns the command to run; `None` if the arguments only asked for a text, which was printed.
+fn parse_arguments() -> Result<Option<ServerCommand>, clap::Error> {
+    let mut arguments = std::env::args_os();
+    if !arguments
+        .next()
+        .is_some_and(|first| etcd::is_program_name(&first))
+    {
+        return Ok(Some(ServerArguments::try_parse()?.command));
+    }
+    let invocation = Invocation::parse(arguments, &serve::Serve::command());
+    let usage = |fault| clap::Error::raw(ErrorKind::UnknownArgument, format!("{fault}\n"));
+    match invocation.map_err(usage)? {
+        Invocation::Help => run::say(etcd::help()),
+        Invocation::Version => run::say(etcd::version()),
+        Invocation::Serve(flags, own) => {
+            let serve = serve::Serve::as_etcd(flags, own)?;
+            return Ok(Some(ServerCommand::Serve(Box::new(serve))));
+        }
+    }
+    Ok(None)
+}
+
 /// Runs the program and returns its exit code.
 pub fn main() -> ExitCode {
     abort_on_panic();
-    let arguments = match ServerArguments::try_parse() {
-        Ok(arguments) => arguments,
+    let command = match parse_arguments() {
+        Ok(Some(command)) => command,
+        Ok(None) => return ExitCode::SUCCESS,
         Err(usage) if usage.use_stderr() => {
             print_last_words(move || drop(usage.print()));
             return ExitCode::from(2);
         }
         Err(help) => help.exit(),
     };
-    let ended = match arguments.command {
+    let ended = match command {
         ServerCommand::Serve(serve) => run::block_on(serve.run()),
         ServerCommand::Import(import) => run::block_on_all_cores(import.run()),
         ServerCommand::Migrate(migrate) => run::block_on_all_cores(migrate.run()),
         ServerCommand::ForceNewCluster(command) => run::block_on(command.run()),
         ServerCommand::Dev(dev) => run::block_on(dev.run()),
+        ServerCommand::EtcdSettings => {
+            run::say(etcd::manual());
+            Ok(())
+        }
     };
     end_output();
     match ended {

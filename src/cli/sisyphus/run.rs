@@ -1,7 +1,9 @@
 //! Runtime, logging and signal handling for the commands of the server.
 
 use std::{
+    convert::Infallible,
     fmt::Display,
+    future::pending,
     io::{self, IsTerminal, Write, stderr, stdout},
     time::Duration,
 };
@@ -12,7 +14,7 @@ use tokio::{
 };
 use tracing_subscriber::EnvFilter;
 
-use super::ProgramError;
+use super::{ProgramError, etcd::WARNINGS_TARGET, systemd};
 use crate::{
     cli::{parallel_runtime, server_runtime},
     config::ConfigError,
@@ -80,8 +82,9 @@ pub(super) fn start_logging(filter: &str) -> Result<(), ProgramError> {
         let problem = format!("is not a log filter: {error}");
         ConfigError::new("log", format!("{filter:?}"), &problem, remedy)
     })?;
+    let warnings = format!("{WARNINGS_TARGET}=warn").parse();
     tracing_subscriber::fmt()
-        .with_env_filter(parsed)
+        .with_env_filter(parsed.add_directive(warnings.expect("a valid constant")))
         .with_writer(log_output())
         .with_ansi(stderr().is_terminal())
         .init();
@@ -106,7 +109,11 @@ pub(super) async fn run_until_stopped(
             biased;
             () = signals.next() => None,
             failed = first_failure(&servers) => Some(failed),
+            never = report_ready(&servers) => match never {},
         };
+        if ended.is_none() {
+            systemd::report_stopping();
+        }
         tracing::info!("stopping");
         let stopping = async {
             for (_, server) in servers {
@@ -127,6 +134,14 @@ pub(super) async fn run_until_stopped(
             Some(_) => tracing::info!("starting again"),
         }
     }
+}
+
+/// Tells systemd when the servers have started. Never returns.
+async fn report_ready(servers: &[RunningNode]) -> Infallible {
+    if let Some((_, server)) = servers.last() {
+        systemd::report_ready(server.gateway()).await;
+    }
+    pending().await
 }
 
 /// The failure of a server.

@@ -1,11 +1,15 @@
 //! `sisyphus serve`: runs one node.
 
-use std::path::{Path, PathBuf};
+use std::{
+    cell::Cell,
+    path::{Path, PathBuf},
+};
 
-use clap::Args;
+use clap::{Args, Command, FromArgMatches};
 
 use super::{
     ProgramError,
+    etcd::{self, EtcdFlags, Notices},
     flags::Flags,
     output::announce,
     run::{run_until_stopped, start_logging},
@@ -33,34 +37,65 @@ pub(in crate::cli) struct ConfigSource {
     config: Option<PathBuf>,
     #[command(flatten)]
     flags: Flags,
+    #[command(flatten)]
+    etcd: EtcdFlags,
 }
 
 impl ConfigSource {
     /// Loads the configuration and starts logging with its filter.
     pub(in crate::cli) fn load(self) -> Result<Config, ProgramError> {
-        Ok(self.load_all()?.0)
+        let (config, options) = self.load_all()?;
+        // These commands write a data directory for the initial members.
+        match options.startup.initial_fault() {
+            Some(fault) => Err(fault.into()),
+            None => Ok(config),
+        }
     }
 
     /// Does the same, and also returns the settings that only a server needs.
     pub(in crate::cli) fn load_all(self) -> Result<(Config, NodeOptions), ProgramError> {
-        let text = match &self.config {
-            Some(file) => read(file)?,
-            None if Path::new(DEFAULT_FILE).exists() => read(Path::new(DEFAULT_FILE))?,
+        // The default file describes the node of the package's own service.
+        let default =
+            Some(Path::new(DEFAULT_FILE)).filter(|file| !self.etcd.is_etcd && file.exists());
+        let text = match self.config.as_deref().or(default) {
+            Some(file) => read_text("--config", file)?,
             None => String::new(),
         };
-        let (config, options) = NodeOptions::load(&text, self.flags.into_settings(&hostname())?)?;
+        let (own, mut notices) = (self.flags.into_settings(&hostname())?, Notices::default());
+        let (config, options) = etcd::load(&text, own, self.etcd, &mut notices)?;
         start_logging(&config.log)?;
-        Ok((config, options))
+        notices.log();
+        // Before the directory is created.
+        match options.startup.initial_fault() {
+            Some(fault) if !config.data_dir.exists() => Err(fault.into()),
+            _ => Ok((config, options)),
+        }
     }
 }
 
 impl Serve {
+    /// Returns the definition of the arguments.
+    pub(super) fn command() -> Command {
+        Serve::augment_args(Command::new("etcd").no_binary_name(true))
+    }
+
+    /// Returns the command that the program runs under the name `etcd`. `own` are further arguments of `serve`.
+    pub(super) fn as_etcd(flags: EtcdFlags, own: Vec<String>) -> Result<Serve, clap::Error> {
+        let mut serve = Serve::from_arg_matches(&Serve::command().try_get_matches_from(own)?)?;
+        serve.source.etcd = flags;
+        Ok(serve)
+    }
+
     /// Serves until a signal arrives.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
         let (config, options) = self.source.load_all()?;
         warn_of_two_ports(&config);
+        // A node that starts again within its process must keep the members that were added meanwhile.
+        let forces_new_cluster = Cell::new(options.startup.force_new_cluster);
         run_until_stopped(false, async || {
-            let server = Server::start_with(config.clone(), options.clone()).await?;
+            let mut options = options.clone();
+            options.startup.force_new_cluster = forces_new_cluster.take();
+            let server = Server::start_with(config.clone(), options).await?;
             let node = server.node().0;
             announce(format_args!("node {node}: {}", server.describe_addresses()));
             Ok(vec![(node, server)])
@@ -81,18 +116,19 @@ fn warn_of_two_ports(config: &Config) {
     }
 }
 
+/// Reads the configuration file that the setting `field` names.
 #[expect(
     clippy::disallowed_methods,
     reason = "the configuration file is read once, at startup"
 )]
-fn read(file: &Path) -> Result<String, ConfigError> {
+pub(super) fn read_text(field: &str, file: &Path) -> Result<String, ConfigError> {
     let text = std::fs::read(file).and_then(|bytes| {
         String::from_utf8(bytes).map_err(|error| std::io::Error::other(error.to_string()))
     });
     text.map_err(|error| {
         let problem = format!("cannot be read: {error}");
         ConfigError::new(
-            "--config",
+            field,
             file.display(),
             &problem,
             "use a file that this user can read",

@@ -5,7 +5,7 @@ use tonic::{Request, Response, Status};
 use super::{Frontend, errors};
 use crate::{
     cluster::{AdminCommand, Directory, Member, Roster},
-    gateway::Consistency,
+    gateway::{Consistency, RequestContext},
     rpc::proto::etcdserverpb::{
         self as pb, Introduction, MemberAddRequest, MemberAddResponse, MemberListRequest,
         MemberListResponse, MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest,
@@ -62,6 +62,29 @@ impl ClusterService {
         let context = self.frontend.admit(method, request).await?;
         let roster = self.frontend.gateway.admin(&command, &context).await;
         roster.map_err(errors::of_request)
+    }
+
+    /// Lists the members, for a caller who was admitted.
+    pub(in crate::service) async fn list(
+        &self,
+        is_linearizable: bool,
+        context: &RequestContext,
+    ) -> Result<MemberListResponse, Status> {
+        let consistency = match is_linearizable {
+            true => Consistency::Linearizable,
+            false => Consistency::Stale(0),
+        };
+        let roster = self.frontend.gateway.roster(consistency, context).await;
+        let mut roster = roster.map_err(errors::of_request)?;
+        // Without a leader, the list may be empty or have the old URLs of members that restarted. If all have moved, they
+        // find each other only through these answers.
+        if !is_linearizable {
+            roster.members = self.directory.latest(&roster.members);
+        }
+        Ok(MemberListResponse {
+            header: self.header(),
+            members: members(&roster),
+        })
     }
 
     fn header(&self) -> Option<pb::ResponseHeader> {
@@ -197,21 +220,8 @@ impl Cluster for ClusterService {
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
         let context = self.frontend.admit("Cluster/MemberList", &request).await?;
-        let consistency = match request.get_ref().linearizable {
-            true => Consistency::Linearizable,
-            false => Consistency::Stale(0),
-        };
-        let roster = self.frontend.gateway.roster(consistency, &context).await;
-        let mut roster = roster.map_err(errors::of_request)?;
-        // Without a leader, the list may be empty or have the old URLs of members that restarted. If all have moved, they
-        // find each other only through these answers.
-        if consistency != Consistency::Linearizable {
-            roster.members = self.directory.latest(&roster.members);
-        }
-        Ok(Response::new(MemberListResponse {
-            header: self.header(),
-            members: members(&roster),
-        }))
+        let list = self.list(request.get_ref().linearizable, &context).await;
+        list.map(Response::new)
     }
 }
 

@@ -2,16 +2,211 @@
 
 use serde::Deserialize;
 
-use crate::config::{Config, ConfigError};
+use crate::{
+    config::{Config, ConfigError},
+    types::{Endpoint, Scheme},
+};
+
+/// Maximum number of listen URLs for one purpose.
+const URLS_MAX: usize = 16;
 
 /// Further addresses, and the way into a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct StartupOptions {}
+pub(crate) struct StartupOptions {
+    /// The URLs to listen on for clients, instead of `listen.client`. Each is encrypted as its scheme says.
+    pub listen_client_urls: Vec<String>,
+    /// The URLs to listen on for peers, instead of `listen.peer`.
+    pub listen_peer_urls: Vec<String>,
+    /// The URLs to listen on for probes and metrics, instead of `listen.metrics`.
+    pub listen_metrics_urls: Vec<String>,
+    /// The host names that plain HTTP requests may have; all if it is empty or contains `*`.
+    pub host_whitelist: Vec<String>,
+    /// False turns etcd's JSON API off.
+    pub grpc_gateway: Option<bool>,
+    /// True if the common name of a client's certificate does not identify a user.
+    #[serde(skip)]
+    pub ignores_common_name: bool,
+    /// True if the node removes all other members before it starts. No file can say so: it would apply to every start.
+    #[serde(skip)]
+    pub force_new_cluster: bool,
+    /// The way into the cluster, if etcd's settings describe the members.
+    #[serde(skip)]
+    pub initial_cluster: Option<InitialCluster>,
+}
+
+/// The part of etcd's settings for members that [`Config`] has no fields for.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct InitialCluster {
+    /// True if an empty data directory takes a prepared place instead of founding the cluster.
+    pub is_existing: bool,
+    /// The advertised URL for clients. It may be a plain one although another one is encrypted.
+    pub client_url: Endpoint,
+    /// A fault of the initial settings. It is an error only for an empty data directory, since others ignore them.
+    pub fault: Option<ConfigError>,
+}
+
+/// An address to listen on, with the kinds of connections that it accepts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ListenAddress {
+    /// `host:port`.
+    pub address: String,
+    /// True if it has a URL with `http`.
+    pub is_plain: bool,
+    /// True if it has a URL with `https`.
+    pub is_encrypted: bool,
+}
 
 impl StartupOptions {
     /// Validates the section.
-    pub(super) fn check(&self, _config: &Config) -> Result<(), ConfigError> {
+    pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
+        let (listen, tls) = (&config.listen, &config.tls);
+        for (purpose, urls, single, files, flag) in [
+            (
+                "client",
+                &self.listen_client_urls,
+                &listen.client,
+                &tls.client,
+                "--",
+            ),
+            (
+                "peer",
+                &self.listen_peer_urls,
+                &listen.peer,
+                &tls.peer,
+                "--peer-",
+            ),
+            (
+                "metrics",
+                &self.listen_metrics_urls,
+                &listen.metrics,
+                &tls.client,
+                "--",
+            ),
+        ] {
+            let invalid = |problem: &str, remedy: &str| {
+                let field = format!("listen-{purpose}-urls");
+                Err(ConfigError::new(&field, urls.join(","), problem, remedy))
+            };
+            let is_url = |url: &String| url.contains("://") && url.parse::<Endpoint>().is_ok();
+            if urls.len() > URLS_MAX || !urls.iter().all(is_url) {
+                let remedy =
+                    format!("use up to {URLS_MAX} of http://HOST:PORT or https://HOST:PORT");
+                return invalid("is not a list of URLs", &remedy);
+            }
+            if !urls.is_empty() && single.is_some() {
+                return invalid(
+                    &format!("conflicts with listen.{purpose}"),
+                    "remove one of them",
+                );
+            }
+            if urls.iter().any(|url| is_encrypted(url)) && !files.is_enabled() {
+                let remedy = format!("set {flag}cert-file and {flag}key-file, or use http://");
+                return invalid("needs a certificate", &remedy);
+            }
+            let is_unprotected = match purpose {
+                "client" => !urls.is_empty() && !self.encrypts_clients(),
+                // Members use the same kind of connection in both directions.
+                "peer" => !urls.iter().all(|url| is_encrypted(url)),
+                _ => false,
+            };
+            if is_unprotected && files.is_enabled() {
+                let remedy = format!("use https://, or remove {flag}cert-file");
+                return invalid("would not use the certificate", &remedy);
+            }
+        }
         Ok(())
     }
+
+    /// Returns true if a listen URL needs the certificate for clients.
+    fn encrypts_clients(&self) -> bool {
+        let mut urls = self
+            .listen_client_urls
+            .iter()
+            .chain(&self.listen_metrics_urls);
+        urls.any(|url| is_encrypted(url))
+    }
+
+    /// Returns the addresses for clients, for peers, and for probes and metrics. A list is empty if [`Config`] has the
+    /// address.
+    pub fn addresses(&self) -> [Vec<ListenAddress>; 3] {
+        let lists = [
+            &self.listen_client_urls,
+            &self.listen_peer_urls,
+            &self.listen_metrics_urls,
+        ];
+        lists.map(|urls| ListenAddress::of_urls(urls))
+    }
+
+    /// Makes the node follow etcd's rules for members. See [`InitialCluster`] for the arguments.
+    pub fn set_initial_cluster(
+        &mut self,
+        is_existing: bool,
+        client_url: Endpoint,
+        fault: Option<ConfigError>,
+    ) {
+        self.initial_cluster = Some(InitialCluster {
+            is_existing,
+            client_url,
+            fault,
+        });
+    }
+
+    /// Returns the fault of etcd's initial settings, if there is one.
+    pub fn initial_fault(&self) -> Option<ConfigError> {
+        self.initial_cluster.as_ref()?.fault.clone()
+    }
+
+    /// Enters the first address of each list into `config`.
+    pub fn set_first_addresses(&self, config: &mut Config) {
+        let listen = &mut config.listen;
+        for (urls, single) in [
+            (&self.listen_client_urls, &mut listen.client),
+            (&self.listen_peer_urls, &mut listen.peer),
+            (&self.listen_metrics_urls, &mut listen.metrics),
+        ] {
+            if let Some(first) = ListenAddress::of_urls(urls).into_iter().next() {
+                *single = Some(first.address);
+            }
+        }
+    }
+}
+
+impl ListenAddress {
+    /// Returns the distinct addresses of checked URLs. Those on loopback come last, so that the first one tells whether
+    /// other machines can connect.
+    pub fn of_urls(urls: &[String]) -> Vec<ListenAddress> {
+        let mut urls: Vec<Endpoint> = urls.iter().flat_map(|url| url.parse()).collect();
+        urls.sort_by_key(Endpoint::is_loopback);
+        let mut addresses: Vec<ListenAddress> = Vec::new();
+        for url in &urls {
+            let address = socket_address(url);
+            let has = |scheme| {
+                let is_same = |other: &Endpoint| socket_address(other) == address;
+                urls.iter()
+                    .any(|other| is_same(other) && other.scheme == scheme)
+            };
+            if addresses.iter().all(|known| known.address != address) {
+                addresses.push(ListenAddress {
+                    is_plain: has(Scheme::Http),
+                    is_encrypted: has(Scheme::Https),
+                    address,
+                });
+            }
+        }
+        addresses
+    }
+}
+
+/// Returns the address that Go would bind for a URL: it prefers IPv4 for a name, and its wildcard includes IPv6.
+fn socket_address(url: &Endpoint) -> String {
+    match url.host() {
+        "localhost" => format!("127.0.0.1:{}", url.port),
+        "0.0.0.0" => format!("[::]:{}", url.port),
+        _ => url.authority(),
+    }
+}
+
+fn is_encrypted(url: &str) -> bool {
+    url.starts_with("https://")
 }

@@ -1,0 +1,264 @@
+//! The table of etcd's settings.
+
+use self::Treatment::*;
+use super::value::ValueKind::{self, *};
+
+/// A setting of etcd.
+#[derive(Debug)]
+pub(super) struct Setting {
+    /// The name of its flag, without dashes in front.
+    pub name: &'static str,
+    /// True if it also has this name with [`EXPERIMENTAL`] in front.
+    pub was_experimental: bool,
+    /// The syntax of its value.
+    pub kind: ValueKind,
+    /// The effect.
+    pub treatment: Treatment,
+    /// Its meaning if it is honoured; otherwise the reason why not.
+    pub note: &'static str,
+}
+
+/// The effect of a setting. False, `off` and an empty value are never refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Treatment {
+    /// Honoured: it is the field of our configuration at this path. A duration becomes milliseconds; 0 is the default.
+    To(&'static str),
+    /// Honoured, by a rule of its own.
+    Translated,
+    /// Harmless, and ignored with a line in the log.
+    Ignored,
+    /// Ignored with a warning, because it concerns security or the place of data.
+    Warned,
+    /// Refused.
+    Refused,
+    /// Refused above this value, and ignored otherwise.
+    RefusedAbove(i64),
+    /// Refused as a flag. A variable or a key of the file is ignored with a warning. etcd 3.6 does the same.
+    RefusedAsFlag,
+    /// Refused if the data directory is empty. Later, etcd ignores it as well.
+    RefusedAtFirstStart,
+    /// Refused unless this other setting is given. Beside that, etcd ignores it as well.
+    RefusedWithout(&'static str),
+}
+
+/// The prefix of the former names of settings.
+pub(super) const EXPERIMENTAL: &str = "experimental-";
+
+/// The flags that etcd itself ignores. None takes a separate value.
+pub(super) const OBSOLETE_FLAGS: [&str; 15] = [
+    "cluster-active-size",
+    "cluster-remove-delay",
+    "cluster-sync-interval",
+    "config",
+    "force",
+    "max-result-buffer",
+    "max-retry-attempts",
+    "peer-election-timeout",
+    "peer-heartbeat-interval",
+    "retry-interval",
+    "snapshot",
+    "test.coverprofile",
+    "test.outputdir",
+    "v",
+    "vv",
+];
+
+/// All settings of etcd 3.5 and 3.6, under the headings of the manual.
+#[rustfmt::skip]
+pub(super) const SECTIONS: &[(&str, &[Setting])] = &[
+    ("Member", &[
+        setting("name", Text, To("name"), "name of this member; it cannot change once the data directory exists"),
+        setting("data-dir", Text, To("data_dir"), "directory of all persistent data"),
+        setting("wal-dir", Text, Warned, "the log is kept in the data directory"),
+        setting("config-file", Text, Translated, "YAML file that replaces all other flags and variables of etcd"),
+        setting("heartbeat-interval", Number, Translated, "milliseconds between two heartbeats"),
+        setting("election-timeout", Number, Translated, "milliseconds without a leader before an election; at least five heartbeats, at most 50000"),
+        setting("initial-election-tick-advance", Switch, Ignored, "a node that starts waits for one election timeout"),
+        setting("pre-vote", Switch, Ignored, "every election has a pre-vote"),
+        setting("force-new-cluster", Switch, Translated, "removes all other members at the start, as `sisyphus force-new-cluster` does"),
+    ]),
+    ("Addresses", &[
+        setting("listen-client-urls", Urls, To("startup.listen_client_urls"), "addresses for clients, each encrypted as its scheme says; no Unix sockets"),
+        setting("listen-client-http-urls", Urls, Translated, "further addresses for clients; every address serves both gRPC and HTTP"),
+        setting("listen-peer-urls", Urls, To("startup.listen_peer_urls"), "addresses for peers, all with the same scheme"),
+        setting("listen-metrics-urls", Urls, To("startup.listen_metrics_urls"), "addresses for probes and metrics; `https` has the certificates of clients"),
+        setting("advertise-client-urls", Urls, Translated, "address for clients in the member list; only the first one is published"),
+        setting("socket-reuse-address", Switch, Ignored, "`SO_REUSEADDR` is always set"),
+        setting("socket-reuse-port", Switch, Ignored, "two processes never share a port"),
+    ]),
+    ("Cluster", &[
+        setting("initial-advertise-peer-urls", Urls, Translated, "address for peers in the member list; only one is published"),
+        setting("initial-cluster", Text, Translated, "`NAME=URL` of up to seven members, in any order"),
+        setting("initial-cluster-state", Choice(&["new", "existing"]), Translated, "`new` founds a cluster; `existing` takes the place that `member add` has prepared"),
+        setting("initial-cluster-token", Text, Translated, "distinguishes clusters with the same initial members"),
+        setting("strict-reconfig-check", Switch, Ignored, "a change that would lose the quorum is always refused"),
+        graduated("max-learners", Number, Ignored, "a cluster has up to 16 members, learners included"),
+        graduated("downgrade-check-time", Duration, Ignored, "etcd's downgrade API is not served"),
+        setting("discovery", Text, RefusedAtFirstStart, "there is no discovery service; use `--initial-cluster`"),
+        setting("discovery-srv", Text, RefusedAtFirstStart, "SRV records are not read; use `--initial-cluster`"),
+        setting("discovery-endpoints", List, RefusedAtFirstStart, "there is no discovery service; use `--initial-cluster`"),
+        setting("discovery-cacert", Text, Warned, "there is no discovery"),
+        setting("discovery-cert", Text, Warned, "there is no discovery"),
+        setting("discovery-key", Text, Warned, "there is no discovery"),
+        setting("discovery-user", Text, Warned, "there is no discovery"),
+        setting("discovery-password", Text, Warned, "there is no discovery"),
+        setting("discovery-token", Text, Warned, "there is no discovery"),
+        setting("discovery-insecure-skip-tls-verify", Switch, Ignored, "there is no discovery"),
+        setting("discovery-insecure-transport", Switch, Ignored, "there is no discovery"),
+        setting("discovery-dial-timeout", Duration, Ignored, "there is no discovery"),
+        setting("discovery-request-timeout", Duration, Ignored, "there is no discovery"),
+        setting("discovery-keepalive-time", Duration, Ignored, "there is no discovery"),
+        setting("discovery-keepalive-timeout", Duration, Ignored, "there is no discovery"),
+        setting("discovery-fallback", Choice(&["exit", "proxy"]), Ignored, "there is no discovery"),
+        setting("discovery-proxy", Text, Ignored, "there is no discovery"),
+        setting("discovery-srv-name", Text, Ignored, "there is no discovery"),
+    ]),
+    ("Certificates", &[
+        setting("cert-file", Text, To("tls.client.cert_file"), "certificate for clients"),
+        setting("key-file", Text, To("tls.client.key_file"), "its private key"),
+        setting("trusted-ca-file", Text, To("tls.client.trusted_ca_file"), "authorities of the certificates that clients must present"),
+        setting("client-cert-auth", Switch, To("tls.client.client_cert_auth"), "the common name of a client's certificate is its user"),
+        setting("client-crl-file", Text, To("security.client_crl_file"), "revoked certificates of clients"),
+        setting("client-cert-allowed-hostname", List, To("security.client_cert_allowed_hostname"), "a client's certificate must be valid for one of these hosts"),
+        setting("client-cert-file", Text, To("security.client_cert_file"), "certificate for requests to the client ports of other members"),
+        setting("client-key-file", Text, To("security.client_key_file"), "its private key"),
+        setting("auto-tls", Switch, RefusedWithout("cert-file"), "no certificate is generated; `sicli cert` creates files for `--cert-file`"),
+        setting("peer-cert-file", Text, To("tls.peer.cert_file"), "certificate for peers; needs `--peer-trusted-ca-file`"),
+        setting("peer-key-file", Text, To("tls.peer.key_file"), "its private key"),
+        setting("peer-trusted-ca-file", Text, To("tls.peer.trusted_ca_file"), "authorities of the peers' certificates"),
+        setting("peer-client-cert-auth", Switch, To("tls.peer.client_cert_auth"), "peers must present a certificate; with TLS they always must"),
+        setting("peer-crl-file", Text, To("security.peer_crl_file"), "revoked certificates of peers"),
+        setting("peer-cert-allowed-cn", List, To("security.peer_cert_allowed_cn"), "a peer's certificate must have one of these common names"),
+        setting("peer-cert-allowed-hostname", List, To("security.peer_cert_allowed_hostname"), "a peer's certificate must be valid for one of these hosts"),
+        graduated("peer-skip-client-san-verification", Switch, To("security.peer_skip_client_san_verification"), "a peer's certificate need not name its address"),
+        setting("peer-client-cert-file", Text, To("security.peer_client_cert_file"), "certificate for connections that this node opens to peers"),
+        setting("peer-client-key-file", Text, To("security.peer_client_key_file"), "its private key"),
+        setting("peer-auto-tls", Switch, RefusedWithout("peer-cert-file"), "peers are always verified; `sicli cert` creates files for `--peer-cert-file`"),
+        setting("self-signed-cert-validity", Number, Ignored, "no certificate is generated"),
+        setting("tls-min-version", Choice(&["TLS1.2", "TLS1.3"]), To("security.tls_min_version"), "oldest version of TLS"),
+        setting("tls-max-version", Choice(&["TLS1.2", "TLS1.3"]), To("security.tls_max_version"), "newest version of TLS"),
+        setting("cipher-suites", List, To("security.cipher_suites"), "cipher suites of TLS 1.2"),
+    ]),
+    ("Clients", &[
+        setting("auth-token", Text, To("auth.token"), "`simple`, or `jwt` with its options"),
+        setting("auth-token-ttl", Number, To("auth.token_ttl_s"), "seconds after which an unused simple token expires"),
+        setting("bcrypt-cost", Number, To("auth.bcrypt_cost"), "effort to hash a password, from 4 to 20"),
+        setting("host-whitelist", List, To("startup.host_whitelist"), "host names that HTTP requests without TLS may have"),
+        setting("cors", List, Warned, "pages of other origins are always refused"),
+        setting("enable-grpc-gateway", Switch, To("startup.grpc_gateway"), "false turns the JSON API under `/v3/` off"),
+        setting("max-request-bytes", Number, Translated, "maximum size of a value, at most 32 MiB; a transaction may have 1 MiB more"),
+        setting("max-txn-ops", Number, RefusedAbove(128), "a transaction has up to 128 operations"),
+        setting("max-concurrent-streams", Number, Ignored, "a connection has up to 4096 streams"),
+        graduated("watch-progress-notify-interval", Duration, To("api.watch_progress_interval_ms"), "time between two progress notifications of a watch"),
+        setting("grpc-keepalive-min-time", Duration, Ignored, "clients may send pings at any rate"),
+        setting("grpc-keepalive-interval", Duration, Ignored, "the server sends a ping after 30 s of silence"),
+        setting("grpc-keepalive-timeout", Duration, Ignored, "a ping has 30 s"),
+        setting("raft-read-timeout", Duration, Ignored, "pings detect a broken connection to a peer within 4 s"),
+        setting("raft-write-timeout", Duration, Ignored, "pings detect a broken connection to a peer within 4 s"),
+    ]),
+    ("Storage", &[
+        setting("auto-compaction-mode", Choice(&["periodic", "revision"]), Translated, "unit of the retention"),
+        setting("auto-compaction-retention", Text, Translated, "old revisions to keep: hours, a duration, or a number of revisions; 0 keeps all"),
+        graduated("snapshot-catchup-entries", Number, To("limits.log_entries_kept"), "entries that the log keeps for a slow follower"),
+        setting("quota-backend-bytes", Integer, Ignored, "there is no quota; puts are refused when the disk is nearly full"),
+        setting("snapshot-count", Number, Ignored, "the log is shortened whenever the storage engine has written its tables"),
+        setting("max-snapshots", Number, Ignored, "there are no snapshot files"),
+        setting("max-wals", Number, Ignored, "segments of the log are released as soon as nobody needs them"),
+        setting("unsafe-no-fsync", Switch, Ignored, "every write is synced"),
+        setting("backend-batch-interval", Duration, Ignored, "there is no bbolt file"),
+        setting("backend-batch-limit", Integer, Ignored, "there is no bbolt file"),
+        graduated("backend-bbolt-freelist-type", Text, Ignored, "there is no bbolt file"),
+        graduated("bootstrap-defrag-threshold-megabytes", Number, Ignored, "nothing needs defragmentation"),
+        setting("experimental-stop-grpc-service-on-defrag", Switch, Ignored, "nothing needs defragmentation"),
+        graduated("memory-mlock", Switch, Ignored, "there is no bbolt file"),
+        setting("experimental-txn-mode-write-with-shared-buffer", Switch, Ignored, "there is no bbolt file"),
+        graduated("compaction-batch-limit", Integer, Ignored, "the storage engine drops old revisions in the background"),
+        graduated("compaction-sleep-interval", Duration, Ignored, "the storage engine drops old revisions in the background"),
+        setting("experimental-initial-corrupt-check", Switch, Ignored, "the replicas always compare their state"),
+        graduated("corrupt-check-time", Duration, Ignored, "the replicas always compare their state"),
+        setting("experimental-compact-hash-check-enabled", Switch, Ignored, "the replicas always compare their state"),
+        graduated("compact-hash-check-time", Duration, Ignored, "the replicas always compare their state"),
+        setting("experimental-enable-lease-checkpoint", Switch, Ignored, "a new leader may prolong a lease by its duration"),
+        setting("experimental-enable-lease-checkpoint-persist", Switch, Ignored, "a new leader may prolong a lease by its duration"),
+        setting("feature-gates", Gates, Ignored, "each gate stands for an ignored flag or for etcd's internals; an unknown one is an error"),
+    ]),
+    ("Log and metrics", &[
+        setting("log-level", Choice(&["debug", "info", "warn", "error", "dpanic", "panic", "fatal"]), Translated, "lowest level in the log; those above `error` count as `error`"),
+        graduated("warning-unary-request-duration", Duration, To("limits.slow_request_ms"), "duration from which on a request is reported in the log"),
+        graduated("warning-apply-duration", Duration, Ignored, "the report of a slow request has the time of each stage"),
+        setting("logger", Text, Ignored, "the log is text on standard error"),
+        setting("log-format", Text, Ignored, "the log is text on standard error"),
+        setting("log-outputs", List, Ignored, "the log is text on standard error"),
+        setting("enable-log-rotation", Switch, Ignored, "the log is text on standard error"),
+        setting("log-rotation-config-json", Text, Ignored, "the log is text on standard error"),
+        setting("metrics", Text, Ignored, "all metrics are always served"),
+        setting("enable-pprof", Switch, Ignored, "there is no profiler of Go"),
+        graduated("enable-distributed-tracing", Switch, Ignored, "no traces are sent"),
+        graduated("distributed-tracing-address", Text, Ignored, "no traces are sent"),
+        graduated("distributed-tracing-service-name", Text, Ignored, "no traces are sent"),
+        graduated("distributed-tracing-instance-id", Text, Ignored, "no traces are sent"),
+        graduated("distributed-tracing-sampling-rate", Integer, Ignored, "no traces are sent"),
+    ]),
+    ("Version 2", &[
+        setting("enable-v2", Switch, RefusedAsFlag, "the API of version 2 is not served, as in etcd 3.6"),
+        setting("experimental-enable-v2v3", Text, RefusedAsFlag, "the API of version 2 is not served, as in etcd 3.6"),
+        setting("v2-deprecation", Text, Ignored, "there is no store of version 2"),
+        setting("proxy", Choice(&["off", "on", "readonly"]), Refused, "there is no proxy; point the clients at the members"),
+        setting("proxy-failure-wait", Number, Ignored, "there is no proxy"),
+        setting("proxy-refresh-interval", Number, Ignored, "there is no proxy"),
+        setting("proxy-dial-timeout", Number, Ignored, "there is no proxy"),
+        setting("proxy-write-timeout", Number, Ignored, "there is no proxy"),
+        setting("proxy-read-timeout", Number, Ignored, "there is no proxy"),
+    ]),
+];
+
+const fn setting(
+    name: &'static str,
+    kind: ValueKind,
+    treatment: Treatment,
+    note: &'static str,
+) -> Setting {
+    Setting {
+        name,
+        was_experimental: false,
+        kind,
+        treatment,
+        note,
+    }
+}
+
+/// Returns a setting that also has its former, experimental name.
+const fn graduated(
+    name: &'static str,
+    kind: ValueKind,
+    treatment: Treatment,
+    note: &'static str,
+) -> Setting {
+    Setting {
+        was_experimental: true,
+        ..setting(name, kind, treatment, note)
+    }
+}
+
+impl Setting {
+    /// Returns all settings.
+    pub fn all() -> impl Iterator<Item = &'static Setting> {
+        SECTIONS.iter().flat_map(|(_, settings)| *settings)
+    }
+
+    /// Returns the setting whose present or former flag has this name.
+    pub fn named(name: &str) -> Option<&'static Setting> {
+        let present = name.strip_prefix(EXPERIMENTAL);
+        Setting::all().find(|setting| {
+            setting.name == name || setting.was_experimental && present == Some(setting.name)
+        })
+    }
+
+    /// Returns the names of its flags.
+    pub fn names(&self) -> impl Iterator<Item = String> + use<> {
+        let former = self
+            .was_experimental
+            .then(|| format!("{EXPERIMENTAL}{}", self.name));
+        [self.name.to_owned()].into_iter().chain(former)
+    }
+}

@@ -1,0 +1,182 @@
+//! The conversion of etcd's settings to fields of our configuration, apart from the members.
+
+use toml::Value;
+
+use super::{
+    Paths,
+    members::CLIENT_URL,
+    sources::{GivenSetting, Notices, SettingSource, Settings},
+    table::Treatment,
+    value::milliseconds,
+};
+use crate::config::ConfigError;
+
+/// etcd's default of `--heartbeat-interval`.
+pub(super) const HEARTBEAT_MS: i64 = 100;
+
+/// etcd's default of `--election-timeout`.
+pub(super) const ELECTION_MS: i64 = 1_000;
+
+/// etcd's default of `--max-request-bytes`.
+pub(super) const REQUEST_BYTES: i64 = 3 << 19;
+
+/// etcd's default of `--watch-progress-notify-interval`.
+pub(super) const WATCH_PROGRESS_MS: i64 = 600_000;
+
+/// The longest election timeout that etcd accepts.
+const ELECTION_MS_MAX: i64 = 50_000;
+
+/// The fewest heartbeats in an election timeout that etcd accepts.
+const ELECTION_HEARTBEATS_MIN: i64 = 5;
+
+/// The highest value of `limits.value_bytes_max`.
+const VALUE_BYTES_MAX: i64 = 32 << 20;
+
+/// Returns the fields that the settings stand for. Errors: a setting is refused.
+pub(super) fn paths(settings: &Settings, notices: &mut Notices) -> Result<Paths, ConfigError> {
+    let mut paths = Vec::new();
+    for given in settings.iter() {
+        paths.extend(apply(given, settings, notices)?);
+    }
+    paths.extend(client_urls(settings).map(|urls| ("startup.listen_client_urls", urls.into())));
+    paths.extend(timing(settings)?);
+    paths.extend(history(settings)?.map(|history| ("history", history.into())));
+    paths.extend(
+        value_bytes(settings, notices).map(|bytes| ("limits.value_bytes_max", bytes.into())),
+    );
+    paths.extend(log_filter(settings).map(|filter| ("log", filter.into())));
+    Ok(paths
+        .into_iter()
+        .map(|(path, value)| (path.to_owned(), value))
+        .collect())
+}
+
+/// Treats a setting as the table says. Returns its field, if it simply has one.
+fn apply(
+    given: &GivenSetting,
+    settings: &Settings,
+    notices: &mut Notices,
+) -> Result<Option<(&'static str, Value)>, ConfigError> {
+    let is_refused = match given.setting.treatment {
+        Treatment::To(_) if given.value == Value::Integer(0) => return Ok(None),
+        Treatment::To(path) => return Ok(Some((path, given.value.clone()))),
+        Treatment::Translated => return Ok(None),
+        // The data directory decides about the last one.
+        Treatment::Ignored | Treatment::Warned | Treatment::RefusedAtFirstStart => false,
+        Treatment::Refused => true,
+        Treatment::RefusedAbove(most) => given.value.as_integer() > Some(most),
+        Treatment::RefusedAsFlag => matches!(given.source, SettingSource::Flag(_)),
+        Treatment::RefusedWithout(other) => !settings.has(other),
+    };
+    if is_refused && given.is_active() {
+        return Err(refusal(given));
+    }
+    let is_harmless = matches!(
+        given.setting.treatment,
+        Treatment::Ignored | Treatment::RefusedAbove(_)
+    );
+    let messages = match is_harmless || !given.is_active() {
+        true => &mut notices.harmless,
+        false => &mut notices.warnings,
+    };
+    messages.push(format!(
+        "{} is ignored: {}",
+        given.source, given.setting.note
+    ));
+    Ok(None)
+}
+
+/// Returns the error for a refused setting. It omits the value, which may be the secret URL of a discovery service.
+pub(super) fn refusal(given: &GivenSetting) -> ConfigError {
+    let problem = format!("is not supported: {}", given.setting.note);
+    ConfigError::new(
+        &given.source.to_string(),
+        "(set)",
+        &problem,
+        "remove it; see docs/etcd-settings.md",
+    )
+}
+
+/// Returns all URLs to listen on for clients, if some are given for HTTP.
+fn client_urls(settings: &Settings) -> Option<Vec<String>> {
+    let texts = |name| Vec::from_iter(settings.urls(name).iter().map(ToString::to_string));
+    let (mut urls, http) = (
+        texts("listen-client-urls"),
+        texts("listen-client-http-urls"),
+    );
+    if urls.is_empty() {
+        urls.push(CLIENT_URL.to_owned());
+    }
+    (!http.is_empty()).then(|| [urls, http].concat())
+}
+
+/// Returns the timing of Raft, if either part of it is given. As in etcd, a tick is one heartbeat.
+fn timing(settings: &Settings) -> Result<Vec<(&'static str, Value)>, ConfigError> {
+    let Some(given) = settings
+        .get("election-timeout")
+        .or(settings.get("heartbeat-interval"))
+    else {
+        return Ok(Vec::new());
+    };
+    let heartbeat_ms = settings
+        .number("heartbeat-interval")
+        .unwrap_or(HEARTBEAT_MS);
+    let election_ms = settings.number("election-timeout").unwrap_or(ELECTION_MS);
+    let ticks = election_ms.checked_div(heartbeat_ms).unwrap_or(0);
+    if ticks < ELECTION_HEARTBEATS_MIN || election_ms > ELECTION_MS_MAX {
+        let problem = format!(
+            "gives a heartbeat-interval of {heartbeat_ms} ms and an election-timeout of {election_ms} ms"
+        );
+        let remedy = format!(
+            "use an interval from 1 ms, and a timeout from {ELECTION_HEARTBEATS_MIN} intervals to {ELECTION_MS_MAX} ms"
+        );
+        return Err(given.error(&problem, &remedy));
+    }
+    Ok(vec![
+        ("limits.tick_ms", heartbeat_ms.into()),
+        ("limits.heartbeat_ticks", 1.into()),
+        ("limits.election_ticks", ticks.into()),
+    ])
+}
+
+/// Returns the value of `history`, if a retention is given.
+fn history(settings: &Settings) -> Result<Option<String>, ConfigError> {
+    let Some(given) = settings.get("auto-compaction-retention") else {
+        return Ok(None);
+    };
+    let text = given.value.as_str().unwrap_or_default();
+    let counts_revisions = settings.text("auto-compaction-mode") == Some("revision");
+    Ok(Some(match (text.parse::<u32>(), milliseconds(text)) {
+        (Ok(0), _) | (_, Some(0)) => "forever".to_owned(),
+        (Ok(revisions), _) if counts_revisions => revisions.to_string(),
+        (Ok(hours), _) => format!("{hours}h"),
+        // etcd takes the nanoseconds for a number of revisions.
+        (_, Some(ms)) if counts_revisions => ms.saturating_mul(1_000_000).to_string(),
+        (_, Some(ms)) => format!("{ms}ms"),
+        (_, None) => {
+            let remedy = "use a number of hours or revisions, a duration such as 30m, or 0";
+            return Err(given.error("is invalid", remedy));
+        }
+    }))
+}
+
+fn value_bytes(settings: &Settings, notices: &mut Notices) -> Option<i64> {
+    let given = settings.get("max-request-bytes")?;
+    let bytes = given.value.as_integer().filter(|bytes| *bytes > 0)?;
+    if bytes > VALUE_BYTES_MAX {
+        notices.warnings.push(format!(
+            "{} is lowered to {VALUE_BYTES_MAX}, the size of the largest value",
+            given.source
+        ));
+    }
+    Some(bytes.min(VALUE_BYTES_MAX))
+}
+
+fn log_filter(settings: &Settings) -> Option<&str> {
+    Some(match settings.text("log-level")? {
+        // The libraries would report every frame of HTTP/2.
+        "debug" => "info,sisyphus=debug",
+        level @ ("info" | "warn") => level,
+        _ => "error",
+    })
+}

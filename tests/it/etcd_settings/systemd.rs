@@ -1,0 +1,52 @@
+//! The messages to systemd.
+
+use std::os::unix::net::UnixDatagram;
+
+use super::{Place, Site, http};
+use crate::support::{PATIENCE, signal};
+
+/// Returns the socket of a supervisor. Its path is short, because that of a socket has about a hundred bytes.
+fn supervisor(name: &str) -> (UnixDatagram, String) {
+    let path = std::env::temp_dir().join(format!("sisyphus-{name}-{}", std::process::id()));
+    let _ = std::fs::remove_file(&path);
+    let socket = UnixDatagram::bind(&path).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    (socket, path.display().to_string())
+}
+
+fn receive(socket: &UnixDatagram) -> String {
+    let mut message = [0; 256];
+    let length = socket.recv(&mut message).unwrap();
+    String::from_utf8_lossy(&message[..length])
+        .trim()
+        .to_owned()
+}
+
+#[test]
+fn a_node_reports_that_it_is_ready_and_that_it_stops() {
+    let (site, a) = (Site::new("notify"), Place::new("a"));
+    let (socket, path) = supervisor("ready");
+    let process = site.start(&format!("NOTIFY_SOCKET={path} etcd {}", a.flags("http")));
+    assert_eq!(receive(&socket), "READY=1");
+    assert_eq!(http(&a.client, "GET /readyz", "a").0, 200);
+    signal(process.child.id(), "-TERM");
+    assert_eq!(receive(&socket), "STOPPING=1");
+    assert_eq!(process.end().0, Some(0));
+    std::fs::remove_file(path).unwrap();
+}
+
+#[test]
+fn the_first_node_of_a_cluster_starts_without_a_leader() {
+    let (site, a, b) = (Site::new("notify-alone"), Place::new("a"), Place::new("b"));
+    let (socket, path) = supervisor("alone");
+    let members = format!(
+        "--member 1={},{} --member 2={},{}",
+        a.peer, a.client, b.peer, b.client
+    );
+    let process = site.start(&format!(
+        "NOTIFY_SOCKET={path} sisyphus serve --node 1 {members}"
+    ));
+    assert_eq!(receive(&socket), "READY=1");
+    process.logged("without a leader");
+    std::fs::remove_file(path).unwrap();
+}
