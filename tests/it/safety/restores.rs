@@ -128,23 +128,16 @@ async fn a_survivor_does_not_advise_emptying_the_restored_majority() {
     }
     cluster.kill(2);
     [0, 1, 2].into_iter().for_each(|at| cluster.restart(at));
-    assert_eq!(cluster.ended(2).await, Some(1));
-    for at in 0..3 {
-        let log = cluster.log(at);
+    let says = |at, text| cluster.log(at).contains(text);
+    eventually("each side has rejected the other", async || {
+        says(2, "began with") && (0..2).all(|at| says(at, "n3 may be the outdated one"))
+    })
+    .await;
+    for log in (0..3).map(|at| cluster.log(at)) {
         let mut advice = log.lines().filter(|line| line.contains("empty its data"));
-        match at {
-            2 => assert!(
-                advice.all(|line| line.contains("this node cannot continue")),
-                "{log}"
-            ),
-            _ => assert_eq!(advice.next(), None),
-        }
+        let spares = |line: &str| line.contains("keep the data of the members that serve");
+        assert!(advice.all(spares), "{log}");
     }
-    assert!(
-        cluster
-            .log(2)
-            .contains("If they serve requests without this node")
-    );
     let majority = Caller::of(&cluster, 0).await.ready().await;
     let read = majority.must("kv/range", json!({ "key": b64("k") })).await;
     assert_eq!(read["kvs"][0]["value"], b64("saved"));
