@@ -2,7 +2,7 @@
 
 mod browser;
 mod bursts;
-mod call;
+pub mod call;
 pub mod client;
 mod client_package;
 mod compression;
