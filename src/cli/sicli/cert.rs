@@ -100,11 +100,13 @@ fn certificate(name: &str, hosts: &[String], days: i64) -> Result<CertificatePar
     let name_type = DnType::CommonName;
     certificate.distinguished_name = rcgen::DistinguishedName::new();
     certificate.distinguished_name.push(name_type, name);
-    // Members use their certificate in both directions.
-    certificate.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ServerAuth,
-        ExtendedKeyUsagePurpose::ClientAuth,
-    ];
+    certificate.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    if !hosts.is_empty() {
+        // Members use their certificate in both directions.
+        certificate
+            .extended_key_usages
+            .push(ExtendedKeyUsagePurpose::ServerAuth);
+    }
     let now_s = (Clock::system().wall_ms() / 1_000) as i64;
     let at = |seconds: i64| {
         let since_1970 = rcgen::date_time_ymd(1970, 1, 1);
