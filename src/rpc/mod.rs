@@ -21,10 +21,15 @@ pub mod peers;
 #[path = "../../proto/generated.rs"]
 pub mod proto;
 
+/// TLS for the connections of clients and peers. `src/rpc/tls/mod.rs` documents its design.
+#[cfg(not(feature = "simulated"))]
+pub mod tls {
+    pub(crate) use sisyphus_tls::*;
+    pub use sisyphus_tls::{HANDSHAKE_TIMEOUT, Security, TlsContext, connect, explain, fetch};
+}
+
 #[cfg(not(feature = "simulated"))]
 pub use sisyphus_proto::{Buffered, generated as proto};
-#[cfg(not(feature = "simulated"))]
-pub use sisyphus_tls as tls;
 pub use sisyphus_wire::*;
 
 // The names of release 0.1.

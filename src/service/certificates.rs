@@ -9,8 +9,9 @@ use crate::{
     env::{Clock, read_file},
     rpc::{
         peers::{ClusterSecret, PeerSecurity},
-        tls::TlsContext,
+        tls::{TlsContext, load_port, set_member_hosts},
     },
+    types::Endpoint,
 };
 
 /// The certificates of both ports; `None` for a port that is not encrypted.
@@ -30,9 +31,9 @@ impl Certificates {
         options: &SecurityOptions,
         clock: &Clock,
     ) -> Result<Certificates, ConfigError> {
-        let load = async |path, files: &TlsFiles, more| match files.is_enabled() {
+        let load = async |path, files: &TlsFiles, more, policy| match files.is_enabled() {
             true => {
-                let loaded = TlsContext::load(path, files, more, clock.clone()).await;
+                let loaded = load_port(path, files, more, policy, clock.clone()).await;
                 loaded.map(Some)
             }
             false => Ok(None),
@@ -40,9 +41,21 @@ impl Certificates {
         // Members also ask each other through their client ports, whose authority may not be configured there.
         let authorities = config.tls.peer.trusted_ca_file.iter().cloned().collect();
         let certificates = Certificates {
-            client: load("tls.client", &config.tls.client, authorities).await?,
+            client: load(
+                "tls.client",
+                &config.tls.client,
+                authorities,
+                options.client_policy()?,
+            )
+            .await?,
             peer: PeerSecurity {
-                tls: load("tls.peer", &config.tls.peer, Vec::new()).await?,
+                tls: load(
+                    "tls.peer",
+                    &config.tls.peer,
+                    Vec::new(),
+                    options.peer_policy(config)?,
+                )
+                .await?,
                 secret: ClusterSecret::load_step(
                     config.cluster_secret_file.as_deref(),
                     options.accept_cluster_secret_file.as_deref(),
@@ -56,6 +69,12 @@ impl Certificates {
             },
         };
         let PeerSecurity { tls, secret } = &certificates.peer;
+        if let Some(tls) = tls {
+            set_member_hosts(tls, configured_hosts(config));
+        }
+        for warning in options.warnings(config) {
+            tracing::warn!("{warning}");
+        }
         if tls.is_some() && secret.is_some() {
             tracing::info!(
                 "peers with TLS are authenticated by their certificates; the cluster secret applies to the others"
@@ -82,6 +101,14 @@ impl Certificates {
             tls: self.client.clone(),
         }
     }
+}
+
+/// Returns the hosts of the members in the configuration, which count until the node has a list of members.
+fn configured_hosts(config: &Config) -> Vec<String> {
+    let members = config.members.iter().map(|member| &member.peer);
+    let urls = members.chain(config.advertise.iter().map(|own| &own.peer));
+    let urls = urls.filter_map(|url| url.parse::<Endpoint>().ok());
+    urls.map(|url| url.host().to_owned()).collect()
 }
 
 /// Reads a file with `NAME:PASSWORD`. White space around it is ignored.

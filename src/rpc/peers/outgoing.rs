@@ -113,6 +113,11 @@ async fn follow_members(dialer: PeerDialer, queues: LaneQueues) {
     let mut streams = BTreeMap::<NodeId, PeerStreams>::new();
     loop {
         let wanted = changes.borrow_and_update().peers();
+        if let Some(context) = &dialer.security.tls {
+            let own = changes.borrow().peer_url.clone();
+            let urls = wanted.values().flatten().chain(&own);
+            tls::set_member_hosts(context, urls.map(|url| url.host().to_owned()).collect());
+        }
         let now_us = dialer.clock.now_us();
         streams.retain(|id, streams| {
             if wanted.contains_key(id) {

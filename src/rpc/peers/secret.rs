@@ -5,7 +5,6 @@
 //!
 //! ```text
 //! "hello" or "rejection" | peer URL or "" | reason or "" | cluster | from | to | founders digest | data directory id
-//! "message" | a message outside a stream
 //! ```
 //!
 //! A node signs its hellos with one secret, and may accept a second one, or none, while the secret changes. It signs a
@@ -90,18 +89,6 @@ impl ClusterSecret {
 }
 
 impl PeerSecurity {
-    /// Returns the code of a message outside a stream; empty if this node sends no secret.
-    #[doc(hidden)]
-    pub fn sign_message(&self, message: &[u8]) -> Vec<u8> {
-        self.signer().sign(&message_text(message))
-    }
-
-    /// Returns true if the sender of a message without TLS is accepted, by the rules for streams.
-    #[doc(hidden)]
-    pub fn verify_message(&self, message: &[u8], mac: &[u8]) -> bool {
-        self.verify(&message_text(message), mac).is_some()
-    }
-
     /// Returns the signer of this node's requests. Each kind of text begins with a purpose of its own.
     pub(crate) fn signer(&self) -> Signer<'_> {
         Signer(self.secret.as_ref().and_then(|secret| secret.sent.as_ref()))
@@ -160,14 +147,6 @@ pub(super) fn hello_text(hello: &Hello) -> Vec<u8> {
 /// Returns the text that the code of the permanent rejection of a hello covers.
 pub(super) fn rejection_text(hello: &Hello, reason: &str) -> Vec<u8> {
     text("rejection", hello, reason)
-}
-
-/// Returns the text that the code of a message outside a stream covers.
-fn message_text(message: &[u8]) -> Vec<u8> {
-    let mut text = Vec::new();
-    put_bytes(&mut text, b"message");
-    put_bytes(&mut text, message);
-    text
 }
 
 fn text(purpose: &str, hello: &Hello, reason: &str) -> Vec<u8> {

@@ -1,8 +1,25 @@
 //! The causes of failed connections, in words that lead to the remedy.
 
-use std::error::Error;
+use std::{error::Error, fmt, sync::Arc};
 
-use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
+use tokio_rustls::rustls::{self, AlertDescription, CertificateError, OtherError};
+
+/// The reason for refusing a certificate, as the rest of a sentence that begins with it.
+#[derive(Debug)]
+struct Refusal(String);
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl Error for Refusal {}
+
+/// Returns the error about a certificate that, for example, "names no host".
+pub(super) fn refusal(reason: impl Into<String>) -> CertificateError {
+    CertificateError::Other(OtherError(Arc::new(Refusal(reason.into()))))
+}
 
 /// Returns the cause of a failed connection: for TLS the problem with a certificate and its remedy, otherwise the
 /// innermost error.
@@ -45,9 +62,16 @@ fn explain_tls(error: &rustls::Error) -> String {
                     "its authority is not in the other side's trusted_ca_file"
                 }
                 AlertDescription::CertificateRequired => "there is none, and it is required",
+                AlertDescription::CertificateRevoked => "it is revoked",
+                AlertDescription::CertificateUnknown => "its log has the reason",
                 _ => return format!("the other side ended the TLS handshake: {alert:?}"),
             };
             format!("the other side rejected the certificate of this one: {reason}")
+        }
+        rustls::Error::PeerIncompatible(cause) => {
+            format!(
+                "the two sides have no version of TLS, cipher suite or signature scheme in common: {cause:?}"
+            )
         }
         other => format!("TLS: {other}"),
     }
@@ -70,9 +94,10 @@ fn explain_certificate(error: &CertificateError) -> String {
             expected,
             presented,
         } => {
-            // Each is a name in quotes with its type around it.
+            // The verifier of rustls puts a name in quotes, with its type around it.
             let names = presented.iter().map(|name| name.split('"').nth(1).unwrap_or(name));
             let names = names.collect::<Vec<_>>().join(", ");
+            let names = if names.is_empty() { "no host" } else { &names };
             let expected = expected.to_str();
             format!(
                 "the other side's certificate is not for {expected:?} but for {names}: issue one with the \
@@ -82,6 +107,15 @@ fn explain_certificate(error: &CertificateError) -> String {
         CertificateError::NotValidForName => {
             "the other side's certificate is for another name: issue one with the name that is dialled"
                 .to_owned()
+        }
+        CertificateError::Revoked => "the other side's certificate is revoked".to_owned(),
+        CertificateError::InvalidPurpose => {
+            "the other side's certificate is not for this use: a server needs the extended key usage serverAuth, a \
+             client clientAuth, and a member both"
+                .to_owned()
+        }
+        CertificateError::Other(OtherError(reason)) if reason.is::<Refusal>() => {
+            format!("the other side's certificate {reason}")
         }
         other => format!("the other side's certificate is invalid: {other}"),
     }

@@ -7,12 +7,22 @@ use std::{
 };
 
 use tokio_rustls::rustls::{
-    self, ClientConfig, RootCertStore, ServerConfig,
-    crypto::{CryptoProvider, ring},
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-    server::WebPkiClientVerifier,
+    self, ClientConfig, ServerConfig,
+    pki_types::{CertificateDer, pem::PemObject},
+    server::NoServerSessionStorage,
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 
+use super::{
+    PortPolicy, Protocols,
+    authorities::Authorities,
+    certificate::Certificate,
+    keys::signing_key,
+    members::MemberProfile,
+    revocation::Revoked,
+    support::unusable,
+    verifier::{Verifier, readable},
+};
 use crate::{
     config::{ConfigError, TlsFiles},
     env::read_file,
@@ -26,6 +36,11 @@ pub(super) struct FileContents {
     authorities: Vec<u8>,
     /// Trusted by outgoing connections only.
     more_authorities: Vec<u8>,
+    /// Trusted by the port for clients, if this is the one for peers.
+    clients_authorities: Vec<u8>,
+    crl: Vec<u8>,
+    outgoing_cert: Vec<u8>,
+    outgoing_key: Vec<u8>,
 }
 
 /// Does not show the key.
@@ -61,11 +76,15 @@ impl FileProblem {
         }
     }
 
-    /// Converts the problem to an error about the field below `path`.
+    /// Converts the problem to an error about the field, which is below `path` unless it has a section of its own.
     pub fn into_config_error(self, path: &str) -> ConfigError {
         let file = self.file.unwrap_or_default();
+        let field = match self.field.contains('.') {
+            true => self.field.to_owned(),
+            false => format!("{path}.{}", self.field),
+        };
         ConfigError::new(
-            &format!("{path}.{}", self.field),
+            &field,
             file.display(),
             &format!("cannot be used: {}", self.problem),
             "use a PEM file that this user can read; `sicli cert` creates files for trials",
@@ -85,12 +104,22 @@ impl FileContents {
     pub async fn read(
         files: &TlsFiles,
         more_authorities: &[PathBuf],
+        policy: &PortPolicy,
     ) -> Result<FileContents, FileProblem> {
+        let [crl, outgoing_cert, outgoing_key] = policy.fields();
+        let clients_ca_file = policy
+            .peers
+            .as_ref()
+            .and_then(|peers| peers.clients_ca_file.clone());
         let mut contents = FileContents {
             cert: read("cert_file", &files.cert_file).await?,
             key: read("key_file", &files.key_file).await?,
             authorities: read("trusted_ca_file", &files.trusted_ca_file).await?,
             more_authorities: Vec::new(),
+            clients_authorities: read("tls.client.trusted_ca_file", &clients_ca_file).await?,
+            crl: read(crl, &policy.crl_file).await?,
+            outgoing_cert: read(outgoing_cert, &policy.outgoing_cert_file).await?,
+            outgoing_key: read(outgoing_key, &policy.outgoing_key_file).await?,
         };
         for file in more_authorities {
             let more = read("trusted_ca_file", &Some(file.clone())).await?;
@@ -110,37 +139,51 @@ async fn read(field: &'static str, file: &Option<PathBuf>) -> Result<Vec<u8>, Fi
     }
 }
 
-impl Settings {
-    /// Creates the settings from the contents of `files`.
-    pub fn new(files: &TlsFiles, contents: &FileContents) -> Result<Settings, FileProblem> {
-        #[expect(
-            deprecated,
-            reason = "the alternative needs a long build of C code; key exchange is not post-quantum"
-        )]
-        let provider = Arc::new(ring::default_provider());
-        let authorities = authorities(files, &contents.authorities)?;
-        let identity = match files.is_enabled() {
-            true => Some((chain(files, contents)?, key(files, contents)?)),
-            false => None,
-        };
-        let invalid = |error: rustls::Error| FileProblem::new("cert_file", &files.cert_file, error);
-        let server = match &identity {
-            Some((chain, key)) => {
-                let settings = server(&provider, &authorities, chain, key).map_err(invalid)?;
-                Some(Arc::new(settings))
+/// A file with its field and its contents.
+struct Source<'a>(&'static str, &'a Option<PathBuf>, &'a [u8]);
+
+impl Source<'_> {
+    fn problem(&self, problem: impl Display) -> FileProblem {
+        FileProblem::new(self.0, self.1, problem)
+    }
+
+    /// Returns the certificates; none if the field is unset.
+    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, FileProblem> {
+        match parse(self.2).map_err(|error| self.problem(error))? {
+            none if none.is_empty() && self.1.is_some() => {
+                Err(self.problem("it contains no certificate"))
             }
-            None => None,
-        };
-        let mut trusted = authorities;
-        trusted.add_parsable_certificates(parse(&contents.more_authorities).unwrap_or_default());
-        if trusted.is_empty() {
-            // Without an authority, the certificate itself may be one.
-            trusted.add_parsable_certificates(parse(&contents.cert).unwrap_or_default());
+            certificates => Ok(certificates),
         }
-        let client = client(&provider, trusted, identity).map_err(invalid)?;
+    }
+}
+
+impl Settings {
+    /// Creates the settings from the contents of `files`, and of those that `policy` names.
+    pub fn new(
+        files: &TlsFiles,
+        policy: &PortPolicy,
+        contents: &FileContents,
+    ) -> Result<Settings, FileProblem> {
+        let [_, cert_field, key_field] = policy.fields();
+        let cert = Source("cert_file", &files.cert_file, &contents.cert);
+        let own = identity(&cert, &Source("key_file", &files.key_file, &contents.key))?;
+        let outgoing = identity(
+            &Source(
+                cert_field,
+                &policy.outgoing_cert_file,
+                &contents.outgoing_cert,
+            ),
+            &Source(key_field, &policy.outgoing_key_file, &contents.outgoing_key),
+        )?;
+        let of_clients = clients_verifier(files, policy, contents, outgoing.as_deref())?;
+        let of_servers = servers_verifier(&of_clients, policy, contents);
+        let protocols = &policy.protocols;
+        let server = own.clone().map(|own| server(protocols, of_clients, own));
+        let client = client(protocols, of_servers, outgoing.or(own));
         Ok(Settings {
-            server,
-            client: Arc::new(client),
+            server: server.transpose().map_err(|error| cert.problem(error))?,
+            client: client.map_err(|error| cert.problem(error))?,
         })
     }
 }
@@ -150,71 +193,124 @@ fn parse(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     parsed.map_err(|error| error.to_string())
 }
 
-fn authorities(files: &TlsFiles, pem: &[u8]) -> Result<RootCertStore, FileProblem> {
-    let problem = |text: String| FileProblem::new("trusted_ca_file", &files.trusted_ca_file, text);
-    let mut store = RootCertStore::empty();
-    for certificate in parse(pem).map_err(problem)? {
-        let added = store.add(certificate);
-        added.map_err(|error| problem(error.to_string()))?;
-    }
-    if store.is_empty() && files.trusted_ca_file.is_some() {
-        return Err(problem("it contains no certificate".to_owned()));
-    }
-    Ok(store)
+/// Returns a chain with its private key; `None` if no certificate is configured.
+fn identity(cert: &Source<'_>, key: &Source<'_>) -> Result<Option<Arc<CertifiedKey>>, FileProblem> {
+    let chain = cert.certificates()?;
+    let Some(leaf) = chain.first() else {
+        return Ok(None);
+    };
+    let signer = signing_key(key.2).map_err(|problem| match unusable(leaf) {
+        Some(kind) => cert.problem(kind),
+        None => key.problem(problem),
+    })?;
+    let copy = readable(leaf).map_err(|error| cert.problem(error))?;
+    let matched = CertifiedKey::new(vec![copy], signer.clone()).keys_match();
+    matched.map_err(|error| cert.problem(error))?;
+    Ok(Some(Arc::new(CertifiedKey::new(chain, signer))))
 }
 
-fn chain(
+/// Returns the verifier for accepted connections.
+fn clients_verifier(
     files: &TlsFiles,
+    policy: &PortPolicy,
     contents: &FileContents,
-) -> Result<Vec<CertificateDer<'static>>, FileProblem> {
-    let problem = |text: String| FileProblem::new("cert_file", &files.cert_file, text);
-    match parse(&contents.cert).map_err(problem)? {
-        chain if chain.is_empty() => Err(problem("it contains no certificate".to_owned())),
-        chain => Ok(chain),
+    outgoing: Option<&CertifiedKey>,
+) -> Result<Verifier, FileProblem> {
+    let trusted = Source(
+        "trusted_ca_file",
+        &files.trusted_ca_file,
+        &contents.authorities,
+    );
+    let mut authorities = Authorities::default();
+    for certificate in trusted.certificates()? {
+        authorities
+            .add(certificate)
+            .map_err(|error| trusted.problem(error))?;
     }
+    let revoked = match &policy.crl_file {
+        Some(_) => Revoked::parse(&contents.crl),
+        None => Ok(Revoked::default()),
+    };
+    let revoked =
+        revoked.map_err(|error| FileProblem::new(policy.fields()[0], &policy.crl_file, error))?;
+    let of_clients = parse(&contents.clients_authorities).unwrap_or_default();
+    let member = policy.recognises_members().then(|| MemberProfile {
+        outgoing: outgoing.and_then(|own| Certificate::parse(&own.cert[0]).ok()),
+        shares_authority: of_clients.iter().any(|der| authorities.contains(der)),
+    });
+    Ok(Verifier {
+        subjects: authorities.subjects(),
+        authorities,
+        revoked: Arc::new(revoked),
+        allowed: policy.allowed.clone(),
+        member,
+    })
 }
 
-fn key(files: &TlsFiles, contents: &FileContents) -> Result<PrivateKeyDer<'static>, FileProblem> {
-    let key = PrivateKeyDer::from_pem_slice(&contents.key);
-    key.map_err(|error| FileProblem::new("key_file", &files.key_file, error))
+/// Returns the verifier for opened connections.
+fn servers_verifier(
+    of_clients: &Verifier,
+    policy: &PortPolicy,
+    contents: &FileContents,
+) -> Verifier {
+    let mut verifier = Verifier {
+        authorities: of_clients.authorities.clone(),
+        ..Verifier::default()
+    };
+    let more = parse(&contents.more_authorities).unwrap_or_default();
+    let more = match more.is_empty() && verifier.authorities.is_empty() {
+        // Without an authority, the certificate itself may be one.
+        true => parse(&contents.cert).unwrap_or_default(),
+        false => more,
+    };
+    for certificate in more {
+        // The port that a malformed one belongs to reports it.
+        let _ = verifier.authorities.add(certificate);
+    }
+    // A member sends its log over the connections that it opens.
+    if policy.peers.is_some() {
+        verifier.revoked = of_clients.revoked.clone();
+        verifier.allowed = of_clients.allowed.clone();
+    }
+    verifier
 }
 
 /// With trusted authorities, clients must present a certificate.
 fn server(
-    provider: &Arc<CryptoProvider>,
-    authorities: &RootCertStore,
-    chain: &[CertificateDer<'static>],
-    key: &PrivateKeyDer<'static>,
-) -> Result<ServerConfig, rustls::Error> {
-    let builder = ServerConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()?;
-    let builder = match authorities.is_empty() {
-        true => builder.with_no_client_auth(),
-        false => {
-            let roots = Arc::new(authorities.clone());
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build();
-            let verifier = verifier.map_err(|error| rustls::Error::General(error.to_string()))?;
-            builder.with_client_cert_verifier(verifier)
-        }
+    protocols: &Protocols,
+    verifier: Verifier,
+    own: Arc<CertifiedKey>,
+) -> Result<Arc<ServerConfig>, rustls::Error> {
+    let builder = ServerConfig::builder_with_provider(protocols.provider.clone())
+        .with_protocol_versions(&protocols.versions)?;
+    let verifies = !verifier.authorities.is_empty();
+    let builder = match verifies {
+        true => builder.with_client_cert_verifier(Arc::new(verifier)),
+        false => builder.with_no_client_auth(),
     };
-    let mut settings = builder.with_single_cert(chain.to_vec(), key.clone_key())?;
+    let mut settings = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
     settings.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(settings)
+    if verifies {
+        // A resumed session is not verified, and would outlive its certificate.
+        settings.session_storage = Arc::new(NoServerSessionStorage {});
+        settings.send_tls13_tickets = 0;
+    }
+    Ok(Arc::new(settings))
 }
 
 fn client(
-    provider: &Arc<CryptoProvider>,
-    authorities: RootCertStore,
-    identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
-) -> Result<ClientConfig, rustls::Error> {
-    let builder = ClientConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(authorities);
-    let mut settings = match identity {
-        Some((chain, key)) => builder.with_client_auth_cert(chain, key)?,
+    protocols: &Protocols,
+    verifier: Verifier,
+    own: Option<Arc<CertifiedKey>>,
+) -> Result<Arc<ClientConfig>, rustls::Error> {
+    let builder = ClientConfig::builder_with_provider(protocols.provider.clone())
+        .with_protocol_versions(&protocols.versions)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    let mut settings = match own {
+        Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
         None => builder.with_no_client_auth(),
     };
     settings.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(settings)
+    Ok(Arc::new(settings))
 }

@@ -5,27 +5,52 @@
 //! change, at the next connection. Files that are incomplete or do not match are reported once, and the previous
 //! certificates stay in use.
 //!
+//! Certificates are accepted by the rules of Go, because they were usually made for etcd. The libraries do the
+//! cryptography and build the paths:
+//!
+//! | concern | module |
+//! |---|---|
+//! | the decision in a handshake | `verifier` |
+//! | a chain up to a trusted certificate | `authorities`, on webpki, which reads the copies of `adapted` |
+//! | signatures and private keys | `algorithms`, `keys`, on ring and RustCrypto |
+//! | the settings of a server | `policy`, `protocols`, `revocation` |
+//! | telling members from clients | `members` |
+//! | naming what is not supported | `support` |
+//!
 //! Invariants:
-//! * The certificate of the other side is always verified: its issuer, its dates, and the host name that was
+//! * The certificate of the other side is always verified: its issuer, its dates, its usage, and the host name that was
 //!   dialled.
 //! * Private keys are never logged.
 //!
-//! Left out: revocation lists, and the certificates of the operating system. Authorities come from
-//! `trusted_ca_file`.
+//! Left out:
+//! * The certificates of the operating system. Authorities come from `trusted_ca_file`.
+//! * OpenSSL and AWS-LC, which would support more sizes of RSA keys. Both are long builds of C code, which every user of
+//!   the client library would pay for.
 
+mod adapted;
+mod algorithms;
+mod authorities;
+mod certificate;
 mod dial;
 mod explain;
 mod fetch;
 mod files;
+mod keys;
+mod members;
+mod policy;
+mod protocols;
+mod revocation;
+mod support;
 #[cfg(test)]
 mod tests;
+mod verifier;
 
 // The names by which the files of this crate import other layers.
 use sisyphus_base::types;
 use sisyphus_config as config;
 use sisyphus_env as env;
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::{net::TcpStream, time::timeout};
@@ -36,8 +61,14 @@ use tokio_rustls::{
 pub use dial::connect;
 pub use explain::explain;
 pub use fetch::fetch;
+pub use policy::{AllowedNames, PeerPolicy, PortPolicy};
+pub use protocols::Protocols;
+pub use support::{Examined, examine_file, examine_server};
 
-use self::files::{FileContents, Settings};
+use self::{
+    certificate::Certificate,
+    files::{FileContents, Settings},
+};
 use crate::{
     config::{ConfigError, TlsFiles},
     env::Clock,
@@ -68,7 +99,10 @@ pub struct TlsContext {
 struct SharedContext {
     files: TlsFiles,
     /// Further files with trusted authorities, for outgoing connections only.
-    more_authorities: Vec<std::path::PathBuf>,
+    more_authorities: Vec<PathBuf>,
+    policy: PortPolicy,
+    /// The hosts of the members, on the port for peers.
+    member_hosts: Mutex<Vec<String>>,
     clock: Clock,
     current: Mutex<Current>,
 }
@@ -89,36 +123,42 @@ impl TlsContext {
     pub async fn load(
         path: &str,
         files: &TlsFiles,
-        more_authorities: Vec<std::path::PathBuf>,
+        more_authorities: Vec<PathBuf>,
         clock: Clock,
     ) -> Result<TlsContext, ConfigError> {
-        let unusable = |problem: files::FileProblem| problem.into_config_error(path);
-        let contents = FileContents::read(files, &more_authorities).await;
-        let contents = contents.map_err(unusable)?;
-        let settings = Settings::new(files, &contents).map_err(unusable)?;
-        let current = Mutex::new(Current {
-            settings,
-            contents,
-            checked_us: clock.now_us(),
-            problem: None,
-        });
-        let shared = SharedContext {
-            files: files.clone(),
-            more_authorities,
-            clock,
-            current,
-        };
-        Ok(TlsContext {
-            shared: Arc::new(shared),
-        })
+        load_port(path, files, more_authorities, PortPolicy::default(), clock).await
     }
 
-    /// Performs the handshake of an accepted connection.
+    /// Performs the handshake of an accepted connection. Errors: the kind `InvalidData` if either side refuses the
+    /// other.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         self.refresh().await;
         let settings = self.shared.current.lock().settings.server.clone();
         let settings = settings.ok_or_else(|| io::Error::other("this port has no certificate"))?;
-        within(TlsAcceptor::from(settings).accept(stream)).await
+        let stream = within(TlsAcceptor::from(settings).accept(stream)).await?;
+        let policy = &self.shared.policy;
+        if policy.recognises_members()
+            && policy
+                .peers
+                .as_ref()
+                .is_some_and(|peers| !peers.skips_names)
+        {
+            self.check_member(&stream).await?;
+        }
+        Ok(stream)
+    }
+
+    /// Compares the names in a peer's certificate. This may need DNS, which a handshake cannot wait for.
+    async fn check_member(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
+        let (socket, connection) = stream.get_ref();
+        let leaf = connection.peer_certificates().and_then(<[_]>::first);
+        let leaf = leaf.and_then(|leaf| Certificate::parse(leaf).ok());
+        let leaf =
+            leaf.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "no certificate"))?;
+        let hosts = self.shared.member_hosts.lock().clone();
+        let check = members::check_names(&leaf, &hosts, socket.peer_addr()?.ip());
+        let checked = timeout(HANDSHAKE_TIMEOUT, check).await;
+        checked.unwrap_or_else(|_| Err(members::unknown_host(&leaf)))
     }
 
     /// Performs the handshake of a connection that was opened to `host`, for an application protocol such as `h2`.
@@ -149,12 +189,14 @@ impl TlsContext {
             // Other connections do not wait for the files.
             current.checked_us = now_us;
         }
-        let files = &self.shared.files;
-        let read = FileContents::read(files, &self.shared.more_authorities).await;
+        let (files, policy) = (&self.shared.files, &self.shared.policy);
+        let read = FileContents::read(files, &self.shared.more_authorities, policy).await;
         let mut current = self.shared.current.lock();
         let changed = match read {
             Ok(contents) if contents == current.contents => return,
-            Ok(contents) => Settings::new(files, &contents).map(|settings| (settings, contents)),
+            Ok(contents) => {
+                Settings::new(files, policy, &contents).map(|settings| (settings, contents))
+            }
             Err(problem) => Err(problem),
         };
         match changed {
@@ -171,6 +213,42 @@ impl TlsContext {
             }
         }
     }
+}
+
+/// Does the same as [`TlsContext::load`] for a port with restrictions.
+pub async fn load_port(
+    path: &str,
+    files: &TlsFiles,
+    more_authorities: Vec<PathBuf>,
+    policy: PortPolicy,
+    clock: Clock,
+) -> Result<TlsContext, ConfigError> {
+    let unusable = |problem: files::FileProblem| problem.into_config_error(path);
+    let contents = FileContents::read(files, &more_authorities, &policy).await;
+    let contents = contents.map_err(unusable)?;
+    let settings = Settings::new(files, &policy, &contents).map_err(unusable)?;
+    let current = Mutex::new(Current {
+        settings,
+        contents,
+        checked_us: clock.now_us(),
+        problem: None,
+    });
+    let shared = SharedContext {
+        files: files.clone(),
+        more_authorities,
+        policy,
+        member_hosts: Mutex::default(),
+        clock,
+        current,
+    };
+    Ok(TlsContext {
+        shared: Arc::new(shared),
+    })
+}
+
+/// Sets the hosts of all members, by which the port for peers recognises their certificates.
+pub fn set_member_hosts(peers: &TlsContext, hosts: Vec<String>) {
+    *peers.shared.member_hosts.lock() = hosts;
 }
 
 async fn within<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {

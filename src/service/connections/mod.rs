@@ -17,7 +17,8 @@
 //! slots: the accepted one that waits for a slot.
 //!
 //! A connection begins with TLS or without it; its first byte tells which. A port without a certificate rejects TLS.
-//! A port with one rejects plain connections unless the configuration allows them.
+//! A port with one rejects plain connections unless the configuration allows them. Refused handshakes are logged,
+//! ten a minute for each port. A connection that just ends, as that of a probe does, is not refused.
 
 mod budget;
 mod files;
@@ -32,6 +33,7 @@ mod unread;
 use std::{
     convert::Infallible,
     io,
+    net::SocketAddr,
     pin::{Pin, pin},
     sync::Arc,
     time::Duration,
@@ -67,7 +69,7 @@ pub(super) use self::{
 };
 use crate::{
     env::{
-        Clock,
+        Clock, LogLimit,
         task::{JoinSet, select, sleep, timeout, watch},
     },
     rpc::tls::{HANDSHAKE_TIMEOUT, Security, TlsContext, explain},
@@ -100,6 +102,8 @@ pub struct ConnectionLimits {
     budget: MemoryBudget,
     unread: UnreadResponses,
     traffic: GrpcTraffic,
+    /// Limits the messages about refused handshakes.
+    refusals: Arc<LogLimit>,
 }
 
 /// A port that accepts connections.
@@ -166,6 +170,7 @@ impl ConnectionLimits {
             budget: MemoryBudget::new(bytes),
             unread: UnreadResponses::new(clock.clone()),
             traffic: GrpcTraffic::default(),
+            refusals: Arc::new(LogLimit::new(clock.clone())),
         }
     }
 
@@ -200,12 +205,17 @@ impl<H: Handler> ServerPort<H> {
             };
             while connections.try_join_next().is_some() {}
             match accepted {
-                Ok((stream, _)) => {
+                Ok((stream, remote)) => {
                     is_failing = false;
                     let Some(slot) = port.limits.slots.take().await else {
                         continue;
                     };
-                    connections.spawn(port.clone().connected(stream, slot, stopping.clone()));
+                    connections.spawn(port.clone().connected(
+                        stream,
+                        remote,
+                        slot,
+                        stopping.clone(),
+                    ));
                 }
                 // The client has gone; the next one is not affected.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -226,6 +236,7 @@ impl<H: Handler> ServerPort<H> {
     async fn connected(
         self: Arc<Self>,
         stream: TcpStream,
+        remote: SocketAddr,
         slot: ConnectionSlot,
         stopping: watch::Receiver<bool>,
     ) {
@@ -233,7 +244,7 @@ impl<H: Handler> ServerPort<H> {
             biased;
             // It is idle and another one waits for its slot, or its client does not read.
             () = slot.activity.closed() => {}
-            () = self.negotiate(stream, &slot.activity, stopping) => {}
+            () = self.negotiate(stream, remote, &slot.activity, stopping) => {}
         }
         // Only now that the socket is closed.
         drop(slot);
@@ -243,6 +254,7 @@ impl<H: Handler> ServerPort<H> {
     async fn negotiate(
         self: &Arc<Self>,
         stream: TcpStream,
+        remote: SocketAddr,
         activity: &Arc<Activity>,
         stopping: watch::Receiver<bool>,
     ) {
@@ -273,15 +285,28 @@ impl<H: Handler> ServerPort<H> {
                     let name = certificate.and_then(|certificate| common_name(certificate));
                     self.drive(stream, connection(Security::Tls, name)).await;
                 }
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                    self.log_refusal(remote, &explain(&error))
+                }
                 Err(error) => {
-                    tracing::debug!("{} connection failed: {}", self.name, explain(&error))
+                    tracing::debug!(%remote, "{} connection failed: {}", self.name, explain(&error))
                 }
             },
-            Some(_) if !self.allow_plain => {
-                tracing::debug!("rejected a {} connection without TLS", self.name);
-            }
-            None if is_tls => tracing::debug!("rejected a {} connection with TLS", self.name),
+            Some(_) if !self.allow_plain => self.log_refusal(
+                remote,
+                "the other side does not use TLS: connect with https://",
+            ),
+            None if is_tls => self.log_refusal(
+                remote,
+                "the other side uses TLS, and this port has no certificate",
+            ),
             _ => self.drive(stream, connection(Security::Plain, None)).await,
+        }
+    }
+
+    fn log_refusal(&self, remote: SocketAddr, reason: &str) {
+        if let Some(suppressed) = self.limits.refusals.permit() {
+            tracing::warn!(%remote, "TLS handshake refused on the {} port: {reason}{suppressed}", self.name);
         }
     }
 
