@@ -311,6 +311,9 @@ pub(super) struct DoctorArgs {
     /// The servers' `limits.tick_ms`
     #[arg(long, default_value_t = 25, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub tick_ms: u64,
+    /// Check these files with certificates or private keys (PEM) instead of a cluster, before a migration from etcd
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    pub certificates: Vec<PathBuf>,
 }
 
 /// The server behind the endpoints.

@@ -1,4 +1,4 @@
-//! `sicli doctor`: checks whether a cluster and its machines fit the timeouts.
+//! `sicli doctor`: checks whether a cluster and its machines fit the timeouts, and whether certificates are supported.
 //!
 //! Every check measures one thing and compares it with what the servers need at their default limits. A warning names
 //! the remedy.
@@ -15,7 +15,8 @@ use super::{
 use crate::{
     client::Connections,
     config::Limits,
-    env::{Clock, free_bytes, measure_syncs, memory_limit, open_files_max},
+    env::{Clock, free_bytes, measure_syncs, memory_limit, open_files_max, read_file, task},
+    rpc::tls::{Examined, examine_file, examine_server},
     service::RESERVED_FILES,
 };
 
@@ -72,8 +73,12 @@ pub(super) async fn run(
 ) -> CommandResult {
     let timeout = ConfiguredTimeout::of(args.tick_ms);
     let mut findings = Vec::new();
-    for at in 0..connections.len() {
+    for file in &args.certificates {
+        findings.extend(certificates_in(file).await);
+    }
+    for at in (0..connections.len()).filter(|_| args.certificates.is_empty()) {
         findings.extend(endpoint(connections, at, within, &timeout).await);
+        findings.extend(certificates_of(connections, at, within).await);
     }
     if let Some(dir) = &args.data_dir {
         findings.extend(machine(dir, &timeout));
@@ -158,6 +163,43 @@ async fn endpoint(
         findings.push(CheckResult::new(subject("clock"), measured, warning));
     }
     findings
+}
+
+/// Checks whether a node could present the certificates that an endpoint presents, which may be an etcd.
+async fn certificates_of(
+    connections: &Connections,
+    at: usize,
+    within: Duration,
+) -> Vec<CheckResult> {
+    let address = connections.address(at);
+    let Some(server) = address.parse().ok().filter(|_| connections.uses_tls()) else {
+        return Vec::new();
+    };
+    // The check of its state reports an endpoint that does not answer.
+    let chain = task::timeout(within, examine_server(&server))
+        .await
+        .unwrap_or_default();
+    let result = |found: Examined| {
+        CheckResult::new(format!("{address} certificate"), found.name, found.problem)
+    };
+    chain.into_iter().map(result).collect()
+}
+
+/// Checks whether the certificates and the private key in a file are supported.
+async fn certificates_in(file: &Path) -> Vec<CheckResult> {
+    let place = file.display().to_string();
+    let problem = match read_file(file).await.map(|pem| examine_file(&pem)) {
+        Ok(found) if found.is_empty() => "no certificate and no private key".to_owned(),
+        Ok(found) => {
+            let result = |examined: Examined| {
+                CheckResult::new(place.clone(), examined.name, examined.problem)
+            };
+            return found.into_iter().map(result).collect();
+        }
+        Err(error) => error.to_string(),
+    };
+    let remedy = "name a PEM file that this user can read".to_owned();
+    vec![CheckResult::new(place, problem, Some(remedy))]
 }
 
 /// Checks this machine.
