@@ -5,7 +5,11 @@
     reason = "the tests write files and open sockets"
 )]
 
+mod kinds;
+mod members;
+mod openssl;
 mod secret;
+mod settings;
 
 use std::time::{Duration, Instant};
 
