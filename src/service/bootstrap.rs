@@ -48,7 +48,7 @@ use crate::{
 };
 
 /// The time that other nodes have to report the members that they know.
-const DISCOVERY_TIMEOUT: Duration = Duration::from_millis(600);
+pub(super) const DISCOVERY_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The member that a node is.
 #[derive(Clone, Debug)]
@@ -181,10 +181,18 @@ fn founders(config: &Config) -> Members {
     }))
 }
 
-/// Returns the initial members' addresses for clients. etcd's settings do not have them; port 0 stands for that.
+/// Returns false if an initial member's address for clients is unknown, as in etcd's settings. Port 0 stands for that.
+pub(super) fn has_client_address(member: &config::InitialMember) -> bool {
+    !member.client.ends_with(":0")
+}
+
+/// Returns the known addresses of the initial members for clients.
 pub(super) fn founder_addresses(config: &Config) -> impl Iterator<Item = &String> {
-    let addresses = config.members.iter().map(|member| &member.client);
-    addresses.filter(|address| !address.ends_with(":0"))
+    let members = config
+        .members
+        .iter()
+        .filter(|member| has_client_address(member));
+    members.map(|member| &member.client)
 }
 
 /// Returns a founder with an empty data directory.

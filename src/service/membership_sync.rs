@@ -127,6 +127,9 @@ impl MembershipSync {
             client: Some(client),
             ..own
         });
+        if let Some(own) = own.clone() {
+            tasks.spawn(self.clone().announce_listed_url(own));
+        }
         self.begin_as(own, PeerUrlSource::List, tasks);
     }
 
@@ -161,6 +164,31 @@ impl MembershipSync {
                     }
                 }
                 None => self.learn_from_others(&members).await,
+            }
+            self.dialer.clock.sleep(PAUSE).await;
+        }
+    }
+
+    /// Makes further streams announce the listed peer URL. If the configured one differs, either may be outdated, so they
+    /// announce none until the node has caught up.
+    async fn announce_listed_url(self, own: Member) {
+        let view = self.directory.watch();
+        loop {
+            let (listed, announced) = {
+                let view = view.borrow();
+                let members = match view.pending.is_empty() {
+                    true => &view.agreed,
+                    false => &view.pending,
+                };
+                (
+                    PeerUrlSource::List.entry(&own, members).peer,
+                    view.peer_url.clone(),
+                )
+            };
+            let is_current = listed == own.peer || self.gateway.has_caught_up();
+            let url = listed.filter(|_| is_current);
+            if url != announced {
+                self.directory.set_peer_url(url);
             }
             self.dialer.clock.sleep(PAUSE).await;
         }

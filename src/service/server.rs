@@ -10,7 +10,7 @@ use std::{
 
 use super::{
     auth::Tokens,
-    bootstrap::{Dialer, known_members, others},
+    bootstrap::{DISCOVERY_TIMEOUT, Dialer, has_client_address, known_members, others},
     certificates::Certificates,
     etcd_directory,
     listen::{Addresses, FurtherListeners, Listeners},
@@ -18,7 +18,7 @@ use super::{
     membership_sync::{MembershipSync, cluster_view, load_members, node_config},
     metrics::Metrics,
     options::{NodeOptions, SecurityOptions},
-    ports::Ports,
+    ports::{Ports, ask_peer},
     scheduled_backups::ScheduledBackups,
     start_error::StartError,
     stateful_set::StatefulSet,
@@ -142,6 +142,10 @@ impl Server {
         let (startup, peers) = (&options.startup, &certificates.peer);
         let local = entry::enter(&mut config, startup, &disk, &dialer, peers).await?;
         let directory = Directory::new(cluster_view(&config, &local), clock.clone());
+        if startup.initial_cluster.is_some() {
+            // The configured URL is an initial one. The log, which is not open yet, has the present one.
+            directory.set_peer_url(None);
+        }
         let transport = PeerTransport::start(&directory, &clock, certificates.peer.clone());
         let traffic = transport.traffic();
         metrics.collect_peers(traffic.clone());
@@ -332,7 +336,17 @@ pub async fn has_started(config: &Config) -> Result<bool, StartError> {
         clock,
         rng: machine_rng(),
     };
-    let lists = known_members(config, &others(config, &config.member()), &dialer).await;
+    let mut lists = known_members(config, &others(config, &config.member()), &dialer).await;
+    // etcd's settings have only the peer addresses of the others.
+    for member in config
+        .members
+        .iter()
+        .filter(|member| !has_client_address(member))
+    {
+        let asked = ask_peer(certificates.peer.clone(), member.peer.clone(), false);
+        let list = timeout(DISCOVERY_TIMEOUT, asked).await;
+        lists.extend(list.ok().and_then(Result::ok));
+    }
     let mut members = lists.iter().flat_map(|list| &list.members);
     Ok(members.any(|member| member.started))
 }

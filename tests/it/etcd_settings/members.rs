@@ -1,6 +1,6 @@
 //! Founding, joining and restarting by etcd's rules.
 
-use std::fs;
+use std::{fs, process::Command};
 
 use serde_json::Value;
 
@@ -146,6 +146,17 @@ fn founders_agree_in_any_order_and_never_return_with_an_empty_directory() {
 
     drop(late);
     fs::remove_dir_all(site.0.join("a.etcd")).unwrap();
+    let flags = line(&a, [&a, &b, &c]).replacen("etcd", "backup restore absent --if-needed", 1);
+    let mut restore = Command::new(env!("CARGO_BIN_EXE_sicli"));
+    let output = restore
+        .args(flags.split_whitespace())
+        .current_dir(&site.0)
+        .output()
+        .unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("nothing was restored"),
+        "{output:?}"
+    );
     let states = ["new", "existing"]
         .map(|state| format!("{} --initial-cluster-state={state}", line(&a, [&a, &b, &c])));
     for line in &states {
@@ -207,6 +218,37 @@ fn a_restart_ignores_the_initial_settings() {
         &a.client,
         &format!("1, started, a, http://{}, http://{}", a.peer, moved.client),
     );
+}
+
+#[test]
+fn a_member_moves_by_an_update_that_it_has_missed() {
+    let Some(_) = needs::tool(&needs::ETCDCTL) else {
+        return;
+    };
+    let site = Site::new("move");
+    let [a, b, c, moved] = ["a", "b", "c", "c"].map(Place::new);
+    let line = |place: &Place| {
+        format!(
+            "etcd {} {}",
+            place.flags("http"),
+            initial_cluster("http", &[&a, &b, &c])
+        )
+    };
+    let [_a, _b, third] = [&a, &b, &c].map(|place| site.start(&line(place)));
+    listed(&site, &c.client, "3, started, c");
+    drop(third);
+    site.insist(
+        &a.client,
+        &format!("member update 3 --peer-urls=http://{}", moved.peer),
+    );
+    let _third = site.start(&line(&moved));
+    for witness in [&a, &moved] {
+        listed(
+            &site,
+            &witness.client,
+            &format!("c, http://{}, http://{}", moved.peer, moved.client),
+        );
+    }
 }
 
 #[test]

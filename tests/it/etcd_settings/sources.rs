@@ -219,10 +219,15 @@ fn variables_apply_only_without_member_settings_of_our_own() {
     }
     assert!(!process.log().contains("ETCD_SERVICE_HOST"));
     drop(process);
-    let _process = site.start(&format!(
-        "ETCD_DATA_DIR=moved ETCD_WAL_DIR= sisyphus serve {}",
+    let process = site.start(&format!(
+        "ETCD_DATA_DIR=moved ETCD_NAME=b ETCD_WAL_DIR= sisyphus serve {}",
         a.flags("http")
     ));
     assert_eq!(a.config()["data_dir"], "moved");
+    assert!(
+        process
+            .logged("`name` has both")
+            .contains("our own applies")
+    );
     site.assert_refused("sisyphus serve --data-dir x", "is required");
 }

@@ -60,11 +60,21 @@ pub(super) fn load(
     }
     let translated = translate::paths(&settings, notices)?;
     // The flags of the program's own name have the last word.
-    let paths = match is_etcd {
-        true => [own, translated].concat(),
-        false => [translated, own].concat(),
+    let (lower, upper, winner) = match is_etcd {
+        true => (own, translated, "etcd's"),
+        false => (translated, own, "our own"),
     };
-    let mut table = Config::merge(text, paths)?;
+    for (path, value) in &lower {
+        if upper
+            .iter()
+            .any(|other| other.0 == *path && other.1 != *value)
+        {
+            notices.warnings.push(format!(
+                "`{path}` has both etcd's setting and our own; {winner} applies"
+            ));
+        }
+    }
+    let mut table = Config::merge(text, [lower, upper].concat())?;
     if is_etcd {
         set_defaults(&mut table);
     }
