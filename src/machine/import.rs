@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use super::{
     AuthStore, CarriedState, ChangeEvent, GrantedLease, ImportedUsers, Machine, MachineError,
-    Members, Refusal, VERSION,
+    Members, Refusal, RestoredState, VERSION,
     cursor::{Change, Cursor, TxnOverlay},
     state::FIRST_REVISION,
     write_batch::{put_change, put_place},
@@ -96,6 +96,12 @@ impl StateImport {
         }
     }
 
+    /// Records that the history has reached a revision that changed no key.
+    #[doc(hidden)]
+    pub fn reach(&mut self, revision: Revision) {
+        self.last = self.last.max((revision, 0));
+    }
+
     /// Adds a lease.
     pub fn add_lease(&mut self, id: i64, lease: GrantedLease) -> Result<(), Refusal> {
         self.machine.state.leases.import(id, lease)
@@ -115,19 +121,12 @@ impl StateImport {
         founders: &Members,
         digest: &[u8],
     ) -> Result<(Base, u64, Revision), MachineError> {
-        self.write().await?;
+        self.end_history(digest).await?;
         let machine = &mut self.machine;
         let membership = Membership::of_voters(founders.iter().map(|member| member.id));
         machine.found(&membership, founders);
-        let state = &mut machine.state;
-        // The changes of the last revisions may have been deletions, which a compaction has removed.
-        state.revision = self.last.0.max(self.compacted);
-        state.compacted = self.compacted;
-        state.version = VERSION;
-        state.advance(IMPORTED_AT, 0, digest, &[]);
-        state.begin_cluster(false);
-        state.revision_times.record(0, state.revision);
-        let revision = state.revision;
+        machine.state.begin_cluster(false);
+        let revision = machine.state.revision;
         let keys = machine.count_keys().await?;
         machine.freeze().await?;
         machine.db.flush().await?;
@@ -136,6 +135,27 @@ impl StateImport {
             membership,
         };
         Ok((base, keys, revision))
+    }
+
+    /// Completes the history as that of a lost cluster, whose clients may have seen later revisions.
+    #[doc(hidden)]
+    pub async fn finish_as_lost(mut self, digest: &[u8]) -> Result<RestoredState, MachineError> {
+        self.end_history(digest).await?;
+        let machine = self.machine;
+        Ok(RestoredState { machine })
+    }
+
+    /// Writes the last changes, and makes the history the first entry of the log.
+    async fn end_history(&mut self, digest: &[u8]) -> Result<(), MachineError> {
+        self.write().await?;
+        let state = &mut self.machine.state;
+        // The changes of the last revisions may have been deletions, which a compaction has removed.
+        state.revision = self.last.0.max(self.compacted);
+        state.compacted = self.compacted;
+        state.version = VERSION;
+        state.advance(IMPORTED_AT, 0, digest, &[]);
+        state.revision_times.record(0, state.revision);
+        Ok(())
     }
 
     /// Completes the state, durably, as that of a node of release 0.1. Returns the number of keys.

@@ -112,6 +112,7 @@ mod count_cache;
 mod cursor;
 mod error;
 mod events;
+mod history;
 mod import;
 mod install;
 mod key_hash;
@@ -169,6 +170,8 @@ pub use command::{
 pub use command::{CommandTag, carry_over, is_carried_over, tag_of_command};
 pub use error::{MachineError, QueryError};
 pub use events::{ChangeEvent, EventPage};
+#[doc(hidden)]
+pub use history::{HistoryItem, StoredHistory};
 pub use import::StateImport;
 pub use install::Install;
 pub use leases::{GrantedLease, LeaseChange};

@@ -203,6 +203,8 @@ pub(super) struct StoredRecord {
     create_revision: Revision,
     version: u64,
     lease: i64,
+    /// The place of the put in its revision.
+    pub operation: u32,
     value: Bytes,
 }
 
@@ -215,13 +217,14 @@ pub(super) fn record(stored: Bytes) -> Result<StoredRecord, DecodeError> {
     let create_revision = input.varint("a create revision")?;
     let version = input.varint("a version")?;
     let lease = input.varint("a lease")? as i64;
-    if input.varint("an operation")? > u32::MAX.into() {
+    let Ok(operation) = u32::try_from(input.varint("an operation")?) else {
         return Err(input.error("more operations than a revision can have"));
-    }
+    };
     Ok(StoredRecord {
         create_revision,
         version,
         lease,
+        operation,
         value: input.take(input.remaining(), "a value")?,
     })
 }

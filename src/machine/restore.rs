@@ -37,7 +37,7 @@ pub struct StateRestore {
 
 /// The state of the lost cluster.
 pub struct RestoredState {
-    machine: Machine,
+    pub(super) machine: Machine,
 }
 
 impl StateRestore {

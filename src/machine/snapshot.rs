@@ -1,12 +1,13 @@
 //! Sending the state as it stood at one entry.
 
-use std::{fmt, ops::Bound};
+use std::{fmt, ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 
 use super::{
-    Machine, MachineError, ResumePoint,
+    ClusterSettings, Machine, MachineError, ResumePoint, StoredHistory,
     chunk::{self, CHUNK_BYTES_MAX, HEAD_BYTES},
+    leases::Leases,
     mvcc,
     state::State,
     stream::StreamWriter,
@@ -26,8 +27,8 @@ pub struct Snapshot {
     compacted: Revision,
     /// The engine may have removed older versions up to this revision.
     collected: Revision,
-    /// True if keys may be attached to leases.
-    has_leases: bool,
+    leases: Leases,
+    settings: Arc<ClusterSettings>,
     pinned: lsm::DbSnapshot,
     versions: Versions,
     stream: StreamWriter,
@@ -71,7 +72,8 @@ impl Snapshot {
             revision: state.revision,
             compacted: state.compacted,
             collected,
-            has_leases: state.leases.were_used(),
+            leases: state.leases.clone(),
+            settings: state.settings.clone(),
             versions: Versions::All(pinned.entries()),
             pinned,
             stream,
@@ -83,6 +85,18 @@ impl Snapshot {
     /// The last entry whose effect is in it.
     pub fn at(&self) -> LogPosition {
         self.at
+    }
+
+    /// Returns the contents for a store of another kind.
+    #[doc(hidden)]
+    pub fn into_history(self) -> StoredHistory {
+        let revisions = [self.compacted, self.revision];
+        StoredHistory::new(
+            self.pinned.entries(),
+            revisions,
+            self.leases.all(),
+            self.settings,
+        )
     }
 
     /// Becomes the rest of the snapshot of which `resume_point` has arrived, if this replica has that
@@ -171,7 +185,7 @@ impl Snapshot {
                     let (key, seq) = (mvcc::stored_key(&change.value), change.seq);
                     let value = value_at(&self.pinned, &key, seq).await?;
                     self.stream.version(&key, seq, value.as_deref());
-                    if self.has_leases {
+                    if self.leases.were_used() {
                         let wrong = |error| MachineError::record(&key, seq, error);
                         let before = match mvcc::is_first(value.as_ref()).map_err(wrong)? {
                             true => None,

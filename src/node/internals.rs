@@ -1,10 +1,13 @@
 //! What the gateway and the services need of a node beside its public interface.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use crate::{
     cluster::ClusterOrigin,
-    env::DiskResult,
+    env::{Disk, DiskResult},
     machine::CommandTag,
     node::{Node, data_dir::quarantine},
     types::ShardId,
@@ -32,6 +35,12 @@ impl Node {
     pub fn origin(&self, shard: ShardId) -> ClusterOrigin {
         let shard = self.shard(shard);
         shard.map(|shard| shard.board.origin).unwrap_or_default()
+    }
+
+    /// Returns the data directory, for a [`SCRATCH_FILE`](super::SCRATCH_FILE), and the free bytes that this file must leave.
+    pub fn scratch_space(&self) -> (Arc<dyn Disk>, u64) {
+        let reserve_bytes = self.inner.space.borrow().reserve_bytes;
+        (self.inner.disk.clone(), reserve_bytes)
     }
 
     /// Returns true if this node has set a wrong state aside, and has not raised an alarm for it.

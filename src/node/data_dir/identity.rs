@@ -33,9 +33,9 @@ use crate::{
 };
 
 /// The file in the data directory.
-const FILE: &str = "IDENTITY";
+pub(super) const FILE: &str = "IDENTITY";
 /// The name of the file until the directory is complete.
-const PREPARED: &str = "IDENTITY.new";
+pub(super) const PREPARED: &str = "IDENTITY.new";
 /// A directory that ext4 creates in the root of every volume.
 pub(super) const LOST_AND_FOUND: &str = "lost+found/";
 const MAGIC: &[u8; 8] = b"SISYPHUS";

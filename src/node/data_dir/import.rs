@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use super::new_state::{NewDataDir, failed};
+use super::{
+    new_state::{NewDataDir, failed},
+    restore::RestoredDataDir,
+};
 use crate::{
     env::Disk,
     machine::{ChangeEvent, GrantedLease, ImportedUsers, Refusal, StateImport},
@@ -41,6 +44,12 @@ impl DataDirImport {
         added.map_err(failed)
     }
 
+    /// Records that the history has reached a revision that changed no key.
+    #[doc(hidden)]
+    pub fn reach(&mut self, revision: Revision) {
+        self.state.reach(revision);
+    }
+
     /// Adds a lease.
     pub fn add_lease(&mut self, id: i64, lease: GrantedLease) -> Result<(), Refusal> {
         self.state.add_lease(id, lease)
@@ -58,5 +67,12 @@ impl DataDirImport {
         let (base, keys, revision) = finished.map_err(failed)?;
         self.dir.complete(base).await?;
         Ok((keys, revision))
+    }
+
+    /// Completes the history as the backup of a lost cluster. `digest` is as for [`Self::finish`].
+    #[doc(hidden)]
+    pub async fn finish_as_backup(self, digest: &[u8]) -> Result<RestoredDataDir, StartError> {
+        let state = self.state.finish_as_lost(digest).await.map_err(failed)?;
+        RestoredDataDir::new(self.dir, state).await
     }
 }

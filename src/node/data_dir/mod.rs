@@ -33,6 +33,9 @@ use crate::{
 /// The directory of the Raft log.
 pub const LOG_DIR: &str = "log";
 
+/// The name of a temporary file, which is removed as soon as it is open.
+pub const SCRATCH_FILE: &str = "SCRATCH";
+
 /// Returns the directory of a shard's state machine.
 pub(super) fn shard_dir(shard: ShardId) -> String {
     format!("shard-{}", shard.0)
@@ -104,6 +107,13 @@ async fn check_log_is_there(disk: &dyn Disk) -> Result<(), StartError> {
     }
 }
 
+/// Returns true if a node, an import or a migration creates this name in a data directory. That of a directory ends in `/`.
+pub fn is_own_name(name: &str) -> bool {
+    let marks = [new_state::MARK, new_state::MIGRATION_MARK];
+    let is_owner = [identity::FILE, identity::PREPARED].contains(&name);
+    is_owner || marks.contains(&name) || names().iter().any(|own| own == name)
+}
+
 /// The names of all files and directories that a node creates in its data directory.
 fn names() -> Vec<String> {
     let shards = SHARDS.iter().map(|shard| format!("{}/", shard_dir(*shard)));
@@ -115,6 +125,7 @@ fn names() -> Vec<String> {
                 removal::MARK,
                 replacement::MARK,
                 force_new_cluster::RECORD,
+                SCRATCH_FILE,
             ]
             .map(str::to_owned),
         )

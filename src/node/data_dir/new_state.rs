@@ -23,10 +23,10 @@ use crate::{
 };
 
 /// The file that marks an unfinished state.
-const MARK: &str = "IMPORTING";
+pub(super) const MARK: &str = "IMPORTING";
 
 /// The file that marks an unfinished migration from release 0.1 (`migration/format1/target`).
-const MIGRATION_MARK: &str = "MIGRATING";
+pub(super) const MIGRATION_MARK: &str = "MIGRATING";
 
 /// The shard that receives the data.
 const SHARD: ShardId = SHARDS[0];

@@ -45,15 +45,21 @@ impl DataDirRestore {
     /// Completes the snapshot.
     pub async fn finish(self) -> Result<RestoredDataDir, StartError> {
         let state = self.state.finish().await.map_err(failed)?;
-        Ok(RestoredDataDir {
-            dir: self.dir,
-            key_hash: state.key_hash().await.map_err(failed)?,
-            state,
-        })
+        RestoredDataDir::new(self.dir, state).await
     }
 }
 
 impl RestoredDataDir {
+    /// Reads a complete state back.
+    pub(super) async fn new(dir: NewDataDir, state: RestoredState) -> Result<Self, StartError> {
+        let key_hash = state.key_hash().await.map_err(failed)?;
+        Ok(RestoredDataDir {
+            dir,
+            state,
+            key_hash,
+        })
+    }
+
     /// Lets the node start on the data directory, `revisions_ahead` after the last revision. Returns the first one.
     pub async fn accept(self, revisions_ahead: u64) -> Result<Revision, StartError> {
         let founded = self.state.found(self.dir.founders(), revisions_ahead);
