@@ -6,7 +6,7 @@ use super::{ArchivedLog, BackupError, BackupManifest, BackupReader, RestorePoint
 use crate::{
     env::Disk,
     machine::RestoredState,
-    node::{DataDirRestore, NodeConfig},
+    node::{DataDirRestore, NodeConfig, RestoredDataDir},
     types::Revision,
 };
 
@@ -85,6 +85,15 @@ pub(crate) async fn restore_with(
     if let Some((log, until)) = log {
         last_write_ms = replay(log, &mut restored.state, until).await?;
     }
+    accept(restored, revisions_ahead, last_write_ms).await
+}
+
+/// Lets the node start on a restored state. `revisions_ahead` is as for [`restore_with`].
+pub(crate) async fn accept(
+    restored: RestoredDataDir,
+    revisions_ahead: Option<u64>,
+    last_write_ms: Option<u64>,
+) -> Result<RestoreResult, BackupError> {
     let revision = restored.state.revision();
     Ok(RestoreResult {
         revision,

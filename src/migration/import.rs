@@ -4,21 +4,14 @@ use std::sync::Arc;
 
 use super::{
     ImportError,
-    bbolt::{BboltFile, BucketEntries},
-    records,
+    database::{DatabaseSurvey, EtcdDatabase},
     snapshot_file::SnapshotFile,
-    users,
 };
 use crate::{
-    config::Limits,
     env::{Disk, File},
-    machine::ChangeEvent,
-    node::{DataDirImport, NodeConfig},
+    node::{NodeConfig, RestoredDataDir},
     types::Revision,
 };
-
-/// The number of records after which the progress is reported.
-const RECORDS_PER_REPORT: u64 = 1_024;
 
 /// The file of an etcd.
 pub struct ImportSource {
@@ -52,103 +45,30 @@ pub async fn import(
     on_progress: &(dyn Fn(u64) + Sync),
 ) -> Result<ImportSummary, ImportError> {
     let snapshot = SnapshotFile::verify(source.file, source.is_copy, on_progress).await?;
-    let needed_bytes = snapshot.database_bytes;
-    if let Some(space) = disk.space().await
-        && space.free_bytes < needed_bytes
-    {
-        let free_bytes = space.free_bytes;
-        return Err(ImportError::NoSpace {
-            free_bytes,
-            needed_bytes,
-        });
-    }
-    let store = BboltFile::open(snapshot.file, snapshot.database_bytes).await?;
-    let compacted = compacted(&store).await?;
-    let limits = config.limits.clone();
-    let mut import = DataDirImport::begin(config, disk, compacted).await?;
-    if let Some(mut records) = store.bucket("key").await? {
-        let report = |bytes| on_progress(needed_bytes + bytes);
-        changes(&mut records, &mut import, &limits, report).await?;
-    }
-    let mut leases = 0;
-    if let Some(mut records) = store.bucket("lease").await? {
-        while let Some(record) = records.next().await? {
-            let decoded = records::lease(&record.key, record.value);
-            let wrong = |what| ImportError::record("lease", &record.key, what);
-            let (id, lease) = decoded.map_err(wrong)?;
-            import.add_lease(id, lease)?;
-            leases += 1;
-        }
-    }
-    let found = users::users(&store).await?;
-    let users = found.users.len() as u64;
-    import.set_users(found)?;
-    let (keys, revision) = import.finish(&snapshot.digest).await?;
-    Ok(ImportSummary {
-        keys,
-        revision,
-        compacted,
-        leases,
-        users,
-    })
+    let database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
+    let on_progress = |bytes| on_progress(snapshot.database_bytes + bytes);
+    database
+        .import(config, disk, &snapshot.digest, &on_progress)
+        .await
 }
 
-/// Returns the compacted revision. A compaction that etcd has begun is complete here: its revisions are not readable any
-/// more.
-async fn compacted(store: &BboltFile) -> Result<Revision, ImportError> {
-    let mut compacted = 1;
-    let Some(mut records) = store.bucket("meta").await? else {
-        return Ok(compacted);
-    };
-    while let Some(record) = records.next().await? {
-        if record.key == "finishedCompactRev" || record.key == "scheduledCompactRev" {
-            let wrong = |what| ImportError::record("meta", &record.key, what);
-            let (revision, _) = records::place(&record.value).map_err(wrong)?;
-            compacted = compacted.max(revision);
-        }
-    }
-    Ok(compacted)
+/// Does the same with the backup of a lost cluster, whose clients may have seen later revisions.
+pub(crate) async fn import_backup(
+    file: Arc<dyn File>,
+    config: NodeConfig,
+    disk: Arc<dyn Disk>,
+    on_progress: &(dyn Fn(u64) + Sync),
+) -> Result<RestoredDataDir, ImportError> {
+    let snapshot = SnapshotFile::verify(file, false, on_progress).await?;
+    let database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
+    let on_progress = |bytes| on_progress(snapshot.database_bytes + bytes);
+    let (import, _) = database.load(config, disk, &on_progress).await?;
+    Ok(import.finish_as_backup(&snapshot.digest).await?)
 }
 
-/// Imports the changes of all keys.
-async fn changes(
-    records: &mut BucketEntries<'_>,
-    import: &mut DataDirImport,
-    limits: &Limits,
-    report: impl Fn(u64),
-) -> Result<(), ImportError> {
-    let (mut count, mut last) = (0_u64, (0, 0));
-    while let Some(record) = records.next().await? {
-        let wrong = |what| ImportError::record("key", &record.key, what);
-        let change = records::change(&record.key, record.value).map_err(wrong)?;
-        let place = (change.event.revision, change.operation);
-        // The same place can have a value and a deletion, of which one is damaged.
-        if std::mem::replace(&mut last, place) >= place {
-            return Err(wrong("another change has the same revision".to_owned()));
-        }
-        check_size(&change.event, limits).map_err(wrong)?;
-        import.add_change(change.event, change.operation).await?;
-        count += 1;
-        if count.is_multiple_of(RECORDS_PER_REPORT) {
-            report(records.bytes());
-        }
-    }
-    Ok(())
-}
-
-/// Errors: the key or its value is larger than a put may write.
-fn check_size(event: &ChangeEvent, limits: &Limits) -> Result<(), String> {
-    let value_bytes = event.kv.as_ref().map_or(0, |kv| kv.value.len());
-    for (name, bytes, max) in [
-        ("key_bytes_max", event.key.len(), limits.key_bytes_max),
-        ("value_bytes_max", value_bytes, limits.value_bytes_max),
-    ] {
-        if bytes > max {
-            let key = event.key.escape_ascii();
-            return Err(format!(
-                "{bytes} bytes for {key} are more than `limits.{name}`, {max}"
-            ));
-        }
-    }
-    Ok(())
+/// Verifies the checksum and all records of a snapshot file.
+pub(crate) async fn verify(file: Arc<dyn File>) -> Result<DatabaseSurvey, ImportError> {
+    let snapshot = SnapshotFile::verify(file, false, &|_| ()).await?;
+    let database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
+    database.survey(None).await
 }

@@ -27,7 +27,10 @@
 //! | `authUsers`, `authRoles`, `auth` | users with their passwords, roles, and whether clients must authenticate (`users`) |
 //! | `members`, `cluster`, `alarm` | no: they belong to the old cluster |
 //!
-//! The other way, from this server to etcd, is an ordinary client: `sicli export`.
+//! The database can also be that of a directory which etcd's restore has written (`restored`).
+//!
+//! The other way, from this server to etcd, is a database with the same buckets (`export`), or an ordinary client:
+//! `sicli export`.
 //!
 //! # Invariants
 //!
@@ -35,17 +38,24 @@
 //! * A node does not start on an unfinished import.
 
 mod bbolt;
+mod database;
 mod error;
+mod export;
 mod format1;
 mod import;
 mod records;
+mod restored;
 mod snapshot_file;
 #[cfg(test)]
 mod tests;
 mod users;
 
 pub use bbolt::BboltError;
+pub(crate) use bbolt::has_magic as is_etcd_database;
 pub use error::ImportError;
+pub(crate) use export::{ExportError, ScratchSpace, SortingExport};
 pub(crate) use format1::migrate_with_progress;
 pub use format1::{MigrateError, Migrated, migrate};
 pub use import::{ImportSource, ImportSummary, import};
+pub(crate) use import::{import_backup, verify};
+pub(crate) use restored::{RestoredDirectory, RestoredError};

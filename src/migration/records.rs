@@ -8,13 +8,16 @@
 //! ```
 //!
 //! The numbers in keys are big-endian. So the keys of the bucket `key` are in the order of their changes.
+//!
+//! A record of the bucket `key` with an empty value only states that the store has reached its revision.
+//! `etcdutl snapshot restore --bump-revision` writes one.
 
 use bytes::Bytes;
 use prost::Message;
 
 use crate::{
-    machine::{ChangeEvent, GrantedLease, KeyValue},
-    rpc::proto::mvccpb,
+    machine::{ChangeEvent, GrantedLease, HistoryItem, KeyValue},
+    rpc::{etcd::signed, proto::mvccpb},
     types::Revision,
 };
 
@@ -41,6 +44,82 @@ pub(super) struct StoredChange {
     pub operation: u32,
 }
 
+/// The key of a record of the bucket `key`, in the order of that bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RecordKey {
+    pub revision: Revision,
+    pub operation: u32,
+    pub is_deleted: bool,
+}
+
+impl RecordKey {
+    /// Returns the key as it is stored.
+    pub fn encode(self) -> Bytes {
+        let [revision, operation] = [self.revision, self.operation.into()].map(u64::to_be_bytes);
+        let mark: &[u8] = if self.is_deleted { b"t" } else { b"" };
+        [&revision[..], b"_", &operation, mark].concat().into()
+    }
+
+    /// Decodes a stored key.
+    pub fn decode(key: &[u8]) -> Result<RecordKey, &'static str> {
+        let (is_deleted, position) = match key.strip_suffix(b"t") {
+            Some(position) if key.len() > PLACE_BYTES => (true, position),
+            _ => (false, key),
+        };
+        let (revision, operation) = place(position)?;
+        Ok(RecordKey {
+            revision,
+            operation,
+            is_deleted,
+        })
+    }
+}
+
+/// Encodes a record of the bucket `key`. A change counts as a deletion.
+pub(super) fn encode_item(item: HistoryItem) -> (RecordKey, Bytes) {
+    let (revision, operation, is_deleted, stored) = match item {
+        HistoryItem::Put(kv, operation) => {
+            let stored = mvccpb::KeyValue {
+                key: kv.key,
+                create_revision: signed(kv.create_revision),
+                mod_revision: signed(kv.mod_revision),
+                version: signed(kv.version),
+                value: kv.value,
+                lease: kv.lease,
+            };
+            (kv.mod_revision, operation, false, stored)
+        }
+        HistoryItem::Change {
+            revision,
+            operation,
+            key,
+        } => {
+            let stored = mvccpb::KeyValue {
+                key,
+                ..mvccpb::KeyValue::default()
+            };
+            (revision, operation, true, stored)
+        }
+    };
+    let key = RecordKey {
+        revision,
+        operation,
+        is_deleted,
+    };
+    (key, stored.encode_to_vec().into())
+}
+
+/// Encodes a record of the bucket `lease`.
+pub(super) fn encode_lease(id: i64, lease: GrantedLease) -> (Bytes, Bytes) {
+    let stored = LeaseRecord {
+        id,
+        ttl: signed(lease.ttl_s),
+        remaining_ttl: signed(lease.remaining_s),
+    };
+    let key = Bytes::copy_from_slice(&id.to_be_bytes());
+    (key, stored.encode_to_vec().into())
+}
+
 /// Decodes a revision and the place of an operation in it.
 pub(super) fn place(bytes: &[u8]) -> Result<(Revision, u32), &'static str> {
     let wrong = "it is not a revision";
@@ -58,11 +137,11 @@ pub(super) fn place(bytes: &[u8]) -> Result<(Revision, u32), &'static str> {
 
 /// Decodes a record of the bucket `key`.
 pub(super) fn change(key: &[u8], value: Bytes) -> Result<StoredChange, String> {
-    let (is_deleted, position) = match key.strip_suffix(b"t") {
-        Some(position) if key.len() > PLACE_BYTES => (true, position),
-        _ => (false, key),
-    };
-    let (revision, operation) = place(position)?;
+    let RecordKey {
+        revision,
+        operation,
+        is_deleted,
+    } = RecordKey::decode(key)?;
     let stored = mvccpb::KeyValue::decode(value).map_err(|error| error.to_string())?;
     if revision < 2 || stored.key.is_empty() {
         return Err("it has no key, or belongs to no transaction".to_owned());

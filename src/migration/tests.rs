@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 use ring::digest::{SHA256, digest};
 
-use super::{bbolt::writer::database, records::LeaseRecord, *};
+use super::{bbolt::tests::database, records::LeaseRecord, *};
 use crate::{
     cluster::Members,
     config::{HistoryLimit, Limits},
@@ -57,6 +57,8 @@ fn record((revision, operation, key, put): ChangeRecord) -> (Vec<u8>, Vec<u8>) {
                 ..kv
             }
         }
+        // The record of `--bump-revision`.
+        None if key.is_empty() => {}
         None => place.push(b't'),
     }
     (place, kv.encode_to_vec())
@@ -156,6 +158,20 @@ async fn keys(reader: &Reader, revision: u64) -> String {
         }
         Err(error) => error.to_string(),
     }
+}
+
+#[test]
+fn a_bumped_revision_is_kept_and_is_no_key() {
+    block_on(async {
+        let later = (1_001, 0, "e", Some(("1", 1_001, 1, 0)));
+        for (more, expected) in [(vec![], (3, 1_000)), (vec![later], (4, 1_001))] {
+            let changes = [&CHANGES[..], &[(1_000, 0, "", None)], &more].concat();
+            let summary = import_to(&MemDisk::new(), &snapshot(&changes))
+                .await
+                .unwrap();
+            assert_eq!((summary.keys, summary.revision), expected);
+        }
+    });
 }
 
 #[test]

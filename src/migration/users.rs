@@ -10,11 +10,15 @@
 //!
 //! Passwords are hashed with bcrypt, here and there. So users keep theirs.
 
+use bytes::Bytes;
 use prost::Message;
 
-use super::{ImportError, bbolt::BboltFile};
+use super::{
+    ImportError,
+    bbolt::{BboltFile, BboltWriter},
+};
 use crate::{
-    machine::{Access, ImportedUsers, Permission},
+    machine::{Access, AuthStore, ImportedUsers, Permission},
     rpc::proto::authpb::{self, permission::Type},
 };
 
@@ -80,4 +84,46 @@ fn permission(record: authpb::Permission) -> Result<Permission, String> {
         range_end: record.range_end,
         access,
     })
+}
+
+/// Writes the buckets of users and roles.
+pub(super) fn write(auth: &AuthStore, writer: &mut BboltWriter) {
+    writer.add("authEnabled".into(), vec![auth.is_enabled().into()].into());
+    let revision = auth.revision().to_be_bytes();
+    writer.add("authRevision".into(), Bytes::copy_from_slice(&revision));
+    writer.end_bucket("auth");
+    let users = auth.users();
+    for (name, user) in users.filter_map(|name| Some((name, auth.user(name).ok()?))) {
+        let no_password = user.password.is_none();
+        let record = authpb::User {
+            name: name.clone().into(),
+            password: user.password.clone().unwrap_or_default(),
+            roles: user.roles.iter().cloned().collect(),
+            options: Some(authpb::UserAddOptions { no_password }),
+        };
+        writer.add(record.name.clone(), record.encode_to_vec().into());
+    }
+    writer.end_bucket("authUsers");
+    for name in auth.roles() {
+        let permissions = auth.permissions(name).into_iter().flatten();
+        let record = authpb::Role {
+            name: name.clone().into(),
+            key_permission: permissions.map(encode_permission).collect(),
+        };
+        writer.add(record.name.clone(), record.encode_to_vec().into());
+    }
+    writer.end_bucket("authRoles");
+}
+
+fn encode_permission(permission: Permission) -> authpb::Permission {
+    let kind = match permission.access {
+        Access::Read => Type::Read,
+        Access::Write => Type::Write,
+        Access::ReadWrite => Type::Readwrite,
+    };
+    authpb::Permission {
+        perm_type: kind.into(),
+        key: permission.key,
+        range_end: permission.range_end,
+    }
 }

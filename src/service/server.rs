@@ -130,7 +130,6 @@ impl Server {
         let certificates = Certificates::load(&config, &options.security, &clock).await?;
         let tokens = Tokens::load(&config.auth, &clock).await?;
         let stateful_set = StatefulSet::load(&config, certificates.for_clients(), &clock).await?;
-        config = etcd_directory::adopt(config).await?;
         let metrics = Arc::new(Metrics::new(clock.clone()));
         let disk = metrics.measure_disk(etcd_directory::open(&config, &options).await?);
         let weak = Arc::downgrade(&disk);

@@ -33,11 +33,11 @@ const DISK_BYTES: u64 = 24 << 20;
 const VALUE_BYTES: usize = 16 << 10;
 
 /// A small file system, unmounted when dropped.
-struct SmallDisk(PathBuf);
+pub struct SmallDisk(PathBuf);
 
 impl SmallDisk {
     /// Mounts a file system at `path`. `None` if the test is skipped, because that is impossible.
-    fn mount(path: &Path) -> Option<SmallDisk> {
+    pub fn mount(path: &Path) -> Option<SmallDisk> {
         if !needs::linux("tmpfs") {
             return None;
         }

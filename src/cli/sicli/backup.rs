@@ -1,5 +1,7 @@
 //! `sicli backup`: saves, lists, verifies and restores backups.
 
+mod verify;
+
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
@@ -9,7 +11,7 @@ use std::{
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
 use sisyphus_env::{ReadOnlyDisk, resolve_path};
-use tonic::Streaming;
+use tonic::{Streaming, metadata::MetadataValue};
 
 use super::{
     CommandError, CommandResult, NO, UNKNOWN, USAGE,
@@ -20,12 +22,13 @@ use super::{
 use crate::{
     backup::{
         BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter,
-        CompleteBackup, DefaultBackup, RestorePoint, SentSnapshot, UnconfirmedBackup,
+        CompleteBackup, DefaultBackup, OWN_FORMAT, RestorePoint, SentSnapshot, UnconfirmedBackup,
         save_survivor, time_text,
     },
     cli::progress::ForegroundBar,
     client::Connections,
-    env::{Clock, open_file, task::timeout},
+    env::{Clock, task::timeout},
+    migration::ImportError,
     rpc::{
         etcd::signed,
         proto::etcdserverpb::{
@@ -109,6 +112,21 @@ impl From<BackupError> for CommandError {
     }
 }
 
+impl From<ImportError> for CommandError {
+    fn from(error: ImportError) -> CommandError {
+        let (code, message) = match error {
+            ImportError::Node(_) => (USAGE, error.to_string()),
+            // The usual text names a flag of `sisyphus import`.
+            ImportError::NoChecksum => (
+                NO,
+                "the snapshot is incomplete: use another backup".to_owned(),
+            ),
+            _ => (NO, error.to_string()),
+        };
+        CommandError { code, message }
+    }
+}
+
 pub(super) async fn run(
     connections: &Connections,
     within: Duration,
@@ -121,7 +139,7 @@ pub(super) async fn run(
             None => Box::pin(save(connections, within, &args, output)).await,
         },
         BackupCommand::List(args) => list(&args, output).await,
-        BackupCommand::Verify(args) => verify(&args, output).await,
+        BackupCommand::Verify(args) => verify::run(&args, output).await,
         BackupCommand::Restore(args) => Box::pin(restore::run(*args, output)).await,
     }
 }
@@ -209,7 +227,9 @@ async fn request_snapshot(
 ) -> Result<Streaming<SnapshotResponse>, BackupError> {
     let mut failures = Vec::new();
     loop {
-        let sent = endpoints.call(SnapshotRequest {}, |channel, request| async move {
+        let sent = endpoints.call(SnapshotRequest {}, |channel, mut request| async move {
+            let (name, format) = (OWN_FORMAT.0, MetadataValue::from_static(OWN_FORMAT.1));
+            request.metadata_mut().insert(name, format);
             MaintenanceClient::new(channel).snapshot(request).await
         });
         match sent.await {
@@ -318,37 +338,6 @@ async fn list(args: &PlaceArgs, output: &Output) -> CommandResult {
         "state",
     ];
     output.answer(&table(&head, &rows), &values.into())?;
-    Ok(0)
-}
-
-async fn verify(args: &BackupArgs, output: &Output) -> CommandResult {
-    let (mut changes_until, mut survivor, mut note) = (None, None, String::new());
-    let (name, contents) = if Path::new(&args.place).is_file() {
-        let file = open_file(Path::new(&args.place)).await;
-        let reader = BackupReader::file(file.map_err(BackupError::from)?, args.place.clone());
-        (args.place.clone(), reader.verify(|_| ()).await?)
-    } else {
-        let store = BackupStore::open(&args.place)?;
-        let (name, manifest) = find(&store, args.backup.as_deref(), None).await?;
-        check(&store, &name, &manifest).await?;
-        let mut log = store.log(&name, manifest.contents.at).await?;
-        while log.next().await?.is_some() {}
-        changes_until = log.proven_ms().map(time_text);
-        (survivor, note) = (manifest.survivor().map(|node| node.0), caveat(&manifest));
-        (name, manifest.contents)
-    };
-    let mut text = format!(
-        "{name} is intact: {} keys at revision {} with the checksum {:08x}",
-        contents.keys, contents.revision, contents.key_hash
-    );
-    if let Some(until) = &changes_until {
-        text.push_str(&format!(", and all changes until {until}"));
-    }
-    text.push_str(&note);
-    let value = json!({
-        "name": name, "contents": contents, "changes_until": changes_until, "survivor": survivor,
-    });
-    output.answer(&text, &value)?;
     Ok(0)
 }
 

@@ -13,12 +13,13 @@ use super::{
 use crate::{
     backup::{
         BackupError, BackupReader, BackupStore, RestoreOptions, RestorePoint, RestoreResult,
-        restore_with, time_text,
+        accept, restore_with, time_text,
     },
     cli::sisyphus::ConfigSource,
     config::Config,
-    env::{OsDisk, machine_rng, open_file},
-    node,
+    env::{Disk, File, OsDisk, machine_rng, open_file},
+    migration::{import_backup, is_etcd_database},
+    node::{self, NodeConfig},
     service::{founding_member, has_started, node_config},
 };
 
@@ -71,12 +72,18 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     let local = founding_member(&config, &machine_rng());
     let node = node_config(&config, &local);
     let (store, name, manifest);
-    let (mut survivor, mut note) = (None, String::new());
+    let (mut survivor, mut note, mut etcd_file) = (None, String::new(), None);
     let (reader, bytes, source) = if Path::new(&place).is_file() {
         let file = open_file(Path::new(&place))
             .await
             .map_err(BackupError::from)?;
         let bytes = file.length().await.map_err(BackupError::from)?;
+        if is_etcd_database(file.as_ref())
+            .await
+            .map_err(BackupError::from)?
+        {
+            etcd_file = Some(file.clone());
+        }
         (
             BackupReader::file(file, place.clone()),
             bytes,
@@ -94,18 +101,25 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         // Before the data directory is created.
         reader.log_until(until).await?;
     }
-    let disk = open_disk()?;
+    let disk = Arc::new(open_disk()?);
     let bar = progress(Some(bytes));
     let on_progress = |bytes| bar.set_position(bytes);
-    let restored = restore_with(
-        reader,
-        node,
-        Arc::new(disk),
-        options,
-        bump_revision,
-        on_progress,
-    )
-    .await;
+    let restored = match etcd_file {
+        Some(file) => {
+            Box::pin(restore_etcd_file(
+                file,
+                node,
+                disk,
+                bump_revision,
+                on_progress,
+            ))
+            .await
+        }
+        None => {
+            let restored = restore_with(reader, node, disk, options, bump_revision, on_progress);
+            restored.await.map_err(CommandError::from)
+        }
+    };
     bar.finish();
     let RestoreResult {
         revision,
@@ -132,6 +146,19 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     });
     output.answer(&text, &value)?;
     Ok(0)
+}
+
+/// Restores a file in etcd's format, with the same revisions as one in ours.
+async fn restore_etcd_file(
+    file: Arc<dyn File>,
+    node: NodeConfig,
+    disk: Arc<dyn Disk>,
+    revisions_ahead: Option<u64>,
+    on_progress: impl Fn(u64) + Sync,
+) -> Result<RestoreResult, CommandError> {
+    // The file is read twice.
+    let restored = import_backup(file, node, disk, &|bytes| on_progress(bytes / 2)).await?;
+    Ok(accept(restored, revisions_ahead, None).await?)
 }
 
 /// Parses a moment.

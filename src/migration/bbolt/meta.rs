@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{BboltError, page::HEAD_BYTES};
 use crate::{
     codec::{DecodeError, Decoder},
-    env::File,
+    env::{DiskResult, File},
 };
 
 const MAGIC: u32 = 0xed0c_daed;
@@ -50,6 +50,24 @@ impl BboltMeta {
         }
         found.ok_or(BboltError::NoMeta)
     }
+
+    /// Appends the contents of a meta page, with the page of the free list, to `out`.
+    pub fn encode(&self, free_list: u64, out: &mut Vec<u8>) {
+        let start = out.len();
+        for word in [MAGIC, VERSION, self.page_bytes as u32, 0] {
+            out.extend(word.to_le_bytes());
+        }
+        for word in [self.root, 0, free_list, self.pages, self.transaction] {
+            out.extend(word.to_le_bytes());
+        }
+        out.extend(fnv1a(&out[start..]).to_le_bytes());
+    }
+}
+
+/// Returns true if a file begins like a database, intact or not.
+pub(crate) async fn has_magic(file: &dyn File) -> DiskResult<bool> {
+    let magic = MAGIC.to_le_bytes();
+    Ok(file.read_at(HEAD_BYTES as u64, magic.len()).await? == magic[..])
 }
 
 /// Reads the meta page at an offset; `None` if it is invalid.
@@ -81,7 +99,7 @@ fn decode(bytes: Bytes) -> Result<Option<BboltMeta>, DecodeError> {
 }
 
 /// Returns the FNV-1a hash of some bytes, in 64 bits.
-pub(super) fn fnv1a(bytes: &[u8]) -> u64 {
+fn fnv1a(bytes: &[u8]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, step)
 }

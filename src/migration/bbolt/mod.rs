@@ -1,4 +1,4 @@
-//! A reader of bbolt files, the format in which etcd stores its data.
+//! A reader and a writer of bbolt files, the format in which etcd stores its data.
 //!
 //! A file consists of pages. The first two are *meta* pages, which name the root of a B+ tree; of those that are valid, the
 //! one with the higher transaction id counts. Branches lead to leaves, which contain keys and values in order. The values
@@ -24,12 +24,13 @@ mod file;
 mod meta;
 mod page;
 #[cfg(test)]
-mod tests;
-#[cfg(test)]
-pub(super) mod writer;
+pub(super) mod tests;
+mod writer;
 
 pub(super) use entries::BucketEntries;
 pub(super) use file::BboltFile;
+pub(crate) use meta::has_magic;
+pub(super) use writer::{BboltShape, BboltWriter};
 
 use crate::env::DiskError;
 

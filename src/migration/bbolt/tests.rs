@@ -1,10 +1,28 @@
 use std::sync::Arc;
 
-use super::{
-    writer::{BucketContents, PAGE_BYTES, database},
-    *,
-};
+use super::*;
 use crate::env::{Disk, File, MemDisk, task::block_on};
+
+/// The size of a page in bytes.
+const PAGE_BYTES: usize = 1_024;
+
+/// Keys with their values, ascending.
+type BucketContents = Vec<(Vec<u8>, Vec<u8>)>;
+
+/// Returns a database with these buckets. Its pages have few elements, so that small buckets have several.
+pub(in crate::migration) fn database(buckets: &[(&'static str, BucketContents)]) -> Vec<u8> {
+    let mut writer = BboltWriter::new(BboltShape {
+        page_bytes: PAGE_BYTES,
+        node_bytes: 216,
+    });
+    for (name, contents) in buckets {
+        for (key, value) in contents.clone() {
+            writer.add(key.into(), value.into());
+        }
+        writer.end_bucket(name);
+    }
+    [writer.finish(), writer.take()].concat()
+}
 
 /// Returns a file with these contents.
 async fn file(bytes: &[u8]) -> Arc<dyn File> {
@@ -52,6 +70,19 @@ fn buckets_are_read_in_every_form() {
             ("unknown", None),
         ] {
             assert_eq!(read(&bytes, name).await.unwrap(), contents, "{name}");
+        }
+    });
+}
+
+#[test]
+fn trees_of_every_size_are_read_back_and_no_branch_has_an_only_child() {
+    block_on(async {
+        for count in 0..400 {
+            let bytes = database(&[("tree", numbered(count, 60))]);
+            let found = read(&bytes, "tree").await.unwrap();
+            assert_eq!(found, Some(numbered(count, 60)));
+            let mut branches = bytes.chunks(PAGE_BYTES).filter(|page| page[8] == 1);
+            assert!(branches.all(|page| page[10] >= 2), "{count}");
         }
     });
 }

@@ -1,22 +1,25 @@
 //! Backups: the state of a node as a stream of bytes, for `etcdctl snapshot save`.
 //!
 //! ```text
-//! backup   chunk* | zeros up to a multiple of 512 bytes | SHA-256 of everything before it (32 bytes)
+//! backup   contents | zeros up to a multiple of 512 bytes | SHA-256 of everything before it (32 bytes)
 //! ```
 //!
-//! The chunks are those that nodes send each other (`machine/chunk`). Each has its length and a checksum. Padding and hash
-//! are as in etcd's backups: `etcdctl` accepts no file of another size.
+//! The contents are the chunks that nodes send each other (`machine/chunk`), or a database of etcd (`migration/export`).
+//! Padding and hash are as in etcd's backups: `etcdctl` accepts no file of another size. A backup that fails ends with an error
+//! in place of the hash.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use ring::digest::{Context, SHA256};
-use tonic::Status;
+use tonic::{Status, metadata::MetadataMap};
 
 use super::{Frontend, errors};
 use crate::{
-    env::task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout},
+    backup::OWN_FORMAT,
+    env::task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
     machine::{Caller, Snapshot},
+    migration::{ExportError, ScratchSpace, SortingExport},
     rpc::{
         etcd::ETCD_VERSION,
         proto::etcdserverpb::{ResponseHeader, SnapshotResponse},
@@ -34,24 +37,46 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 type Part = Result<SnapshotResponse, Status>;
 
-/// Begins to send a backup, which holds the permit until its end. Errors: this node cannot.
-pub(super) async fn send(
-    frontend: &Frontend,
-    permit: OwnedSemaphorePermit,
-) -> Result<Receiver<Part>, Status> {
-    let snapshot = frontend.gateway.snapshot().await;
-    let snapshot = snapshot.map_err(errors::of_request)?;
-    let (parts, stream) = channel(1);
-    let backup = Backup {
-        header: frontend.local_header().encode(),
-        frontend: frontend.clone(),
-        parts,
-        hash: Context::new(&SHA256),
-        bytes: 0,
-        _permit: permit,
-    };
-    spawn(backup.run(snapshot));
-    Ok(stream)
+/// The format of backups for clients that ask for none.
+#[derive(Clone, Default)]
+pub(super) struct BackupFormat {
+    /// The place where a database of etcd is sorted; `None` for chunks.
+    pub etcd: Option<ScratchSpace>,
+}
+
+impl BackupFormat {
+    /// Begins to send a backup, which holds the permit until its end. Errors: this node cannot.
+    pub async fn send(
+        &self,
+        frontend: &Frontend,
+        request: &MetadataMap,
+        permit: OwnedSemaphorePermit,
+    ) -> Result<Receiver<Part>, Status> {
+        let snapshot = frontend.gateway.snapshot().await;
+        let snapshot = snapshot.map_err(errors::of_request)?;
+        let (parts, stream) = channel(2);
+        let end = parts.clone().try_reserve_owned();
+        let end = end.expect("a new queue has room");
+        let backup = Backup {
+            header: frontend.local_header().encode(),
+            frontend: frontend.clone(),
+            parts,
+            hash: Context::new(&SHA256),
+            bytes: 0,
+            total_bytes: 0,
+            _permit: permit,
+        };
+        let (name, own) = OWN_FORMAT;
+        let is_own = request.get(name).is_some_and(|format| format == own);
+        let etcd = self.etcd.clone().filter(|_| !is_own);
+        spawn(async move {
+            // The error has its own place in the queue, because a stream that just ends would count as complete.
+            if let Some(status) = backup.run(snapshot, etcd).await {
+                end.send(Err(status));
+            }
+        });
+        Ok(stream)
+    }
 }
 
 /// A backup in progress.
@@ -63,56 +88,121 @@ struct Backup {
     hash: Context,
     /// The number of bytes sent so far.
     bytes: usize,
+    /// The length of the contents; 0 if it is not known ahead.
+    total_bytes: usize,
     _permit: OwnedSemaphorePermit,
 }
 
-/// The client has gone, or does not read.
-struct ClientGone;
+/// The reason why a backup ends early.
+enum BackupEnd {
+    /// The client has gone.
+    ClientGone,
+    /// The client does not read.
+    ClientSlow,
+    /// The contents cannot be produced.
+    Failed(ExportError),
+}
 
 impl Backup {
-    async fn run(mut self, snapshot: Snapshot) {
-        // Nobody is left to be told.
-        let _ = self.send_all(snapshot).await;
+    /// Sends everything. Returns the error for the client, if there is one.
+    async fn run(mut self, snapshot: Snapshot, etcd: Option<ScratchSpace>) -> Option<Status> {
+        let sent = match etcd {
+            Some(scratch) => {
+                self.send_database(SortingExport::new(snapshot, &scratch))
+                    .await
+            }
+            None => self.send_chunks(snapshot).await,
+        };
+        match sent.err()? {
+            BackupEnd::ClientGone => None,
+            BackupEnd::ClientSlow => Some(Status::deadline_exceeded(format!(
+                "etcdserver: the snapshot was not read for {CLIENT_TIMEOUT:?}"
+            ))),
+            BackupEnd::Failed(error) => Some(self.explain(error).await),
+        }
     }
 
-    async fn send_all(&mut self, mut snapshot: Snapshot) -> Result<(), ClientGone> {
-        loop {
-            // Reading must not delay others.
-            let turn = self.frontend.gateway.scan_turn().await;
-            let chunk = snapshot.next_chunk(CHUNK_BYTES).await;
-            drop(turn);
-            match chunk {
-                Ok(Some(chunk)) => self.send(chunk).await?,
-                Ok(None) => break,
-                Err(error) => {
-                    let gateway = &self.frontend.gateway;
-                    let error = gateway.read_error(error.into(), &Caller::Cluster).await;
-                    return self.send_part(Err(errors::of_request(error))).await;
-                }
+    async fn send_chunks(&mut self, mut snapshot: Snapshot) -> Result<(), BackupEnd> {
+        while let Some(chunk) = self.step(snapshot.next_chunk(CHUNK_BYTES)).await? {
+            self.send(chunk).await?;
+        }
+        self.send_hash().await
+    }
+
+    async fn send_database(&mut self, mut export: SortingExport) -> Result<(), BackupEnd> {
+        while self.step(export.step()).await? {}
+        let export = export.finish();
+        let mut trial = self.step(export.pages()).await?;
+        while let Some(pages) = self.step(trial.next()).await? {
+            self.total_bytes += pages.len();
+        }
+        self.total_bytes += trial.first.len();
+        self.send(trial.first).await?;
+        let mut layout = self.step(export.pages()).await?;
+        while let Some(mut pages) = self.step(layout.next()).await? {
+            // A page with a large value exceeds the messages that clients accept.
+            while !pages.is_empty() {
+                self.send(pages.split_to(pages.len().min(CHUNK_BYTES)))
+                    .await?;
             }
         }
+        self.send_hash().await
+    }
+
+    /// Does a piece of work when that delays nobody, unless the client has gone.
+    async fn step<T, E: Into<ExportError>>(
+        &self,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, BackupEnd> {
+        yield_now().await;
+        if self.parts.is_closed() {
+            return Err(BackupEnd::ClientGone);
+        }
+        let _turn = self.frontend.gateway.scan_turn().await;
+        work.await.map_err(|error| BackupEnd::Failed(error.into()))
+    }
+
+    async fn explain(&self, error: ExportError) -> Status {
+        let error = match error {
+            ExportError::State(error) => {
+                let gateway = &self.frontend.gateway;
+                return errors::of_request(
+                    gateway.read_error(error.into(), &Caller::Cluster).await,
+                );
+            }
+            ExportError::Scratch(error) => error,
+        };
+        let reason = format!(
+            "a snapshot in etcd's format cannot be sorted in the data directory: {error}; free as much space as the data \
+             takes uncompressed, ask another member, or use `sicli backup save`"
+        );
+        tracing::warn!("{reason}");
+        match error.is_full() {
+            true => Status::resource_exhausted(format!("etcdserver: {reason}")),
+            false => Status::internal(format!("etcdserver: {reason}")),
+        }
+    }
+
+    async fn send_hash(&mut self) -> Result<(), BackupEnd> {
         let padding = self.bytes.next_multiple_of(BLOCK_BYTES) - self.bytes;
-        self.send(vec![0; padding].into()).await?;
+        if padding > 0 {
+            self.send(vec![0; padding].into()).await?;
+        }
         let hash = self.hash.clone().finish();
         self.send(Bytes::copy_from_slice(hash.as_ref())).await
     }
 
-    async fn send(&mut self, blob: Bytes) -> Result<(), ClientGone> {
+    async fn send(&mut self, blob: Bytes) -> Result<(), BackupEnd> {
         self.hash.update(&blob);
         self.bytes += blob.len();
         let part = SnapshotResponse {
             header: self.header,
-            remaining_bytes: 0,
+            remaining_bytes: self.total_bytes.saturating_sub(self.bytes) as u64,
             blob,
             version: ETCD_VERSION.to_owned(),
         };
-        self.send_part(Ok(part)).await
-    }
-
-    async fn send_part(&self, part: Part) -> Result<(), ClientGone> {
-        match timeout(CLIENT_TIMEOUT, self.parts.send(part)).await {
-            Ok(Ok(())) => Ok(()),
-            _ => Err(ClientGone),
-        }
+        let sent = timeout(CLIENT_TIMEOUT, self.parts.send(Ok(part))).await;
+        sent.map_err(|_| BackupEnd::ClientSlow)?
+            .map_err(|_| BackupEnd::ClientGone)
     }
 }

@@ -1,6 +1,6 @@
 //! Replaces backups in the simulation, which has no client for them.
 
-use tonic::Status;
+use tonic::{Status, metadata::MetadataMap};
 
 use super::Frontend;
 use crate::{
@@ -8,10 +8,18 @@ use crate::{
     rpc::proto::etcdserverpb::SnapshotResponse,
 };
 
-/// Errors: always.
-pub(super) async fn send(
-    _: &Frontend,
-    _: OwnedSemaphorePermit,
-) -> Result<Receiver<Result<SnapshotResponse, Status>>, Status> {
-    Err(Status::unimplemented("backups are not simulated"))
+/// The format of backups.
+#[derive(Clone, Default)]
+pub(super) struct BackupFormat {}
+
+impl BackupFormat {
+    /// Errors: always.
+    pub async fn send(
+        &self,
+        _: &Frontend,
+        _: &MetadataMap,
+        _: OwnedSemaphorePermit,
+    ) -> Result<Receiver<Result<SnapshotResponse, Status>>, Status> {
+        Err(Status::unimplemented("backups are not simulated"))
+    }
 }

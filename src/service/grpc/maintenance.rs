@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tonic::{Request, Response, Status, codegen::tokio_stream::wrappers::ReceiverStream};
 
-use super::{Frontend, backup, errors};
+use super::{Frontend, backup::BackupFormat, errors};
 use crate::{
     cluster::AdminCommand,
     env::task::Semaphore,
@@ -33,6 +33,7 @@ pub struct MaintenanceService {
     frontend: Frontend,
     /// The backups that may be in progress.
     backups: Arc<Semaphore>,
+    format: BackupFormat,
 }
 
 impl MaintenanceService {
@@ -41,7 +42,18 @@ impl MaintenanceService {
         MaintenanceService {
             frontend,
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
+            format: BackupFormat::default(),
         }
+    }
+
+    /// Returns the service with snapshots in etcd's format, which are sorted in `scratch`.
+    #[cfg(not(feature = "simulated"))]
+    pub(in crate::service) fn with_etcd_snapshots(
+        mut self,
+        scratch: crate::migration::ScratchSpace,
+    ) -> Self {
+        self.format.etcd = Some(scratch);
+        self
     }
 
     /// Returns the active alarms.
@@ -205,7 +217,8 @@ impl Maintenance for MaintenanceService {
                 format!("etcdserver: {BACKUPS_MAX} backups are in progress: wait for them");
             return Err(not_done(Status::resource_exhausted(reason)));
         };
-        let backup = backup::send(&self.frontend, permit).await?;
+        let backup = self.format.send(&self.frontend, request.metadata(), permit);
+        let backup = backup.await?;
         // The backup may contain users that this node did not know before.
         let checked = self.frontend.gateway.check_root(&context);
         checked.map_err(errors::of_request)?;

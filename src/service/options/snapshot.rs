@@ -2,9 +2,12 @@
 
 use serde::Deserialize;
 
-use crate::service::{
-    grpc::{Frontend, MaintenanceService},
-    ports::Ports,
+use crate::{
+    migration::ScratchSpace,
+    service::{
+        grpc::{Frontend, MaintenanceService},
+        ports::Ports,
+    },
 };
 
 /// The file that `Maintenance.Snapshot` sends.
@@ -26,10 +29,23 @@ pub(crate) enum SnapshotFormat {
     Etcd,
 }
 
+impl SnapshotOptions {
+    /// Returns true if the node serves the backup jobs of an etcd.
+    pub fn is_for_etcd(&self) -> bool {
+        self.format == SnapshotFormat::Etcd
+    }
+}
+
 impl Ports<'_> {
     /// Returns the Maintenance service, which sends snapshots in the configured format.
     pub(in crate::service) fn maintenance(&self, frontend: Frontend) -> MaintenanceService {
-        let SnapshotOptions { format: _ } = self.options.snapshot;
-        MaintenanceService::new(frontend)
+        let service = MaintenanceService::new(frontend);
+        let (disk, reserve_bytes) = self.host.scratch_space();
+        match self.options.snapshot.format {
+            SnapshotFormat::Sisyphus => service,
+            SnapshotFormat::Etcd => {
+                service.with_etcd_snapshots(ScratchSpace::new(disk, reserve_bytes))
+            }
+        }
     }
 }

@@ -30,7 +30,7 @@ const LEASES: i64 = 5;
 const ALL: Bytes = Bytes::from_static(&[0]);
 
 /// Commands that create users.
-const USERS: [&str; 6] = [
+pub const USERS: [&str; 6] = [
     "user add root:secret",
     "user grant-role root root",
     "user add reader:password",
@@ -40,7 +40,7 @@ const USERS: [&str; 6] = [
 ];
 
 /// Runs a command and returns its output. Panics if it fails.
-fn run(command: &mut Command) -> String {
+pub fn run(command: &mut Command) -> String {
     let output = command.output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     let text = String::from_utf8_lossy(&text).into_owned();
@@ -49,7 +49,7 @@ fn run(command: &mut Command) -> String {
 }
 
 /// Returns requests that read everything: all keys and all events from each revision on, and the leases.
-fn everything(revision: i64) -> Vec<AnyRequest> {
+pub fn everything(revision: i64) -> Vec<AnyRequest> {
     let ranges = (1..=revision + 1).map(|revision| {
         AnyRequest::Range(RangeRequest {
             key: ALL,
@@ -77,7 +77,7 @@ fn everything(revision: i64) -> Vec<AnyRequest> {
 }
 
 /// Panics if the two stores answer a request differently.
-async fn compare(theirs: &mut Store, ours: &mut Store, request: &AnyRequest) {
+pub async fn compare(theirs: &mut Store, ours: &mut Store, request: &AnyRequest) {
     let expected = theirs.answer(request).await;
     let answer = ours.answer(request).await;
     assert_eq!(answer, expected, "{request:?}");

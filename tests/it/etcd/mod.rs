@@ -10,9 +10,9 @@
 //! Differences that are intended stand where the requests are generated, or beside the tests, each with its reason.
 
 mod command_lines;
-mod generate;
+pub mod generate;
 mod large_ranges;
-mod migration;
-mod process;
+pub mod migration;
+pub mod process;
 mod random_requests;
-mod store;
+pub mod store;

@@ -17,7 +17,7 @@ use crate::{
     support::{free_addresses, needs},
 };
 
-/// A running etcd with an empty store, killed when dropped.
+/// A running etcd, killed when dropped.
 pub struct Etcd {
     process: Child,
     pub address: String,
@@ -26,10 +26,16 @@ pub struct Etcd {
 impl Etcd {
     /// Starts etcd. `None` if the test is skipped for lack of it.
     pub fn start(name: &str) -> Option<Etcd> {
+        Etcd::start_on(name, |_| {})
+    }
+
+    /// Does the same, after `prepare` was called for its data directory.
+    pub fn start_on(name: &str, prepare: impl FnOnce(&Path)) -> Option<Etcd> {
         let program = needs::tool(&needs::ETCD)?;
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         let _ = fs::remove_dir_all(&dir);
         fs::create_dir_all(&dir).unwrap();
+        prepare(&dir.join("data"));
         let [address, peer] = free_addresses(2).try_into().unwrap();
         let log = File::create(dir.join("log")).unwrap();
         let [client_url, peer_url] = [&address, &peer].map(|address| format!("http://{address}"));
