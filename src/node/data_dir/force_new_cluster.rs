@@ -131,6 +131,10 @@ impl Survivor {
             });
         }
         let last = self.last();
+        if self.members.is_empty() {
+            // No founder has published its name yet. A node that is missing in the list never would.
+            self.members = Members::nameless(membership.electors());
+        }
         self.members.retain(|id| id == node);
         if let Some(mut own) = self.members.get(node).cloned() {
             // It publishes its new one when it starts.
