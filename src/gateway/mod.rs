@@ -85,6 +85,8 @@ pub struct Gateway {
     host: Node,
     clock: Clock,
     limits: Limits,
+    /// The maximum number of conditions, and of operations in each branch, of a transaction.
+    operations_max: usize,
     large_writes: LargeWrites,
     /// The number of lease ids that this node has chosen.
     lease_count: Arc<AtomicU64>,
@@ -112,7 +114,23 @@ impl Gateway {
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
             clock,
             limits,
+            operations_max: validate::OPERATIONS_MAX,
         }
+    }
+
+    /// Returns the same gateway with another maximum number of operations in a transaction.
+    #[doc(hidden)]
+    pub fn with_operations_max(self, operations_max: usize) -> Gateway {
+        Gateway {
+            operations_max,
+            ..self
+        }
+    }
+
+    /// The maximum number of conditions, and of operations in each branch, of a transaction.
+    #[doc(hidden)]
+    pub fn operations_max(&self) -> usize {
+        self.operations_max
     }
 
     /// The members as this node knows them; may be stale.

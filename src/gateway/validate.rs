@@ -8,14 +8,14 @@ use crate::{
     node::RequestError,
 };
 
-/// Maximum number of conditions, and of operations in each branch, of a transaction, as in etcd.
-const OPERATIONS_MAX: usize = 128;
+/// Default maximum number of conditions, and of operations in each branch, of a transaction, as in etcd.
+pub(super) const OPERATIONS_MAX: usize = 128;
 
 /// Maximum size in bytes of a command besides its largest value: keys, small values, lengths.
 const COMMAND_OVERHEAD: usize = 1 << 20;
 
-/// Validates the parts of a transaction.
-pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), RequestError> {
+/// Validates the numbers of conditions and operations in a transaction and in its nested ones.
+pub(super) fn operation_counts(txn: &Txn, most: usize) -> Result<(), RequestError> {
     for (name, count) in [
         ("compare", txn.compares.len()),
         ("success", txn.success.len()),
@@ -24,10 +24,20 @@ pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), RequestError> {
         at_most(
             &format!("operations in `{name}`"),
             count,
-            OPERATIONS_MAX,
-            "a fixed limit",
+            most,
+            "`--max-txn-ops`",
         )?;
     }
+    for op in txn.success.iter().chain(&txn.failure) {
+        if let Op::Txn(nested) = op {
+            operation_counts(nested, most)?;
+        }
+    }
+    Ok(())
+}
+
+/// Validates the sizes of the parts of a transaction.
+pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), RequestError> {
     for compare in &txn.compares {
         bounds(&compare.key, &compare.end, limits)?;
         if let Target::Value(bytes) = &compare.target {
@@ -183,6 +193,7 @@ mod tests {
             success: vec![op; OPERATIONS_MAX + 1],
             ..Txn::default()
         };
-        assert!(txn(&many, &Limits::default()).is_err());
+        assert!(operation_counts(&many, OPERATIONS_MAX).is_err());
+        assert_eq!(operation_counts(&many, OPERATIONS_MAX + 1), Ok(()));
     }
 }

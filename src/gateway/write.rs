@@ -26,6 +26,7 @@ impl Gateway {
         txn: Txn,
         context: &RequestContext,
     ) -> Result<WriteReply, RequestError> {
+        validate::operation_counts(&txn, self.operations_max)?;
         validate::txn(&txn, &self.limits)?;
         if !txn.writes() {
             return Box::pin(self.read_txn(txn, context)).await;

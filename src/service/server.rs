@@ -162,7 +162,10 @@ impl Server {
                 StartError::Node { dir, error }
             })?;
         load_members(&host, &directory);
-        let gateway = Gateway::new(host.clone(), clock.clone(), config.limits.clone());
+        let mut gateway = Gateway::new(host.clone(), clock.clone(), config.limits.clone());
+        if let Some(most) = startup.max_txn_ops {
+            gateway = gateway.with_operations_max(most.get());
+        }
         metrics.collect_state(gateway.clone(), config.cluster.clone());
 
         let membership_sync = MembershipSync {

@@ -27,6 +27,7 @@ mod tests;
 mod watch;
 
 pub use post_process::PostProcessing;
+pub(crate) use request::txn_within;
 pub use request::{
     BranchSteps, RangeRead, ResultStep, Transaction, delete_range, or_zero, put, range, txn,
 };

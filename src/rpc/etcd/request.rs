@@ -103,22 +103,37 @@ pub fn delete_range(request: pb::DeleteRangeRequest) -> Result<Transaction, Inva
 
 /// Parses a transaction.
 pub fn txn(request: pb::TxnRequest) -> Result<Transaction, InvalidRequest> {
+    txn_within(request, OPERATIONS_MAX)
+}
+
+/// Parses a transaction with up to `operations_max` conditions, and as many operations in each branch.
+pub(crate) fn txn_within(
+    request: pb::TxnRequest,
+    operations_max: usize,
+) -> Result<Transaction, InvalidRequest> {
+    if has_more_operations(&request, operations_max) {
+        return Err(InvalidRequest::TooManyOperations);
+    }
     let parsed = nested_txn(request, TXN_DEPTH_MAX)?;
     check_branch(&parsed.txn.success)?;
     check_branch(&parsed.txn.failure)?;
     Ok(parsed)
 }
 
-/// Parses a transaction that may contain others up to `depth` levels down.
-fn nested_txn(request: pb::TxnRequest, depth: usize) -> Result<Transaction, InvalidRequest> {
+/// Returns true if a list in a transaction, or in a nested one, is longer than `most`. The decoder bounds the depth.
+fn has_more_operations(request: &pb::TxnRequest, most: usize) -> bool {
     let lengths = [
         request.compare.len(),
         request.success.len(),
         request.failure.len(),
     ];
-    if lengths.iter().any(|length| *length > OPERATIONS_MAX) {
-        return Err(InvalidRequest::TooManyOperations);
-    }
+    let has_more = |op: &pb::RequestOp| matches!(&op.request, Some(Request::RequestTxn(nested)) if has_more_operations(nested, most));
+    lengths.iter().any(|length| *length > most)
+        || request.success.iter().chain(&request.failure).any(has_more)
+}
+
+/// Parses a transaction that may contain others up to `depth` levels down.
+fn nested_txn(request: pb::TxnRequest, depth: usize) -> Result<Transaction, InvalidRequest> {
     let compares = request.compare.into_iter().map(compare);
     let compares = compares.collect::<Result<_, _>>()?;
     let (success, success_steps) = branch(request.success, depth)?;

@@ -168,7 +168,8 @@ impl Kv for KvService {
     }
 
     async fn txn(&self, mut request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        let mut txn = etcd::txn(take(&mut request)).map_err(errors::of_invalid_request)?;
+        let txn = etcd::txn_within(take(&mut request), self.frontend.gateway.operations_max());
+        let mut txn = txn.map_err(errors::of_invalid_request)?;
         if self.frontend.gateway.has_whole_ranges() || !txn.txn.writes() {
             txn.delegate_selections();
         }

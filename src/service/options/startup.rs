@@ -1,5 +1,7 @@
 //! The section `[startup]`.
 
+use std::num::NonZero;
+
 use serde::Deserialize;
 
 use crate::{
@@ -22,6 +24,8 @@ pub(crate) struct StartupOptions {
     pub listen_metrics_urls: Vec<String>,
     /// The host names that plain HTTP requests may have; all if it is empty or contains `*`.
     pub host_whitelist: Vec<String>,
+    /// The maximum number of conditions, and of operations in each branch, of a transaction, if it is not 128.
+    pub max_txn_ops: Option<NonZero<usize>>,
     /// False turns etcd's JSON API off.
     pub grpc_gateway: Option<bool>,
     /// True if the common name of a client's certificate does not identify a user.

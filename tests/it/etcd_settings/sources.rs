@@ -3,9 +3,13 @@
 use std::{fs, process::Command};
 
 use serde_json::json;
+use sisyphus::{
+    client::{Client, Connections},
+    env::{Clock, machine_rng},
+};
 
 use super::{Place, Site};
-use crate::support::needs;
+use crate::support::{PATIENCE, needs};
 
 #[test]
 fn the_manual_has_the_present_table() {
@@ -111,6 +115,30 @@ fn flags_have_the_syntax_of_go_and_the_meanings_of_etcd() {
     ] {
         let _process = site.start(&format!("etcd {} {flags}", a.flags("http")));
         assert_eq!(a.config().pointer(field), Some(&expected), "{flags}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_number_of_operations_in_a_transaction_is_configurable() {
+    let site = Site::new("operations");
+    let a = Place::new("a");
+    for (flag, most) in [
+        ("", 128),
+        ("--max-txn-ops=1000", 1_000),
+        ("--max-txn-ops=3", 3),
+    ] {
+        let _process = site.start(&format!("etcd {} {flag}", a.flags("http")));
+        a.config();
+        let connections = Connections::new(std::slice::from_ref(&a.client)).unwrap();
+        let mut client = Client::new(connections, PATIENCE, Clock::system(), machine_rng());
+        let puts = |count: usize| {
+            (0..count)
+                .map(|key| (key.to_string().into(), "value".into()))
+                .collect()
+        };
+        client.put_all(puts(most)).await.unwrap();
+        let error = client.put_all(puts(most + 1)).await.unwrap_err();
+        assert!(error.to_string().contains("too many operations"), "{error}");
     }
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ffi::OsString, path::Path, sync::LazyLock};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use super::{
-    table::{OBSOLETE_FLAGS, Setting},
+    table::{EtcdSetting, OBSOLETE_FLAGS},
     value::ValueKind,
 };
 
@@ -13,13 +13,13 @@ use super::{
 const ID_PREFIX: &str = "etcd ";
 
 /// The ids of all flags, which clap borrows for good.
-static IDS: LazyLock<Vec<(String, &Setting)>> = LazyLock::new(|| {
-    let ids = |setting: &'static Setting| {
+static IDS: LazyLock<Vec<(String, &EtcdSetting)>> = LazyLock::new(|| {
+    let ids = |setting: &'static EtcdSetting| {
         setting
             .names()
             .map(move |name| (format!("{ID_PREFIX}{name}"), setting))
     };
-    Setting::all().flat_map(ids).collect()
+    EtcdSetting::all().flat_map(ids).collect()
 });
 
 /// The flags of etcd that were given.
@@ -88,7 +88,7 @@ impl Invocation {
             let ours = serve
                 .get_arguments()
                 .find(|arg| arg.get_long() == Some(name));
-            match (name, Setting::named(name), ours) {
+            match (name, EtcdSetting::named(name), ours) {
                 ("h" | "help", ..) => return Ok(Invocation::Help),
                 ("version", ..) if value.as_deref() == Some("false") => {}
                 ("version", ..) => return Ok(Invocation::Version),

@@ -9,7 +9,7 @@ use serde_norway::{Mapping, Value};
 
 use super::{
     sources::{Notices, RawSetting, SettingSource},
-    table::Setting,
+    table::EtcdSetting,
     value::ValueKind,
 };
 use crate::{cli::sisyphus::serve::read_text, config::ConfigError};
@@ -103,7 +103,7 @@ fn setting(
         return Err(ConfigError::new(&key, "(set)", "is not supported", remedy));
     }
     let renamed = RENAMED.iter().find(|(renamed, _)| *renamed == key);
-    let known = Setting::named(renamed.map_or(flag, |(_, flag)| flag));
+    let known = EtcdSetting::named(renamed.map_or(flag, |(_, flag)| flag));
     let Some(setting) = known.filter(|setting| setting.name != "config-file") else {
         notices.warnings.push(format!(
             "the key {key} in the configuration file is ignored: there is no such setting"

@@ -1,6 +1,6 @@
 //! The texts that are generated from the table: the help of `etcd`, and the reference in the manual.
 
-use super::table::{OBSOLETE_FLAGS, SECTIONS, Setting, Treatment};
+use super::table::{EtcdSetting, OBSOLETE_FLAGS, SECTIONS, Treatment};
 use crate::rpc::etcd::ETCD_VERSION;
 
 const USAGE: &str = "\
@@ -63,13 +63,12 @@ pub(in crate::cli::sisyphus) fn manual() -> String {
     lines.join("\n")
 }
 
-fn verdict(setting: &Setting) -> String {
+fn verdict(setting: &EtcdSetting) -> String {
     match setting.treatment {
         Treatment::To(_) | Treatment::Translated => "honoured".to_owned(),
         Treatment::Ignored => "ignored".to_owned(),
         Treatment::Warned => "ignored with a warning".to_owned(),
         Treatment::Refused => "refused".to_owned(),
-        Treatment::RefusedAbove(most) => format!("refused above {most}, else ignored"),
         Treatment::RefusedAsFlag => "refused as a flag, else ignored with a warning".to_owned(),
         Treatment::RefusedAtFirstStart => "refused with an empty data directory".to_owned(),
         Treatment::RefusedWithout(other) => format!("refused without `--{other}`"),

@@ -9,7 +9,7 @@ use toml::{Table, Value};
 
 use super::{
     get, remove, set_default,
-    sources::{Notices, SettingSource, Settings},
+    sources::{GivenSettings, Notices, SettingSource},
     table::Treatment,
     translate::refusal,
     value::url,
@@ -90,7 +90,7 @@ pub(super) struct InitialSettings {
 }
 
 /// Errors: a setting of etcd describes the members, although our own `field` does.
-pub(super) fn refuse_beside(settings: &Settings, field: &str) -> Result<(), ConfigError> {
+pub(super) fn refuse_beside(settings: &GivenSettings, field: &str) -> Result<(), ConfigError> {
     let Some(given) = MEMBER_SETTINGS.iter().find_map(|name| settings.get(name)) else {
         return Ok(());
     };
@@ -116,7 +116,7 @@ pub(super) fn name(table: &Table) -> String {
 impl InitialSettings {
     /// Enters the members and the addresses into `table`, which has all other settings.
     pub fn derive(
-        settings: &Settings,
+        settings: &GivenSettings,
         table: &mut Table,
         is_etcd: bool,
         notices: &mut Notices,
@@ -249,7 +249,7 @@ fn drop_unused(
 /// Returns the advertised URLs in the setting `name`. By default it is `localhost`, with the scheme and the port of a listen
 /// URL on all interfaces.
 fn advertised(
-    settings: &Settings,
+    settings: &GivenSettings,
     name: &str,
     table: &Table,
     purpose: &str,
@@ -273,7 +273,7 @@ fn advertised(
 
 /// Returns the URL for clients that the node publishes. Errors: it is missing, or has a scheme that the node does not serve.
 fn client_url(
-    settings: &Settings,
+    settings: &GivenSettings,
     table: &Table,
     notices: &mut Notices,
 ) -> Result<Endpoint, ConfigError> {
@@ -308,7 +308,7 @@ fn client_url(
 /// Returns the initial members. `alone` has this node with its advertised URLs, which is the default. Errors: the node
 /// cannot found or join a cluster with these settings.
 fn founders(
-    settings: &Settings,
+    settings: &GivenSettings,
     alone: &Founders,
     scheme: Scheme,
     is_existing: bool,

@@ -30,7 +30,7 @@ pub(super) use self::{
     manual::{help, manual, version},
     sources::{Notices, WARNINGS_TARGET},
 };
-use self::{members::InitialSettings, sources::Settings};
+use self::{members::InitialSettings, sources::GivenSettings};
 use crate::{
     config::{Config, ConfigError},
     service::options::NodeOptions,
@@ -54,7 +54,7 @@ pub(super) fn load(
     let member_field = MEMBER_FIELDS
         .into_iter()
         .find(|field| native.contains_key(*field));
-    let settings = Settings::read(flags, is_etcd || member_field.is_none(), notices)?;
+    let settings = GivenSettings::read(flags, is_etcd || member_field.is_none(), notices)?;
     if settings.is_absent() && !is_etcd {
         return NodeOptions::load(text, own);
     }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use toml::Value;
 
-use super::{EtcdFlags, file, table::Setting, value::url};
+use super::{EtcdFlags, file, table::EtcdSetting, value::url};
 use crate::{config::ConfigError, types::Endpoint};
 
 /// The target of the warnings about settings. The log shows them whatever its filter is.
@@ -35,13 +35,13 @@ pub(super) enum SettingSource {
 }
 
 /// A setting with a value that has not been parsed.
-pub(super) type RawSetting = (&'static Setting, SettingSource, String);
+pub(super) type RawSetting = (&'static EtcdSetting, SettingSource, String);
 
 /// A setting that applies.
 #[derive(Debug)]
 pub(super) struct GivenSetting {
     /// Its row in the table.
-    pub setting: &'static Setting,
+    pub setting: &'static EtcdSetting,
     /// The place where it was given.
     pub source: SettingSource,
     /// Its value, of the setting's kind.
@@ -50,15 +50,15 @@ pub(super) struct GivenSetting {
 
 /// The settings that apply, by their present names.
 #[derive(Debug, Default)]
-pub(super) struct Settings(BTreeMap<&'static str, GivenSetting>);
+pub(super) struct GivenSettings(BTreeMap<&'static str, GivenSetting>);
 
-impl Settings {
+impl GivenSettings {
     /// Reads the settings. A file replaces all flags and variables. Errors: a value is invalid, or a setting is given twice.
     pub fn read(
         flags: EtcdFlags,
         uses_variables: bool,
         notices: &mut Notices,
-    ) -> Result<Settings, ConfigError> {
+    ) -> Result<GivenSettings, ConfigError> {
         let obsolete = flags.obsolete.iter();
         notices
             .warnings
@@ -66,7 +66,7 @@ impl Settings {
         let mut raw: Vec<RawSetting> = Vec::new();
         for (name, text) in flags.values {
             raw.extend(
-                Setting::named(&name).map(|setting| (setting, SettingSource::Flag(name), text)),
+                EtcdSetting::named(&name).map(|setting| (setting, SettingSource::Flag(name), text)),
             );
         }
         raw.extend(variables(uses_variables, notices)?);
@@ -81,7 +81,7 @@ impl Settings {
             notices.warnings.extend(replaced);
             raw = [vec![named], keys].concat();
         }
-        let mut settings = Settings::default();
+        let mut settings = GivenSettings::default();
         for (setting, source, text) in raw {
             settings.insert(setting, source, &text)?;
         }
@@ -90,7 +90,7 @@ impl Settings {
 
     fn insert(
         &mut self,
-        setting: &'static Setting,
+        setting: &'static EtcdSetting,
         source: SettingSource,
         text: &str,
     ) -> Result<(), ConfigError> {
@@ -139,7 +139,10 @@ impl Settings {
 
     /// Returns the setting of this name, if it is given.
     pub fn get(&self, name: &str) -> Option<&GivenSetting> {
-        assert!(Setting::named(name).is_some(), "{name} is not in the table");
+        assert!(
+            EtcdSetting::named(name).is_some(),
+            "{name} is not in the table"
+        );
         self.0.get(name)
     }
 
@@ -204,7 +207,7 @@ fn variables(are_used: bool, notices: &mut Notices) -> Result<Vec<RawSetting>, C
         };
         let is_spelled_so = !flag.contains(|char: char| char.is_lowercase() || char == '-');
         let setting =
-            Setting::named(&flag.to_lowercase().replace('_', "-")).filter(|_| is_spelled_so);
+            EtcdSetting::named(&flag.to_lowercase().replace('_', "-")).filter(|_| is_spelled_so);
         match (setting, are_used) {
             (Some(setting), true) => {
                 let invalid = |_| ConfigError::new(&name, "(bytes)", "is not UTF-8", "use a text");

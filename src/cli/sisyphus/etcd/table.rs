@@ -5,7 +5,7 @@ use super::value::ValueKind::{self, *};
 
 /// A setting of etcd.
 #[derive(Debug)]
-pub(super) struct Setting {
+pub(super) struct EtcdSetting {
     /// The name of its flag, without dashes in front.
     pub name: &'static str,
     /// True if it also has this name with [`EXPERIMENTAL`] in front.
@@ -31,8 +31,6 @@ pub(super) enum Treatment {
     Warned,
     /// Refused.
     Refused,
-    /// Refused above this value, and ignored otherwise.
-    RefusedAbove(i64),
     /// Refused as a flag. A variable or a key of the file is ignored with a warning. etcd 3.6 does the same.
     RefusedAsFlag,
     /// Refused if the data directory is empty. Later, etcd ignores it as well.
@@ -65,7 +63,7 @@ pub(super) const OBSOLETE_FLAGS: [&str; 15] = [
 
 /// All settings of etcd 3.5 and 3.6, under the headings of the manual.
 #[rustfmt::skip]
-pub(super) const SECTIONS: &[(&str, &[Setting])] = &[
+pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
     ("Member", &[
         setting("name", Text, To("name"), "name of this member; it cannot change once the data directory exists"),
         setting("data-dir", Text, To("data_dir"), "directory of all persistent data"),
@@ -147,7 +145,7 @@ pub(super) const SECTIONS: &[(&str, &[Setting])] = &[
         setting("cors", List, Warned, "pages of other origins are always refused"),
         setting("enable-grpc-gateway", Switch, To("startup.grpc_gateway"), "false turns the JSON API under `/v3/` off"),
         setting("max-request-bytes", Number, Translated, "maximum size of a value, at most 32 MiB; a transaction may have 1 MiB more"),
-        setting("max-txn-ops", Number, RefusedAbove(128), "a transaction has up to 128 operations"),
+        setting("max-txn-ops", Number, To("startup.max_txn_ops"), "maximum number of conditions, and of operations in each branch, of a transaction"),
         setting("max-concurrent-streams", Number, Ignored, "a connection has up to 4096 streams"),
         graduated("watch-progress-notify-interval", Duration, To("api.watch_progress_interval_ms"), "time between two progress notifications of a watch"),
         setting("grpc-keepalive-min-time", Duration, Ignored, "clients may send pings at any rate"),
@@ -217,8 +215,8 @@ const fn setting(
     kind: ValueKind,
     treatment: Treatment,
     note: &'static str,
-) -> Setting {
-    Setting {
+) -> EtcdSetting {
+    EtcdSetting {
         name,
         was_experimental: false,
         kind,
@@ -233,23 +231,23 @@ const fn graduated(
     kind: ValueKind,
     treatment: Treatment,
     note: &'static str,
-) -> Setting {
-    Setting {
+) -> EtcdSetting {
+    EtcdSetting {
         was_experimental: true,
         ..setting(name, kind, treatment, note)
     }
 }
 
-impl Setting {
+impl EtcdSetting {
     /// Returns all settings.
-    pub fn all() -> impl Iterator<Item = &'static Setting> {
+    pub fn all() -> impl Iterator<Item = &'static EtcdSetting> {
         SECTIONS.iter().flat_map(|(_, settings)| *settings)
     }
 
     /// Returns the setting whose present or former flag has this name.
-    pub fn named(name: &str) -> Option<&'static Setting> {
+    pub fn named(name: &str) -> Option<&'static EtcdSetting> {
         let present = name.strip_prefix(EXPERIMENTAL);
-        Setting::all().find(|setting| {
+        EtcdSetting::all().find(|setting| {
             setting.name == name || setting.was_experimental && present == Some(setting.name)
         })
     }

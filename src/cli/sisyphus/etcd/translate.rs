@@ -5,7 +5,7 @@ use toml::Value;
 use super::{
     Paths,
     members::CLIENT_URL,
-    sources::{GivenSetting, Notices, SettingSource, Settings},
+    sources::{GivenSetting, GivenSettings, Notices, SettingSource},
     table::Treatment,
     value::milliseconds,
 };
@@ -33,7 +33,7 @@ const ELECTION_HEARTBEATS_MIN: i64 = 5;
 const VALUE_BYTES_MAX: i64 = 32 << 20;
 
 /// Returns the fields that the settings stand for. Errors: a setting is refused.
-pub(super) fn paths(settings: &Settings, notices: &mut Notices) -> Result<Paths, ConfigError> {
+pub(super) fn paths(settings: &GivenSettings, notices: &mut Notices) -> Result<Paths, ConfigError> {
     let mut paths = Vec::new();
     for given in settings.iter() {
         paths.extend(apply(given, settings, notices)?);
@@ -54,7 +54,7 @@ pub(super) fn paths(settings: &Settings, notices: &mut Notices) -> Result<Paths,
 /// Treats a setting as the table says. Returns its field, if it simply has one.
 fn apply(
     given: &GivenSetting,
-    settings: &Settings,
+    settings: &GivenSettings,
     notices: &mut Notices,
 ) -> Result<Option<(&'static str, Value)>, ConfigError> {
     let is_refused = match given.setting.treatment {
@@ -64,17 +64,13 @@ fn apply(
         // The data directory decides about the last one.
         Treatment::Ignored | Treatment::Warned | Treatment::RefusedAtFirstStart => false,
         Treatment::Refused => true,
-        Treatment::RefusedAbove(most) => given.value.as_integer() > Some(most),
         Treatment::RefusedAsFlag => matches!(given.source, SettingSource::Flag(_)),
         Treatment::RefusedWithout(other) => !settings.has(other),
     };
     if is_refused && given.is_active() {
         return Err(refusal(given));
     }
-    let is_harmless = matches!(
-        given.setting.treatment,
-        Treatment::Ignored | Treatment::RefusedAbove(_)
-    );
+    let is_harmless = given.setting.treatment == Treatment::Ignored;
     let messages = match is_harmless || !given.is_active() {
         true => &mut notices.harmless,
         false => &mut notices.warnings,
@@ -98,7 +94,7 @@ pub(super) fn refusal(given: &GivenSetting) -> ConfigError {
 }
 
 /// Returns all URLs to listen on for clients, if some are given for HTTP.
-fn client_urls(settings: &Settings) -> Option<Vec<String>> {
+fn client_urls(settings: &GivenSettings) -> Option<Vec<String>> {
     let texts = |name| Vec::from_iter(settings.urls(name).iter().map(ToString::to_string));
     let (mut urls, http) = (
         texts("listen-client-urls"),
@@ -111,7 +107,7 @@ fn client_urls(settings: &Settings) -> Option<Vec<String>> {
 }
 
 /// Returns the timing of Raft, if either part of it is given. As in etcd, a tick is one heartbeat.
-fn timing(settings: &Settings) -> Result<Vec<(&'static str, Value)>, ConfigError> {
+fn timing(settings: &GivenSettings) -> Result<Vec<(&'static str, Value)>, ConfigError> {
     let Some(given) = settings
         .get("election-timeout")
         .or(settings.get("heartbeat-interval"))
@@ -140,7 +136,7 @@ fn timing(settings: &Settings) -> Result<Vec<(&'static str, Value)>, ConfigError
 }
 
 /// Returns the value of `history`, if a retention is given.
-fn history(settings: &Settings) -> Result<Option<String>, ConfigError> {
+fn history(settings: &GivenSettings) -> Result<Option<String>, ConfigError> {
     let Some(given) = settings.get("auto-compaction-retention") else {
         return Ok(None);
     };
@@ -160,7 +156,7 @@ fn history(settings: &Settings) -> Result<Option<String>, ConfigError> {
     }))
 }
 
-fn value_bytes(settings: &Settings, notices: &mut Notices) -> Option<i64> {
+fn value_bytes(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
     let given = settings.get("max-request-bytes")?;
     let bytes = given.value.as_integer().filter(|bytes| *bytes > 0)?;
     if bytes > VALUE_BYTES_MAX {
@@ -172,7 +168,7 @@ fn value_bytes(settings: &Settings, notices: &mut Notices) -> Option<i64> {
     Some(bytes.min(VALUE_BYTES_MAX))
 }
 
-fn log_filter(settings: &Settings) -> Option<&str> {
+fn log_filter(settings: &GivenSettings) -> Option<&str> {
     Some(match settings.text("log-level")? {
         // The libraries would report every frame of HTTP/2.
         "debug" => "info,sisyphus=debug",
