@@ -38,7 +38,6 @@ async fn start(name: &str) -> Option<Cluster> {
 /// Returns a command of `etcdctl` for a server.
 fn etcdctl(address: &str, command: &str) -> Command {
     let mut etcdctl = Command::new("etcdctl");
-    etcdctl.env("ETCDCTL_API", "3");
     etcdctl.args(["--endpoints", address, "--command-timeout", "60s"]);
     etcdctl.args(command.split(' '));
     etcdctl
@@ -55,7 +54,6 @@ fn save(cluster: &Cluster) -> PathBuf {
 fn snapshot_tool(command: &str, file: &Path) -> Command {
     let has_etcdutl = Command::new("etcdutl").arg("--help").output().is_ok();
     let mut tool = Command::new(if has_etcdutl { "etcdutl" } else { "etcdctl" });
-    tool.env("ETCDCTL_API", "3");
     tool.args(["snapshot", command]).arg(file);
     tool
 }
