@@ -79,10 +79,7 @@ fn unverifiable_key(certificate: &X509Certificate<'_>) -> Option<String> {
             .and_then(|curve| curve.as_oid().ok())
         {
             Some(curve) if CURVES.contains(&curve) => None,
-            Some(curve) if curve.to_id_string() == "1.3.132.0.33" => {
-                Some("ECDSA on P-224".to_owned())
-            }
-            Some(curve) => Some(format!("ECDSA on the curve {}", name(&curve))),
+            Some(curve) => Some(format!("ECDSA on {}", name(&curve))),
             None => Some("ECDSA on a curve without a name".to_owned()),
         }
     } else {
@@ -114,7 +111,14 @@ fn rsa(certificate: &X509Certificate<'_>) -> Option<(usize, u64)> {
 }
 
 fn name(oid: &Oid<'_>) -> String {
-    oid2sn(oid, oid_registry()).map_or_else(|_| oid.to_id_string(), str::to_owned)
+    let number = oid.to_id_string();
+    // The registry lacks these two.
+    let name = match number.as_str() {
+        "1.2.840.10045.4.1" => "ECDSA and SHA-1",
+        "1.3.132.0.33" => "P-224",
+        other => oid2sn(oid, oid_registry()).unwrap_or(other),
+    };
+    name.to_owned()
 }
 
 /// A certificate or a private key that was examined.

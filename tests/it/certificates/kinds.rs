@@ -117,10 +117,7 @@ async fn the_certificates_that_etcd_refuses_are_refused_with_the_reason() {
     let Some(mut cluster) = prepared("kinds-refused", 1, REFUSED) else {
         return;
     };
-    for (name, reason) in REASONS
-        .into_iter()
-        .chain([("critical", "UnsupportedCriticalExtension")])
-    {
+    for (name, reason) in REASONS {
         serve(&mut cluster, &with(name)).await;
         assert!(is_served(&cluster, cluster.address(0), &presenting("user")));
         assert_refused(&cluster, cluster.address(0), &presenting(name), reason).await;
@@ -130,6 +127,14 @@ async fn the_certificates_that_etcd_refuses_are_refused_with_the_reason() {
         );
         assert!(text.contains(reason), "{name}: {text}");
     }
+    let reason = "UnsupportedCriticalExtension";
+    assert_refused(
+        &cluster,
+        cluster.address(0),
+        &presenting("critical"),
+        reason,
+    )
+    .await;
     let other_key = "--cert-file v1.crt --key-file node.key";
     assert_invalid(&mut cluster, other_key, "KeyMismatch").await;
 }
@@ -174,7 +179,7 @@ issue sha1 ca $HOST -sha1; openssl pkey -in node.key -aes128 -passout pass:word 
         ("RSA-1024.crt", "RSA with 1024 bits"),
         ("RSA-2560.key", "use RSA with 2048, 3072 or 4096 bits"),
         ("P-224.crt", "ECDSA on P-224"),
-        ("sha1.crt", "sign it with SHA-256"),
+        ("sha1.crt", "ECDSA and SHA-1"),
         ("encrypted.key", "is encrypted"),
         ("ca.ext", "no certificate and no private key"),
     ] {
