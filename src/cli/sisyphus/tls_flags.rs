@@ -133,12 +133,12 @@ pub(super) struct TlsFlags {
 }
 
 /// A method for the attribute `arg`, which calls methods of [`Arg`] only.
-trait Switch {
+trait GoSwitch {
     /// Makes a flag take `=true` and `=false`, as the flags of Go do.
     fn switch(self) -> Self;
 }
 
-impl Switch for Arg {
+impl GoSwitch for Arg {
     fn switch(self) -> Arg {
         self.num_args(0..=1)
             .require_equals(true)

@@ -34,7 +34,7 @@ const ANY_USAGE: &[u8] = &[85, 29, 37, 0];
 
 /// The place of a certificate in a presented chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum ChainPlace {
     /// The certificate of the presenter.
     Leaf,
     /// That of an authority.
@@ -54,7 +54,7 @@ pub(super) struct Adapted {
 
 impl Adapted {
     /// Makes the copy. Errors: the certificate is malformed.
-    pub fn new(original: &[u8], place: Place) -> der::Result<Adapted> {
+    pub fn new(original: &[u8], place: ChainPlace) -> der::Result<Adapted> {
         let [signed, algorithm, signature] = Vec::<AnyRef<'_>>::from_der(original)?[..] else {
             return Err(malformed());
         };
@@ -69,7 +69,7 @@ impl Adapted {
 }
 
 /// Returns the copy of the signed part, which has these fields.
-fn content(fields: &[AnyRef<'_>], place: Place) -> der::Result<Vec<u8>> {
+fn content(fields: &[AnyRef<'_>], place: ChainPlace) -> der::Result<Vec<u8>> {
     let (is_version_3, fields) = match fields {
         [first, rest @ ..] if first.tag() == VERSION => match first.value() {
             [2, 1, version @ 0..=2] => (*version == 2, rest),
@@ -98,12 +98,12 @@ fn content(fields: &[AnyRef<'_>], place: Place) -> der::Result<Vec<u8>> {
     copy.to_der()
 }
 
-fn is_kept(extension: AnyRef<'_>, place: Place) -> der::Result<bool> {
+fn is_kept(extension: AnyRef<'_>, place: ChainPlace) -> der::Result<bool> {
     let [id, .., value] = extension.decode_as::<Vec<AnyRef<'_>>>()?[..] else {
         return Err(malformed());
     };
     Ok(match id.value() {
-        BASIC_CONSTRAINTS => place == Place::Intermediate,
+        BASIC_CONSTRAINTS => place == ChainPlace::Intermediate,
         POLICIES => false,
         EXTENDED_KEY_USAGE => {
             let usages = Vec::<AnyRef<'_>>::from_der(value.value())?;

@@ -12,9 +12,9 @@ use tokio_rustls::rustls::{
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath, anchor_from_trusted_cert};
 
 use super::{
-    adapted::{Adapted, OverOriginals, Place},
+    adapted::{Adapted, ChainPlace, OverOriginals},
     algorithms::ALGORITHMS,
-    certificate::{Certificate, Usage},
+    certificate::{Certificate, CertificateUse},
     explain::refusal,
     support::unverifiable,
 };
@@ -31,7 +31,8 @@ impl Authorities {
     /// Trusts a certificate. Errors: it is malformed.
     pub fn add(&mut self, der: CertificateDer<'static>) -> Result<(), String> {
         let certificate = Certificate::parse(&der)?;
-        let copy = Adapted::new(&der, Place::Intermediate).map_err(|error| error.to_string())?;
+        let copy =
+            Adapted::new(&der, ChainPlace::Intermediate).map_err(|error| error.to_string())?;
         let anchor = anchor_from_trusted_cert(&copy.der).map_err(|error| error.to_string())?;
         self.anchors.push(anchor.to_owned());
         self.trusted.push((der, certificate));
@@ -61,7 +62,7 @@ impl Authorities {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        usage: Usage,
+        usage: CertificateUse,
         now: UnixTime,
     ) -> Result<Certificate, CertificateError> {
         let certificate = Certificate::parse(leaf).map_err(|_| CertificateError::BadEncoding)?;
@@ -84,14 +85,14 @@ impl Authorities {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        usage: Usage,
+        usage: CertificateUse,
         now: UnixTime,
     ) -> Result<(), CertificateError> {
         let mut chain =
-            vec![Adapted::new(leaf, Place::Leaf).map_err(|_| CertificateError::BadEncoding)?];
+            vec![Adapted::new(leaf, ChainPlace::Leaf).map_err(|_| CertificateError::BadEncoding)?];
         let copies = intermediates
             .iter()
-            .map(|der| Adapted::new(der, Place::Intermediate));
+            .map(|der| Adapted::new(der, ChainPlace::Intermediate));
         chain.extend(copies.flatten());
         let chain = &chain[..];
         let copies: Vec<_> = chain[1..].iter().map(|copy| copy.der[..].into()).collect();
@@ -103,8 +104,8 @@ impl Authorities {
         let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
             algorithms.iter().map(|one| one as _).collect();
         let key_usage = match usage {
-            Usage::Server => KeyUsage::server_auth(),
-            Usage::Client => KeyUsage::client_auth(),
+            CertificateUse::Server => KeyUsage::server_auth(),
+            CertificateUse::Client => KeyUsage::client_auth(),
         };
         // webpki's errors cannot carry the reason.
         let reason = Cell::new(None);
@@ -132,7 +133,7 @@ impl Authorities {
     fn check_issuers(
         &self,
         path: &VerifiedPath<'_>,
-        usage: Usage,
+        usage: CertificateUse,
         now: UnixTime,
     ) -> Result<(), &'static str> {
         // By identity, because a renewed authority has the same name and key as the expired one.
@@ -196,7 +197,11 @@ impl Authorities {
     }
 }
 
-fn check_leaf(leaf: &Certificate, usage: Usage, now: UnixTime) -> Result<(), CertificateError> {
+fn check_leaf(
+    leaf: &Certificate,
+    usage: CertificateUse,
+    now: UnixTime,
+) -> Result<(), CertificateError> {
     if leaf.is_expired(now) {
         Err(CertificateError::Expired)
     } else if leaf.is_early(now) {

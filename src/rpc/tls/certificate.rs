@@ -10,7 +10,7 @@ use x509_parser::{
 
 /// The side of a connection on which a certificate is presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Usage {
+pub(super) enum CertificateUse {
     /// The side that accepts the connection.
     Server,
     /// The side that opens it.
@@ -77,10 +77,10 @@ impl Certificate {
     }
 
     /// Returns true if its extended key usage permits `usage`.
-    pub fn permits(&self, usage: Usage) -> bool {
+    pub fn permits(&self, usage: CertificateUse) -> bool {
         match usage {
-            Usage::Server => self.is_for_servers,
-            Usage::Client => self.is_for_clients,
+            CertificateUse::Server => self.is_for_servers,
+            CertificateUse::Client => self.is_for_clients,
         }
     }
 

@@ -6,19 +6,19 @@ use tokio_rustls::rustls::{self, AlertDescription, CertificateError, OtherError}
 
 /// The reason for refusing a certificate, as the rest of a sentence that begins with it.
 #[derive(Debug)]
-struct Refusal(String);
+struct RefusedCertificate(String);
 
-impl fmt::Display for Refusal {
+impl fmt::Display for RefusedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl Error for Refusal {}
+impl Error for RefusedCertificate {}
 
 /// Returns the error about a certificate that, for example, "names no host".
 pub(super) fn refusal(reason: impl Into<String>) -> CertificateError {
-    CertificateError::Other(OtherError(Arc::new(Refusal(reason.into()))))
+    CertificateError::Other(OtherError(Arc::new(RefusedCertificate(reason.into()))))
 }
 
 /// Returns the cause of a failed connection: for TLS the problem with a certificate and its remedy, otherwise the
@@ -114,7 +114,7 @@ fn explain_certificate(error: &CertificateError) -> String {
              client clientAuth, and a member both"
                 .to_owned()
         }
-        CertificateError::Other(OtherError(reason)) if reason.is::<Refusal>() => {
+        CertificateError::Other(OtherError(reason)) if reason.is::<RefusedCertificate>() => {
             format!("the other side's certificate {reason}")
         }
         other => format!("the other side's certificate is invalid: {other}"),

@@ -52,7 +52,7 @@ impl fmt::Debug for FileContents {
 
 /// The settings for both directions.
 #[derive(Debug)]
-pub(super) struct Settings {
+pub(super) struct RustlsSettings {
     /// For accepted connections; `None` without a certificate.
     pub server: Option<Arc<ServerConfig>>,
     /// For opened connections.
@@ -140,9 +140,9 @@ async fn read(field: &'static str, file: &Option<PathBuf>) -> Result<Vec<u8>, Fi
 }
 
 /// A file with its field and its contents.
-struct Source<'a>(&'static str, &'a Option<PathBuf>, &'a [u8]);
+struct LoadedFile<'a>(&'static str, &'a Option<PathBuf>, &'a [u8]);
 
-impl Source<'_> {
+impl LoadedFile<'_> {
     fn problem(&self, problem: impl Display) -> FileProblem {
         FileProblem::new(self.0, self.1, problem)
     }
@@ -158,30 +158,33 @@ impl Source<'_> {
     }
 }
 
-impl Settings {
+impl RustlsSettings {
     /// Creates the settings from the contents of `files`, and of those that `policy` names.
     pub fn new(
         files: &TlsFiles,
         policy: &PortPolicy,
         contents: &FileContents,
-    ) -> Result<Settings, FileProblem> {
+    ) -> Result<RustlsSettings, FileProblem> {
         let [_, cert_field, key_field] = policy.fields();
-        let cert = Source("cert_file", &files.cert_file, &contents.cert);
-        let own = identity(&cert, &Source("key_file", &files.key_file, &contents.key))?;
+        let cert = LoadedFile("cert_file", &files.cert_file, &contents.cert);
+        let own = identity(
+            &cert,
+            &LoadedFile("key_file", &files.key_file, &contents.key),
+        )?;
         let outgoing = identity(
-            &Source(
+            &LoadedFile(
                 cert_field,
                 &policy.outgoing_cert_file,
                 &contents.outgoing_cert,
             ),
-            &Source(key_field, &policy.outgoing_key_file, &contents.outgoing_key),
+            &LoadedFile(key_field, &policy.outgoing_key_file, &contents.outgoing_key),
         )?;
         let of_clients = clients_verifier(files, policy, contents, outgoing.as_deref())?;
         let of_servers = servers_verifier(&of_clients, policy, contents);
         let protocols = &policy.protocols;
         let server = own.clone().map(|own| server(protocols, of_clients, own));
         let client = client(protocols, of_servers, outgoing.or(own));
-        Ok(Settings {
+        Ok(RustlsSettings {
             server: server.transpose().map_err(|error| cert.problem(error))?,
             client: client.map_err(|error| cert.problem(error))?,
         })
@@ -194,7 +197,10 @@ fn parse(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
 }
 
 /// Returns a chain with its private key; `None` if no certificate is configured.
-fn identity(cert: &Source<'_>, key: &Source<'_>) -> Result<Option<Arc<CertifiedKey>>, FileProblem> {
+fn identity(
+    cert: &LoadedFile<'_>,
+    key: &LoadedFile<'_>,
+) -> Result<Option<Arc<CertifiedKey>>, FileProblem> {
     let chain = cert.certificates()?;
     let Some(leaf) = chain.first() else {
         return Ok(None);
@@ -216,7 +222,7 @@ fn clients_verifier(
     contents: &FileContents,
     outgoing: Option<&CertifiedKey>,
 ) -> Result<Verifier, FileProblem> {
-    let trusted = Source(
+    let trusted = LoadedFile(
         "trusted_ca_file",
         &files.trusted_ca_file,
         &contents.authorities,

@@ -10,7 +10,7 @@ use tokio::net::lookup_host;
 use tokio_rustls::rustls::CertificateError;
 
 use super::{
-    certificate::{Certificate, Usage},
+    certificate::{Certificate, CertificateUse},
     explain::refusal,
 };
 
@@ -37,8 +37,8 @@ impl MemberProfile {
             !own.has_names()
                 && (!self.shares_authority || own.common_name == certificate.common_name)
         });
-        let lack = if !certificate.permits(Usage::Server)
-            && own.is_none_or(|own| own.permits(Usage::Server))
+        let lack = if !certificate.permits(CertificateUse::Server)
+            && own.is_none_or(|own| own.permits(CertificateUse::Server))
         {
             "is not valid for a server"
         } else if !certificate.has_names() && !is_like_own {

@@ -67,7 +67,7 @@ pub use support::{Examined, examine_file, examine_server};
 
 use self::{
     certificate::Certificate,
-    files::{FileContents, Settings},
+    files::{FileContents, RustlsSettings},
 };
 use crate::{
     config::{ConfigError, TlsFiles},
@@ -109,7 +109,7 @@ struct SharedContext {
 
 #[derive(Debug)]
 struct Current {
-    settings: Settings,
+    settings: RustlsSettings,
     contents: FileContents,
     checked_us: u64,
     /// The last problem with changed files, which is logged once.
@@ -195,7 +195,7 @@ impl TlsContext {
         let changed = match read {
             Ok(contents) if contents == current.contents => return,
             Ok(contents) => {
-                Settings::new(files, policy, &contents).map(|settings| (settings, contents))
+                RustlsSettings::new(files, policy, &contents).map(|settings| (settings, contents))
             }
             Err(problem) => Err(problem),
         };
@@ -226,7 +226,7 @@ pub async fn load_port(
     let unusable = |problem: files::FileProblem| problem.into_config_error(path);
     let contents = FileContents::read(files, &more_authorities, &policy).await;
     let contents = contents.map_err(unusable)?;
-    let settings = Settings::new(files, &policy, &contents).map_err(unusable)?;
+    let settings = RustlsSettings::new(files, &policy, &contents).map_err(unusable)?;
     let current = Mutex::new(Current {
         settings,
         contents,

@@ -11,10 +11,10 @@ use tokio_rustls::rustls::{
 };
 
 use super::{
-    adapted::{Adapted, Place},
+    adapted::{Adapted, ChainPlace},
     algorithms::ALGORITHMS,
     authorities::Authorities,
-    certificate::{Certificate, Usage},
+    certificate::{Certificate, CertificateUse},
     members::MemberProfile,
     policy::AllowedNames,
     revocation::Revoked,
@@ -40,7 +40,7 @@ impl Verifier {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        usage: Usage,
+        usage: CertificateUse,
         now: UnixTime,
     ) -> Result<Certificate, CertificateError> {
         let certificate = self.authorities.verify(leaf, intermediates, usage, now)?;
@@ -61,7 +61,7 @@ impl Verifier {
 
 /// Returns a certificate in the form from which rustls reads the public key.
 pub(super) fn readable(leaf: &CertificateDer<'_>) -> Result<CertificateDer<'static>, Error> {
-    let copy = Adapted::new(leaf, Place::Leaf).map_err(|_| CertificateError::BadEncoding)?;
+    let copy = Adapted::new(leaf, ChainPlace::Leaf).map_err(|_| CertificateError::BadEncoding)?;
     Ok(copy.der)
 }
 
@@ -103,7 +103,7 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify(leaf, intermediates, Usage::Client, now)?;
+        self.verify(leaf, intermediates, CertificateUse::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -119,7 +119,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let certificate = self.verify(leaf, intermediates, Usage::Server, now)?;
+        let certificate = self.verify(leaf, intermediates, CertificateUse::Server, now)?;
         if certificate.is_valid_for(&name.to_str()) {
             return Ok(ServerCertVerified::assertion());
         }
