@@ -252,7 +252,13 @@ impl MembershipSync {
             if (is_alone || self.directory.is_rejected())
                 && let Some(members) = self.ask_others().await
             {
-                self.directory.set_learned(members);
+                // A node that follows a leader is a member. A list without it is that of a cluster which was restored at
+                // the address of another member, and must not dismiss a majority that serves.
+                let is_foreign = !is_alone && members.get(self.local.node).is_none();
+                self.directory.set_learned(match is_foreign {
+                    true => Members::default(),
+                    false => members,
+                });
             }
         }
     }
