@@ -27,7 +27,7 @@ pub(crate) struct StartupOptions {
     /// The maximum number of conditions, and of operations in each branch, of a transaction, if it is not 128.
     pub max_txn_ops: Option<NonZero<usize>>,
     /// False turns etcd's JSON API off.
-    pub grpc_gateway: Option<bool>,
+    pub json_api: Option<bool>,
     /// True if the common name of a client's certificate does not identify a user.
     #[serde(skip)]
     pub ignores_common_name: bool,

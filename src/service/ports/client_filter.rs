@@ -41,7 +41,7 @@ impl<H> ClientFilter<H> {
     /// Returns the response to a request that must not be executed.
     fn refusal(&self, request: &Request<RequestBody>) -> Option<(StatusCode, &'static str)> {
         let is_gateway = |path: &&str| request.uri().path().starts_with(path);
-        if self.options.grpc_gateway == Some(false) && GATEWAY_PATHS.iter().any(is_gateway) {
+        if self.options.json_api == Some(false) && GATEWAY_PATHS.iter().any(is_gateway) {
             let text = "the JSON API is turned off by --enable-grpc-gateway=false\n";
             return Some((StatusCode::NOT_FOUND, text));
         }

@@ -143,7 +143,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("bcrypt-cost", Number, To("auth.bcrypt_cost"), "effort to hash a password, from 4 to 20"),
         setting("host-whitelist", List, To("startup.host_whitelist"), "host names that HTTP requests without TLS may have"),
         setting("cors", List, Warned, "pages of other origins are always refused"),
-        setting("enable-grpc-gateway", Switch, To("startup.grpc_gateway"), "false turns the JSON API under `/v3/` off"),
+        setting("enable-grpc-gateway", Switch, To("startup.json_api"), "false turns the JSON API under `/v3/` off"),
         setting("max-request-bytes", Number, Translated, "maximum size of a value, at most 32 MiB; a transaction may have 1 MiB more"),
         setting("max-txn-ops", Number, To("startup.max_txn_ops"), "maximum number of conditions, and of operations in each branch, of a transaction"),
         setting("max-concurrent-streams", Number, Ignored, "a connection has up to 4096 streams"),
