@@ -205,6 +205,28 @@ fn founding(node: NodeId, founders: Members, rng: &Rng) -> LocalMember {
     }
 }
 
+/// Returns a node with an empty data directory that takes the place `node` among `members`. `listed` is a list that a
+/// majority has confirmed.
+///
+/// An added member is a learner at first, so without learners the node is a founder that starts late. The founding
+/// membership is in no log entry: the node has to be told the voters. They may have changed since, which is safe. A majority
+/// of them then has the entry of that change, and refuses its vote to a shorter log.
+pub(super) fn taking_place(
+    node: NodeId,
+    listed: &[pb::Member],
+    members: Members,
+    rng: &Rng,
+) -> LocalMember {
+    let is_founder = listed.iter().all(|member| !member.is_learner);
+    let founders = listed.iter().filter(|_| is_founder).map(decode_member);
+    LocalMember {
+        node,
+        data_dir_id: new_data_dir_id(rng),
+        founders: Members::founding(founders),
+        members,
+    }
+}
+
 /// Draws the id of an empty data directory; never 0.
 pub(super) fn new_data_dir_id(rng: &Rng) -> u64 {
     rng.fork("mark").between(1, u64::MAX)

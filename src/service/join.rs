@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    bootstrap::{Dialer, LocalMember, decode_member, first_endpoint, new_data_dir_id},
+    bootstrap::{Dialer, LocalMember, decode_member, first_endpoint, taking_place},
     start_error::StartError,
 };
 use crate::{
@@ -121,12 +121,8 @@ async fn try_join(
                 Err(error) if needs_login(&error) && has_own_address(prepared, own) => members,
                 introduced => Members::founding(introduced?.iter().map(decode_member)),
             };
-            Ok(Some(LocalMember {
-                node: NodeId(prepared.id),
-                data_dir_id: new_data_dir_id(rng),
-                founders: Members::default(),
-                members,
-            }))
+            let node = NodeId(prepared.id);
+            Ok(Some(taking_place(node, &list.members, members, rng)))
         }
     }
 }

@@ -14,8 +14,8 @@
 use std::sync::Arc;
 
 use super::{
-    DISCOVERY_TIMEOUT, Dialer, LocalMember, check_owner, decode_member, founding_member,
-    new_data_dir_id, restarted,
+    DISCOVERY_TIMEOUT, Dialer, LocalMember, check_owner, decode_member, founding_member, restarted,
+    taking_place,
 };
 use crate::{
     cluster::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Members},
@@ -70,12 +70,8 @@ impl LocalMember {
         let list = confirmed_list(config, dialer, &ask).await?;
         let node = prepared_place(config, &list)?;
         adopt_cluster(config, cluster_of(&list));
-        Ok(LocalMember {
-            node,
-            data_dir_id: new_data_dir_id(&dialer.rng),
-            founders: Members::default(),
-            members: Members::founding(list.members.iter().map(decode_member)),
-        })
+        let members = Members::founding(list.members.iter().map(decode_member));
+        Ok(taking_place(node, &list.members, members, &dialer.rng))
     }
 }
 

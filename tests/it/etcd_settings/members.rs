@@ -180,6 +180,46 @@ fn founders_agree_in_any_order_and_never_return_with_an_empty_directory() {
 }
 
 #[test]
+fn a_late_founder_that_joins_knows_the_voters_and_can_lead() {
+    let Some(_) = needs::tool(&needs::ETCDCTL) else {
+        return;
+    };
+    for uses_join in [false, true] {
+        let site = Site::new(&format!("late-{uses_join}"));
+        let [a, b, c] = ["a", "b", "c"].map(Place::new);
+        let line = |place: &Place| {
+            format!(
+                "etcd {} {}",
+                place.flags("http"),
+                initial_cluster("http", &[&a, &b, &c])
+            )
+        };
+        let _running = [&a, &b].map(|place| site.start(&line(place)));
+        let cluster = a.config()["cluster"].as_str().unwrap().to_owned();
+        let _late = site.start(&match uses_join {
+            true => format!(
+                "sisyphus serve --name c --cluster {cluster} --advertise {},{} --join {}",
+                c.peer, c.client, a.client
+            ),
+            false => format!("{} --initial-cluster-state=existing", line(&c)),
+        });
+        site.insist(&c.client, "put key value");
+        let list = listed(&site, &c.client, "3, started, c");
+        assert_eq!(list.matches(", false").count(), 3, "{list}");
+        let mut sicli = Command::new(env!("CARGO_BIN_EXE_sicli"));
+        sicli.args(["--endpoints", &a.client, "cluster", "transfer-leader", "c"]);
+        wait_for("the transfer", || {
+            let output = sicli.output().unwrap();
+            output
+                .status
+                .success()
+                .then_some(())
+                .ok_or(format!("{output:?}"))
+        });
+    }
+}
+
+#[test]
 fn a_restart_ignores_the_initial_settings() {
     let Some(_) = needs::tool(&needs::ETCDCTL) else {
         return;
@@ -264,7 +304,6 @@ fn the_secret_guards_the_list_for_a_joining_node_which_needs_no_user() {
         "etcd {} --cluster-secret-file right --bcrypt-cost 4",
         a.flags("http")
     ));
-    add(&site, &a.client, &format!("http://{}", b.peer), "");
     for command in [
         "user add root:pass",
         "user grant-role root root",
@@ -272,6 +311,12 @@ fn the_secret_guards_the_list_for_a_joining_node_which_needs_no_user() {
     ] {
         site.insist(&a.client, command);
     }
+    add(
+        &site,
+        &a.client,
+        &format!("http://{}", b.peer),
+        "--user root:pass",
+    );
     assert_eq!(http(&a.peer, "GET /sisyphus/members", "a").0, 403);
     let line = format!(
         "etcd {} {} --initial-cluster-state=existing",
