@@ -6,6 +6,7 @@ use tonic::{Request, Response, Status, metadata::AsciiMetadataValue, transport::
 
 use super::{
     Client, ClientError,
+    dial::was_not_sent,
     error::{Fate, fate, reason},
     login::TOKEN,
 };
@@ -222,6 +223,13 @@ impl Client {
                 fate: Fate::NotDone,
                 reason: reason(&status),
             },
+            Ok(Err(status)) if was_not_sent(&status) => {
+                self.connections.discard(self.endpoint, number);
+                AttemptError {
+                    fate: Fate::NotDone,
+                    reason: reason(&status),
+                }
+            }
             Ok(Err(status)) => AttemptError {
                 fate: fate(&status),
                 reason: reason(&status),

@@ -18,3 +18,8 @@ pub(super) async fn open(
     let channel = configure(endpoint).connect().await;
     channel.map_err(|error| root(&error))
 }
+
+/// Returns false: a simulated connection does not close gracefully.
+pub(super) fn was_not_sent(_: &tonic::Status) -> bool {
+    false
+}
