@@ -9,7 +9,7 @@
 use std::{
     fs,
     io::{self, ErrorKind},
-    os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt},
+    os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -342,11 +342,12 @@ fn create_dir(path: &Path) -> io::Result<()> {
         .create(path)
 }
 
-/// Warns if other users can access the directory. Its permissions may have been chosen on purpose, as Kubernetes does
-/// for volumes.
+/// Warns if other users can access the directory. One of another owner, such as the root of a volume in Kubernetes, is not
+/// ours to change; all that is created in it is private.
 fn warn_if_accessible(root: &Path) {
-    let mode = fs::metadata(root).map_or(0, |metadata| metadata.permissions().mode());
-    if mode & 0o007 != 0 {
+    let user = rustix::process::geteuid().as_raw();
+    let is_open = |found: fs::Metadata| found.uid() == user && found.mode() & 0o007 != 0;
+    if fs::metadata(root).is_ok_and(is_open) {
         tracing::warn!(
             "other users can access the data directory: run chmod 700 {}",
             root.display()

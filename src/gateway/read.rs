@@ -72,7 +72,10 @@ impl Gateway {
             Ok(answer) => answer,
             Err(error) => return Err(self.read_error(error, &context.caller).await),
         };
-        self.report_slow_read(began_us, ready_us, page.count);
+        // A probe waits for each election and each start, and reports its own failure.
+        if context.caller != Caller::Cluster {
+            self.report_slow_read(began_us, ready_us, page.count);
+        }
         self.has_replied(revision);
         Ok(ReadReply {
             page,

@@ -32,6 +32,9 @@ use crate::{
 /// Maximum number of characters of an error from another machine that are logged.
 const REASON_CHARS_MAX: usize = 400;
 
+/// The longest outage of a peer that is no cause for a warning: its start or restart.
+const OUTAGE_EXPECTED_MAX: Duration = Duration::from_secs(60);
+
 /// The transport to all peers. Closes its streams when dropped.
 #[derive(Debug)]
 pub struct PeerTransport {
@@ -96,6 +99,22 @@ impl Transport for PeerTransport {
             // A full queue drops the frame, as the transport's contract allows.
             let queue = queue.lock();
             traffic.sent(bytes, queue.as_ref().is_some_and(|queue| queue.push(frame)));
+        }
+    }
+}
+
+/// A time without a stream to a peer.
+struct Outage {
+    began_us: u64,
+    /// The last reason that was logged for each URL, and whether as a warning.
+    logged: BTreeMap<Endpoint, (String, bool)>,
+}
+
+impl Outage {
+    fn since(began_us: u64) -> Outage {
+        Outage {
+            began_us,
+            logged: BTreeMap::new(),
         }
     }
 }
@@ -175,7 +194,7 @@ impl LaneTask {
         let mut origins = self.dialer.directory.origin();
         let mut urls = UrlRotation::default();
         let mut backoff = BACKOFF_MIN;
-        let mut logged = BTreeMap::new();
+        let mut outage = Outage::since(self.dialer.clock.now_us());
         loop {
             urls.update(changes.borrow().urls(self.to));
             let began_us = self.dialer.clock.now_us();
@@ -195,9 +214,9 @@ impl LaneTask {
                     let was_connected = lasted > BACKOFF_MAX + CONNECT_TIMEOUT;
                     if was_connected {
                         backoff = BACKOFF_MIN;
-                        logged.clear();
+                        outage = Outage::since(self.dialer.clock.now_us());
                     }
-                    self.log(&urls, reason, &mut logged);
+                    self.log(&urls, reason, &mut outage);
                     // A peer that restarts usually returns to the same URL.
                     if !was_connected && !urls.advance() {
                         continue;
@@ -222,16 +241,27 @@ impl LaneTask {
         let _ = changes.wait_for(is_outdated).await;
     }
 
-    /// Logs the end of a stream, once per URL and reason, and for one lane only, because all lanes fail together.
-    fn log(&self, urls: &UrlRotation, reason: String, logged: &mut BTreeMap<Endpoint, String>) {
+    /// Logs the end of a stream, once per URL and reason, and for one lane only, because all lanes fail together. A lasting
+    /// outage is logged again, as a warning.
+    fn log(&self, urls: &UrlRotation, reason: String, outage: &mut Outage) {
         let Some(url) = urls.current().filter(|_| self.lane == Lane::Urgent) else {
             return;
         };
-        if logged.get(url) != Some(&reason)
+        let lasted = Duration::from_micros(self.dialer.clock.now_us() - outage.began_us);
+        let entry = (reason, lasted >= OUTAGE_EXPECTED_MAX);
+        if outage.logged.get(url) != Some(&entry)
             && let Some(suppressed) = self.dialer.directory.warnings().permit()
         {
-            tracing::warn!(peer = self.to.0, endpoint = %url, "not connected: {reason}{suppressed}");
-            logged.insert(url.clone(), reason);
+            let (peer, (reason, is_lasting)) = (self.to.0, &entry);
+            match is_lasting {
+                true => {
+                    tracing::warn!(peer, endpoint = %url, "not connected: {reason}{suppressed}")
+                }
+                false => {
+                    tracing::info!(peer, endpoint = %url, "not connected: {reason}{suppressed}")
+                }
+            }
+            outage.logged.insert(url.clone(), entry);
         }
     }
 
