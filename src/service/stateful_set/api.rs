@@ -1,6 +1,13 @@
 //! The Kubernetes API, as a pod reaches it with its service account.
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use hyper::{
@@ -30,6 +37,9 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct ResourceKind(&'static str, &'static str);
 
 pub(super) const CONFIG_MAPS: ResourceKind = ResourceKind("api/v1", "configmaps");
+/// The namespace itself, whose name is left empty.
+pub(super) const NAMESPACE: ResourceKind = ResourceKind("api/v1", "");
+pub(super) const PODS: ResourceKind = ResourceKind("api/v1", "pods");
 pub(super) const REVISIONS: ResourceKind = ResourceKind("apis/apps/v1", "controllerrevisions");
 pub(super) const SECRETS: ResourceKind = ResourceKind("api/v1", "secrets");
 pub(super) const STATEFUL_SETS: ResourceKind = ResourceKind("apis/apps/v1", "statefulsets");
@@ -50,6 +60,7 @@ pub(crate) enum KubernetesError {
 pub(super) struct KubernetesApi {
     tls: TlsContext,
     server: Endpoint,
+    has_answered: Arc<AtomicBool>,
 }
 
 impl KubernetesApi {
@@ -62,7 +73,13 @@ impl KubernetesApi {
         Ok(KubernetesApi {
             tls: TlsContext::load("stateful_set", &files, Vec::new(), clock.clone()).await?,
             server: API.parse().expect("a constant URL"),
+            has_answered: Arc::default(),
         })
+    }
+
+    /// Returns true if any request of this client or its clones has had an answer.
+    pub fn has_answered(&self) -> bool {
+        self.has_answered.load(Ordering::Relaxed)
     }
 
     /// Reads an object. `None` if it does not exist.
@@ -115,6 +132,7 @@ impl KubernetesApi {
         let answer = timeout(TIMEOUT, self.tls.exchange(&self.server, request)).await;
         let answer = answer.map_err(|_| failed(format!("{} does not answer", self.server)))?;
         let (status, body) = answer.map_err(failed)?;
+        self.has_answered.store(true, Ordering::Relaxed);
         let object = serde_json::from_slice::<Value>(&body);
         match status {
             200 | 201 => object.map(Some).map_err(|error| failed(error.to_string())),

@@ -12,13 +12,13 @@
 //!
 //! A pod that returns later joins as a new member, and discards the data on its old volume (`node/data_dir/removal`).
 //!
-//! A pod that the majority depends on waits before it stops ([`turn`]).
+//! A pod that a rollout stops waits while the majority depends on it ([`turn`]).
 //!
 //! Once the cluster has a leader, a node writes `SISYPHUS_JOIN` to the ConfigMap that the set names in an annotation. Pods take
 //! their variables from there, so none that starts later founds a second cluster.
 //!
-//! The pod's service account must be permitted to read its StatefulSet and to patch that ConfigMap, and nothing else. A Job
-//! with another account prepares each rollout ([`prepare`]).
+//! The pod's service account must be permitted to read its StatefulSet, pod and namespace and to patch that ConfigMap, and nothing
+//! else. A Job with another account prepares each rollout ([`prepare`]).
 //!
 //! Left out: an operator that orders rollouts itself. It would need the permission to change pods, and `kubectl rollout` and
 //! `helm --wait` would not work.
@@ -28,6 +28,7 @@ mod pods;
 mod prepare;
 mod rollout;
 mod turn;
+mod wait;
 
 use std::time::Duration;
 
@@ -36,7 +37,6 @@ use serde_json::json;
 use self::{
     api::{CONFIG_MAPS, KubernetesApi, KubernetesError, STATEFUL_SETS},
     pods::{WantedPods, ordinal},
-    turn::{Reliance, Turn},
 };
 pub(crate) use self::{
     prepare::{PlannedRollout, PrepareError},
@@ -45,12 +45,9 @@ pub(crate) use self::{
 use super::Dialer;
 use crate::{
     client::ClientSecurity,
-    cluster::{AdminCommand, Member},
+    cluster::AdminCommand,
     config::{Config, ConfigError},
-    env::{
-        Clock, machine_rng,
-        task::{spawn, timeout},
-    },
+    env::{Clock, machine_rng, task::timeout},
     gateway::{Gateway, SHARD},
     machine::Caller,
     node::Node,
@@ -59,12 +56,6 @@ use crate::{
 
 /// The annotation of a StatefulSet that names the ConfigMap which records that the cluster has formed.
 const FOUNDED_ANNOTATION: &str = "sisyphus-founded-config-map";
-
-/// The time that another voter has for a linearizable read. It is longer than an election.
-const READY_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The pause between two checks of a pod that waits for its turn.
-const TURN_PAUSE: Duration = Duration::from_secs(2);
 
 /// The time that a node has to leave the cluster. The pod's grace period must be longer than this and the other steps of a
 /// shutdown together.
@@ -124,58 +115,6 @@ impl StatefulSet {
             dialer,
             clock: clock.clone(),
         }))
-    }
-
-    /// Waits while the majority depends on this node, unless all pods are to stop. The grace period of the pod bounds the wait.
-    pub async fn await_turn(&self, host: &Node, gateway: &Gateway) {
-        let (mut turn, mut is_waiting) = (Turn::new(self.ordinal), false);
-        while gateway.status().failure.is_none() {
-            let (reliance, unready) = self.reliance(host).await;
-            if turn.has_come(reliance) {
-                return;
-            }
-            match self.wanted().await {
-                Ok(Some(_)) => {}
-                // A brief failure of the API must not end a wait. A pod that never reaches it cannot tell a pause from a rollout.
-                Err(KubernetesError::Failed(_)) if is_waiting => {}
-                Ok(None) | Err(_) => return,
-            }
-            if reliance == Reliance::Needed && !std::mem::replace(&mut is_waiting, true) {
-                tracing::warn!(
-                    "the majority depends on this node, so it keeps serving until another member is ready; not ready: {}. \
-                     To stop it regardless: kubectl delete pod {}-{} --now",
-                    unready.join(", "),
-                    self.name,
-                    self.ordinal
-                );
-            }
-            self.clock.sleep(TURN_PAUSE).await;
-        }
-    }
-
-    /// Asks the other voters for a linearizable read. Returns the importance of this node, and the names of those that failed.
-    async fn reliance(&self, host: &Node) -> (Reliance, Vec<String>) {
-        let roster = host.roster(SHARD).map(|roster| roster.borrow().clone());
-        let roster = roster.unwrap_or_default();
-        if !roster.membership.is_voter(host.id()) {
-            return (Reliance::Spare, Vec::new());
-        }
-        let is_other =
-            |member: &&Member| member.id != host.id() && roster.membership.is_voter(member.id);
-        let reads = roster.members.iter().filter(is_other).map(|member| {
-            let addresses = Vec::from_iter(member.client.iter().map(ToString::to_string));
-            let client = self.dialer.client(&addresses, READY_TIMEOUT);
-            let read = async move { client.ok()?.members().await.ok() };
-            (&member.name, spawn(read))
-        });
-        let reads: Vec<_> = reads.collect();
-        let (others, mut unready) = (reads.len(), Vec::new());
-        for (name, read) in reads {
-            if !matches!(read.await, Ok(Some(_))) {
-                unready.push(name.clone());
-            }
-        }
-        (Reliance::of(others + 1, others - unready.len()), unready)
     }
 
     /// Removes this node from the cluster if the set was scaled down and has no place for its pod any more.

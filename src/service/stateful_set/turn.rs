@@ -1,13 +1,54 @@
-//! The rule by which a pod that is told to stop waits for its turn.
+//! The rules by which a pod that is told to stop waits for its turn.
 //!
 //! A rollout stops the highest pod even if another one is down, and disruption budgets do not apply to it. So a node that
 //! the majority depends on keeps serving during its grace period, until enough other voters are ready.
+
+use serde_json::Value;
+
+use super::pods::WantedPods;
 
 /// Checks in a row without any other ready voter after which the cluster counts as down. One check may fall into an election.
 const DOWN_CHECKS: u32 = 2;
 
 /// Checks in a row by which the turns of two waiting pods differ. The second one must see that the first one has gone.
 const TURN_CHECKS: u32 = 3;
+
+/// The shortest grace period, in seconds, that leaves time to wait.
+const GRACE_S_MIN: u64 = 61;
+
+/// The reason why a pod is told to stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StopCause {
+    /// The StatefulSet has another template, or no place for it.
+    Rollout,
+    /// An operator or a drain has chosen this pod. The disruption budget guards a drain.
+    Deletion,
+    /// No wait can help, or none is wanted: all pods stop, or this one has to at once.
+    Final,
+}
+
+impl StopCause {
+    /// Reads the objects of the pod with this ordinal.
+    pub fn of(ordinal: u32, set: &Value, pod: &Value, namespace: &Value) -> StopCause {
+        let Ok(Some(wanted)) = WantedPods::parse(set) else {
+            return StopCause::Final;
+        };
+        // The kubelet ignores a grace period that is shortened later. Without one, a probe has failed.
+        let grace_s = pod["metadata"]["deletionGracePeriodSeconds"].as_u64();
+        // Kubernetes deletes the pods of a namespace before its StatefulSets.
+        if grace_s < Some(GRACE_S_MIN) || namespace["status"]["phase"] == "Terminating" {
+            return StopCause::Final;
+        }
+        let status = &set["status"];
+        // The controller deletes the first pod before it writes the status.
+        let is_outdated = set["metadata"]["generation"] != status["observedGeneration"]
+            || pod["metadata"]["labels"]["controller-revision-hash"] != status["updateRevision"];
+        match is_outdated || wanted.lack(ordinal) {
+            true => StopCause::Rollout,
+            false => StopCause::Deletion,
+        }
+    }
+}
 
 /// The importance of a voter to its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +105,43 @@ impl Turn {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::{Reliance::*, *};
+
+    #[test]
+    fn only_a_rollout_with_time_to_wait_is_one() {
+        let cause = |path: &str, value: Value| {
+            let mut objects = json!({
+                "set": {
+                    "metadata": { "generation": 2 },
+                    "spec": { "replicas": 3 },
+                    "status": { "observedGeneration": 2, "updateRevision": "a" },
+                },
+                "pod": { "metadata": { "deletionGracePeriodSeconds": 600, "labels": { "controller-revision-hash": "a" } } },
+                "namespace": { "status": { "phase": "Active" } },
+            });
+            *objects.pointer_mut(path).unwrap() = value;
+            StopCause::of(2, &objects["set"], &objects["pod"], &objects["namespace"])
+        };
+        let grace = "/pod/metadata/deletionGracePeriodSeconds";
+        for (path, value, expected) in [
+            ("/set/spec/replicas", json!(3), StopCause::Deletion),
+            ("/set/spec/replicas", json!(1), StopCause::Rollout),
+            ("/set/status/updateRevision", json!("b"), StopCause::Rollout),
+            ("/set/metadata/generation", json!(3), StopCause::Rollout),
+            ("/set/spec/replicas", json!(0), StopCause::Final),
+            (
+                "/namespace/status/phase",
+                json!("Terminating"),
+                StopCause::Final,
+            ),
+            (grace, json!(1), StopCause::Final),
+            (grace, Value::Null, StopCause::Final),
+        ] {
+            assert_eq!(cause(path, value), expected, "{path}");
+        }
+    }
 
     /// Returns the number of checks after which the pod stops.
     fn stops_after(ordinal: u32, checks: &[Reliance]) -> Option<usize> {

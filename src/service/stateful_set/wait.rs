@@ -1,0 +1,93 @@
+//! The wait of a pod for its turn: the questions to the other members and to Kubernetes.
+
+use std::time::Duration;
+
+use super::{
+    StatefulSet,
+    api::{KubernetesError, NAMESPACE, PODS, STATEFUL_SETS},
+    turn::{Reliance, StopCause, Turn},
+};
+use crate::{
+    cluster::Member,
+    env::task::spawn,
+    gateway::{Gateway, SHARD},
+    node::Node,
+};
+
+/// The time that another voter has for a linearizable read. It is longer than an election.
+const READY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The pause between two checks.
+const CHECK_PAUSE: Duration = Duration::from_secs(2);
+
+impl StatefulSet {
+    /// Waits while a rollout stops this pod and the majority depends on it. The grace period of the pod bounds the wait.
+    pub async fn await_turn(&self, host: &Node, gateway: &Gateway) {
+        let (mut turn, mut is_waiting) = (Turn::new(self.ordinal), false);
+        while gateway.status().failure.is_none() {
+            match self.stop_cause().await {
+                Ok(StopCause::Rollout) => {}
+                // A rollback makes this pod current again, and Kubernetes still replaces it.
+                Ok(StopCause::Deletion) if is_waiting => {}
+                // A brief failure must not end a wait. A pod that never reaches the API cannot tell a pause from a rollout.
+                Err(KubernetesError::Failed(_)) if self.api.has_answered() => {}
+                // An uninstallation also deletes the service account, so its requests are denied.
+                Ok(StopCause::Deletion | StopCause::Final) | Err(_) => return,
+            }
+            let (reliance, unready) = self.reliance(host).await;
+            if turn.has_come(reliance) {
+                return;
+            }
+            if reliance == Reliance::Needed && !std::mem::replace(&mut is_waiting, true) {
+                tracing::warn!(
+                    "the majority depends on this node, so it keeps serving until another member is ready; not ready: {}. \
+                     To stop it regardless: kubectl delete pod {} --now",
+                    unready.join(", "),
+                    self.pod()
+                );
+            }
+            self.clock.sleep(CHECK_PAUSE).await;
+        }
+    }
+
+    fn pod(&self) -> String {
+        format!("{}-{}", self.name, self.ordinal)
+    }
+
+    async fn stop_cause(&self) -> Result<StopCause, KubernetesError> {
+        let set = self.api.get(STATEFUL_SETS, &self.name).await?;
+        let pod = self.api.get(PODS, &self.pod()).await?;
+        let namespace = self.api.get(NAMESPACE, "").await?;
+        Ok(match (set, pod, namespace) {
+            (Some(set), Some(pod), Some(namespace)) => {
+                StopCause::of(self.ordinal, &set, &pod, &namespace)
+            }
+            _ => StopCause::Final,
+        })
+    }
+
+    /// Asks the other voters for a linearizable read. Returns the importance of this node, and the names of those that failed.
+    async fn reliance(&self, host: &Node) -> (Reliance, Vec<String>) {
+        let roster = host.roster(SHARD).map(|roster| roster.borrow().clone());
+        let roster = roster.unwrap_or_default();
+        if !roster.membership.is_voter(host.id()) {
+            return (Reliance::Spare, Vec::new());
+        }
+        let is_other =
+            |member: &&Member| member.id != host.id() && roster.membership.is_voter(member.id);
+        let reads = roster.members.iter().filter(is_other).map(|member| {
+            let addresses = Vec::from_iter(member.client.iter().map(ToString::to_string));
+            let client = self.dialer.client(&addresses, READY_TIMEOUT);
+            let read = async move { client.ok()?.members().await.ok() };
+            (&member.name, spawn(read))
+        });
+        let reads: Vec<_> = reads.collect();
+        let (others, mut unready) = (reads.len(), Vec::new());
+        for (name, read) in reads {
+            if !matches!(read.await, Ok(Some(_))) {
+                unready.push(name.clone());
+            }
+        }
+        (Reliance::of(others + 1, others - unready.len()), unready)
+    }
+}
