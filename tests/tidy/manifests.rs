@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 39] = [
+const PRODUCTION_ONLY: [&str; 42] = [
     "async-trait",
     "axum",
     "bcrypt",
@@ -34,6 +34,8 @@ const PRODUCTION_ONLY: [&str; 39] = [
     "ring",
     "rustix",
     "rustyline",
+    "sd-notify",
+    "serde_norway",
     "sisyphus-checker",
     "sisyphus-client",
     "sisyphus-tls",
@@ -41,6 +43,7 @@ const PRODUCTION_ONLY: [&str; 39] = [
     "tokio-stream",
     "toml",
     "tonic-health",
+    "tonic-reflection",
     "tracing-subscriber",
     "webpki-root-certs",
     "x509-parser",
@@ -54,7 +57,7 @@ const RENAMED: [&str; 2] = ["tokio", "tonic"];
 const VERSIONED: [(&str, &str); 6] = [
     ("CHANGELOG.md", "\n## {} "),
     ("deploy/helm/sisyphus/Chart.yaml", "\nappVersion: {}\n"),
-    ("deploy/k8s/kustomization.yaml", "newTag: {}\n"),
+    ("deploy/k8s/Kustomization", "newTag: {}\n"),
     ("deploy/k8s/sisyphus.yaml", "image: sisyphus:{}\n"),
     ("docs/install.md", "sisyphusdb_{}-1_amd64.deb"),
     ("docs/openapi.json", "\"version\": \"{}\""),

@@ -375,7 +375,7 @@ async fn a_rejected_stream_delivers_no_frames() {
 
 #[tokio::test]
 async fn queues_and_batches_are_bounded() {
-    let hello = hello::encode(&view(1, &[]).hello(NodeId(2)), None);
+    let hello = hello::encode(&view(1, &[]).hello(NodeId(2)), Default::default());
     let limits = queue_limits(Lane::Bulk);
     let (sender, mut batches) = queue(hello.clone(), limits);
     let frame = Bytes::from(vec![0; BATCH_BYTES / 2]);

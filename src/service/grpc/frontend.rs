@@ -76,8 +76,8 @@ impl Frontend {
     }
 
     /// Sets the interval of progress notifications; `None` for the default.
-    #[cfg(not(feature = "simulated"))]
-    pub(in crate::service) fn with_progress_interval(self, interval: Option<Duration>) -> Self {
+    #[doc(hidden)]
+    pub fn with_progress_interval(self, interval: Option<Duration>) -> Self {
         Frontend {
             progress_interval: interval.unwrap_or(PROGRESS_INTERVAL),
             ..self
@@ -162,7 +162,7 @@ pub(super) fn client_timeout(metadata: &MetadataMap) -> Option<Duration> {
 }
 
 /// Does the same for the headers of a call.
-pub(in crate::service) fn timeout_in(headers: &HeaderMap) -> Option<Duration> {
+pub(crate) fn timeout_in(headers: &HeaderMap) -> Option<Duration> {
     let asked = parse_timeout(find(headers, "grpc-timeout")?.to_str().ok()?)?;
     Some(asked - (asked / RESPONSE_SHARE).min(RESPONSE_TIME_MAX))
 }
@@ -198,7 +198,7 @@ pub(super) fn requires_leader(metadata: &MetadataMap) -> bool {
 }
 
 /// Does the same for the headers of a call.
-pub(in crate::service) fn requires_leader_in(headers: &HeaderMap) -> bool {
+pub(crate) fn requires_leader_in(headers: &HeaderMap) -> bool {
     let value = find(headers, REQUIRES_LEADER);
     value.is_some_and(|value| value == "true")
 }

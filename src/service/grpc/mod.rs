@@ -41,7 +41,7 @@ pub use cluster::ClusterService;
 pub use concurrency::ConcurrencyService;
 pub use frontend::Frontend;
 #[cfg(not(feature = "simulated"))]
-pub(super) use frontend::{requires_leader_in, timeout_in};
+pub(crate) use frontend::{requires_leader_in, timeout_in};
 pub use kv::KvService;
 #[cfg(not(feature = "simulated"))]
 pub use lease::LeaseService;
