@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -73,6 +74,7 @@ async fn a_restore_without_flags_is_a_cluster_of_one_beside_the_survivors() {
         return;
     };
     cluster.wipe(1);
+    cluster.leader().await;
     run(&mut restore(&file, &cluster.data_dir(1)));
     for expected in ["saved", "restored"] {
         cluster.restart(1);
@@ -88,6 +90,12 @@ async fn a_restore_without_flags_is_a_cluster_of_one_beside_the_survivors() {
             members.contains(&own) && members.lines().count() == 1,
             "{members}"
         );
+        // Several times as long as a node takes to learn a list and to be dismissed by it.
+        let began = Instant::now();
+        while began.elapsed() < Duration::from_secs(4) {
+            assert_eq!(state(&cluster, 0).await, "later");
+            cluster.assert_all_run();
+        }
         cluster.kill(1);
     }
     assert!(!cluster.data_dir(1).join("member").exists());
