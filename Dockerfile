@@ -3,6 +3,7 @@
 #   docker build -t sisyphus .
 #   docker run --rm sisyphus --help
 #   docker run --rm --entrypoint sicli sisyphus --help
+#   docker build --target etcd -t sisyphus/etcd .       in the place of etcd's image: docs/kubeadm.md
 
 FROM rust:1-bookworm AS build
 WORKDIR /build
@@ -19,7 +20,15 @@ ENV RUSTFLAGS="-C target-feature=+crt-static" \
 RUN target="$(rustc --print host-tuple)" \
     && cargo build --locked --profile dist --package sisyphus --bins --target "$target" \
     && mkdir -p image/bin image/data \
-    && cp "target/$target/dist/sisyphus" "target/$target/dist/sicli" image/bin/
+    && cp "target/$target/dist/sisyphus" "target/$target/dist/sicli" image/bin/ \
+    && ln -sf sisyphus image/bin/etcd
+
+# The same programs for manifests that were written for etcd's image. Those expect root: kubeadm's keys and data directory
+# belong to it.
+FROM scratch AS etcd
+COPY --from=build /build/image/bin /usr/local/bin
+EXPOSE 2379 2380
+CMD ["/usr/local/bin/etcd"]
 
 FROM scratch
 COPY --from=build /build/image/bin /bin
