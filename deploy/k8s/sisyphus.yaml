@@ -7,6 +7,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: sisyphus
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
@@ -44,6 +45,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: sisyphus
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
@@ -55,55 +57,33 @@ spec:
       app.kubernetes.io/instance: sisyphus
 ---
 # Source: sisyphus/templates/account.yaml
-# A pod that ends reads the number of replicas, to tell whether it was scaled away. It needs no other permission.
+# A pod that stops reads why: it may have to wait for its turn, or to leave the cluster. A member also records that the cluster has formed.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: sisyphus
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
 ---
 # Source: sisyphus/templates/config.yaml
+# Empty until the cluster has formed. A member then adds SISYPHUS_JOIN, and no pod founds a second cluster.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: sisyphus
+  name: sisyphus-founded
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
-data:
-  # Configuration of all pods. A pod finds itself by name among these initial members. Any other pod joins
-  # the cluster, so scaling up needs no change here.
-  sisyphus.toml: |
-    cluster = "sisyphus"
-    data_dir = "/data"
-    history = "1h"
-    log = "info"
-
-    [[members]]
-    id = 1
-    name = "sisyphus-0"
-    peer = "sisyphus-0.sisyphus-peers:2380"
-    client = "sisyphus-0.sisyphus-peers:2379"
-
-    [[members]]
-    id = 2
-    name = "sisyphus-1"
-    peer = "sisyphus-1.sisyphus-peers:2380"
-    client = "sisyphus-1.sisyphus-peers:2379"
-
-    [[members]]
-    id = 3
-    name = "sisyphus-2"
-    peer = "sisyphus-2.sisyphus-peers:2380"
-    client = "sisyphus-2.sisyphus-peers:2379"
 ---
 # Source: sisyphus/templates/account.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: sisyphus
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
@@ -112,12 +92,25 @@ rules:
     resources: [statefulsets]
     resourceNames: [sisyphus]
     verbs: [get]
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames: [sisyphus-0, sisyphus-1, sisyphus-2, sisyphus-3, sisyphus-4, sisyphus-5, sisyphus-6]
+    verbs: [get]
+  # Its own only, to tell whether it is being deleted.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [sisyphus-founded]
+    verbs: [patch]
 ---
 # Source: sisyphus/templates/account.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: sisyphus
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
@@ -128,6 +121,7 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: sisyphus
+    namespace: sisyphus
 ---
 # Source: sisyphus/templates/services.yaml
 # For peers. Includes pods that are not ready, because a node becomes ready only after a leader was
@@ -136,6 +130,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: sisyphus-peers
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
@@ -163,10 +158,12 @@ apiVersion: v1
 kind: Service
 metadata:
   name: sisyphus
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
 spec:
+  type: ClusterIP
   selector:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
@@ -181,9 +178,12 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: sisyphus
+  namespace: sisyphus
   labels:
     app.kubernetes.io/name: sisyphus
     app.kubernetes.io/instance: sisyphus
+  annotations:
+    sisyphus-founded-config-map: sisyphus-founded
 spec:
   serviceName: sisyphus-peers
   replicas: 3
@@ -207,16 +207,39 @@ spec:
         app.kubernetes.io/name: sisyphus
         app.kubernetes.io/instance: sisyphus
       annotations:
-        # A changed configuration restarts the pods, one at a time.
-        checksum/config: 5cfb04a91b424461f719288b9de89b523dd9729393b547f2ef7a1da50d0156bf
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "2381"
+        # Part of the pod, so that each revision keeps its own. A bad setting cannot reach an old pod that restarts.
+        sisyphus.toml: |
+          cluster = "sisyphus"
+          data_dir = "/data"
+          history = "1h"
+          log = "info"
+
+          [[members]]
+          id = 1
+          name = "sisyphus-0"
+          peer = "sisyphus-0.sisyphus-peers:2380"
+          client = "sisyphus-0.sisyphus-peers:2379"
+
+          [[members]]
+          id = 2
+          name = "sisyphus-1"
+          peer = "sisyphus-1.sisyphus-peers:2380"
+          client = "sisyphus-1.sisyphus-peers:2379"
+
+          [[members]]
+          id = 3
+          name = "sisyphus-2"
+          peer = "sisyphus-2.sisyphus-peers:2380"
+          client = "sisyphus-2.sisyphus-peers:2379"
+        sisyphus-peer-secrets: "sisyphus-cluster-secret"
         prometheus.io/path: /metrics
+        prometheus.io/port: "2381"
+        prometheus.io/scrape: "true"
     spec:
       serviceAccountName: sisyphus
+      # A pod stops within seconds, unless the majority depends on it. Then it waits for another member, this long at most.
+      terminationGracePeriodSeconds: 86400
       enableServiceLinks: false
-      # Longer than a graceful shutdown takes, including the time to leave the cluster.
-      terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -264,6 +287,14 @@ spec:
             # For `kubectl exec POD -- sicli …`.
             - name: SISYPHUS_ENDPOINTS
               value: $(SISYPHUS_NAME).sisyphus-peers:2379
+            - name: SISYPHUS_CLUSTER_SECRET_FILE
+              valueFrom:
+                secretKeyRef: { name: sisyphus-cluster-secret, key: path, optional: true }
+          envFrom:
+            # SISYPHUS_JOIN, once the cluster has formed. A pod of an earlier revision may outlive the ConfigMap.
+            - configMapRef:
+                name: sisyphus-founded
+                optional: true
           resources:
             limits:
               memory: 2Gi
@@ -281,6 +312,13 @@ spec:
             - name: config
               mountPath: /etc/sisyphus
               readOnly: true
+            - name: generated
+              mountPath: /etc/sisyphus-generated
+              readOnly: true
+          # Serves until every machine has stopped sending new connections here.
+          lifecycle:
+            preStop:
+              sleep: { seconds: 5 }
           ports:
             - name: clients
               containerPort: 2379
@@ -296,6 +334,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 150
+            terminationGracePeriodSeconds: 60
           # Independent of the quorum: the loss of a quorum must not restart the remaining nodes.
           livenessProbe:
             httpGet:
@@ -304,6 +343,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # Succeeds if the node can serve a linearizable read.
           readinessProbe:
             httpGet:
@@ -314,8 +354,14 @@ spec:
             failureThreshold: 3
       volumes:
         - name: config
-          configMap:
-            name: sisyphus
+          downwardAPI:
+            items:
+              - path: sisyphus.toml
+                fieldRef:
+                  fieldPath: metadata.annotations['sisyphus.toml']
+        - name: generated
+          secret:
+            secretName: sisyphus-cluster-secret
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -324,3 +370,134 @@ spec:
         resources:
           requests:
             storage: 20Gi
+---
+# Source: sisyphus/templates/prepare.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: sisyphus-prepare
+  namespace: sisyphus
+  labels:
+    app.kubernetes.io/name: sisyphus-prepare
+    app.kubernetes.io/instance: sisyphus
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-2"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+---
+# Source: sisyphus/templates/prepare.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: sisyphus-prepare
+  namespace: sisyphus
+  labels:
+    app.kubernetes.io/name: sisyphus-prepare
+    app.kubernetes.io/instance: sisyphus
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-2"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [sisyphus-cluster-secret]
+    verbs: [get]
+  # Kubernetes cannot restrict this verb to a name.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [sisyphus]
+    verbs: [get]
+  # The template of the running pods.
+  - apiGroups: [apps]
+    resources: [controllerrevisions]
+    verbs: [get]
+---
+# Source: sisyphus/templates/prepare.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: sisyphus-prepare
+  namespace: sisyphus
+  labels:
+    app.kubernetes.io/name: sisyphus-prepare
+    app.kubernetes.io/instance: sisyphus
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: sisyphus-prepare
+subjects:
+  - kind: ServiceAccount
+    name: sisyphus-prepare
+    namespace: sisyphus
+---
+# Source: sisyphus/templates/prepare.yaml
+# Creates the cluster secret once, and refuses an upgrade that would stall or cost the majority.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: sisyphus-prepare
+  namespace: sisyphus
+  labels:
+    app.kubernetes.io/name: sisyphus-prepare
+    app.kubernetes.io/instance: sisyphus
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "0"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 3
+  # `kubectl apply` cannot change a Job that still exists.
+  ttlSecondsAfterFinished: 120
+  podFailurePolicy:
+    rules:
+      # A refusal, or a usage error.
+      - action: FailJob
+        onExitCodes: { operator: In, values: [1, 2] }
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: sisyphus-prepare
+        app.kubernetes.io/instance: sisyphus
+    spec:
+      restartPolicy: Never
+      serviceAccountName: sisyphus-prepare
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        # Avoids changing the owner of every file at each start.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: prepare
+          command:
+            - sicli
+            - prepare-rollout
+            - sisyphus
+            - --generate=sisyphus-cluster-secret
+            - --secrets=sisyphus-cluster-secret
+          image: sisyphus:0.2.0
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 100m
+              memory: 64Mi

@@ -1,5 +1,9 @@
 # The settings of the chart. docs/kubernetes.md explains how to install, scale, upgrade and recover.
 
+# Replace "sisyphus" in the names and labels of the objects, or their whole name. Do not change them later.
+nameOverride: ""
+fullnameOverride: ""
+
 image:
   repository: sisyphus
   # Default: the chart's appVersion.
@@ -13,8 +17,7 @@ replicas: 3
 # The number of pods that found the cluster. At most `replicas` at the first installation; do not change it later.
 initialMembers: 3
 
-# True once the cluster has served requests. A pod that has lost its volume then never founds another cluster, not even
-# if it reaches none of the other pods.
+# True to forbid founding a cluster. It is rarely needed: the members record by themselves that theirs has formed.
 founded: false
 
 # Fields of sisyphus.toml.
@@ -23,6 +26,15 @@ log: info
 limits: {}
 # Further environment variables, as in a pod's specification.
 extraEnv: []
+# The host names under which an ingress serves the console.
+consoleHosts: []
+
+service:
+  # Of the Service for clients: ClusterIP, NodePort or LoadBalancer.
+  type: ClusterIP
+  annotations: {}
+# The DNS domain of Kubernetes, for the certificate.
+clusterDomain: cluster.local
 
 storage:
   size: 20Gi
@@ -44,8 +56,28 @@ affinity: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+# If they are not empty, they replace the defaults, in members and in Jobs. These are user 10001 and the profile "restricted".
+podSecurityContext: {}
+securityContext: {}
+# The time that a stopping pod keeps serving, so that the Service drops it first. Needs Kubernetes 1.30.
+preStopSeconds: 5
+# The longest time that a pod in a rollout waits for another member while the majority depends on it. 60: no wait.
+terminationGracePeriodSeconds: 86400
 # For a role of the cloud, such as eks.amazonaws.com/role-arn, which gives access to the place of the backups.
 serviceAccountAnnotations: {}
+
+# The Job before each installation and upgrade. Without it, no secret is generated and no upgrade is checked.
+prepare:
+  enabled: true
+# For that Job and for the one that takes backups.
+jobs:
+  resources:
+    requests: { cpu: 100m, memory: 64Mi }
+    limits: { memory: 512Mi }
+  podLabels: {}
+  podAnnotations: {}
 
 tls:
   # Encrypts the ports for clients and for peers.
@@ -55,9 +87,18 @@ tls:
   issuer: { kind: Issuer, name: "" }
   # True to reject clients without a certificate of the same authority.
   clientCertAuth: false
+  # A Secret with the client certificate of the backup Job. Default: one from the issuer, or else the members' own.
+  clientSecretName: ""
+  # Further names in the certificate from the issuer, such as those of a load balancer.
+  extraDnsNames: []
+  extraIpAddresses: []
 
 # A Secret with the entry `secret`, of at least 16 bytes, by which members authenticate each other without TLS.
+# Default: the one that the Job creates. "-" stands for none.
 clusterSecret: ""
+# A running cluster changes it in three upgrades: accept, send, require. During the first two it also needs the former value.
+clusterSecretStep: require
+previousClusterSecret: ""
 
 # The user who adds pods to a cluster that has users, and saves its backups: a Secret whose entry has the text NAME:PASSWORD.
 joinUser: { secretName: "", entry: user }

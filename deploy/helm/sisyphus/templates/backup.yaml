@@ -4,10 +4,10 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ include "name" $ }}-backup
+  name: {{ include "sisyphus.name" $ }}-backup
+  namespace: {{ $.Release.Namespace }}
   labels:
-    app.kubernetes.io/name: sisyphus-backup
-    app.kubernetes.io/instance: {{ $.Release.Name }}
+    {{- include "sisyphus.jobLabels" (list $ "backup") | nindent 4 }}
 spec:
   schedule: {{ .schedule | quote }}
   concurrencyPolicy: Forbid
@@ -16,25 +16,21 @@ spec:
       backoffLimit: 2
       template:
         metadata:
-          labels:
-            app.kubernetes.io/name: sisyphus-backup
-            app.kubernetes.io/instance: {{ $.Release.Name }}
-            sisyphus-client: "true"
+          {{- include "sisyphus.jobMetadata" (list $ "backup") | nindent 10 }}
         spec:
           restartPolicy: Never
           # For a role of the cloud that is bound to the account.
-          serviceAccountName: {{ include "name" $ }}
+          serviceAccountName: {{ include "sisyphus.name" $ }}
           automountServiceAccountToken: false
-          securityContext:
-            {{- include "podSecurity" $ | nindent 12 }}
+          {{- include "sisyphus.pod" $ | nindent 10 }}
           containers:
             - name: backup
-              image: {{ include "image" $ }}
+              {{- include "sisyphus.jobContainer" $ | nindent 14 }}
               command: [sicli, backup, save, {{ .to | quote }}, --keep, {{ int .keep | quote }}]
               env:
                 - name: SISYPHUS_ENDPOINTS
                   # Another node confirms the checksum of the one that sends the data.
-                  value: "{{ range $ordinal := until (int $.Values.initialMembers) }}{{ if $ordinal }},{{ end }}{{ include "name" $ }}-{{ $ordinal }}.{{ include "domain" $ }}:2379{{ end }}"
+                  value: "{{ range $ordinal := until (int $.Values.initialMembers) }}{{ if $ordinal }},{{ end }}{{ include "sisyphus.name" $ }}-{{ $ordinal }}.{{ include "sisyphus.domain" $ }}:2379{{ end }}"
                 {{- if $.Values.tls.enabled }}
                 - name: SISYPHUS_CACERT
                   value: /etc/sisyphus-tls/ca.crt
@@ -55,15 +51,13 @@ spec:
                 {{- end }}
                 {{- end }}
                 {{- with .env }}
-                {{- toYaml . | nindent 16 }}
+                {{- include "sisyphus.variables" . | nindent 16 }}
                 {{- end }}
               {{- with .secretName }}
               envFrom:
                 - secretRef:
                     name: {{ . }}
               {{- end }}
-              securityContext:
-                {{- include "containerSecurity" $ | nindent 16 }}
               {{- if or $.Values.tls.enabled .volumeMounts }}
               volumeMounts:
                 {{- if $.Values.tls.enabled }}
@@ -80,7 +74,10 @@ spec:
             {{- if $.Values.tls.enabled }}
             - name: tls
               secret:
-                secretName: {{ $.Values.tls.secretName }}
+                secretName: {{ include "sisyphus.clientCertificate" $ }}
+                {{- if not $.Values.tls.clientCertAuth }}
+                items: [{ key: ca.crt, path: ca.crt }]
+                {{- end }}
             {{- end }}
             {{- with .volumes }}
             {{- toYaml . | nindent 12 }}

@@ -1,38 +1,26 @@
+# Empty until the cluster has formed. A member then adds SISYPHUS_JOIN, and no pod founds a second cluster.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "name" . }}
+  name: {{ include "sisyphus.founded" . }}
+  namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
+{{- $former := lookup "v1" "ConfigMap" .Release.Namespace (include "sisyphus.name" .) }}
+{{- if dig "data" "sisyphus.toml" "" $former }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "sisyphus.name" .) }}
+{{- $isRolling := ne (dig "status" "currentRevision" "" $set) (dig "status" "updateRevision" "" $set) }}
+{{- if or $isRolling (dig "spec" "template" "metadata" "annotations" "checksum/config" "" $set) }}
+---
+# The configuration of pods from the chart of release 0.2, unchanged for as long as they run.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "sisyphus.name" . }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "sisyphus.selector" . | nindent 4 }}
 data:
-  # Configuration of all pods. A pod finds itself by name among these initial members. Any other pod joins
-  # the cluster, so scaling up needs no change here.
-  sisyphus.toml: |
-    cluster = {{ include "name" . | quote }}
-    data_dir = "/data"
-    history = {{ .Values.history | quote }}
-    log = {{ .Values.log | quote }}
-    {{- range $ordinal := until (int .Values.initialMembers) }}
-
-    [[members]]
-    id = {{ add $ordinal 1 }}
-    name = "{{ include "name" $ }}-{{ $ordinal }}"
-    peer = "{{ include "name" $ }}-{{ $ordinal }}.{{ include "domain" $ }}:2380"
-    client = "{{ include "name" $ }}-{{ $ordinal }}.{{ include "domain" $ }}:2379"
-    {{- end }}
-    {{- with .Values.limits }}
-
-    [limits]
-    {{- range $name, $value := . }}
-    {{ $name }} = {{ $value }}
-    {{- end }}
-    {{- end }}
-    {{- with .Values.backup }}
-    {{- if and .to (not .schedule) }}
-
-    [backup]
-    to = {{ .to | quote }}
-    every = {{ .every | quote }}
-    keep = {{ int .keep }}
-    {{- end }}
-    {{- end }}
+  {{- toYaml $former.data | nindent 2 }}
+{{- end }}
+{{- end }}

@@ -2,11 +2,12 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "name" . }}
+  name: {{ include "sisyphus.name" . }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
-      {{- include "selector" . | nindent 6 }}
+      {{- include "sisyphus.selector" . | nindent 6 }}

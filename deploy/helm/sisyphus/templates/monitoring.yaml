@@ -2,23 +2,25 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "name" . }}
+  name: {{ include "sisyphus.name" . }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
     {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
+    {{- include "sisyphus.strings" . | nindent 4 }}
     {{- end }}
 spec:
-  # The alerts expect the job "sisyphus".
-  jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:
-      {{- include "selector" . | nindent 6 }}
+      {{- include "sisyphus.selector" . | nindent 6 }}
       app.kubernetes.io/component: peers
   endpoints:
     - port: metrics
       interval: 15s
       relabelings:
+        # The alerts expect this job.
+        - targetLabel: job
+          replacement: sisyphus
         # The dashboard distinguishes nodes by this label.
         - sourceLabels: [__meta_kubernetes_pod_name]
           targetLabel: instance
@@ -28,11 +30,12 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "name" . }}
+  name: {{ include "sisyphus.name" . }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
     {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
+    {{- include "sisyphus.strings" . | nindent 4 }}
     {{- end }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
@@ -42,9 +45,10 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "name" . }}-dashboard
+  name: {{ include "sisyphus.name" . }}-dashboard
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
     grafana_dashboard: "1"
 data:
   sisyphus.json: |

@@ -4,19 +4,20 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "name" . }}
+  name: {{ include "sisyphus.name" . }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "selector" . | nindent 6 }}
+      {{- include "sisyphus.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector:
             matchLabels:
-              {{- include "selector" . | nindent 14 }}
+              {{- include "sisyphus.selector" . | nindent 14 }}
       ports:
         - port: peers
         - port: clients

@@ -3,15 +3,16 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}-peers
+  name: {{ include "sisyphus.name" . }}-peers
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
     app.kubernetes.io/component: peers
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
   ports:
     - name: peers
       port: 2380
@@ -27,12 +28,18 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}
+  name: {{ include "sisyphus.name" . }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations:
+    {{- include "sisyphus.strings" . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
   ports:
     # gRPC and HTTP share the port.
     - name: clients

@@ -1,12 +1,15 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "name" . }}
+  name: {{ include "sisyphus.name" . }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "sisyphus.selector" . | nindent 4 }}
+  annotations:
+    sisyphus-founded-config-map: {{ include "sisyphus.founded" . }}
 spec:
-  serviceName: {{ include "name" . }}-peers
-  replicas: {{ .Values.replicas }}
+  serviceName: {{ include "sisyphus.name" . }}-peers
+  replicas: {{ int .Values.replicas }}
   # Start all pods at once: a single node never becomes ready, so an ordered start would wait forever.
   # Rolling updates still restart one pod at a time.
   podManagementPolicy: Parallel
@@ -19,30 +22,28 @@ spec:
     whenScaled: {{ .Values.storage.whenScaled }}
   selector:
     matchLabels:
-      {{- include "selector" . | nindent 6 }}
+      {{- include "sisyphus.selector" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "selector" . | nindent 8 }}
+        {{- include "sisyphus.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- include "sisyphus.strings" . | nindent 8 }}
+        {{- end }}
       annotations:
-        # A changed configuration restarts the pods, one at a time.
-        checksum/config: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
-        {{- if not .Values.monitoring.serviceMonitor }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "2381"
-        prometheus.io/path: /metrics
+        # Part of the pod, so that each revision keeps its own. A bad setting cannot reach an old pod that restarts.
+        sisyphus.toml: |
+          {{- include "sisyphus.config" . | nindent 10 | replace "\n          \n" "\n\n" }}
+        sisyphus-peer-secrets: {{ include "sisyphus.secrets" . | quote }}
+        {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "2381" "prometheus.io/path" "/metrics" }}
+        {{- with mergeOverwrite (ternary dict $scrape .Values.monitoring.serviceMonitor) (.Values.podAnnotations | default dict) }}
+        {{- include "sisyphus.strings" . | nindent 8 }}
         {{- end }}
     spec:
-      serviceAccountName: {{ include "name" . }}
-      enableServiceLinks: false
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      # Longer than a graceful shutdown takes, including the time to leave the cluster.
-      terminationGracePeriodSeconds: 60
-      securityContext:
-        {{- include "podSecurity" . | nindent 8 }}
+      serviceAccountName: {{ include "sisyphus.name" . }}
+      # A pod stops within seconds, unless the majority depends on it. Then it waits for another member, this long at most.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 86400 | int }}
+      {{- include "sisyphus.pod" . | nindent 6 }}
       # Run members on different machines, so that they do not fail together. A cluster with a single
       # machine is accepted.
       topologySpreadConstraints:
@@ -51,27 +52,16 @@ spec:
           whenUnsatisfiable: {{ .Values.spread.hosts }}
           labelSelector:
             matchLabels:
-              {{- include "selector" . | nindent 14 }}
+              {{- include "sisyphus.selector" . | nindent 14 }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: {{ .Values.spread.zones }}
           labelSelector:
             matchLabels:
-              {{- include "selector" . | nindent 14 }}
+              {{- include "sisyphus.selector" . | nindent 14 }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
       {{- end }}
       {{- with .Values.backup }}
       {{- if .restore }}
@@ -79,14 +69,21 @@ spec:
         # Does nothing in a pod that has its data, or whose cluster is running.
         - name: restore
           command: [sicli, backup, restore, --if-needed, {{ required "backup.to: the place of the backup" .to | quote }}, {{ .restore | quote }}
-            {{- with .restoreUntil }}, --until, {{ . | quote }}{{ end }}]
-          {{- include "memberContainer" $ | nindent 10 }}
+            {{- with .restoreUntil }}, --until, {{ include "sisyphus.text" . | quote }}{{ end }}]
+          {{- include "sisyphus.memberContainer" $ | nindent 10 }}
       {{- end }}
       {{- end }}
       containers:
         - name: sisyphus
           args: [serve, --config, /etc/sisyphus/sisyphus.toml]
-          {{- include "memberContainer" . | nindent 10 }}
+          {{- include "sisyphus.memberContainer" . | nindent 10 }}
+          {{- $delay := ternary .Values.preStopSeconds 5 (hasKey .Values "preStopSeconds") | int }}
+          {{- if and $delay (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
+          # Serves until every machine has stopped sending new connections here.
+          lifecycle:
+            preStop:
+              sleep: { seconds: {{ $delay }} }
+          {{- end }}
           ports:
             - name: clients
               containerPort: 2379
@@ -102,6 +99,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 150
+            terminationGracePeriodSeconds: 60
           # Independent of the quorum: the loss of a quorum must not restart the remaining nodes.
           livenessProbe:
             httpGet:
@@ -110,6 +108,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # Succeeds if the node can serve a linearizable read.
           readinessProbe:
             httpGet:
@@ -120,24 +119,27 @@ spec:
             failureThreshold: 3
       volumes:
         - name: config
-          configMap:
-            name: {{ include "name" . }}
+          downwardAPI:
+            items:
+              - path: sisyphus.toml
+                fieldRef:
+                  fieldPath: metadata.annotations['sisyphus.toml']
         {{- if .Values.tls.enabled }}
         - name: tls
           secret:
             secretName: {{ .Values.tls.secretName }}
         {{- end }}
-        {{- if .Values.clusterSecret }}
-        - name: secret
+        {{- range $volume, $secret := include "sisyphus.secretVolumes" . | fromJson }}
+        - name: {{ $volume }}
           secret:
-            secretName: {{ .Values.clusterSecret }}
+            secretName: {{ $secret }}
         {{- end }}
         {{- with .Values.joinUser.secretName }}
         - name: user
           secret:
             secretName: {{ . }}
         {{- end }}
-        {{- if include "membersUseBackups" . }}
+        {{- if include "sisyphus.membersUseBackups" . }}
         {{- with .Values.backup.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -152,4 +154,4 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size }}
+            storage: {{ include "sisyphus.text" .Values.storage.size }}
