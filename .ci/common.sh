@@ -59,6 +59,18 @@ need_debian() {
   [ ${#missing[@]} = 0 ] || install_debian "${missing[@]}"
 }
 
+# need_unpacked PACKAGE...: unpacks packages of Debian without installing them, so that none of their services starts.
+need_unpacked() {
+  local root=$TOOLS/unpacked package
+  mkdir -p "$root"
+  for package; do
+    [ ! -d "$root/usr/share/doc/$package" ] || continue
+    as_root apt-get -qq update
+    (cd "$root" && apt-get -qq download "$package" && dpkg-deb --extract "$package"_*.deb . && rm "$package"_*.deb)
+  done
+  PATH=$root/usr/bin:$root/usr/sbin:$root/bin:$PATH
+}
+
 # need_python: installs Python with its virtual environments, which Debian packages separately.
 need_python() {
   python3 -c 'import ensurepip' 2>/dev/null || install_debian python3-venv

@@ -32,10 +32,18 @@ jobs:
   extended:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
           # `cargo install --git` cannot read a shallow clone.
           fetch-depth: 0
-      - run: .ci/extended
+      # The runner has cgroup v2, so the scenarios run on kind.
+      - run: |
+          mkdir -p -m 777 target/kind-shared
+          kind create cluster --config tests/kubernetes/kind.yaml
+          docker build -t sisyphus:test .
+          docker build -t sisyphus-sim:test -f deploy/campaign/Dockerfile .
+          git archive 8a675a6 | docker build -t sisyphus:previous -
+          kind load docker-image --name sisyphus sisyphus:test sisyphus:previous sisyphus-sim:test
+      - run: KUBE_CONTEXT=kind-sisyphus .ci/extended
