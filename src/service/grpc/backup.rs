@@ -20,8 +20,9 @@ use crate::{
     env::task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
     machine::{Caller, Snapshot},
     migration::{ExportError, ScratchSpace, SortingExport},
+    node::RequestError,
     rpc::{
-        etcd::ETCD_VERSION,
+        etcd::{ETCD_VERSION, not_done},
         proto::etcdserverpb::{ResponseHeader, SnapshotResponse},
     },
 };
@@ -53,7 +54,13 @@ impl BackupFormat {
         permit: OwnedSemaphorePermit,
     ) -> Result<Receiver<Part>, Status> {
         let snapshot = frontend.gateway.snapshot().await;
-        let snapshot = snapshot.map_err(errors::of_request)?;
+        let snapshot = snapshot.map_err(|error| match error {
+            // etcd's client repeats a call that is unavailable without end, and never shows the remedy.
+            RequestError::Unavailable(reason) => {
+                not_done(Status::failed_precondition(format!("etcdserver: {reason}")))
+            }
+            error => errors::of_request(error),
+        })?;
         let (parts, stream) = channel(2);
         let end = parts.clone().try_reserve_owned();
         let end = end.expect("a new queue has room");

@@ -140,6 +140,24 @@ async fn a_store_that_is_sorted_on_disk_arrives_whole_and_etcd_can_empty_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn without_a_quorum_a_snapshot_fails_with_the_remedy() {
+    if needs::tool(&needs::ETCDCTL).is_none() {
+        return;
+    }
+    let mut cluster = Cluster::start_with("snapshot-no-quorum", 2, &ETCD_FORMAT);
+    cluster.leader().await;
+    cluster.kill(1);
+    let file = cluster.dir().join("snapshot.db");
+    let output = etcdctl(cluster.address(0), "snapshot save")
+        .arg(&file)
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("--survivor DATA_DIR"), "{text}");
+    assert!(!output.status.success() && !file.exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sicli_saves_its_own_format_and_restores_that_of_etcd() {
     let Some(cluster) = start("snapshot-sicli").await else {
         return;
