@@ -90,6 +90,7 @@ fn flags_have_the_syntax_of_go_and_the_meanings_of_etcd() {
     let site = Site::new("meanings");
     let a = Place::new("a");
     for (flags, field, expected) in [
+        ("--log-level WARN", "/log", json!("warn")),
         ("-auto-compaction-retention 8", "/history", json!("8h")),
         ("-auto-compaction-retention=1.5h", "/history", json!("90m")),
         (

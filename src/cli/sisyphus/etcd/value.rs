@@ -56,7 +56,10 @@ impl ValueKind {
         match self {
             ValueKind::Switch => boolean(text).map(Value::from),
             ValueKind::Text => Some(text.into()),
-            ValueKind::Choice(words) => words.contains(&text).then(|| text.into()),
+            ValueKind::Choice(words) => {
+                let word = words.iter().find(|word| word.eq_ignore_ascii_case(text));
+                word.map(|word| (*word).into())
+            }
             ValueKind::Number => integer(text).filter(|number| *number >= 0).map(Value::from),
             ValueKind::Integer => integer(text).map(Value::from),
             ValueKind::Duration => milliseconds(text).map(Value::from),
