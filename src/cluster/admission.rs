@@ -65,7 +65,8 @@ impl ClusterView {
         if hello.cluster != self.cluster {
             return reject(
                 format!(
-                    "this is {}, but {} connects: correct `cluster` or the addresses",
+                    "this is {}, but {} connects: correct `cluster` or the addresses. With etcd's settings, a \
+                     new member needs --initial-cluster-state=existing and a data directory that it has not used",
                     receiver(),
                     sender()
                 ),

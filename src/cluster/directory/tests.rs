@@ -71,7 +71,8 @@ fn a_rejection_names_both_sides() {
     };
     assert_eq!(
         rejection(|hello| hello.cluster = 0xbad),
-        "this is node 2 of cluster c1, but node 1 of cluster bad connects: correct `cluster` or the addresses"
+        "this is node 2 of cluster c1, but node 1 of cluster bad connects: correct `cluster` or the addresses. With \
+         etcd's settings, a new member needs --initial-cluster-state=existing and a data directory that it has not used"
     );
     assert!(rejection(|hello| hello.to = NodeId(3)).contains("connects to node 3"));
     assert!(

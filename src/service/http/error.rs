@@ -117,7 +117,8 @@ pub(super) async fn unknown_path(uri: Uri) -> HttpError {
 
 /// Handles methods that the path does not support.
 pub(super) async fn unsupported_method(method: Method) -> HttpError {
-    let error = format!("{method} is not supported here: use GET, PUT or DELETE");
+    let error =
+        format!("{method} is not supported here: docs/http.md has the methods of each path");
     HttpError::new(StatusCode::METHOD_NOT_ALLOWED, error)
 }
 
