@@ -20,8 +20,9 @@ const DEFAULTS: [(&str, u64); 6] = [
 ];
 
 /// Features of a run that are off by default.
-const FLAGS: [&str; 6] = [
+const FLAGS: [&str; 7] = [
     "/buggify",
+    "/late_founder",
     "/small_engine",
     "/users",
     "/workload/omitted_starts",

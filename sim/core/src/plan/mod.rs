@@ -86,6 +86,9 @@ pub struct Plan {
     /// Gives the storage engine small internal limits, which differ from one start of a server to the next.
     #[serde(default, skip_serializing_if = "is_false")]
     pub small_engine: bool,
+    /// Starts the last founder with `join`, so that it takes its place when the others have formed the cluster.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub late_founder: bool,
     /// The behaviour of disks.
     pub disk: DiskModel,
     /// The behaviour of links between peers.

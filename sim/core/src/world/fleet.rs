@@ -33,7 +33,7 @@ const CLUSTER: &str = "simulated";
 pub(super) struct LaunchSpec {
     /// The node's name.
     pub name: String,
-    /// The addresses of members that it asks to be added; empty for a founder.
+    /// The addresses of members that it asks to be added; empty for a founder that is not late.
     pub join: Vec<String>,
 }
 

@@ -47,8 +47,13 @@ const TEST_COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Starts the founders of the cluster.
 pub(super) fn start_founders(world: &Arc<World>) {
-    let founders = world.plan.node_ids();
-    founders.for_each(|node| start(world, node, LaunchSpec::founder(node)));
+    for node in world.plan.node_ids() {
+        let mut launch = LaunchSpec::founder(node);
+        if world.plan.late_founder && node.0 == world.plan.nodes {
+            launch.join = world.addresses_for(node);
+        }
+        start(world, node, launch);
+    }
 }
 
 /// Creates a machine for `node`, and starts its process.

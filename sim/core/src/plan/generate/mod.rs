@@ -120,6 +120,9 @@ const USERS: f64 = 0.3;
 /// The share of runs whose storage engine has small internal limits.
 const SMALL_ENGINE: f64 = 0.5;
 
+/// The share of runs with a late founder, among those whose faults are temporary.
+const LATE_FOUNDER: f64 = 0.5;
+
 /// The most faults of one class in a run.
 const FAULTS_PER_KIND_MAX: u64 = 12;
 
@@ -139,6 +142,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         upgrade_ms: None,
         users: part(64).chance(USERS),
         small_engine: part(65).chance(SMALL_ENGINE) && Feature::SmallEngine.is_enabled(),
+        late_founder: false,
         disk: disk(&mut part(2)),
         link: link(&mut part(3)),
         workload: workload(&mut part(4), safety_ms),
@@ -184,7 +188,24 @@ pub(super) fn plan(seed: u64) -> Plan {
     if !plan.faults.is_empty() && part(61).chance(0.3) && Feature::Upgrades.is_enabled() {
         upgrade(&mut plan, &mut part(62));
     }
+    let is_temporary = |fault: &Fault| is_temporary(&fault.what);
+    plan.late_founder =
+        nodes >= 3 && plan.faults.iter().all(is_temporary) && part(68).chance(LATE_FOUNDER);
     plan
+}
+
+/// Returns true if a fault leaves the disks, addresses and members as they are. A late founder needs a majority of the others.
+fn is_temporary(fault: &FaultKind) -> bool {
+    use FaultKind::*;
+    matches!(
+        fault,
+        Crash { .. }
+            | PowerLoss { .. }
+            | Pause { .. }
+            | Partition { .. }
+            | Links { .. }
+            | Disks { .. }
+    )
 }
 
 /// Generates the retained history: short enough that compactions happen during the run, in half of the runs.
