@@ -184,7 +184,7 @@ impl Server {
             None => membership_sync.begin(&mut tasks),
         }
         if let Some(stateful_set) = stateful_set.clone() {
-            tasks.spawn(stateful_set.remove_absent(host.clone(), gateway.clone()));
+            tasks.spawn(stateful_set.maintain(host.clone(), gateway.clone()));
         }
         let mut archiver = None;
         if let Some((store, schedule)) = backups {

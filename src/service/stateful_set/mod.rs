@@ -147,7 +147,7 @@ impl StatefulSet {
     }
 
     /// Records that the cluster has formed. Then removes members whose pods were scaled away, as long as this node leads.
-    pub async fn remove_absent(self, host: Node, gateway: Gateway) {
+    pub async fn maintain(self, host: Node, gateway: Gateway) {
         while !gateway.has_leader() {
             self.clock.sleep(PAUSE).await;
         }
