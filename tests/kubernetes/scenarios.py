@@ -112,7 +112,8 @@ def member_down(release):
     wait_for("the highest pod to wait", lambda: "the majority depends on this node" in release.log(2))
     release.kubectl("delete pod sisyphus-2 --now --timeout 40s")
     wait_for("the next pod to wait", lambda: "the majority depends on this node" in release.log(1))
-    release.kubectl(f"delete namespace {release.namespace} --timeout 3m")
+    release.kubectl(f"delete namespace {release.namespace} --wait=false")
+    release.kubectl("wait --for=delete pod/sisyphus-1 pod/sisyphus-2 --timeout 90s")
 
 
 def scaling(release):
@@ -172,7 +173,7 @@ def restore(release):
     release.install({"backup": {"to": place, "volumes": [volume], "volumeMounts": [{"name": "backups", "mountPath": "/backups"}]}})
     with release.workload():
         release.sicli("put", "k", "archived")
-    keys = release.sicli("scan", "--prefix", "load-")
+    keys = release.sicli("scan", "load-")
     written = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + 1))
 
     def latest():
@@ -186,7 +187,7 @@ def restore(release):
     release.lose_volumes(0, 1, 2)
     release.upgrade({"backup": {"restore": name, "restoreUntil": "latest"}})
     members = release.settle()
-    assert keys and release.sicli("scan", "--prefix", "load-") == keys
+    assert keys and release.sicli("scan", "load-") == keys
     with release.workload():
         release.sicli("put", "k", "present")
         release.lose_volumes(1)
