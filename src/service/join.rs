@@ -105,7 +105,9 @@ async fn try_join(
     };
     match list.members.iter().find(|member| is_own(member, own)) {
         None => client.add_member(&addition(0)).await.map(|_| None),
-        Some(old) if old.started => client.add_member(&addition(old.id)).await.map(|_| None),
+        Some(old) if old.started || is_unknown_founder(old, config) => {
+            client.add_member(&addition(old.id)).await.map(|_| None)
+        }
         Some(prepared) => {
             let introduction = MemberUpdateRequest {
                 id: prepared.id,
@@ -134,6 +136,14 @@ fn needs_login(error: &ClientError) -> bool {
     refusals
         .iter()
         .any(|refusal| text.contains(&refusal.to_string()))
+}
+
+/// Returns true if a member that has not started is a founder, and the configuration does not list it. The founding membership
+/// is in no log entry, so after a power loss during its first start only the configuration could provide it. A replacement
+/// receives the membership with the log.
+fn is_unknown_founder(member: &pb::Member, config: &Config) -> bool {
+    let mut configured = config.members.iter();
+    !member.is_learner && !configured.any(|founder| founder.id.0 == member.id)
 }
 
 /// Returns true if a listed member is this node: it has its name, or it has its peer URL and no name yet.

@@ -204,8 +204,13 @@ fn a_late_founder_that_joins_knows_the_voters_and_can_lead() {
             false => format!("{} --initial-cluster-state=existing", line(&c)),
         });
         site.insist(&c.client, "put key value");
-        let list = listed(&site, &c.client, "3, started, c");
-        assert_eq!(list.matches(", false").count(), 3, "{list}");
+        // Without the founders in its configuration it replaces its own place.
+        let own = format!("{}, started, c", 3 + u8::from(uses_join));
+        wait_for("three voters", || {
+            let list = listed(&site, &c.client, &own);
+            let is_settled = list.matches(", false").count() == 3 && !list.contains(", true");
+            is_settled.then_some(()).ok_or(list)
+        });
         let mut sicli = Command::new(env!("CARGO_BIN_EXE_sicli"));
         sicli.args(["--endpoints", &a.client, "cluster", "transfer-leader", "c"]);
         wait_for("the transfer", || {

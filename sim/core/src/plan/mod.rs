@@ -196,4 +196,9 @@ impl Plan {
     pub fn node_ids(&self) -> impl Iterator<Item = NodeId> + use<> {
         (1..=self.nodes).map(NodeId)
     }
+
+    /// Returns true if `node` is a founder that joins. It needs a majority of the others, so a smaller cluster has none.
+    pub fn is_late_founder(&self, node: NodeId) -> bool {
+        self.late_founder && self.nodes >= 3 && node.0 == self.nodes
+    }
 }

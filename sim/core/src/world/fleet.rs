@@ -193,7 +193,8 @@ impl World {
         let (machine, LaunchSpec { name, join }) =
             self.with_node(node, |state| (state.machine, state.launch.clone()));
         let is_founder = join.is_empty();
-        let founders = self.plan.node_ids().filter(|_| is_founder);
+        let is_late = self.plan.is_late_founder(machine);
+        let founders = self.plan.node_ids().filter(|_| is_founder || is_late);
         let founders = founders.map(|node| self.founder(node));
         Config {
             cluster: CLUSTER.to_owned(),

@@ -49,7 +49,7 @@ const TEST_COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) fn start_founders(world: &Arc<World>) {
     for node in world.plan.node_ids() {
         let mut launch = LaunchSpec::founder(node);
-        if world.plan.late_founder && node.0 == world.plan.nodes {
+        if world.plan.is_late_founder(node) {
             launch.join = world.addresses_for(node);
         }
         start(world, node, launch);

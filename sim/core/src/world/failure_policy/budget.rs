@@ -133,7 +133,11 @@ impl World {
     /// vote, and none will have to be replaced.
     pub(crate) fn may_leave_out_minority(&self, nodes: &BTreeSet<NodeId>) -> bool {
         let is_intact = |node: &NodeId| self.drives[node].damaged().is_empty();
+        // A late founder votes only after a majority of the others has let it join.
+        let has_joined =
+            |node: &NodeId| !self.plan.is_late_founder(*node) || self.server(*node).is_some();
         !self.is_changing_members()
+            && nodes.iter().all(has_joined)
             && self.settled_voters().as_ref() == Some(nodes)
             && nodes.iter().all(is_intact)
             && (self.rosters().iter()).all(|roster| roster.membership.voters == *nodes)
