@@ -14,6 +14,8 @@
 //! | `console` | a page for operators | no |
 //! | `dispatch`, `unary`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
 //! | `server`, `listen` | start and stop of a node with its peers and front ends; its sockets | no |
+//! | `options` | settings that `Config` cannot take | no |
+//! | `etcd_directory` | the start from a directory that etcd's restore has written | no |
 //! | `stateful_set` | scaling and rollouts in Kubernetes | no |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | no |
 //! | `auth` | identification of callers by tokens, passwords and certificates | yes |

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use ring::digest::{Context, SHA256};
 use tonic::{Status, metadata::MetadataMap};
 
-use super::{Frontend, errors};
+use super::{Frontend, MaintenanceService, errors};
 use crate::{
     backup::OWN_FORMAT,
     env::task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
@@ -42,7 +42,15 @@ type Part = Result<SnapshotResponse, Status>;
 #[derive(Clone, Default)]
 pub(super) struct BackupFormat {
     /// The place where a database of etcd is sorted; `None` for chunks.
-    pub etcd: Option<ScratchSpace>,
+    etcd: Option<ScratchSpace>,
+}
+
+impl MaintenanceService {
+    /// Returns the service with snapshots in etcd's format, which are sorted in `scratch`.
+    pub(in crate::service) fn with_etcd_snapshots(mut self, scratch: ScratchSpace) -> Self {
+        self.format.etcd = Some(scratch);
+        self
+    }
 }
 
 impl BackupFormat {

@@ -33,7 +33,7 @@ pub struct MaintenanceService {
     frontend: Frontend,
     /// The backups that may be in progress.
     backups: Arc<Semaphore>,
-    format: BackupFormat,
+    pub(super) format: BackupFormat,
 }
 
 impl MaintenanceService {
@@ -44,16 +44,6 @@ impl MaintenanceService {
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             format: BackupFormat::default(),
         }
-    }
-
-    /// Returns the service with snapshots in etcd's format, which are sorted in `scratch`.
-    #[cfg(not(feature = "simulated"))]
-    pub(in crate::service) fn with_etcd_snapshots(
-        mut self,
-        scratch: crate::migration::ScratchSpace,
-    ) -> Self {
-        self.format.etcd = Some(scratch);
-        self
     }
 
     /// Returns the active alarms.

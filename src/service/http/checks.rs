@@ -34,7 +34,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// A check of a probe.
 #[derive(Clone, Copy)]
-enum Check {
+enum ProbeCheck {
     /// The node has not failed for good.
     Alive,
     /// The state is not damaged, and no member has had a wrong one.
@@ -46,7 +46,7 @@ enum Check {
 }
 
 /// The result of a check.
-enum Finding {
+enum CheckFinding {
     /// The check has passed.
     Passed,
     /// The check has failed for this reason, but the node serves requests.
@@ -56,15 +56,18 @@ enum Finding {
 }
 
 /// The checks of a probe by name, in the order of execution.
-type Probe = [(&'static str, Check)];
+type Probe = [(&'static str, ProbeCheck)];
 
-const LIVEZ: &Probe = &[("serializable_read", Check::Alive)];
+const LIVEZ: &Probe = &[("serializable_read", ProbeCheck::Alive)];
 
 const READYZ: &Probe = &[
-    ("data_corruption", Check::Intact),
-    ("linearizable_read", Check::Read(Consistency::Linearizable)),
-    ("serializable_read", Check::Read(Consistency::Stale(0))),
-    ("non_learner", Check::Voter),
+    ("data_corruption", ProbeCheck::Intact),
+    (
+        "linearizable_read",
+        ProbeCheck::Read(Consistency::Linearizable),
+    ),
+    ("serializable_read", ProbeCheck::Read(Consistency::Stale(0))),
+    ("non_learner", ProbeCheck::Voter),
 ];
 
 pub(super) async fn livez(State(app): State<App>, uri: Uri) -> HttpResult {
@@ -103,10 +106,10 @@ impl App {
                 continue;
             }
             lines += &match self.check(*check, &context).await {
-                Finding::Passed => format!("[+]{name} ok\n"),
-                Finding::Harmless(reason) => format!("[+]{name} excluded: {reason}\n"),
-                Finding::Failed(error) if is_plain => return Err(error),
-                Finding::Failed(error) => {
+                CheckFinding::Passed => format!("[+]{name} ok\n"),
+                CheckFinding::Harmless(reason) => format!("[+]{name} excluded: {reason}\n"),
+                CheckFinding::Failed(error) if is_plain => return Err(error),
+                CheckFinding::Failed(error) => {
                     has_failed = true;
                     failure(name, error.reason())
                 }
@@ -123,43 +126,43 @@ impl App {
             return Err(HttpError::new(StatusCode::NOT_FOUND, error));
         };
         match self.check(*check, &self.probe_context()).await {
-            Finding::Passed => report(format!("[+]{name} ok\n"), false, &params),
-            Finding::Harmless(reason) => report(failure(name, reason), true, &params),
-            Finding::Failed(error) => report(failure(name, error.reason()), true, &params),
+            CheckFinding::Passed => report(format!("[+]{name} ok\n"), false, &params),
+            CheckFinding::Harmless(reason) => report(failure(name, reason), true, &params),
+            CheckFinding::Failed(error) => report(failure(name, error.reason()), true, &params),
         }
     }
 
-    async fn check(&self, check: Check, context: &RequestContext) -> Finding {
-        let failed = |status, reason| Finding::Failed(HttpError::new(status, reason));
+    async fn check(&self, check: ProbeCheck, context: &RequestContext) -> CheckFinding {
+        let failed = |status, reason| CheckFinding::Failed(HttpError::new(status, reason));
         match check {
-            Check::Alive => {
+            ProbeCheck::Alive => {
                 let status = self.gateway.status();
                 match status.failure.filter(|_| status.is_fatal) {
                     Some(reason) => failed(StatusCode::INTERNAL_SERVER_ERROR, reason),
-                    None => Finding::Passed,
+                    None => CheckFinding::Passed,
                 }
             }
-            Check::Intact => {
+            ProbeCheck::Intact => {
                 let mut shards = self.gateway.status().shards.into_iter();
                 match shards.find_map(|shard| shard.damage) {
                     Some(damage) => {
                         let reason = format!("the state of this node is being replaced: {damage}");
                         failed(StatusCode::SERVICE_UNAVAILABLE, reason)
                     }
-                    None if self.gateway.corruption_alarms().is_empty() => Finding::Passed,
-                    None => Finding::Harmless("alarm activated: CORRUPT"),
+                    None if self.gateway.corruption_alarms().is_empty() => CheckFinding::Passed,
+                    None => CheckFinding::Harmless("alarm activated: CORRUPT"),
                 }
             }
-            Check::Read(consistency) => match self.probe_read(consistency, context).await {
-                Ok(()) => Finding::Passed,
-                Err(error) => Finding::Failed(error.into()),
+            ProbeCheck::Read(consistency) => match self.probe_read(consistency, context).await {
+                Ok(()) => CheckFinding::Passed,
+                Err(error) => CheckFinding::Failed(error.into()),
             },
-            Check::Voter => {
+            ProbeCheck::Voter => {
                 let status = self.gateway.status();
                 let mut memberships = status.shards.iter().map(|shard| &shard.roster.membership);
                 match memberships.any(|membership| membership.learners.contains_key(&status.node)) {
-                    true => Finding::Harmless("not supported for learner"),
-                    false => Finding::Passed,
+                    true => CheckFinding::Harmless("not supported for learner"),
+                    false => CheckFinding::Passed,
                 }
             }
         }

@@ -55,7 +55,7 @@ const METADATA_PREFIX: &str = "grpc-metadata-";
 const SILENCE_MAX: Duration = Duration::from_millis(200);
 
 /// The next message of a stream, `None` at its end, or its failure.
-type NextMessage = Result<Option<Bytes>, Status>;
+type StreamMessage = Result<Option<Bytes>, Status>;
 
 /// Returns the address under `/v3/` for one under `/v3beta/`; `None` for all others.
 pub(super) fn without_beta(uri: &Uri) -> Option<Uri> {
@@ -146,7 +146,7 @@ fn metadata(headers: &HeaderMap) -> impl Iterator<Item = (HeaderName, HeaderValu
 /// Sends the responses of a stream as lines until it ends, or the client has gone.
 async fn send_lines(
     method: JsonMethod,
-    mut first: Option<NextMessage>,
+    mut first: Option<StreamMessage>,
     mut responses: GrpcMessages,
     lines: Sender<Result<Bytes, Infallible>>,
 ) {
