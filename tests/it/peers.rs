@@ -142,7 +142,8 @@ async fn a_member_that_was_removed_while_it_was_down_exits() {
     cluster.restart(1);
     assert_eq!(cluster.ended(2).await, Some(1));
     let log = cluster.log(2);
-    let (warning, end) = log.split_once("cannot continue as a member").expect(&log);
+    // It ends when both have rejected it, or when it receives its removal from the log.
+    let (warning, end) = log.split_once(" ERROR ").expect(&log);
     assert!(!warning.contains("empty its data directory"), "{log}");
     let says = ["was removed from the cluster", "empty its data directory"];
     assert!(says.iter().all(|part| end.contains(part)), "{log}");

@@ -39,7 +39,7 @@ fn load(text: &str, node: u64) -> Config {
 fn kubernetes_file() -> String {
     let (_, block) = KUBERNETES.split_once("  sisyphus.toml: |\n").unwrap();
     let lines = block.lines();
-    let lines = lines.take_while(|line| line.is_empty() || line.starts_with("    "));
+    let lines = lines.take_while(|line| line.is_empty() || line.starts_with("          "));
     lines.map(|line| format!("{}\n", line.trim())).collect()
 }
 

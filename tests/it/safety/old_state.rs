@@ -69,10 +69,9 @@ async fn a_node_that_restarts_alone_shows_nothing_of_its_last_flush() {
     );
     assert_eq!(nobody.call("kv/range", old).await.status, 400);
     // But a backup of it could replace a better one.
-    assert_eq!(
-        root.call("maintenance/snapshot", json!({})).await.status,
-        503
-    );
+    let refused = root.call("maintenance/snapshot", json!({})).await;
+    assert_eq!(refused.status, 400);
+    assert!(refused.text().contains("may lack writes"), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
