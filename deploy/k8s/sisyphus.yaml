@@ -381,7 +381,7 @@ metadata:
     app.kubernetes.io/name: sisyphus-prepare
     app.kubernetes.io/instance: sisyphus
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-weight: "-2"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 ---
@@ -395,7 +395,7 @@ metadata:
     app.kubernetes.io/name: sisyphus-prepare
     app.kubernetes.io/instance: sisyphus
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-weight: "-2"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 rules:
@@ -410,7 +410,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [sisyphus]
-    verbs: [get]
+    verbs: [get, patch]
   # The template of the running pods.
   - apiGroups: [apps]
     resources: [controllerrevisions]
@@ -426,7 +426,7 @@ metadata:
     app.kubernetes.io/name: sisyphus-prepare
     app.kubernetes.io/instance: sisyphus
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 roleRef:
@@ -449,7 +449,7 @@ metadata:
     app.kubernetes.io/name: sisyphus-prepare
     app.kubernetes.io/instance: sisyphus
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-weight: "0"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
@@ -488,6 +488,7 @@ spec:
             - sisyphus
             - --generate=sisyphus-cluster-secret
             - --secrets=sisyphus-cluster-secret
+            - --release-replicas
           image: sisyphus:0.2.0
           imagePullPolicy: IfNotPresent
           securityContext:

@@ -132,6 +132,9 @@ def scaling(release):
         members = release.settle()
     release.scale(0)
     assert release.scale(3) == members
+    release.kubectl("scale statefulset/sisyphus --replicas=4")
+    run("helm", "rollback", "sisyphus", 1, "--kube-context", release.options.context, "--namespace", release.namespace)
+    assert len(release.settle()) == 3
 
 
 def volumes(release):

@@ -5,7 +5,7 @@ namespace: {{ $.Release.Namespace }}
 labels:
   {{- include "sisyphus.jobLabels" (list $ "prepare") | nindent 2 }}
 annotations:
-  helm.sh/hook: pre-install,pre-upgrade
+  helm.sh/hook: pre-install,pre-upgrade,pre-rollback
   helm.sh/hook-weight: {{ index . 1 | quote }}
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}
@@ -34,7 +34,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [{{ $name }}]
-    verbs: [get{{ if .Release.IsUpgrade }}, patch{{ end }}]
+    verbs: [get, patch]
   # The template of the running pods.
   - apiGroups: [apps]
     resources: [controllerrevisions]
@@ -87,8 +87,6 @@ spec:
             {{- if not .Values.tls.enabled }}
             - --secrets={{ include "sisyphus.secrets" . }}
             {{- end }}
-            {{- if .Release.IsUpgrade }}
             - --release-replicas
-            {{- end }}
           {{- include "sisyphus.jobContainer" . | nindent 10 }}
 {{- end }}
