@@ -8,5 +8,12 @@
 pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    tokio::task::spawn_blocking(work).await.ok()
+    match super::simulator::installed() {
+        None => tokio::task::spawn_blocking(work).await.ok(),
+        // A simulation has one thread. Other tasks run meanwhile, as in production.
+        Some(_) => {
+            super::task::yield_now().await;
+            Some(work())
+        }
+    }
 }

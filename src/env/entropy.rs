@@ -1,4 +1,4 @@
-//! The source of random seeds in production.
+//! The source of random seeds.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -7,5 +7,7 @@ use crate::rng::Rng;
 /// Creates a generator whose seed differs between calls, processes and machines.
 pub fn machine_rng() -> Rng {
     // The keys of std's hasher come from the operating system once per thread, and differ between two values.
-    Rng::new(RandomState::new().hash_one(std::process::id()))
+    // A simulator provides them instead, and must not depend on the process.
+    let process = super::simulator::installed().map_or_else(std::process::id, |_| 0);
+    Rng::new(RandomState::new().hash_one(process))
 }

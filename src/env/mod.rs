@@ -15,7 +15,7 @@
 //! This crate and those above it are compiled once, for both uses. A simulator installs its runtime when the program
 //! runs. A cargo feature would not do: cargo unifies features, and would enable it in the server too.
 //!
-//! [`rare`] adds three hooks for system tests, which do nothing in production.
+//! [`rare`] adds hooks for system tests, which do nothing in production.
 //!
 //! No other code in `src/` reads a clock, opens a file, starts a thread or seeds a generator. `clippy.toml`
 //! and `tests/tidy` enforce it.

@@ -23,6 +23,8 @@ pub struct Simulator {
     pub buggify: fn(&'static str) -> bool,
     /// Implements [`rare::limit`](super::rare::limit).
     pub limit: fn(&'static str, usize, usize) -> usize,
+    /// Implements [`rare::bound`](super::rare::bound).
+    pub bound: fn(&'static str, usize, usize) -> usize,
     /// The number of sessions that the state machine keeps. Replicas must agree on it, so `limit` cannot draw it.
     pub sessions_max: usize,
 }

@@ -2,13 +2,12 @@
 
 pub use sisyphus_env::{
     Clock, Disk, DiskError, DiskResult, DiskSpace, File, Inbound, Lane, LogLimit, MemDisk, Overlay,
-    RateLimiter, Suppressed, Timer, TokenBucket, Transport, rare, watch,
+    RateLimiter, Suppressed, Timer, TokenBucket, Transport, machine_rng, rare, run_blocking, watch,
 };
 #[cfg(not(feature = "simulated"))]
 pub use sisyphus_env::{
-    OsDisk, ProcessUsage, dropped_log_lines, end_log_output, free_bytes, log_output, machine_rng,
-    measure_syncs, memory_limit, open_file, open_files_max, raise_open_files, read_file,
-    run_blocking, start_background_threads,
+    OsDisk, ProcessUsage, dropped_log_lines, end_log_output, free_bytes, log_output, measure_syncs,
+    memory_limit, open_file, open_files_max, raise_open_files, read_file, start_background_threads,
 };
 
 // The names of release 0.1.

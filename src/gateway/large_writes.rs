@@ -8,7 +8,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::env::{
-    Clock,
+    Clock, rare,
     task::{OwnedSemaphorePermit, Semaphore, spawn},
 };
 
@@ -36,20 +36,24 @@ pub(super) struct AdmittedWrite {
     clock: Clock,
 }
 
+fn admitted_bytes() -> usize {
+    rare::bound("the size of large writes", ADMITTED_BYTES, 1 << 10)
+}
+
 impl LargeWrites {
     pub fn new(clock: Clock) -> Self {
         LargeWrites {
-            room: Arc::new(Semaphore::new(ADMITTED_BYTES)),
+            room: Arc::new(Semaphore::new(admitted_bytes())),
             clock,
         }
     }
 
     /// Waits until a command of this size may be proposed.
     pub async fn admit(&self, bytes: usize) -> AdmittedWrite {
-        let share = match bytes {
-            ..=SMALL_BYTES => None,
-            _ => {
-                let bytes = bytes.min(ADMITTED_BYTES) as u32;
+        let share = match bytes <= rare::bound("the size of small writes", SMALL_BYTES, 256) {
+            true => None,
+            false => {
+                let bytes = bytes.min(admitted_bytes()) as u32;
                 let admitted = self.room.clone().acquire_many_owned(bytes).await;
                 Some(admitted.expect("the semaphore is never closed"))
             }

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use super::{Gateway, RequestContext, SHARD};
+use crate::env::rare;
 
 /// The number of election timeouts after which a leader is absent, and the least time.
 const ABSENT_TIMEOUTS: u32 = 3;
@@ -22,7 +23,11 @@ impl Gateway {
     /// Returns true if this node has known no leader for longer than an election takes.
     pub fn is_leader_absent(&self) -> bool {
         let ticks = ABSENT_TIMEOUTS * self.limits.election_ticks;
-        let patience = (Duration::from_millis(self.limits.tick_ms) * ticks).max(ABSENT_TIME_MIN);
+        let patience = (Duration::from_millis(self.limits.tick_ms) * ticks).max(rare::interval(
+            "the absence of a leader",
+            ABSENT_TIME_MIN,
+            Duration::from_millis(100),
+        ));
         let leaderless = self.host.leaderless_for(SHARD);
         leaderless.is_some_and(|time| time >= patience)
     }

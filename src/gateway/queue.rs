@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::{Consistency, Gateway, RequestContext};
 use crate::{
-    env::task::timeout,
+    env::{rare, task::timeout},
     machine::{
         Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, RangeEnd, Relation, Target, Txn,
     },
@@ -151,7 +151,14 @@ impl Gateway {
     ) -> Result<(), RequestError> {
         let reader = self.event_reader(caller)?;
         while reader.reached(from).await {
-            let page = match reader.events(keys, from, EVENT_BYTES).await {
+            let page = match reader
+                .events(
+                    keys,
+                    from,
+                    rare::bound("a page of events of a queue", EVENT_BYTES, 1),
+                )
+                .await
+            {
                 Ok(page) => page,
                 Err(error) => return Err(self.read_error(error, caller).await),
             };

@@ -24,10 +24,10 @@ use crate::{
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The duration of the lease of a client that names none, in seconds, as in etcd.
-const DEFAULT_TTL_S: u64 = 60;
+const DEFAULT_TTL_S: usize = 60;
 
-/// The interval at which such a lease is renewed while the client waits.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(DEFAULT_TTL_S / 3);
+/// The number of renewals of such a lease within its duration, while the client waits.
+const RENEWALS_PER_TTL: u32 = 3;
 
 /// What a call has created.
 #[derive(Clone, Default)]
@@ -105,7 +105,7 @@ impl Gateway {
         let (keep, kept) = oneshot::channel();
         let waiting = async {
             if lease == 0 {
-                lease = self.grant_lease(0, DEFAULT_TTL_S, &context).await?.0;
+                lease = self.grant_lease(0, default_ttl_s(), &context).await?.0;
                 created.lease = Some(lease);
             }
             let (place, is_new) = self.take_place(&name, lease, value, &context).await?;
@@ -162,7 +162,8 @@ impl Gateway {
     /// Renews a lease until that fails.
     async fn renew(&self, lease: i64, caller: &Caller) -> RequestError {
         loop {
-            self.clock.sleep(RENEWAL_INTERVAL).await;
+            let ttl = Duration::from_secs(default_ttl_s());
+            self.clock.sleep(ttl / RENEWALS_PER_TTL).await;
             match self.keep_alive(lease, &self.step(caller)).await {
                 Ok(Some(_)) => {}
                 Ok(None) => return Refusal::LeaseNotFound(lease).into(),
@@ -199,6 +200,10 @@ impl Gateway {
     fn step(&self, caller: &Caller) -> RequestContext {
         self.context(STEP_TIMEOUT).for_caller(caller.clone())
     }
+}
+
+fn default_ttl_s() -> u64 {
+    rare::bound("the lease of a lock", DEFAULT_TTL_S, 1) as u64
 }
 
 fn only_if(place: &QueuePlace, target: Target, op: Op) -> Txn {

@@ -10,7 +10,10 @@ use std::sync::Arc;
 
 use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD};
 use crate::{
-    env::task::{OwnedSemaphorePermit, Semaphore, timeout},
+    env::{
+        rare,
+        task::{OwnedSemaphorePermit, Semaphore, timeout},
+    },
     machine::{Op, Query, RangeEnd, Refusal, Selection, Selector, SortBy, Txn, since},
     node::RequestError,
     types::key_after,
@@ -28,7 +31,11 @@ pub(super) struct WholeRanges(Arc<Semaphore>);
 
 impl Default for WholeRanges {
     fn default() -> Self {
-        WholeRanges(Arc::new(Semaphore::new(JOINED_MAX)))
+        WholeRanges(Arc::new(Semaphore::new(rare::bound(
+            "joined ranges",
+            JOINED_MAX,
+            1,
+        ))))
     }
 }
 
@@ -107,9 +114,10 @@ impl Gateway {
         while !pages.is_complete() {
             let next = self.next_page(&mut pages, context).await?;
             bytes += bytes_of(&next);
-            if bytes > RANGE_BYTES_MAX {
+            let bytes_max = range_bytes_max();
+            if bytes > bytes_max {
                 let reason = format!(
-                    "the range has more than {RANGE_BYTES_MAX} bytes: read it in pages, with `limit`"
+                    "the range has more than {bytes_max} bytes: read it in pages, with `limit`"
                 );
                 return Err(RequestError::TooLarge(reason));
             }
@@ -131,7 +139,7 @@ impl Gateway {
         if query.count_only {
             return self.read(query, consistency, context).await;
         }
-        let mut selector = Selector::new(selection, &query, RANGE_BYTES_MAX);
+        let mut selector = Selector::new(selection, &query, range_bytes_max());
         let all = Query {
             limit: 0,
             keys_only: query.keys_only && selection.sort_by != SortBy::Value,
@@ -212,4 +220,8 @@ impl Gateway {
 fn bytes_of(reply: &ReadReply) -> usize {
     let sizes = reply.page.kvs.iter();
     sizes.map(|kv| kv.key.len() + kv.value.len()).sum()
+}
+
+fn range_bytes_max() -> usize {
+    rare::bound("the size of a range", RANGE_BYTES_MAX, 512)
 }

@@ -5,7 +5,7 @@
 //! yield after some tens of kilobytes, which take a fraction of a millisecond. The server runs
 //! them on its background threads, where a compaction must not delay a flush.
 
-use crate::env::{RateLimiter, task::yield_now};
+use crate::env::{RateLimiter, rare, task::yield_now};
 
 /// The bytes of work after which a task yields.
 const TURN_BYTES: usize = 64 << 10;
@@ -25,7 +25,7 @@ impl<'a> Yielder<'a> {
     /// Counts work. True if [`Self::turn`] is due.
     pub(crate) fn count(&mut self, bytes: usize) -> bool {
         self.bytes += bytes;
-        self.bytes >= TURN_BYTES
+        self.bytes >= rare::bound("the bytes of a turn", TURN_BYTES, 256)
     }
 
     /// Ignores the rate limit from now on.

@@ -435,6 +435,10 @@ fn options(limits: &Limits) -> Options {
         open_files_max: rare::limit("open tables", usual.open_files_max, 1),
         manifest_bytes: rare::limit("the size of the manifest", usual.manifest_bytes, 512),
         cache_bytes: limits.cache_bytes,
+        scrub_bytes_per_second: match rare::buggify("scrub the tables") {
+            true => limits.table_bytes as u64,
+            false => usual.scrub_bytes_per_second,
+        },
         expiring_prefix: Some(mvcc::REVISION_INDEX),
         ..usual
     }

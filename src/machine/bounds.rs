@@ -1,6 +1,7 @@
 //! The bounds that affect the outcome of a request.
 
 use super::{TEST_VERSION, session_limit::sessions_max, since};
+use crate::env::rare;
 
 /// Sizes that every replica must agree on, because refusals and evictions depend on them. The cluster
 /// version selects them; they are never configuration. Tests use tiny ones, to make rare paths common.
@@ -32,9 +33,9 @@ impl Bounds {
             // With the line above: all outcomes together take 32 MiB at most, next to a memtable
             // of 64 MiB with which they are written.
             session_outcome_bytes_max: 256,
-            reply_bytes_max: 16 << 20,
-            changes_max: 1 << 20,
-            reads_max: 1 << 20,
+            reply_bytes_max: rare::bound("the size of a reply", 16 << 20, 256),
+            changes_max: rare::bound("the changes of a transaction", 1 << 20, 2),
+            reads_max: rare::bound("the reads of a transaction", 1 << 20, 4) as u64,
             page_bytes_max: 2 << 20,
             page_keys_max: 10_000,
             has_whole_ranges: false,

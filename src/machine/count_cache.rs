@@ -72,7 +72,7 @@ impl CountCache {
         }
         let mut ranges = self.ranges.lock();
         ranges.retain(|range| range.at != at || range.keys != keys);
-        if ranges.len() == RANGES {
+        if ranges.len() == rare::bound("cached counts", RANGES, 1) {
             ranges.pop_front();
         }
         ranges.push_back(CountedRange { keys, at, count });

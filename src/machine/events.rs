@@ -14,7 +14,7 @@ use super::{
     cursor::{Change, TxnOverlay},
     page::answer_bytes,
 };
-use crate::types::Revision;
+use crate::{env::rare, types::Revision};
 
 /// The number of changes in memory.
 const RECENT_MAX: usize = 16_384;
@@ -120,7 +120,9 @@ impl RecentEvents {
 impl Recent {
     /// Removes the oldest revisions until the rest is within the limits.
     fn shrink(&mut self) {
-        while self.events.len() > RECENT_MAX || self.bytes > RECENT_BYTES_MAX {
+        while self.events.len() > rare::bound("recent changes", RECENT_MAX, 1)
+            || self.bytes > rare::bound("the size of recent changes", RECENT_BYTES_MAX, 256)
+        {
             let Some(oldest) = self.events.pop_front() else {
                 return;
             };

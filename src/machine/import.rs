@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     config::Limits,
-    env::Disk,
+    env::{Disk, rare},
     lsm::{Batch, Db},
     machine::KeyRange,
     raft::{Base, Membership},
@@ -90,7 +90,7 @@ impl StateImport {
         if revision >= self.compacted {
             put_place(&mut self.batch, &key, &change, revision);
         }
-        match self.batch.bytes() >= BATCH_BYTES {
+        match self.batch.bytes() >= rare::bound("a batch of an import", BATCH_BYTES, 64) {
             true => self.write().await,
             false => Ok(()),
         }

@@ -3,7 +3,7 @@
 use super::{
     KeyRange, KeyValue, MachineError, QueryError, Reader,
     cursor::{Cursor, TxnOverlay},
-    page::KEYS_PER_TURN,
+    page::ends_turn,
     txn::readable,
 };
 use crate::{codec::checksum_append, env::task, types::Revision};
@@ -55,7 +55,7 @@ impl Reader {
         let mut turn = self.scan_turn().await;
         while let Some(hit) = cursor.next().await? {
             hash.add(&hit.decode()?);
-            if cursor.reads().is_multiple_of(KEYS_PER_TURN) {
+            if ends_turn(cursor.reads()) {
                 drop(turn);
                 task::yield_now().await;
                 turn = self.scan_turn().await;

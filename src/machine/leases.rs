@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
+    env::rare,
     lsm::Db,
     types::Revision,
 };
@@ -81,9 +82,10 @@ impl Leases {
         if self.contains(id) {
             return Err(Refusal::LeaseExists(id));
         }
-        if self.by_id.len() >= LEASES_MAX {
+        let leases_max = rare::bound("leases", LEASES_MAX, 2);
+        if self.by_id.len() >= leases_max {
             return Err(Refusal::TooManyLeases {
-                leases_max: LEASES_MAX as u64,
+                leases_max: leases_max as u64,
             });
         }
         let remaining_s = 0;

@@ -1,14 +1,19 @@
 //! Pages: the results of range reads.
 
 use super::{Bounds, KeyValue, MachineError, Page, Query, cursor::Cursor};
-use crate::env::task;
+use crate::env::{rare, task};
 
 /// Size of a key in a response beside its bytes: its numbers and lengths, at most.
 const NUMBERS_BYTES: usize = 40;
 
 /// Keys after which a long scan yields. Without it, a range that lies in memory would never await and
 /// would block its thread.
-pub(super) const KEYS_PER_TURN: u64 = 256;
+const KEYS_PER_TURN: usize = 256;
+
+/// Returns true if a scan that has read so many keys should yield.
+pub(super) fn ends_turn(keys: u64) -> bool {
+    keys.is_multiple_of(rare::bound("the keys of a turn", KEYS_PER_TURN, 1) as u64)
+}
 
 /// Estimates the size of `kv` in a response, in bytes.
 pub(super) fn answer_bytes(kv: &KeyValue) -> usize {
@@ -47,7 +52,7 @@ pub(super) async fn collect(
         }
         page.kvs.push(kv);
         page.count += 1;
-        if page.count.is_multiple_of(KEYS_PER_TURN) {
+        if ends_turn(page.count) {
             task::yield_now().await;
         }
     }
@@ -76,7 +81,7 @@ pub(super) async fn count(
     let mut count = page.count + u64::from(page.more);
     while cursor.reads() <= reads_max && cursor.next().await?.is_some() {
         count += 1;
-        if count.is_multiple_of(KEYS_PER_TURN) {
+        if ends_turn(count) {
             task::yield_now().await;
         }
     }

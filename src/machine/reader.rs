@@ -18,7 +18,7 @@ use super::{
     txn::{Stop, plan, readable},
 };
 use crate::{
-    env::task::watch,
+    env::{rare, task::watch},
     lsm::{self, Db, Finding, LsmError},
     types::{NodeId, Revision},
 };
@@ -89,6 +89,9 @@ impl Reader {
             reads_max: u64::MAX,
             // No other replica has to agree.
             has_whole_ranges: true,
+            page_bytes_max: rare::bound("the size of a page", bounds.page_bytes_max, 64),
+            page_keys_max: rare::bound("the keys of a page", bounds.page_keys_max as usize, 1)
+                as u64,
             ..bounds
         };
         Reader {
@@ -250,7 +253,11 @@ impl Reader {
         while let Some((_, change)) = index.next().await? {
             let (key, revision) = (change.value, change.seq);
             entries += 1;
-            if revision > last && (bytes >= bytes_max || entries > HISTORY_ENTRIES_MAX) {
+            if revision > last
+                && (bytes >= bytes_max
+                    || entries
+                        > rare::bound("the changes of a page of history", HISTORY_ENTRIES_MAX, 1))
+            {
                 page.through = revision - 1;
                 return Ok(page);
             }

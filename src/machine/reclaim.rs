@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Machine, MachineError};
+use crate::env::rare;
 
 /// The number of calls after which a compaction of the history is flushed, even if the memtable is nearly empty.
 /// A busy store flushes more often by itself.
@@ -20,7 +21,13 @@ impl Machine {
             return Ok(());
         }
         self.awaits_flush += 1;
-        let is_due = is_urgent || self.awaits_flush > FLUSH_AFTER;
+        let is_due = is_urgent
+            || self.awaits_flush
+                > rare::bound(
+                    "the wait for a flush after a compaction",
+                    FLUSH_AFTER as usize,
+                    1,
+                ) as u32;
         if is_due && self.db.make_room(Duration::ZERO).await? {
             self.checkpoint().await?;
         }

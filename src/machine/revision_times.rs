@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
+    env::rare,
     types::Revision,
 };
 
@@ -41,7 +42,7 @@ impl RevisionTimes {
         if is_due {
             self.samples.push_back((time_ms, revision));
         }
-        if self.samples.len() > SAMPLES_MAX {
+        if self.samples.len() > rare::bound("samples of revisions", SAMPLES_MAX, 4) {
             let mut odd = false;
             self.samples.retain(|_| {
                 odd = !odd;

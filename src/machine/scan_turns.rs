@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use crate::env::task::{Instant, OwnedSemaphorePermit, Semaphore, now, sleep, spawn};
+use crate::env::{
+    rare,
+    task::{Instant, OwnedSemaphorePermit, Semaphore, now, sleep, spawn},
+};
 
 /// The number of scans that work at a time.
 const SCANS_MAX: usize = 2;
@@ -43,7 +46,7 @@ pub struct ScanTurn {
 impl Default for ScanTurns {
     fn default() -> Self {
         ScanTurns {
-            permits: Arc::new(Semaphore::new(SCANS_MAX)),
+            permits: Arc::new(Semaphore::new(rare::bound("scans", SCANS_MAX, 1))),
             waiting: Arc::default(),
         }
     }
@@ -66,7 +69,9 @@ impl ScanTurns {
 impl Drop for ScanTurn {
     fn drop(&mut self) {
         let pause = (self.began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
-        if self.waiting.load(Ordering::Relaxed) >= MANY && !pause.is_zero() {
+        if self.waiting.load(Ordering::Relaxed) >= rare::bound("waiting scans", MANY, 1)
+            && !pause.is_zero()
+        {
             let permit = self.permit.take();
             spawn(async move {
                 sleep(pause).await;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::{
     KeyValue, Page, Query, Refusal,
     cursor::Cursor,
-    page::{KEYS_PER_TURN, answer_bytes},
+    page::{answer_bytes, ends_turn},
     txn::Stop,
 };
 use crate::{env::task, types::Revision};
@@ -139,7 +139,7 @@ impl<'a> Selector<'a> {
             && let Some(hit) = cursor.next().await?
         {
             self.add(hit.decode()?)?;
-            if self.page.count.is_multiple_of(KEYS_PER_TURN) {
+            if ends_turn(self.page.count) {
                 task::yield_now().await;
             }
         }

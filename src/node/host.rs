@@ -84,6 +84,7 @@ pub(super) struct NodeShared {
     pub(super) config: NodeConfig,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) clock: Clock,
+    pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) failure: Failure,
     /// The limit on log messages about invalid frames.
     pub(super) warnings: LogLimit,
@@ -121,6 +122,9 @@ impl Node {
         command: Bytes,
         expires_us: u64,
     ) -> Result<WriteResult, RequestError> {
+        if let Some(observer) = &self.inner.observer {
+            observer.submitted(&command);
+        }
         let request = LeaderRequest::Write(command);
         let result = self.ask_leader(shard, request, expires_us).await;
         result.map(WriteResult::from)

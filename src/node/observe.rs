@@ -16,6 +16,9 @@ pub trait Observer: Send + Sync + 'static {
 
     /// Records that a leader has proposed the entry at a position with this log time, in milliseconds.
     fn stamped(&self, _leader: NodeId, _at: LogPosition, _log_time_ms: u64) {}
+
+    /// Records that the present task asks this node to commit a command.
+    fn submitted(&self, _command: &Bytes) {}
 }
 
 /// An event of a replica.

@@ -7,7 +7,7 @@ use sisyphus_env::task::boxed;
 
 use crate::{
     env::{
-        LogLimit,
+        LogLimit, rare,
         task::{Receiver, Sender, Tasks, channel},
     },
     node::{
@@ -113,7 +113,7 @@ impl NodeBuilder<'_> {
         };
         let (replica, applier) = parts.open(log, store).await?;
         let (completions, completed) = channel(COMPLETIONS);
-        let (requests, requested) = channel(REQUESTS);
+        let (requests, requested) = channel(rare::bound("requests to a replica", REQUESTS, 1));
         let (peers, received) = inbox();
         let inputs = Inputs {
             completions: completed,
@@ -179,6 +179,7 @@ impl NodeBuilder<'_> {
         tasks.spawn(self.space.run());
         Node {
             inner: Arc::new(NodeShared {
+                observer: self.environment.observer.clone(),
                 config: self.config.clone(),
                 disk: self.environment.disk.clone(),
                 clock: self.environment.clock.clone(),

@@ -5,18 +5,15 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 42] = [
-    "async-trait",
+const PRODUCTION_ONLY: [&str; 36] = [
     "axum",
     "bcrypt",
     "clap",
     "clap_complete",
-    "crc32c",
     "flate2",
     "h2",
     "hdrhistogram",
     "http-body-util",
-    "humantime",
     "hyper",
     "hyper-util",
     "indicatif",
@@ -26,12 +23,10 @@ const PRODUCTION_ONLY: [&str; 42] = [
     "object_store",
     "prometheus-client",
     "prost-reflect",
-    "quick_cache",
     "rand",
     "rcgen",
     "redis-protocol",
     "reqwest",
-    "ring",
     "rustix",
     "rustyline",
     "sd-notify",
@@ -47,7 +42,6 @@ const PRODUCTION_ONLY: [&str; 42] = [
     "tracing-subscriber",
     "webpki-root-certs",
     "x509-parser",
-    "zstd",
 ];
 
 /// Dependencies that the twin takes from madsim under the same name.

@@ -3,12 +3,25 @@
 //! The result depends on the seed of the thread, the name of the place, and the number of calls there (see
 //! [`begin`]). One run uses one thread.
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+};
 
 use sisyphus::rng::Rng;
 
+use crate::draw::{Stream, draw, log_uniform};
+
+/// The share of bounds that are small, in a run that draws them.
+const SMALL: f64 = 0.25;
+
+/// The largest small bound, as a multiple of the least one.
+const SMALL_FACTOR_MAX: usize = 8;
+
 thread_local! {
     static RUN: RefCell<Run> = RefCell::new(Run::default());
+    /// The seed of the bounds; `None` in a run with the usual ones.
+    static BOUNDS: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
 #[derive(Default)]
@@ -31,6 +44,24 @@ pub fn begin(seed: Option<u64>, limits: Option<u64>) {
         limits: limits.map(|seed| Rng::new(seed).fork("limits")),
         ..Run::default()
     });
+}
+
+/// Draws the bounds on this thread from `seed`, until it ends; without one they are the usual ones.
+pub fn draw_bounds(seed: Option<u64>) {
+    BOUNDS.set(seed);
+}
+
+/// Returns a capacity or an interval: `usual`, or one near `least`. It is the same at every call of a run.
+pub fn bound(name: &'static str, usual: usize, least: usize) -> usize {
+    let Some(seed) = BOUNDS.get() else {
+        return usual;
+    };
+    let mut draws = draw(seed, Stream::new(name), 0);
+    let most = usual.min(least * SMALL_FACTOR_MAX);
+    match draws.chance(SMALL) && least <= most {
+        true => log_uniform(&mut draws, least as u64, most as u64) as usize,
+        false => usual,
+    }
 }
 
 /// Returns the events on this thread since its run began, with their numbers.

@@ -26,6 +26,7 @@ fn install() {
         probe: rare::probe,
         buggify: rare::buggify,
         limit: rare::limit,
+        bound: rare::bound,
         sessions_max: SESSIONS_MAX,
     });
 }

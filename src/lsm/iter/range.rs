@@ -121,7 +121,7 @@ impl Range {
         let (merge, tombstones) = self.progress.reading()?;
         let skipped_max = match rare::buggify("seek past few versions") {
             true => 0,
-            false => SKIPPED_MAX,
+            false => rare::bound("skipped versions", SKIPPED_MAX as usize, 1) as u32,
         };
         let mut skipped = 0;
         while let Some(entry) = merge.entry() {

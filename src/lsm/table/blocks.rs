@@ -1,7 +1,7 @@
 //! Reading of blocks by cursors in both directions.
 
 use super::{block::Block, cache::Caching, format::Handle, reader::Table};
-use crate::lsm::error::Result;
+use crate::{env::rare, lsm::error::Result};
 
 /// The number of blocks after which a cursor no longer adds blocks to the cache, since it is on a
 /// long scan.
@@ -23,7 +23,7 @@ impl Blocks {
     /// Reads the next block.
     pub(super) async fn read(&mut self, table: &Table, handle: Handle) -> Result<Block> {
         self.read += 1;
-        if self.read > FILL_BLOCKS_MAX {
+        if self.read > rare::bound("the cached blocks of a scan", FILL_BLOCKS_MAX, 1) {
             self.caching = Caching::Pass;
         }
         table.block(handle, self.caching).await

@@ -260,7 +260,13 @@ impl TableBuilder {
         assert_eq!(offset, self.written, "a table has one writer");
         self.written += self.buffer.len() as u64;
         self.buffer.clear();
-        if self.written - self.synced >= SYNC_BYTES {
+        if self.written - self.synced
+            >= rare::bound(
+                "the bytes between syncs of a table",
+                SYNC_BYTES as usize,
+                512,
+            ) as u64
+        {
             self.file.sync().await?;
             self.synced = self.written;
         }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use bytes::Bytes;
 
 use super::{AuthError, AuthStore, ROOT, User};
+use crate::env::rare;
 
 /// The most bytes of all users and roles together. They are stored with every flush.
 pub(super) const BYTES_MAX: usize = 4 << 20;
@@ -144,7 +145,7 @@ impl AuthStore {
             changed.changes += 1;
             changed.update_permitted();
         }
-        if changed.bytes() > BYTES_MAX {
+        if changed.bytes() > rare::bound("the size of the users", BYTES_MAX, 400) {
             return Err(AuthError::TooMany);
         }
         *self = changed;

@@ -20,7 +20,7 @@ use super::{
     tail::{LogHead, Tail},
 };
 use crate::{
-    env::Disk,
+    env::{Disk, rare},
     raft::{Base, Entry, HardState, Restored},
     types::ShardId,
     wal::{LocatedRecord, Salvage, Wal, WalError, remove_before},
@@ -198,7 +198,11 @@ impl LogStore {
         let (shard, segment) = (rest.shard, self.wal.segment());
         LogRecord::Head(rest.head.clone()).append(&mut self.wal, shard);
         let mut tail = Tail::from_head(rest.head.clone());
-        for entries in rest.entries.chunks(WRITTEN_ENTRIES) {
+        for entries in rest.entries.chunks(rare::bound(
+            "a batch of salvaged entries",
+            WRITTEN_ENTRIES,
+            1,
+        )) {
             for entry in entries {
                 let refusal = tail.put(entry.at, segment).err();
                 assert_eq!(refusal, None, "{shard}: entry {}", entry.at);

@@ -120,7 +120,9 @@ impl Forwards {
         waiter: oneshot::Sender<LeaderResult>,
         now_us: u64,
     ) -> Result<Forward, oneshot::Sender<LeaderResult>> {
-        if self.sent.len() + self.held.len() >= SENT_MAX || rare::buggify("forward nothing") {
+        if self.sent.len() + self.held.len() >= rare::bound("forwarded requests", SENT_MAX, 2)
+            || rare::buggify("forward nothing")
+        {
             return Err(waiter);
         }
         self.next += 1;
@@ -135,8 +137,8 @@ impl Forwards {
             request,
             tag,
             waiter,
-            repeat_us: now_us + REPEAT_US,
-            interval_us: 2 * REPEAT_US,
+            repeat_us: now_us + repeat_us(),
+            interval_us: 2 * repeat_us(),
         };
         let forward = sent.message(self.next, self.incarnation);
         self.sent.insert(self.next, sent);
@@ -154,7 +156,9 @@ impl Forwards {
             if let LeaderRequest::Write(command) = &sent.request {
                 bytes += command.len();
             }
-            if bytes > REPEATED_BYTES_MAX && !messages.is_empty() {
+            if bytes > rare::bound("the size of repeated requests", REPEATED_BYTES_MAX, 64)
+                && !messages.is_empty()
+            {
                 break;
             }
             sent.repeat_us = now_us + sent.interval_us;
@@ -251,7 +255,7 @@ impl Forwards {
 
     /// Queues a request until there is a leader. Returns it if the queue is full.
     pub(crate) fn park(&mut self, request: LocalRequest) -> Option<LocalRequest> {
-        if self.parked.len() >= PARKED_MAX {
+        if self.parked.len() >= rare::bound("requests without a leader", PARKED_MAX, 2) {
             return Some(request);
         }
         self.parked.push_back(request);
@@ -292,7 +296,9 @@ impl Forwards {
 
     /// Returns true if this request is received for the first time, and remembers it.
     pub(crate) fn is_first(&mut self, from: NodeId, origin: u64, number: u64, now: Term) -> bool {
-        if self.taken.len() >= ORIGINS_MAX && !self.taken.contains_key(&(from, origin)) {
+        if self.taken.len() >= rare::bound("known processes", ORIGINS_MAX, 16)
+            && !self.taken.contains_key(&(from, origin))
+        {
             // Safe, because requests of these terms are answered as unknown from now on.
             self.taken.clear();
             self.ignorant_up_to = now;
@@ -330,6 +336,10 @@ impl Forwards {
     }
 }
 
+fn repeat_us() -> u64 {
+    rare::bound("the repetition of a request", REPEAT_US as usize, 10_000) as u64
+}
+
 impl SentRequest {
     fn message(&self, number: u64, origin: u64) -> Forward {
         Forward {
@@ -353,7 +363,7 @@ impl Window {
         if number <= self.floor || !self.above.insert(number) {
             return false;
         }
-        if self.above.len() > WINDOW {
+        if self.above.len() > rare::bound("known forwarded requests", WINDOW, 4) {
             self.floor = self.above.pop_first().unwrap_or(self.floor);
         }
         true

@@ -7,7 +7,10 @@ use std::sync::{
 };
 
 use crate::{
-    env::task::{Receiver, Sender, channel},
+    env::{
+        rare,
+        task::{Receiver, Sender, channel},
+    },
     rpc::PeerBody,
     types::NodeId,
 };
@@ -39,7 +42,7 @@ pub(crate) struct InboxReceiver {
 }
 
 pub(crate) fn inbox() -> (Inbox, InboxReceiver) {
-    let (sender, receiver) = channel(FRAMES_MAX);
+    let (sender, receiver) = channel(rare::bound("frames from peers", FRAMES_MAX, 16));
     let bytes = Arc::new(AtomicUsize::new(0));
     let inbox = Inbox {
         messages: sender,
@@ -63,7 +66,9 @@ impl Inbox {
             frame_bytes,
         };
         // A single message always fits, whatever its size.
-        let has_room = waiting == 0 || waiting + frame_bytes <= BYTES_MAX;
+        let has_room = waiting == 0
+            || waiting + frame_bytes
+                <= rare::bound("the size of frames from peers", BYTES_MAX, 16384);
         if !has_room || self.messages.try_send(message).is_err() {
             self.bytes.fetch_sub(frame_bytes, Ordering::Relaxed);
         }

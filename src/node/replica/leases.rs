@@ -28,7 +28,7 @@ const SECOND_US: u64 = 1_000_000;
 const ENDED_PER_TICK: usize = 100;
 
 /// The interval at which remaining times are recorded, in seconds. Leases that are shorter need no record.
-const CHECKPOINT_INTERVAL_S: u64 = 300;
+const CHECKPOINT_INTERVAL_S: usize = 300;
 
 /// The most leases in one record.
 const CHECKPOINT_LEASES_MAX: usize = 1_000;
@@ -60,6 +60,10 @@ struct LeaseTimer {
     lease: GrantedLease,
     /// The time at which the lease ends, in microseconds.
     deadline_us: u64,
+}
+
+fn checkpoint_interval_s() -> u64 {
+    rare::bound("the record of remaining times", CHECKPOINT_INTERVAL_S, 1) as u64
 }
 
 impl LeaseTimers {
@@ -110,7 +114,7 @@ impl LeaseTimers {
         if std::mem::replace(&mut self.led, term) == term || term == 0 {
             return;
         }
-        self.next_checkpoint_us = now_us + CHECKPOINT_INTERVAL_S * SECOND_US;
+        self.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
         let leases: Vec<(i64, GrantedLease)> =
             self.leases.iter().map(|(id, t)| (*id, t.lease)).collect();
         for (id, lease) in leases {
@@ -121,7 +125,10 @@ impl LeaseTimers {
     /// Returns the leases that have ended, at most [`ENDED_PER_TICK`].
     fn ended(&self, now_us: u64) -> Vec<i64> {
         let ended = self.due.iter().take_while(|(at_us, _)| *at_us <= now_us);
-        ended.map(|(_, id)| *id).take(ENDED_PER_TICK).collect()
+        ended
+            .map(|(_, id)| *id)
+            .take(rare::bound("leases that end in a tick", ENDED_PER_TICK, 1))
+            .collect()
     }
 
     /// Records that the end of a lease was proposed. From now on it cannot be renewed.
@@ -145,12 +152,12 @@ impl LeaseTimers {
                 0 => timer.lease.ttl_s,
                 recorded_s => recorded_s,
             };
-            let is_long = timer.lease.ttl_s > CHECKPOINT_INTERVAL_S;
-            is_long && remaining_s(timer) + CHECKPOINT_INTERVAL_S / 2 < recorded_s
+            let is_long = timer.lease.ttl_s > checkpoint_interval_s();
+            is_long && remaining_s(timer) + checkpoint_interval_s() / 2 < recorded_s
         });
         // The rest would be 0, which stands for all of the duration.
         long.map(|(id, timer)| (*id, remaining_s(timer).max(1)))
-            .take(CHECKPOINT_LEASES_MAX)
+            .take(rare::bound("leases in a record", CHECKPOINT_LEASES_MAX, 1))
             .collect()
     }
 }
@@ -162,7 +169,9 @@ impl Replica {
             return self.refuse(waiter, "the state of the leader is damaged");
         }
         let waiting: usize = self.leases.asked.iter().map(|(_, group)| group.len()).sum();
-        match waiting + self.leases.arrived.len() < REQUESTS_MAX {
+        match waiting + self.leases.arrived.len()
+            < rare::bound("requests about leases", REQUESTS_MAX, 1)
+        {
             true => self.leases.arrived.push((request, waiter)),
             false => self.refuse(waiter, "too many requests"),
         }
@@ -257,7 +266,7 @@ impl Replica {
             self.leases.ending(id);
         }
         if now_us >= self.leases.next_checkpoint_us {
-            self.leases.next_checkpoint_us = now_us + CHECKPOINT_INTERVAL_S * SECOND_US;
+            self.leases.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
             let remaining = self.leases.to_record(now_us);
             if !remaining.is_empty() {
                 let request = Request::LeaseCheckpoint(remaining);

@@ -69,7 +69,9 @@ pub(crate) fn is_due(raft: &Raft, limits: &Limits, index: Index) -> bool {
 
 /// Returns the last index to remove now, if a log that begins at `first` is to be truncated up to `index`.
 pub(crate) fn step(first: Index, index: Index) -> Index {
-    index.min(first - 1 + CUT_ENTRIES_MAX)
+    index.min(
+        first - 1 + (rare::bound("entries of a truncation", CUT_ENTRIES_MAX as usize, 8) as u64),
+    )
 }
 
 impl Replica {

@@ -238,7 +238,7 @@ impl Replica {
     fn drain(&mut self, inputs: &mut Inputs) {
         let most = match rare::buggify("take one message at a time") {
             true => 1,
-            false => DRAIN_MAX,
+            false => rare::bound("inputs of a turn", DRAIN_MAX, 2),
         };
         for _ in 0..most {
             match inputs.completions.try_recv() {

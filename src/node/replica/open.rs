@@ -271,7 +271,7 @@ impl ReplicaParts<'_> {
             heartbeat_ticks: limits.heartbeat_ticks,
             election_ticks: limits.election_ticks,
             append_bytes_max: limits.append_bytes_max,
-            inflight_max: INFLIGHT_MAX,
+            inflight_max: rare::bound("appends in flight", INFLIGHT_MAX, 1),
             inflight_bytes_max: limits.inflight_bytes_max,
             priority: limits.priority,
             uncommitted_bytes_max: limits.uncommitted_bytes_max,

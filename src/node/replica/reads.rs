@@ -32,7 +32,9 @@ pub(crate) struct Reads {
 impl Reads {
     /// Adds a read. Beyond the limit its waiter is dropped, which tells the caller to retry.
     pub(crate) fn arrive(&mut self, reader: ReadWaiter) {
-        if self.count < READS_MAX && !rare::buggify("turn a read away") {
+        if self.count < rare::bound("waiting reads", READS_MAX, 2)
+            && !rare::buggify("turn a read away")
+        {
             self.count += 1;
             self.arrived.push(reader);
         }

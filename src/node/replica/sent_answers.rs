@@ -6,7 +6,7 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::types::NodeId;
+use crate::{env::rare, types::NodeId};
 
 /// The number of answers that are kept.
 const ANSWERS_MAX: usize = 4_096;
@@ -33,7 +33,9 @@ impl SentAnswers {
         let mut answers = self.0.lock();
         answers.bytes += frame.len();
         answers.frames.push_back((request, frame));
-        while answers.frames.len() > ANSWERS_MAX || answers.bytes > ANSWERS_BYTES_MAX {
+        while answers.frames.len() > rare::bound("kept answers", ANSWERS_MAX, 1)
+            || answers.bytes > rare::bound("the size of kept answers", ANSWERS_BYTES_MAX, 64)
+        {
             let Some((_, oldest)) = answers.frames.pop_front() else {
                 return;
             };

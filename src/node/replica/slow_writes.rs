@@ -13,7 +13,7 @@ use std::{collections::VecDeque, fmt};
 
 use super::Replica;
 use crate::{
-    env::{Clock, LogLimit},
+    env::{Clock, LogLimit, rare},
     raft::Membership,
     types::{Index, NodeId},
 };
@@ -92,7 +92,7 @@ impl WriteTimes {
         let Some(arrived_us) = self.arrived_us.take() else {
             return;
         };
-        if self.batches.len() == BATCHES_MAX {
+        if self.batches.len() == rare::bound("timed batches", BATCHES_MAX, 2) {
             if let Some(newest) = self.batches.back_mut() {
                 newest.last = last;
             }

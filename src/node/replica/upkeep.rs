@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::{Replica, applier::ApplierJob, requests::RequestStep};
 use crate::{
     config::HistoryLimit,
+    env::rare,
     machine::{Command, Request, permitted_version, version_of_command},
     raft::ProposeError,
     types::{LogPosition, Revision},
@@ -97,7 +98,11 @@ impl Replica {
         }
         let interval_ms = match self.history {
             HistoryLimit::Forever => return,
-            HistoryLimit::Revisions(_) => COMPACTION_INTERVAL_MS,
+            HistoryLimit::Revisions(_) => rare::bound(
+                "the interval of compactions",
+                COMPACTION_INTERVAL_MS as usize,
+                20,
+            ) as u64,
             HistoryLimit::Duration { ms } => {
                 (ms / COMPACTION_STEPS).min(COMPACTION_INTERVAL_MS_MAX)
             }

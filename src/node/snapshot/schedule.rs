@@ -8,7 +8,10 @@
 use std::{collections::BTreeMap, mem, time::Duration};
 
 use crate::{
-    env::task::{Sender, channel},
+    env::{
+        rare,
+        task::{Sender, channel},
+    },
     node::snapshot::sender::OutgoingSnapshot,
     rpc::{SnapshotAck, SnapshotWord},
     types::{Index, LogPosition, NodeId, Term},
@@ -216,7 +219,15 @@ impl SnapshotSchedule {
         self.peers.retain(|id, peer| {
             peer.needs = peer.needs.max(matched(*id));
             let is_idle = matches!(peer.phase, Phase::Idle);
-            !is_idle || now_us <= peer.seen_us + REMEMBERED_FOR.as_micros() as u64
+            !is_idle
+                || now_us
+                    <= peer.seen_us
+                        + rare::interval(
+                            "the memory of a transfer",
+                            REMEMBERED_FOR,
+                            Duration::from_millis(100),
+                        )
+                        .as_micros() as u64
         });
         let needs = self.peers.values().map(|peer| peer.needs);
         needs.filter(|needs| *needs < kept).min()

@@ -244,7 +244,7 @@ impl ActiveTransfer {
             () = clock.sleep(self.patience) => {
                 self.patience = (self.patience * 2).min(PATIENCE_MAX);
                 let silent_us = self.resources.clock.now_us() - self.progress_us;
-                match silent_us > GIVE_UP.as_micros() as u64 {
+                match silent_us > rare::interval("the silence of a transfer", GIVE_UP, Duration::from_millis(300)).as_micros() as u64 {
                     true => Err(Ended(false)),
                     false => Ok(None),
                 }
@@ -294,7 +294,9 @@ impl ActiveTransfer {
 
     fn has_room(&self) -> bool {
         let (chunks, bytes) = (self.window.len(), self.resources.chunk_bytes);
-        chunks == 0 || (chunks < WINDOW_CHUNKS && (chunks + 1) * bytes <= WINDOW_BYTES)
+        chunks == 0
+            || (chunks < rare::bound("chunks in flight", WINDOW_CHUNKS, 2)
+                && (chunks + 1) * bytes <= WINDOW_BYTES)
     }
 
     /// Sends the next chunk as soon as the load and the rate limit allow it.

@@ -1,8 +1,10 @@
 //! etcd's Lock and Election services.
 
 use bytes::Bytes;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, metadata::MetadataMap};
+use tonic::{
+    Request, Response, Status, codegen::tokio_stream::wrappers::ReceiverStream,
+    metadata::MetadataMap,
+};
 
 use super::{Frontend, errors, frontend::client_timeout};
 use crate::{

@@ -12,6 +12,7 @@ use tonic::{
 use super::errors;
 use crate::{
     config::Limits,
+    env::rare,
     gateway::{Gateway, RequestContext},
     machine::{AuthError, Caller},
     node::Behind,
@@ -68,7 +69,11 @@ impl Frontend {
         Frontend {
             gateway,
             auth,
-            progress_interval: PROGRESS_INTERVAL,
+            progress_interval: rare::interval(
+                "progress",
+                PROGRESS_INTERVAL,
+                Duration::from_millis(20),
+            ),
             cluster,
             node,
             timeout,
@@ -79,7 +84,7 @@ impl Frontend {
     #[doc(hidden)]
     pub fn with_progress_interval(self, interval: Option<Duration>) -> Self {
         Frontend {
-            progress_interval: interval.unwrap_or(PROGRESS_INTERVAL),
+            progress_interval: interval.unwrap_or(self.progress_interval),
             ..self
         }
     }

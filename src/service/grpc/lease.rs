@@ -1,11 +1,15 @@
 //! etcd's Lease service.
 
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{
+    Request, Response, Status, Streaming, codegen::tokio_stream::wrappers::ReceiverStream,
+};
 
 use super::{Frontend, errors, frontend::credentials};
 use crate::{
-    env::task::{channel, oneshot, select, spawn, watch},
+    env::{
+        rare,
+        task::{channel, oneshot, select, spawn, watch},
+    },
     gateway::LEASE_TTL_MAX,
     machine::Access,
     rpc::{
@@ -109,7 +113,11 @@ impl Lease for LeaseService {
         let mut requests = request.into_inner();
         let (responses, stream) = channel(1);
         // Renewals run side by side. Their responses keep the order of the requests.
-        let (renewals, mut renewed) = channel::<oneshot::Receiver<Renewal>>(RENEWALS_MAX);
+        let (renewals, mut renewed) = channel::<oneshot::Receiver<Renewal>>(rare::bound(
+            "renewals of a stream",
+            RENEWALS_MAX,
+            1,
+        ));
         let service = self.clone();
         spawn(async move {
             while let Some(request) = requests.message().await.transpose() {

@@ -19,17 +19,13 @@ mod backup;
 #[path = "backup_simulated.rs"]
 mod backup;
 mod cluster;
-#[cfg(not(feature = "simulated"))]
 mod concurrency;
 pub(super) mod errors;
 mod frontend;
-#[cfg(not(feature = "simulated"))]
 mod interruption;
 mod kv;
-#[cfg(not(feature = "simulated"))]
 mod lease;
 mod maintenance;
-#[cfg(not(feature = "simulated"))]
 mod watch;
 mod watch_events;
 mod watch_pace;
@@ -37,16 +33,13 @@ mod watch_session;
 
 pub use auth::AuthService;
 pub use cluster::ClusterService;
-#[cfg(not(feature = "simulated"))]
 pub use concurrency::ConcurrencyService;
 pub use frontend::Frontend;
 #[cfg(not(feature = "simulated"))]
 pub(crate) use frontend::{requires_leader_in, timeout_in};
 pub use kv::KvService;
-#[cfg(not(feature = "simulated"))]
 pub use lease::LeaseService;
 pub use maintenance::MaintenanceService;
-#[cfg(not(feature = "simulated"))]
 pub use watch::WatchService;
 pub use watch_pace::WatchStreams;
 pub use watch_session::WatchSession;

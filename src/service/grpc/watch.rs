@@ -1,14 +1,18 @@
 //! etcd's Watch service.
 
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{
+    Request, Response, Status, Streaming, codegen::tokio_stream::wrappers::ReceiverStream,
+};
 
 use super::{
     Frontend, WatchSession, WatchStreams, errors,
     frontend::{credentials, requires_leader},
 };
 use crate::{
-    env::task::{channel, spawn, watch},
+    env::{
+        rare,
+        task::{channel, spawn, watch},
+    },
     rpc::proto::etcdserverpb::{WatchRequest, WatchResponse, watch_server::Watch},
 };
 
@@ -48,7 +52,7 @@ impl Watch for WatchService {
         let context = self.frontend.admit("Watch/Watch", &request).await?;
         let ready = self.frontend.gateway.await_local_state(&context).await;
         ready.map_err(errors::of_request)?;
-        let (responses, stream) = channel(RESPONSES_AHEAD);
+        let (responses, stream) = channel(rare::bound("responses of a stream", RESPONSES_AHEAD, 1));
         let session = WatchSession::new(
             self.frontend.clone(),
             context.caller,
@@ -59,7 +63,7 @@ impl Watch for WatchService {
         )?
         .with_credentials(credentials(&request));
         let mut requests = request.into_inner();
-        let (sender, received) = channel(REQUESTS_AHEAD);
+        let (sender, received) = channel(rare::bound("requests of a stream", REQUESTS_AHEAD, 1));
         spawn(session.run(received));
         // The stream of responses ends with the session.
         let responses = responses.downgrade();

@@ -3,6 +3,7 @@
 use prost::Message;
 
 use crate::{
+    env::rare,
     machine::{ChangeEvent, MachineError, Reader},
     rpc::{
         etcd::{self, WatchRange},
@@ -12,7 +13,12 @@ use crate::{
 
 /// The size of the events in one response, in bytes. All events of a revision are sent together, if need be in
 /// fragments of about this size.
-pub(super) const PAGE_BYTES: usize = 1 << 20;
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Returns [`PAGE_BYTES`], or the size of a simulation.
+pub(super) fn page_bytes() -> usize {
+    rare::bound("a page of events", PAGE_BYTES, 32)
+}
 
 /// Encodes the events that a watch asks for, each with the previous version of its key if `has_previous`.
 pub(super) async fn encode(
@@ -44,7 +50,7 @@ pub(super) fn fragment_len(events: &[Event]) -> usize {
     let mut bytes = 0;
     let fits = |event: &&Event| {
         bytes += event.encoded_len();
-        bytes <= PAGE_BYTES
+        bytes <= page_bytes()
     };
     events.iter().take_while(fits).count().max(1)
 }

@@ -18,11 +18,14 @@ use tonic::Status;
 
 use super::{
     Frontend, errors,
-    watch_events::{PAGE_BYTES, encode, fragment_len},
+    watch_events::{encode, fragment_len, page_bytes},
     watch_pace::{WatchPace, WatchStreams},
 };
 use crate::{
-    env::task::{Receiver, Sender, now, select, sleep, watch},
+    env::{
+        rare,
+        task::{Receiver, Sender, now, select, sleep, watch},
+    },
     machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal},
     rpc::{
         etcd::{self, WatchRange},
@@ -265,7 +268,7 @@ impl WatchSession {
     async fn deliver_to(&mut self, id: i64, through: Revision) -> Step {
         while let Some(watch) = self.watches.get(&id).filter(|watch| watch.next <= through) {
             let keys = &watch.range.keys;
-            let page = match self.reader.events(keys, watch.next, PAGE_BYTES).await {
+            let page = match self.reader.events(keys, watch.next, page_bytes()).await {
                 Ok(page) => page,
                 Err(QueryError::Refused(Refusal::BadRevision { compacted, .. })) => {
                     self.watches.remove(&id);
@@ -308,7 +311,9 @@ impl WatchSession {
             };
             self.sent += 1;
             let rest = events.split_off(count);
-            if events.iter().map(Message::encoded_len).sum::<usize>() > SMALL_BYTES {
+            if events.iter().map(Message::encoded_len).sum::<usize>()
+                > rare::bound("a small response", SMALL_BYTES, 64)
+            {
                 let sent = self.responses.reserve_many(self.responses.max_capacity());
                 sent.await.map_err(|_| StreamEnded)?;
             }
