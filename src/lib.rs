@@ -117,12 +117,10 @@
 //! * *Oracle*: the check of one property during or after a simulated run.
 //! * *Planted bug*: a deliberate error, by which the simulator itself is tested.
 
-#[cfg(not(feature = "simulated"))]
 pub mod backup;
 #[cfg(not(feature = "simulated"))]
 pub mod cli;
 mod facade;
-#[cfg(not(feature = "simulated"))]
 pub mod migration;
 pub mod rpc;
 pub mod service;

@@ -16,7 +16,7 @@ const REREAD: usize = 2;
 
 /// A backup with a valid manifest.
 #[derive(Debug)]
-pub(crate) struct CompleteBackup {
+pub struct CompleteBackup {
     /// The name of its folder.
     pub name: String,
     /// Its manifest.
@@ -31,14 +31,14 @@ pub(crate) type Series = Vec<Arc<CompleteBackup>>;
 pub(crate) struct ManifestCache(Arc<Mutex<Series>>);
 
 /// All backups at a place.
-pub(crate) struct BackupCatalog {
+pub struct BackupCatalog {
     complete: Series,
     /// The other folders with the name of a backup, the oldest first, and the reasons why they cannot be used.
     pub(super) unusable: Vec<(String, BackupError)>,
 }
 
 /// The backup that is meant if none is named.
-pub(crate) enum DefaultBackup {
+pub enum DefaultBackup {
     /// There is no doubt.
     One(Arc<CompleteBackup>),
     /// The place has several clusters: the number of backups of each, and the one that would be meant.
@@ -68,7 +68,7 @@ impl BackupCatalog {
     }
 
     /// Does the same for those that are not in the cache.
-    pub async fn read_cached(
+    pub(crate) async fn read_cached(
         store: &BackupStore,
         cache: &ManifestCache,
     ) -> Result<BackupCatalog, BackupError> {

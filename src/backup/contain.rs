@@ -19,7 +19,7 @@ thread_local! {
 }
 
 /// Returns true if a panic of this thread would become the error of a backup.
-pub(crate) fn is_panic_contained() -> bool {
+pub fn is_panic_contained() -> bool {
     IS_CONTAINED.get()
 }
 

@@ -5,7 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::rng::Rng;
+use crate::{env::rare, rng::Rng};
 
 /// The sizes of parts in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +23,17 @@ impl PartSizes {
         max: 16 << 20,
         bits: 22,
     };
+
+    /// Returns the sizes for new backups.
+    pub fn current() -> PartSizes {
+        let usual = PartSizes::USUAL;
+        let halvings = (usual.min / rare::bound("backup part", usual.min, 256)).ilog2();
+        PartSizes {
+            min: usual.min >> halvings,
+            max: usual.max >> halvings,
+            bits: usual.bits - halvings,
+        }
+    }
 }
 
 /// Cuts a stream.

@@ -16,13 +16,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::names::STAGED;
 use crate::env::machine_rng;
 
 const FOLDER_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
-
-/// Separates the name of a file from a random number, until the file is complete.
-pub(super) const STAGED: char = '#';
 
 /// Returns the names of the folders, or of the files, in a folder that may not exist.
 pub(super) fn names(folder: &Path, of_folders: bool) -> io::Result<Vec<String>> {

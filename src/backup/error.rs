@@ -1,13 +1,10 @@
 //! Errors of backups.
 
-use super::explain::explain;
+use super::{StoreError, explain};
 use crate::{env::DiskError, machine::MachineError, node::StartError, types::Revision};
 
 /// The name of the store in errors whose text needs no explanation.
 pub(super) const PLAIN: &str = "backup";
-
-/// The name of the store in errors about a variable of the environment.
-pub(super) const SETTING: &str = "environment";
 
 /// The reason why a backup cannot be saved, read or restored.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +23,7 @@ pub enum BackupError {
         /// The file or folder.
         file: String,
         /// The error.
-        error: object_store::Error,
+        error: StoreError,
     },
     /// A file is damaged.
     #[error("{file} is damaged: {what}; use another backup")]
@@ -114,32 +111,13 @@ impl BackupError {
     /// Creates the error about something that has failed.
     pub(super) fn plain(file: String, what: String) -> BackupError {
         let (store, source) = (PLAIN, what.into());
-        let error = object_store::Error::Generic { store, source };
+        let error = StoreError::Generic { store, source };
         BackupError::Store { file, error }
-    }
-
-    /// Creates the error about a variable of the environment.
-    pub(super) fn setting(place: &str, what: String) -> BackupError {
-        let (file, store, source) = (place.to_owned(), SETTING, what.into());
-        let error = object_store::Error::Generic { store, source };
-        BackupError::Store { file, error }
-    }
-
-    /// Returns true if a variable of the environment must be corrected.
-    pub(crate) fn is_setting(&self) -> bool {
-        use object_store::Error::Generic;
-        matches!(
-            self,
-            BackupError::Store {
-                error: Generic { store: SETTING, .. },
-                ..
-            }
-        )
     }
 
     /// Returns true if a file does not exist.
     pub(super) fn is_absent(&self) -> bool {
-        use object_store::Error::NotFound;
+        use StoreError::NotFound;
         matches!(
             self,
             BackupError::Store {

@@ -2,7 +2,7 @@
 
 use object_store::Error;
 
-use super::error::{PLAIN, SETTING};
+use super::{error::PLAIN, place::SETTING};
 
 /// The addresses at which machines of a cloud ask for the credentials of their role.
 const ROLE_SERVICE: &str = "//169.254.";

@@ -54,6 +54,11 @@
 //! A restore up to a time needs a proof that no write before it is missing ([`log_reader`]). The archiver provides it by a
 //! [mark](log_mark), which it rewrites also without writes.
 //!
+//! # Media
+//!
+//! Everything above uses a place through the few requests of a [`medium`]: a directory, a bucket, or the failing object store
+//! of the simulation.
+//!
 //! # Faults
 //!
 //! No fault of a backup stops a server. Settings are checked at their first use ([`bucket`]), an overloaded store is waited for
@@ -74,47 +79,80 @@
 //! * Panics in the tasks that the HTTP client starts for its connections. They see no settings, and abort as any other.
 //! * Encryption: object stores encrypt, and so do file systems.
 
+#[cfg(not(feature = "simulated"))]
 mod bucket;
 mod catalog;
 mod contain;
 mod cut;
+#[cfg(not(feature = "simulated"))]
 mod directory;
 mod error;
+#[cfg(not(feature = "simulated"))]
 mod explain;
+#[cfg(not(feature = "simulated"))]
 mod https;
 mod log_archive;
 mod log_mark;
 mod log_reader;
 mod log_segment;
 mod manifest;
+mod medium;
 mod names;
+#[cfg(not(feature = "simulated"))]
+mod place;
 mod prune;
 mod reader;
 mod restore;
 mod sent_snapshot;
 mod store;
+#[cfg(feature = "simulated")]
+mod store_error;
 mod survivor;
-#[cfg(test)]
+#[cfg(all(test, not(feature = "simulated")))]
 mod tests;
-#[cfg(test)]
+#[cfg(all(test, not(feature = "simulated")))]
 mod tests_of_log;
-#[cfg(test)]
+#[cfg(all(test, not(feature = "simulated")))]
 mod tests_of_places;
 mod writer;
 
-pub(crate) use catalog::{BackupCatalog, CompleteBackup, DefaultBackup, ManifestCache};
-pub(crate) use contain::{contained, is_panic_contained};
+pub(crate) use catalog::ManifestCache;
+pub(crate) use contain::contained;
 pub use error::BackupError;
 pub(crate) use log_mark::{LeaderClocks, LogMark};
 pub use log_reader::{ArchivedLog, RestorePoint};
 pub use log_segment::LogSegment;
 pub use manifest::BackupManifest;
-pub(crate) use names::time_text;
 pub use reader::BackupReader;
+pub(crate) use reader::piece_bytes;
 pub use restore::{RestoreOptions, RestoreResult, restore};
-pub(crate) use restore::{accept, restore_with};
-pub(crate) use sent_snapshot::OWN_FORMAT;
 pub use sent_snapshot::SentSnapshot;
 pub use store::{BackupStore, StoredBackup};
-pub(crate) use survivor::save_survivor;
 pub use writer::{BackupWriter, UnconfirmedBackup};
+
+#[cfg(not(feature = "simulated"))]
+use self::explain::explain;
+#[cfg(feature = "simulated")]
+use self::store_error::explain;
+#[cfg(feature = "simulated")]
+pub use self::{
+    catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
+    contain::is_panic_contained,
+    medium::{BackupFile, BackupMedium, MediumError},
+    restore::{accept, restore_with},
+    sent_snapshot::OWN_FORMAT,
+    store::store_on,
+    store_error::StoreError,
+    survivor::save_survivor,
+};
+#[cfg(not(feature = "simulated"))]
+pub(crate) use self::{
+    catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
+    contain::is_panic_contained,
+    names::time_text,
+    restore::{accept, restore_with},
+    sent_snapshot::OWN_FORMAT,
+    survivor::save_survivor,
+};
+#[cfg(not(feature = "simulated"))]
+use object_store::Error as StoreError;

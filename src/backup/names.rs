@@ -2,7 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::{directory::STAGED, log_segment::SegmentName};
+use super::log_segment::SegmentName;
+
+/// Separates the name of a file from a random number, until the file is complete.
+pub(super) const STAGED: char = '#';
 
 /// The description of a backup, which is written last.
 pub(super) const MANIFEST: &str = "manifest.json";

@@ -22,7 +22,8 @@ struct BackupOwner {
 impl BackupStore {
     /// Reads a backup that was just saved, and deletes it if that fails. Otherwise it would pass for the latest one, and
     /// displace a good one. `progress` is told the bytes read so far.
-    pub(crate) async fn verify_or_remove(
+    #[doc(hidden)]
+    pub async fn verify_or_remove(
         &self,
         name: &str,
         manifest: &BackupManifest,

@@ -13,12 +13,14 @@ use super::{
     names::{MANIFEST, part_name},
 };
 use crate::{
-    env::{File, task::yield_now},
+    env::{File, rare, task::yield_now},
     machine::{MachineError, SnapshotAudit, SnapshotSummary},
 };
 
-/// The number of bytes of a file that are read at a time, and of a part that are checked at a time.
-const PIECE_BYTES: usize = 256 << 10;
+/// Returns the number of bytes of a snapshot that are read or checked at a time.
+pub(crate) fn piece_bytes() -> usize {
+    rare::bound("backup piece", 256 << 10, 512)
+}
 
 /// A backup that is being read: a complete one in a store, or a file of `etcdctl snapshot save`.
 pub struct BackupReader<'a> {
@@ -142,7 +144,7 @@ impl<'a> BackupReader<'a> {
                 if let Some(piece) = piece.map_err(|error| damaged(error.to_string()))? {
                     return Ok(Some(piece));
                 }
-                let bytes = file.read_at(self.read_bytes, PIECE_BYTES).await?;
+                let bytes = file.read_at(self.read_bytes, piece_bytes()).await?;
                 if bytes.is_empty() {
                     let wrong = || damaged("its checksum does not fit".to_owned());
                     return snapshot.is_intact().then_some(None).ok_or_else(wrong);
@@ -190,6 +192,6 @@ impl<'a> BackupReader<'a> {
     }
 
     fn split(&mut self) -> Bytes {
-        self.rest.split_to(self.rest.len().min(PIECE_BYTES))
+        self.rest.split_to(self.rest.len().min(piece_bytes()))
     }
 }

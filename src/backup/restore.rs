@@ -59,7 +59,7 @@ pub async fn restore(
 
 /// Does the same with this number of revisions instead of that in the options. With `None` the first leader chooses a
 /// revision above those of all earlier restores; the result then has only a lower bound.
-pub(crate) async fn restore_with(
+pub async fn restore_with(
     mut backup: BackupReader<'_>,
     config: NodeConfig,
     disk: Arc<dyn Disk>,
@@ -89,7 +89,7 @@ pub(crate) async fn restore_with(
 }
 
 /// Lets the node start on a restored state. `revisions_ahead` is as for [`restore_with`].
-pub(crate) async fn accept(
+pub async fn accept(
     restored: RestoredDataDir,
     revisions_ahead: Option<u64>,
     last_write_ms: Option<u64>,

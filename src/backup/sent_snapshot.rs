@@ -7,7 +7,7 @@ use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use crate::machine::{ChunkReader, MachineError};
 
 /// The metadata by which a request asks for this format, whatever a node sends otherwise.
-pub(crate) const OWN_FORMAT: (&str, &str) = ("sisyphus-snapshot-format", "sisyphus");
+pub const OWN_FORMAT: (&str, &str) = ("sisyphus-snapshot-format", "sisyphus");
 
 /// Reads a snapshot that arrives in any portions.
 pub struct SentSnapshot {

@@ -5,19 +5,16 @@
 
 use std::sync::Arc;
 
-use super::{BackupError, BackupManifest, BackupStore, BackupWriter};
+use super::{BackupError, BackupManifest, BackupStore, BackupWriter, piece_bytes};
 use crate::{
     config::Limits,
     env::{Clock, Disk},
     node::read_survivor,
 };
 
-/// The number of bytes that are read from the state at a time.
-const PIECE_BYTES: usize = 256 << 10;
-
 /// Saves the state in a data directory with its whole log, and writes nothing there. Returns the name and the manifest.
 /// `on_progress` receives the size of each piece in bytes.
-pub(crate) async fn save_survivor(
+pub async fn save_survivor(
     store: &BackupStore,
     disk: Arc<dyn Disk>,
     clock: &Clock,
@@ -28,7 +25,7 @@ pub(crate) async fn save_survivor(
     let writer = BackupWriter::begin(store, clock, true).await?;
     let mut writer = writer.of_survivor(owner.node);
     let mut snapshot = machine.snapshot();
-    while let Some(piece) = snapshot.next_piece(PIECE_BYTES).await? {
+    while let Some(piece) = snapshot.next_piece(piece_bytes()).await? {
         on_progress(piece.len() as u64);
         writer.add_piece(piece).await?;
     }

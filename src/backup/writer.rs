@@ -55,7 +55,7 @@ impl<'a> BackupWriter<'a> {
         clock: &Clock,
         full: bool,
     ) -> Result<BackupWriter<'a>, BackupError> {
-        BackupWriter::begin_sized(store, clock, full, PartSizes::USUAL).await
+        BackupWriter::begin_sized(store, clock, full, PartSizes::current()).await
     }
 
     pub(super) async fn begin_sized(
@@ -96,7 +96,8 @@ impl<'a> BackupWriter<'a> {
     }
 
     /// Deletes what was written.
-    pub(crate) async fn abandon(self) -> Result<(), BackupError> {
+    #[doc(hidden)]
+    pub async fn abandon(self) -> Result<(), BackupError> {
         self.store.remove(&self.name).await
     }
 

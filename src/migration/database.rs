@@ -31,7 +31,7 @@ pub(super) struct EtcdDatabase {
 }
 
 /// The contents of a database whose records are valid.
-pub(crate) struct DatabaseSurvey {
+pub struct DatabaseSurvey {
     /// The last revision.
     pub revision: Revision,
     /// The oldest revision that can be read.

@@ -53,7 +53,7 @@ pub async fn import(
 }
 
 /// Does the same with the backup of a lost cluster, whose clients may have seen later revisions.
-pub(crate) async fn import_backup(
+pub async fn import_backup(
     file: Arc<dyn File>,
     config: NodeConfig,
     disk: Arc<dyn Disk>,
@@ -67,7 +67,7 @@ pub(crate) async fn import_backup(
 }
 
 /// Verifies the checksum and all records of a snapshot file.
-pub(crate) async fn verify(file: Arc<dyn File>) -> Result<DatabaseSurvey, ImportError> {
+pub async fn verify(file: Arc<dyn File>) -> Result<DatabaseSurvey, ImportError> {
     let snapshot = SnapshotFile::verify(file, false, &|_| ()).await?;
     let database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
     database.survey(None).await

@@ -41,6 +41,7 @@ mod bbolt;
 mod database;
 mod error;
 mod export;
+#[cfg(not(feature = "simulated"))]
 mod format1;
 mod import;
 mod records;
@@ -51,11 +52,25 @@ mod tests;
 mod users;
 
 pub use bbolt::BboltError;
-pub(crate) use bbolt::has_magic as is_etcd_database;
 pub use error::ImportError;
-pub(crate) use export::{ExportError, ScratchSpace, SortingExport};
+pub(crate) use export::{ExportError, SortingExport};
+#[cfg(not(feature = "simulated"))]
 pub(crate) use format1::migrate_with_progress;
+#[cfg(not(feature = "simulated"))]
 pub use format1::{MigrateError, Migrated, migrate};
 pub use import::{ImportSource, ImportSummary, import};
-pub(crate) use import::{import_backup, verify};
-pub(crate) use restored::{RestoredDirectory, RestoredError};
+
+#[cfg(not(feature = "simulated"))]
+pub(crate) use self::{
+    bbolt::has_magic as is_etcd_database,
+    export::ScratchSpace,
+    import::{import_backup, verify},
+    restored::{RestoredDirectory, RestoredError},
+};
+#[cfg(feature = "simulated")]
+pub use self::{
+    bbolt::has_magic as is_etcd_database,
+    export::ScratchSpace,
+    import::{import_backup, verify},
+    restored::{RestoredDirectory, RestoredError},
+};

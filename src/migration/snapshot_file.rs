@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
 use super::ImportError;
-use crate::env::File;
+use crate::env::{File, rare};
 
 /// The number of bytes that are read at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -43,7 +43,8 @@ impl SnapshotFile {
         let mut context = Context::new(&SHA256);
         let mut offset = 0;
         while offset < database_bytes {
-            let wanted = (database_bytes - offset).min(READ_BYTES as u64) as usize;
+            let most = rare::bound("snapshot file read", READ_BYTES, 4 << 10);
+            let wanted = (database_bytes - offset).min(most as u64) as usize;
             let bytes = file.read_at(offset, wanted).await?;
             if bytes.is_empty() {
                 return Err(ImportError::WrongChecksum);

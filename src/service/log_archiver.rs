@@ -18,13 +18,13 @@ use std::{
     time::Duration,
 };
 
-use super::metrics::BackupMetrics;
+use super::backup_observer::BackupObserver;
 use crate::{
     backup::{
         BackupCatalog, BackupError, BackupStore, CompleteBackup, LeaderClocks, LogMark,
         ManifestCache, contained,
     },
-    env::{Clock, task::timeout},
+    env::{Clock, rare, task::timeout},
     gateway::Gateway,
     node::RaftStatus,
     types::Index,
@@ -37,7 +37,7 @@ const SEGMENT_BYTES: usize = 4 << 20;
 const SEGMENT_MS_MAX: u64 = 10_000;
 
 /// The number of segments between two backups, if those are frequent.
-const SEGMENTS_PER_BACKUP_MIN: u64 = 20;
+const SEGMENTS_PER_BACKUP_MIN: usize = 20;
 
 /// The number of earlier backups whose logs are completed up to the backup after them.
 const EARLIER_MAX: usize = 3;
@@ -56,7 +56,7 @@ pub(super) struct LogArchiver {
     /// The time between two backups.
     pub every_ms: u64,
     pub clock: Clock,
-    pub metrics: BackupMetrics,
+    pub observer: Arc<dyn BackupObserver>,
     /// Set while the log does not reach back to the end of the archive.
     pub is_cut: Arc<AtomicBool>,
 }
@@ -81,7 +81,8 @@ struct StepEnd {
 impl LogArchiver {
     /// Archives the log as long as the node runs.
     pub async fn run(self) {
-        let pause_ms = (self.every_ms / SEGMENTS_PER_BACKUP_MIN).clamp(50, SEGMENT_MS_MAX);
+        let segments = rare::bound("segments per backup", SEGMENTS_PER_BACKUP_MIN, 1) as u64;
+        let pause_ms = (self.every_ms / segments).clamp(50, SEGMENT_MS_MAX);
         let mut open = None;
         loop {
             self.clock.sleep(Duration::from_millis(pause_ms)).await;
@@ -121,7 +122,7 @@ impl LogArchiver {
         let is_new = !log.is_marked;
         let is_whole = self.archive(&mut log, end).await?;
         if let Some(time_ms) = end.time_ms.filter(|_| is_whole && self.leads()) {
-            self.metrics.log.set((time_ms / 1_000).cast_signed());
+            self.observer.archived_until(time_ms);
         }
         let is_cut = !is_whole && self.leads();
         let was_cut = self.is_cut.swap(is_cut, Ordering::Relaxed);
@@ -171,7 +172,9 @@ impl LogArchiver {
 
     async fn step_end(&self) -> StepEnd {
         let time_ms = self.clock.wall_ms();
-        let context = self.gateway.context(CONFIRM_TIMEOUT);
+        let least = Duration::from_millis(100);
+        let within = rare::interval("confirmation of an archive", CONFIRM_TIMEOUT, least);
+        let context = self.gateway.context(within);
         let is_current = self.gateway.latest_settings(&context).await.is_ok();
         StepEnd {
             index: self.raft().map_or(0, |raft| raft.applied),
@@ -186,7 +189,8 @@ impl LogArchiver {
             return Ok(true);
         }
         let clocks = loop {
-            let applied = self.gateway.applied_after(log.mark.at, SEGMENT_BYTES).await;
+            let bytes = rare::bound("archived segment", SEGMENT_BYTES, 1 << 10);
+            let applied = self.gateway.applied_after(log.mark.at, bytes).await;
             let applied = applied.map_err(|error| BackupError::Unavailable(error.to_string()))?;
             let Some(applied) = applied else {
                 return Ok(false);
@@ -221,7 +225,7 @@ impl LogArchiver {
     }
 
     fn report(&self, error: &BackupError) {
-        self.metrics.failures.inc();
+        self.observer.failed(error);
         tracing::warn!("the log is not archived: {error}");
     }
 

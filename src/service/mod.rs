@@ -13,11 +13,12 @@
 //! | `metrics` | Prometheus metrics | no |
 //! | `console` | a page for operators | no |
 //! | `dispatch`, `unary`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
-//! | `server`, `listen` | start and stop of a node with its peers and front ends; its sockets | no |
+//! | `assembly` | the order in which the parts of a node start and stop | yes |
+//! | `server`, `listen` | a node with its peers and front ends; its sockets | no |
 //! | `options` | settings that `Config` cannot take | no |
 //! | `etcd_directory` | the start from a directory that etcd's restore has written | no |
 //! | `stateful_set` | scaling and rollouts in Kubernetes | no |
-//! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | no |
+//! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | yes |
 //! | `auth` | identification of callers by tokens, passwords and certificates | yes |
 //! | `access` | the permission that each method and route needs | yes |
 //! | `connections` | limits, timeouts and encryption of connections | no |
@@ -30,7 +31,9 @@
 //!   reported as a failure.
 
 mod access;
+mod assembly;
 pub mod auth;
+mod backup_observer;
 mod bootstrap;
 #[cfg(not(feature = "simulated"))]
 mod certificates;
@@ -56,7 +59,6 @@ mod join;
 mod json;
 #[cfg(not(feature = "simulated"))]
 mod listen;
-#[cfg(not(feature = "simulated"))]
 mod log_archiver;
 mod membership_sync;
 #[cfg(not(feature = "simulated"))]
@@ -66,7 +68,6 @@ pub(crate) mod options;
 #[cfg(not(feature = "simulated"))]
 mod ports;
 mod request;
-#[cfg(not(feature = "simulated"))]
 mod scheduled_backups;
 #[cfg(not(feature = "simulated"))]
 mod server;
@@ -76,6 +77,10 @@ pub(crate) mod stateful_set;
 #[cfg(not(feature = "simulated"))]
 mod unary;
 
+#[cfg(feature = "simulated")]
+pub use assembly::{AssembledNode, BackupTarget, NodeAssembly, Orchestrator, remove_other_members};
+#[cfg(feature = "simulated")]
+pub use backup_observer::BackupObserver;
 pub use bootstrap::{Dialer, LocalMember, bootstrap, founding_member};
 #[cfg(not(feature = "simulated"))]
 pub use connections::RESERVED_FILES;

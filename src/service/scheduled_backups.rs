@@ -14,24 +14,21 @@ use std::{
     time::Duration,
 };
 
-use super::{log_archiver::LogArchiver, metrics::BackupMetrics};
+use super::{backup_observer::BackupObserver, log_archiver::LogArchiver};
 use crate::{
     backup::{
         BackupCatalog, BackupError, BackupManifest, BackupStore, BackupWriter, ManifestCache,
-        contained,
+        contained, piece_bytes,
     },
     config::BackupSchedule,
-    env::Clock,
+    env::{Clock, rare},
     gateway::Gateway,
     raft::Membership,
     types::NodeId,
 };
 
-/// The number of bytes that are read from the store at a time.
-const PIECE_BYTES: usize = 256 << 10;
-
 /// The place of the backups is looked at this many times between two of them, at least every five minutes.
-const CHECKS_PER_BACKUP: u64 = 20;
+const CHECKS_PER_BACKUP: usize = 20;
 
 /// The highest number of backups in an interval, if the log cannot be archived between them.
 const BACKUPS_PER_INTERVAL_MAX: u64 = 10;
@@ -40,7 +37,7 @@ const BACKUPS_PER_INTERVAL_MAX: u64 = 10;
 const CHECK_MS_MAX: u64 = 300_000;
 
 /// The time until the next attempt after a first failure, in milliseconds. It doubles with each further one.
-const RETRY_MS_MIN: u64 = 5_000;
+const RETRY_MS_MIN: usize = 5_000;
 
 /// The interval at which a node without a leader looks whether it has one, in milliseconds.
 const POLL_MS: u64 = 100;
@@ -52,7 +49,7 @@ pub(super) struct ScheduledBackups {
     pub manifests: ManifestCache,
     pub schedule: BackupSchedule,
     pub clock: Clock,
-    pub metrics: BackupMetrics,
+    pub observer: Arc<dyn BackupObserver>,
     /// True while the log cannot be archived any more, because it does not reach back to the latest backup.
     pub is_log_cut: Arc<AtomicBool>,
 }
@@ -84,7 +81,7 @@ impl ScheduledBackups {
             manifests: self.manifests.clone(),
             every_ms: self.schedule.every_ms,
             clock: self.clock.clone(),
-            metrics: self.metrics.clone(),
+            observer: self.observer.clone(),
             is_cut: self.is_log_cut.clone(),
         }
     }
@@ -92,9 +89,11 @@ impl ScheduledBackups {
     /// Takes backups as long as the node runs.
     pub async fn run(self) {
         let every_ms = self.schedule.every_ms;
-        let pause_ms = (every_ms / CHECKS_PER_BACKUP).clamp(50, CHECK_MS_MAX);
+        let checks = rare::bound("checks per backup", CHECKS_PER_BACKUP, 1) as u64;
+        let first_retry_ms = rare::bound("backup retry", RETRY_MS_MIN, 10) as u64;
+        let pause_ms = (every_ms / checks).clamp(50, CHECK_MS_MAX);
         // After a failure, nothing is taken over from earlier backups, which may be the reason.
-        let (mut full, mut retry_ms) = (false, RETRY_MS_MIN);
+        let (mut full, mut retry_ms) = (false, first_retry_ms);
         loop {
             self.await_cluster(pause_ms).await;
             let checked = contained(self.check(full)).await;
@@ -104,9 +103,9 @@ impl ScheduledBackups {
             } else {
                 pause_ms
             };
-            retry_ms = if full { 2 * wait_ms } else { RETRY_MS_MIN };
+            retry_ms = if full { 2 * wait_ms } else { first_retry_ms };
             if let Err(error) = checked {
-                self.metrics.failures.inc();
+                self.observer.failed(&error);
                 tracing::warn!("no backup: {error}");
             }
             self.clock.sleep(Duration::from_millis(wait_ms)).await;
@@ -143,7 +142,7 @@ impl ScheduledBackups {
         let times = series.iter().map(|backup| backup.manifest.time_ms());
         let age_ms = match times.filter(|time_ms| *time_ms <= horizon_ms).max() {
             Some(taken_ms) => {
-                self.metrics.latest.set((taken_ms / 1_000).cast_signed());
+                self.observer.found_latest(taken_ms);
                 self.clock.wall_ms().saturating_sub(taken_ms)
             }
             // The first one is due at once.
@@ -158,13 +157,15 @@ impl ScheduledBackups {
             return Ok(());
         }
         let began_us = self.clock.now_us();
+        self.observer.began();
         let (name, manifest) = self.save(full).await?;
         self.store
             .verify_or_remove(&name, &manifest, |_| ())
             .await?;
+        self.observer.verified(&name, &manifest);
         let deleted = self.store.prune(&name, self.schedule.keep).await?;
-        let taken_s = manifest.time_ms() / 1_000;
-        self.metrics.latest.set(taken_s.cast_signed());
+        self.observer.pruned(&name);
+        self.observer.found_latest(manifest.time_ms());
         tracing::info!(
             revision = manifest.contents.revision,
             bytes = manifest.stored_bytes,
@@ -185,7 +186,7 @@ impl ScheduledBackups {
         loop {
             // Reading must not delay others.
             let turn = self.gateway.scan_turn().await;
-            let piece = snapshot.next_piece(PIECE_BYTES).await?;
+            let piece = snapshot.next_piece(piece_bytes()).await?;
             drop(turn);
             match piece {
                 Some(piece) => writer.add_piece(piece).await?,

@@ -8,37 +8,34 @@ use std::{
     time::Duration,
 };
 
+use async_trait::async_trait;
+
 use super::{
+    assembly::{AssembledNode, BackupTarget, NodeAssembly, Orchestrator},
     auth::Tokens,
     bootstrap::{DISCOVERY_TIMEOUT, Dialer, has_client_address, known_members, others},
     certificates::Certificates,
     etcd_directory,
     listen::{Addresses, FurtherListeners, Listeners},
-    log_archiver::LogArchiver,
-    membership_sync::{MembershipSync, cluster_view, load_members, node_config},
+    membership_sync::node_config,
     metrics::Metrics,
     options::{NodeOptions, SecurityOptions},
     ports::{Ports, ask_peer},
-    scheduled_backups::ScheduledBackups,
     start_error::StartError,
     stateful_set::StatefulSet,
 };
 use crate::{
-    backup::{BackupStore, ManifestCache},
-    cluster::Directory,
+    backup::BackupStore,
     config::{BackupSchedule, Config, ConfigError},
     env::{
         Clock, Disk, machine_rng,
-        task::{JoinHandle, Tasks, timeout, watch},
+        task::{JoinHandle, timeout, watch},
     },
     gateway::Gateway,
     node::{Environment, Failure, Node},
     rpc::peers::PeerTransport,
     types::NodeId,
 };
-
-/// Timeout of the leadership transfer at shutdown. Raft abandons a single attempt after an election timeout.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time that requests in progress have to complete at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -52,17 +49,11 @@ pub struct Server {
     addresses: Addresses,
     /// Further addresses that the node listens on.
     further_addresses: Vec<SocketAddr>,
-    gateway: Gateway,
-    host: Node,
+    running: AssembledNode,
     /// Listeners for clients.
     clients: ListenerGroup,
-    /// Listeners for peers. They stay open until the last client has its response, which may depend on
-    /// peers.
+    /// Listeners for peers.
     peers: ListenerGroup,
-    stateful_set: Option<StatefulSet>,
-    /// Archives the last writes at shutdown.
-    archiver: Option<LogArchiver>,
-    tasks: Tasks,
     disk: Weak<dyn Disk>,
 }
 
@@ -140,11 +131,8 @@ impl Server {
         };
         let (startup, peers) = (&options.startup, &certificates.peer);
         let local = entry::enter(&mut config, startup, &disk, &dialer, peers).await?;
-        let directory = Directory::new(cluster_view(&config, &local), clock.clone());
-        if startup.initial_cluster.is_some() {
-            // The configured URL is an initial one. The log, which is not open yet, has the present one.
-            directory.set_peer_url(None);
-        }
+        let initial = startup.initial_cluster.as_ref();
+        let directory = NodeAssembly::directory(&config, &local, initial.is_some(), &clock);
         let transport = PeerTransport::start(&directory, &clock, certificates.peer.clone());
         let traffic = transport.traffic();
         metrics.collect_peers(traffic.clone());
@@ -155,61 +143,31 @@ impl Server {
             rng: machine_rng(),
             observer: None,
         };
-        let host = Node::start(node_config(&config, &local), environment)
-            .await
-            .map_err(|error| {
-                let dir = config.data_dir.display().to_string();
-                StartError::Node { dir, error }
-            })?;
-        load_members(&host, &directory);
-        let mut gateway = Gateway::new(host.clone(), clock.clone(), config.limits.clone());
-        if let Some(most) = startup.max_txn_ops {
-            gateway = gateway.with_operations_max(most.get());
-        }
-        metrics.collect_state(gateway.clone(), config.cluster.clone());
-
-        let membership_sync = MembershipSync {
-            host: host.clone(),
-            gateway: gateway.clone(),
-            directory: directory.clone(),
+        let node = local.node;
+        let assembly = NodeAssembly {
+            node_config: node_config(&config, &local),
             config: config.clone(),
-            local: local.clone(),
+            local,
+            directory: directory.clone(),
+            environment,
             dialer,
-        };
-        let mut tasks = Tasks::default();
-        match &startup.initial_cluster {
-            Some(initial) => {
-                membership_sync.begin_with_listed_url(initial.client_url.clone(), &mut tasks)
-            }
-            None => membership_sync.begin(&mut tasks),
-        }
-        if let Some(stateful_set) = stateful_set.clone() {
-            tasks.spawn(stateful_set.maintain(host.clone(), gateway.clone()));
-        }
-        let mut archiver = None;
-        if let Some((store, schedule)) = backups {
-            let backups = ScheduledBackups {
-                gateway: gateway.clone(),
+            listed_url: initial.map(|initial| initial.client_url.clone()),
+            operations_max: startup.max_txn_ops,
+            backups: backups.map(|(store, schedule)| BackupTarget {
                 store,
-                manifests: ManifestCache::default(),
-                clock: clock.clone(),
-                metrics: metrics.measure_backups(&schedule),
-                is_log_cut: Arc::default(),
-                schedule,
-            };
-            if backups.schedule.archive_log {
-                tasks.spawn(backups.log_archiver().run());
-                archiver = Some(backups.log_archiver());
-            }
-            tasks.spawn(backups.run());
-        }
+                observer: Arc::new(metrics.measure_backups(&schedule)),
+            }),
+            orchestrator: stateful_set.map(|set| Arc::new(set) as Arc<dyn Orchestrator>),
+        };
+        let mut running = sisyphus_env::task::boxed(assembly.start()).await?;
+        metrics.collect_state(running.gateway.clone(), config.cluster.clone());
         let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
         let ports = Ports {
             config: &config,
             options: &options,
-            node: local.node,
-            host: &host,
-            gateway: &gateway,
+            node,
+            host: &running.host,
+            gateway: &running.gateway,
             directory,
             metrics,
             traffic,
@@ -217,19 +175,15 @@ impl Server {
             tokens,
             clock,
         };
-        let (clients, peers) = ports.serve(listeners, further, &mut tasks);
-        tracing::info!(node = local.node.0, cluster = config.cluster, %addresses, "serving");
+        let (clients, peers) = ports.serve(listeners, further, &mut running.tasks);
+        tracing::info!(node = node.0, cluster = config.cluster, %addresses, "serving");
         Ok(Server {
-            node: local.node,
+            node,
             addresses,
             further_addresses,
-            gateway,
-            host,
+            running,
             clients,
             peers,
-            stateful_set,
-            archiver,
-            tasks,
             disk: weak,
         })
     }
@@ -253,54 +207,22 @@ impl Server {
 
     /// The gateway, for direct access without a protocol.
     pub fn gateway(&self) -> &Gateway {
-        &self.gateway
+        &self.running.gateway
     }
 
     /// Reports whether the node has failed.
     pub fn failure(&self) -> Failure {
-        self.host.failure()
+        self.running.host.failure()
     }
 
     /// Stops gracefully within a bounded time: transfers leadership, rejects new requests, completes current
     /// ones, archives the last writes, leaves the cluster if it was scaled down, and releases the data directory.
     /// Acknowledged writes do not depend on this: they are on disk.
     pub async fn stop(self) {
-        let Server {
-            gateway,
-            host,
-            clients,
-            peers,
-            disk,
-            stateful_set,
-            archiver,
-            tasks,
-            ..
-        } = self;
-        if let Some(stateful_set) = &stateful_set {
-            stateful_set.await_turn(&host, &gateway).await;
-        }
-        let clock = Clock::system();
-        // Before the listeners close, so that requests in the meantime are forwarded to the new leader.
-        if timeout(TRANSFER_TIMEOUT, host.step_down()).await.is_err() {
-            tracing::warn!(
-                "leadership was not transferred within {TRANSFER_TIMEOUT:?}; stopping anyway"
-            );
-        }
-        clients.close(&clock).await;
-        if let Some(archiver) = archiver
-            && host.failure().reason().is_none()
-        {
-            archiver.finish().await;
-        }
-        if let Some(stateful_set) = stateful_set
-            && host.failure().reason().is_none()
-        {
-            stateful_set.leave(host.id(), &gateway).await;
-        }
-        peers.close(&clock).await;
-        host.stop();
-        drop((host, gateway, tasks));
-        if timeout(RELEASE_TIMEOUT, released(disk, &clock))
+        let (clients, peers) = (self.clients, self.peers);
+        let stopped = (self.running).stop(|clock| clients.close(clock), |clock| peers.close(clock));
+        sisyphus_env::task::boxed(stopped).await;
+        if timeout(RELEASE_TIMEOUT, released(self.disk, &Clock::system()))
             .await
             .is_err()
         {
@@ -309,10 +231,25 @@ impl Server {
     }
 }
 
+#[async_trait]
+impl Orchestrator for StatefulSet {
+    async fn maintain(&self, host: Node, gateway: Gateway) {
+        StatefulSet::maintain(self.clone(), host, gateway).await;
+    }
+
+    async fn await_turn(&self, host: &Node, gateway: &Gateway) {
+        StatefulSet::await_turn(self, host, gateway).await;
+    }
+
+    async fn leave(&self, node: NodeId, gateway: &Gateway) {
+        StatefulSet::leave(self, node, gateway).await;
+    }
+}
+
 impl ListenerGroup {
     /// Closes the listeners and waits for current requests, until [`DRAIN_TIMEOUT`] on a clock that was
     /// started at shutdown.
-    async fn close(self, clock: &Clock) {
+    async fn close(self, clock: Clock) {
         self.close.send_replace(true);
         for listener in self.serving {
             let left = DRAIN_TIMEOUT.saturating_sub(Duration::from_micros(clock.now_us()));

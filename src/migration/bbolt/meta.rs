@@ -65,7 +65,7 @@ impl BboltMeta {
 }
 
 /// Returns true if a file begins like a database, intact or not.
-pub(crate) async fn has_magic(file: &dyn File) -> DiskResult<bool> {
+pub async fn has_magic(file: &dyn File) -> DiskResult<bool> {
     let magic = MAGIC.to_le_bytes();
     Ok(file.read_at(HEAD_BYTES as u64, magic.len()).await? == magic[..])
 }

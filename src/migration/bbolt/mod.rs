@@ -29,7 +29,7 @@ mod writer;
 
 pub(super) use entries::BucketEntries;
 pub(super) use file::BboltFile;
-pub(crate) use meta::has_magic;
+pub use meta::has_magic;
 pub(super) use writer::{BboltShape, BboltWriter};
 
 use crate::env::DiskError;

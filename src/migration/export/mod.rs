@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub(crate) use self::scratch::ScratchSpace;
+pub use self::scratch::ScratchSpace;
 use self::sort::{MergedRecords, RecordSorter, SortedRuns};
 use super::{
     bbolt::{BboltShape, BboltWriter},
@@ -24,22 +24,27 @@ use super::{
     users,
 };
 use crate::{
-    env::{DiskError, DiskResult},
+    env::{DiskError, DiskResult, rare},
     machine::{ClusterSettings, GrantedLease, MachineError, Snapshot, StoredHistory},
     types::Revision,
 };
 
-/// The number of bytes that a step reads or writes.
-const STEP_BYTES: usize = 256 << 10;
-
-/// The sizes in the database.
-const SHAPE: BboltShape = BboltShape {
-    page_bytes: 4 << 10,
-    node_bytes: 16 << 10,
-};
-
 /// The buckets that etcd's restore expects, and that stay empty.
 const EMPTY_BUCKETS: [&str; 4] = ["alarm", "cluster", "members", "members_removed"];
+
+/// Returns the number of bytes that a step reads or writes.
+fn step_bytes() -> usize {
+    rare::bound("export step", 256 << 10, 512)
+}
+
+/// Returns the sizes in the database.
+fn shape() -> BboltShape {
+    let page_bytes = rare::bound("export page", 4 << 10, 1 << 10).next_power_of_two();
+    BboltShape {
+        page_bytes,
+        node_bytes: 4 * page_bytes,
+    }
+}
 
 /// The reason why an export has failed.
 #[derive(Debug, thiserror::Error)]
@@ -91,7 +96,7 @@ impl SortingExport {
 
     /// Reads a part of the state. Returns false if nothing was left.
     pub async fn step(&mut self) -> Result<bool, ExportError> {
-        let Some(items) = self.history.next_items(STEP_BYTES).await? else {
+        let Some(items) = self.history.next_items(step_bytes()).await? else {
             return Ok(false);
         };
         for (key, value) in items.into_iter().map(records::encode_item) {
@@ -124,7 +129,7 @@ impl SortingExport {
 impl SortedExport {
     /// Begins a layout. All layouts are the same.
     pub async fn pages(&self) -> DiskResult<ExportedPages> {
-        let mut writer = BboltWriter::new(SHAPE);
+        let mut writer = BboltWriter::new(shape());
         EMPTY_BUCKETS
             .into_iter()
             .for_each(|name| writer.end_bucket(name));
@@ -157,7 +162,7 @@ impl SortedExport {
 impl ExportedPages {
     /// Returns the next pages, or `None` after the last one.
     pub async fn next(&mut self) -> DiskResult<Option<Bytes>> {
-        while self.first.is_empty() && self.writer.ready_bytes() < STEP_BYTES {
+        while self.first.is_empty() && self.writer.ready_bytes() < step_bytes() {
             match self.records.next().await? {
                 Some((key, value)) => self.add(key, value),
                 None => self.finish(),

@@ -13,7 +13,7 @@ use crate::{
 
 /// The place of temporary files.
 #[derive(Clone)]
-pub(crate) struct ScratchSpace {
+pub struct ScratchSpace {
     disk: Arc<dyn Disk>,
     /// The free bytes that belong to the node.
     reserve_bytes: u64,

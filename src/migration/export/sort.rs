@@ -17,7 +17,7 @@ use bytes::{Buf, BufMut, Bytes};
 use super::scratch::ScratchFile;
 use crate::{
     codec::{checksum, checksum_append},
-    env::{DiskError, DiskResult},
+    env::{DiskError, DiskResult, rare},
     migration::records::RecordKey,
     node::SCRATCH_FILE,
 };
@@ -83,7 +83,7 @@ impl RecordSorter {
     pub async fn add(&mut self, key: RecordKey, value: Bytes) -> DiskResult<()> {
         self.pending_bytes += HEAD_BYTES + value.len();
         self.pending.push((key, value));
-        if self.pending_bytes >= RUN_BYTES {
+        if self.pending_bytes >= rare::bound("sorted run", RUN_BYTES, 512) {
             let (start, run) = (self.file.bytes, self.take_run());
             self.file.append(&run).await?;
             self.runs.push(start..self.file.bytes);

@@ -33,7 +33,7 @@ const LOG_BYTES_MAX: usize = 1 << 20;
 
 /// The reason why no node starts from the directory of an etcd.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RestoredError {
+pub enum RestoredError {
     /// An etcd has run on it.
     #[error("an etcd has run on it")]
     HasRun,
@@ -49,7 +49,7 @@ pub(crate) enum RestoredError {
 }
 
 /// A directory whose files were checked.
-pub(crate) struct RestoredDirectory {
+pub struct RestoredDirectory {
     /// The names and peer URLs of all members, ascending by name.
     pub members: Vec<(String, Endpoint)>,
     /// The place of the directory's own member among them.

@@ -16,8 +16,11 @@ use tonic::{Status, metadata::MetadataMap};
 
 use super::{Frontend, MaintenanceService, errors};
 use crate::{
-    backup::OWN_FORMAT,
-    env::task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
+    backup::{OWN_FORMAT, piece_bytes},
+    env::{
+        rare,
+        task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
+    },
     machine::{Caller, Snapshot},
     migration::{ExportError, ScratchSpace, SortingExport},
     node::RequestError,
@@ -26,9 +29,6 @@ use crate::{
         proto::etcdserverpb::{ResponseHeader, SnapshotResponse},
     },
 };
-
-/// The size of a chunk in bytes.
-const CHUNK_BYTES: usize = 256 << 10;
 
 /// The size of the blocks to which a backup is padded.
 const BLOCK_BYTES: usize = 512;
@@ -47,7 +47,8 @@ pub(super) struct BackupFormat {
 
 impl MaintenanceService {
     /// Returns the service with snapshots in etcd's format, which are sorted in `scratch`.
-    pub(in crate::service) fn with_etcd_snapshots(mut self, scratch: ScratchSpace) -> Self {
+    #[doc(hidden)]
+    pub fn with_etcd_snapshots(mut self, scratch: ScratchSpace) -> Self {
         self.format.etcd = Some(scratch);
         self
     }
@@ -138,7 +139,7 @@ impl Backup {
     }
 
     async fn send_chunks(&mut self, mut snapshot: Snapshot) -> Result<(), BackupEnd> {
-        while let Some(chunk) = self.step(snapshot.next_chunk(CHUNK_BYTES)).await? {
+        while let Some(chunk) = self.step(snapshot.next_chunk(piece_bytes())).await? {
             self.send(chunk).await?;
         }
         self.send_hash().await
@@ -157,7 +158,7 @@ impl Backup {
         while let Some(mut pages) = self.step(layout.next()).await? {
             // A page with a large value exceeds the messages that clients accept.
             while !pages.is_empty() {
-                self.send(pages.split_to(pages.len().min(CHUNK_BYTES)))
+                self.send(pages.split_to(pages.len().min(piece_bytes())))
                     .await?;
             }
         }
@@ -216,7 +217,12 @@ impl Backup {
             blob,
             version: ETCD_VERSION.to_owned(),
         };
-        let sent = timeout(CLIENT_TIMEOUT, self.parts.send(Ok(part))).await;
+        let within = rare::interval(
+            "reader of a snapshot",
+            CLIENT_TIMEOUT,
+            Duration::from_millis(50),
+        );
+        let sent = timeout(within, self.parts.send(Ok(part))).await;
         sent.map_err(|_| BackupEnd::ClientSlow)?
             .map_err(|_| BackupEnd::ClientGone)
     }

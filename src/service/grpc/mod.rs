@@ -13,10 +13,6 @@
 //!   ([`is_not_done`](crate::rpc::etcd::is_not_done)).
 
 mod auth;
-#[cfg(not(feature = "simulated"))]
-mod backup;
-#[cfg(feature = "simulated")]
-#[path = "backup_simulated.rs"]
 mod backup;
 mod cluster;
 mod concurrency;
