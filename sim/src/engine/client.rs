@@ -9,6 +9,7 @@ use sisyphus::{
 };
 
 use super::expected::{Expected, KeyValues, end, prefix};
+use crate::trace::describe_difference;
 
 /// The longest pause of a reader, in milliseconds.
 const PAUSE_MS_MAX: u64 = 20;
@@ -53,7 +54,13 @@ async fn from_snapshot(store: &Store, writer: u64, rng: &mut Rng) -> Result<KeyV
     for (key, value) in &found {
         // An error of the store says nothing about the key.
         if let Ok(found) = snapshot.get(key).await {
-            assert_eq!(found.as_deref(), Some(&value[..]), "a snapshot has changed");
+            let [found, before] = [found.as_deref(), Some(&value[..])]
+                .map(|value| value.map(String::from_utf8_lossy));
+            assert!(
+                found == before,
+                "a snapshot has changed: {}",
+                describe_difference(&found, &before)
+            );
         }
     }
     Ok(found)

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use sisyphus::{rng::Rng, store::WriteBatch};
 
-use crate::draw::{Stream, draw};
+use crate::{
+    draw::{Stream, draw},
+    trace::excerpts,
+};
 
 /// Draws the contents of batches.
 const BATCH: Stream = Stream::new("engine batch");
@@ -219,19 +222,12 @@ fn key(writer: u64, place: u64) -> Vec<u8> {
 
 fn difference(expected: &KeyValues, found: &KeyValues) -> String {
     let show = |value: Option<&Vec<u8>>| match value {
-        Some(value) => format!(
-            "{:?}",
-            String::from_utf8_lossy(&value[..value.len().min(20)])
-        ),
+        Some(value) => format!("\"{}\"", value.escape_ascii()),
         None => "nothing".to_owned(),
     };
     let mut keys = expected.keys().chain(found.keys());
     let key = keys.find(|key| expected.get(*key) != found.get(*key));
     let key = key.expect("the contents differ");
-    format!(
-        "{} should be {} but is {}",
-        String::from_utf8_lossy(key),
-        show(expected.get(key)),
-        show(found.get(key))
-    )
+    let [expected, found] = excerpts(&show(expected.get(key)), &show(found.get(key)));
+    format!("{} should be {expected} but is {found}", key.escape_ascii())
 }

@@ -13,7 +13,7 @@ use sisyphus::types::RequestId;
 
 use sisyphus_sim_core::{
     oracle::{OracleResult, Violation, exchange::Exchange},
-    trace::{describe_reply, describe_txn, request_name},
+    trace::{describe_difference, describe_reply, describe_txn, request_name},
 };
 
 use super::reference::ReferenceStore;
@@ -38,7 +38,11 @@ impl ExactlyOnce {
         check_start(reference, exchange)?;
         let came_to = match expected(reference, exchange.id, txn, reply) {
             Ok(expected) if expected == *reply => return Ok(()),
-            Ok(expected) => format!("but the result is `{}`", describe_reply(&expected)),
+            Ok(expected) => format!(
+                "but the result is `{}`\n{}",
+                describe_reply(&expected),
+                describe_difference(reply, &expected)
+            ),
             Err(what) => what,
         };
         let request = exchange.id.map(request_name);

@@ -13,7 +13,7 @@ use sisyphus::{
 
 use sisyphus_sim_core::{
     oracle::{OracleResult, Violation, exchange::Arrangement},
-    trace::{describe_keys, describe_kv},
+    trace::{describe_difference, describe_keys, describe_kv},
 };
 
 use super::reference::ReferenceStore;
@@ -102,8 +102,16 @@ fn difference(expected: &Page, page: &Page) -> String {
     let differs = |key: &&&Bytes| right.get(**key) != found.get(**key);
     match keys.iter().find(differs) {
         Some(key) => {
-            let [found, right] = [&found, &right].map(|kvs| told(kvs.get(*key).copied()));
-            format!("{found}, expected {right}")
+            let [found, right] = [&found, &right].map(|kvs| kvs.get(*key).copied());
+            let detail = found
+                .zip(right)
+                .map(|(found, right)| format!("\n{}", describe_difference(found, right)));
+            format!(
+                "{}, expected {}{}",
+                told(found),
+                told(right),
+                detail.unwrap_or_default()
+            )
         }
         None if expected.kvs != page.kvs => "the right keys in the wrong order".to_owned(),
         None => format!(

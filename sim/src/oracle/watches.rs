@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use sisyphus::{machine::KeyValue, types::Revision};
-use sisyphus_sim_core::oracle::{OracleResult, Violation, WatchedChanges};
+use sisyphus_sim_core::{
+    oracle::{OracleResult, Violation, WatchedChanges},
+    trace::describe_difference,
+};
 
 use super::reference::ReferenceStore;
 
@@ -45,18 +48,20 @@ pub(super) fn check_changes(reference: &ReferenceStore, seen: &WatchedChanges) -
         let list =
             |changes: &ChangedKeys<'_>| changes.iter().map(place).collect::<Vec<_>>().join(" ");
         return violation(format!(
-            "{node} reports the changes [{}] for the revisions {from} to {through}, instead of [{}]",
+            "{node} reports the changes [{}] for the revisions {from} to {through}, instead of [{}]\n{}",
             list(&received),
-            list(&expected)
+            list(&expected),
+            describe_difference(&received, &expected)
         ));
     }
     for (event, previous) in events {
         let before = reference.get(&event.key, event.revision - 1);
         if previous.is_some() && previous.as_ref() != before {
             return violation(format!(
-                "{node} reports a wrong previous value of \"{}\" at revision {}",
+                "{node} reports a wrong previous value of \"{}\" at revision {}\n{}",
                 event.key.escape_ascii(),
-                event.revision
+                event.revision,
+                describe_difference(&previous.as_ref(), &before)
             ));
         }
     }

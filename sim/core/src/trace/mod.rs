@@ -13,6 +13,7 @@ mod commands;
 mod difference;
 mod messages;
 mod replica_event;
+mod values;
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -28,6 +29,7 @@ pub use commands::{
 pub use difference::first_difference;
 pub use messages::describe_state;
 pub use replica_event::ReplicaEvent;
+pub use values::{describe_difference, excerpts};
 
 /// The lines of a trace. The caller of a run shares them, so they survive a panic.
 pub type Lines = Arc<Mutex<Vec<String>>>;
