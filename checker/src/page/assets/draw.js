@@ -163,7 +163,7 @@ function drawArrow(pen, [x1, y1, x2, y2, lost], group, strength, bold) {
 }
 
 function drawOperations(pen, box) {
-  for (const op of box.operations) {
+  for (const [index, op] of box.operations.entries()) {
     const seen = visible(op.from, op.to === null ? D.end : op.to, 2);
     if (!seen) continue;
     const [left, wide] = seen, top = box.top, tall = 20;
@@ -181,7 +181,10 @@ function drawOperations(pen, box) {
       pen.lineWidth = 1.4;
       pen.strokeRect(left + 0.5, top + 0.5, Math.max(1, wide - 1), tall - 1);
     }
-    if (wide > 24) write(pen, shortLabel(op), left + 5, top + 10.5, { size: 11, colour: ink, most: wide - 8 });
+    // The label of a short operation of a script follows its bar, as far as the next one leaves room.
+    const next = box.operations[index + 1], room = Math.min(width, next ? x(next.from) : width) - left - wide - 8;
+    if (op.is_scripted && wide < 120 && room > wide) write(pen, shortLabel(op), left + wide + 4, top + 10.5, { most: room });
+    else if (wide > 24) write(pen, shortLabel(op), left + 5, top + 10.5, { size: 11, colour: ink, most: wide - 8 });
     if (op.illegal) {
       pen.strokeStyle = colours.wrong;
       pen.lineWidth = 3;

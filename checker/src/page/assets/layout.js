@@ -18,6 +18,15 @@ function stack(faults, rowsMax) {
   });
 }
 
+/** The operations of a client by row. In a simulated run it may have several at a time, which must not hide each other. */
+function rowsOfClient(client) {
+  const own = D.operations.filter(op => op.client === client), rows = [];
+  if (!isRun) return [own];
+  const spans = own.map(op => ({ op, from: op.from, to: op.to === null ? Infinity : op.to })).sort((a, b) => a.from - b.from);
+  for (const { fault: { op }, row } of stack(spans, 8)) (rows[row] ||= []).push(op);
+  return rows;
+}
+
 /** The boxes of the lanes. Their heights do not depend on the visible time range, so lanes keep their positions. */
 let lanes = [], clientLanes = [], stateLane = null, height = 0, callouts = [];
 function layOut() {
@@ -40,8 +49,9 @@ function layOut() {
   const all = [...opening.map(op => op.client), ...D.operations.map(op => op.client).sort((a, b) => a - b)];
   const clients = state.clients ? [...new Set(all)] : [];
   y += clients.length ? 4 : 0;
-  clientLanes = clients.map(client => {
-    const box = { client, name: "c" + client, operations: D.operations.filter(op => op.client === client), top: y, middle: y + 10, bottom: y + 20 };
+  clientLanes = clients.flatMap(rowsOfClient).map(operations => {
+    const client = operations[0].client;
+    const box = { client, name: "c" + client, operations, top: y, middle: y + 10, bottom: y + 20 };
     y += 25;
     return box;
   });

@@ -3,6 +3,9 @@
 /** The smallest time range that can be shown, in microseconds. */
 const SPAN_MIN = 200;
 
+/** The most operations of a script that the first view includes, however early they are. */
+const SCRIPTED_MAX = 50;
+
 function showRange(from, to) {
   const span = Math.min(Math.max(SPAN_MIN, to - from), Math.max(SPAN_MIN, D.end) * 1.04);
   let start = (from + to - span) / 2;
@@ -32,6 +35,9 @@ function showFailure() {
   const operations = keyEvents.filter(event => event.op !== null).map(event => D.operations.find(op => op.op === event.op));
   const starts = operations.filter(op => op && op.from > high - (high - low) * 2 - 60000).map(op => op.from);
   low = Math.min(low, ...starts);
+  // The few operations of a shrunk plan are all part of the cause.
+  const scripted = D.operations.filter(op => op.is_scripted).map(op => op.from);
+  if (scripted.length <= SCRIPTED_MAX) [low, high] = [Math.min(low, ...scripted), Math.max(high, ...scripted)];
   const span = Math.max(high - low, 24000);
   showRange(low - span * 0.22, high + span * 0.16);
 }
