@@ -7,6 +7,7 @@
 
 use std::{
     fs, io,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
@@ -28,6 +29,13 @@ pub(crate) fn write(path: &Path, content: &[u8]) -> Result<(), String> {
     let above = path.parent().unwrap_or(Path::new(""));
     let written = fs::create_dir_all(above).and_then(|()| fs::write(path, content));
     written.map_err(|error| named(path, &error))
+}
+
+/// Writes a file that can be executed.
+pub(crate) fn write_script(path: &Path, text: &str) -> Result<(), String> {
+    write(path, text.as_bytes())?;
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755))
+        .map_err(|error| named(path, &error))
 }
 
 /// Writes a file in one step: readers see the old or the new content.

@@ -20,8 +20,9 @@
 //!    commit, the report of a failure, and `cargo sim`.
 //!
 //! Besides:
-//! * [`engine`] runs the storage engine alone, on a failing drive, through many restarts.
-//! * [`coverage`] counts the rare events that runs reach.
+//! * A [`seed`] also has [side runs](side_run) with plans of their own: [`engine`] runs the storage engine alone, on a
+//!   failing drive, through many restarts.
+//! * [`coverage`] counts the rare events that runs reach, and [`uncalled`] lists the functions that they never call.
 //! * [`mutants`] counts the planted bugs that the simulator finds.
 //!
 //! The package `sisyphus-sim-core` contains the cluster and runs a plan. Oracles implement an interface of it,
@@ -69,7 +70,13 @@ pub mod report;
 #[cfg(madsim)]
 pub mod run;
 #[cfg(madsim)]
+pub mod seed;
+#[cfg(madsim)]
 pub mod shrink;
+#[cfg(madsim)]
+pub mod side_run;
+#[cfg(madsim)]
+pub mod uncalled;
 #[cfg(madsim)]
 mod warnings;
 

@@ -21,8 +21,6 @@ use rustix::time::ClockId;
 use sisyphus_sim_core::scenario;
 
 use crate::{
-    draw::{Stream, draw},
-    engine::{self, plan::EnginePlan},
     oracle::{OracleSet, Violation},
     plan::Plan,
     trace,
@@ -43,9 +41,6 @@ const WALL_CLOCK_MAX: Duration = Duration::from_secs(600);
 /// The interval between two checks for a hanging run.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The seeds that run twice.
-const TWICE: Stream = Stream::new("twice");
-
 /// The most further runs of a plan to find the first difference between two runs.
 const COMPARED_RUNS_MAX: usize = 4;
 
@@ -57,28 +52,13 @@ thread_local! {
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Runs `plan`, and then the storage engine alone, with the plan's seed. The outcome contains the events as lines if
-/// `lines`.
+/// Runs `plan`. The outcome contains the events as lines if `lines`.
 pub fn run(plan: &Plan, lines: bool) -> RunOutcome {
-    let (seed, simulated) = (plan.seed, plan.clone());
+    let simulated = plan.clone();
     let notes = Notes::new(lines);
     let recorded = notes.clone();
     let outcome = isolated(move || run_on_this_thread(&simulated, recorded));
-    let mut outcome = outcome.unwrap_or_else(|violation| notes.of_broken(violation));
-    if outcome.violation.is_none() {
-        outcome.violation = isolated(move || engine::run(&EnginePlan::draw(seed)))
-            .err()
-            .map(of_engine);
-    }
-    outcome
-}
-
-/// Returns the violation of a guarantee of the storage engine. It shows as a panic of the simulation.
-fn of_engine(violation: Violation) -> Violation {
-    match violation.oracle {
-        "PAN" => Violation::new("ENG", violation.what),
-        _ => violation,
-    }
+    outcome.unwrap_or_else(|violation| notes.of_broken(violation))
 }
 
 /// Runs `work` on a fresh thread. Errors: its panic (`PAN`), or that it hangs (`TIME`).
@@ -158,14 +138,6 @@ pub fn run_twice(plan: &Plan) -> RunOutcome {
     }
 }
 
-/// Runs `plan`, and one seed in fifty twice.
-pub fn run_sampled(plan: &Plan) -> RunOutcome {
-    match draw(plan.seed, TWICE, 0).below(50) {
-        0 => run_twice(plan),
-        _ => run(plan, false),
-    }
-}
-
 /// Runs `plan` to reproduce a failure of this oracle: `DET` needs two runs.
 pub fn run_for(oracle: &str, plan: &Plan) -> RunOutcome {
     match oracle {
@@ -190,7 +162,7 @@ fn run_on_this_thread(plan: &Plan, notes: Notes) -> RunOutcome {
     let outcome = tracing::subscriber::with_default(warnings.clone(), || simulate(plan, notes));
     let outcome = warnings.check(plan, outcome);
     // The thread has done nothing besides this run.
-    timed(outcome, cpu_time(ClockId::ThreadCPUTime))
+    timed(outcome, thread_cpu_time())
 }
 
 /// Adds the CPU time to an outcome. Too much of it is a violation, if there is no other.
@@ -212,6 +184,11 @@ fn simulate(plan: &Plan, notes: Notes) -> RunOutcome {
     let runtime = sisyphus_sim_core::runtime::new(order, config);
     let oracles = Box::new(OracleSet::new(plan));
     runtime.block_on(scenario::run(plan, notes, oracles))
+}
+
+/// Returns the CPU time of this thread.
+pub(crate) fn thread_cpu_time() -> Duration {
+    cpu_time(ClockId::ThreadCPUTime)
 }
 
 /// Returns the CPU time of this thread or of this process.

@@ -6,7 +6,10 @@ mod simulated {
 
     use sisyphus_sim::{
         engine::{self, EngineStats, plan::EnginePlan},
+        report::side_report,
         run::isolated,
+        seed::AnyPlan,
+        side_run::SideKind,
     };
 
     /// The number of seeds.
@@ -27,9 +30,8 @@ mod simulated {
     fn run(seed: u64) -> EngineStats {
         isolated(move || engine::run(&EnginePlan::draw(seed))).unwrap_or_else(|violation| {
             panic!(
-                "seed {seed}: {}\nreproduce: cargo sim run --engine --seeds {seed}..{}",
-                violation.what,
-                seed + 1
+                "{}",
+                side_report(&SideKind::Engine.draw(seed), &violation, "plan")
             )
         })
     }
@@ -43,6 +45,18 @@ mod simulated {
         assert!(at_least_once(|stats| stats.compactions));
         assert!(at_least_once(|stats| stats.power_losses));
         assert!(at_least_once(|stats| stats.stopped));
+    }
+
+    #[test]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "saved plans are on the real disk"
+    )]
+    fn a_saved_plan_is_loaded_as_a_plan_of_the_engine() {
+        let plan = SideKind::Engine.draw(7);
+        let path = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("engine-plan.json");
+        std::fs::write(&path, plan.to_json()).unwrap();
+        assert_eq!(AnyPlan::load(&path), Ok(plan.into()));
     }
 
     #[test]

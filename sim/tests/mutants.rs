@@ -1,11 +1,12 @@
 //! A canary for the simulator: `.ci/run` must find a few planted bugs, two of them in the simulator
 //! itself. If one is missed, the simulator no longer detects it, or the mutants can no longer be built.
+//! Most of their witnesses must detect them, too.
 
 #[cfg(madsim)]
 mod canary {
     use std::path::{Path, PathBuf};
 
-    use sisyphus_sim::mutants::{Build, MutantResult, ScoreOptions};
+    use sisyphus_sim::mutants::{Build, MutantResult, ScoreOptions, WitnessMode, WitnessState};
 
     /// Mutants of many kinds that a few seeds find: votes, syncs, reads, the log, the engine and sessions; and mutants of
     /// the simulator.
@@ -43,8 +44,8 @@ mod canary {
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             resume: false,
             ablation: false,
-            witnesses: false,
-            updates_score: false,
+            witnesses: WitnessMode::Check,
+            updates_repository: false,
             skips_build: false,
         };
         let results = options.score(|_| {}).expect("the mutants can be built");
@@ -52,5 +53,18 @@ mod canary {
         let missed: Vec<&MutantResult> =
             results.iter().filter(|result| !result.is_found()).collect();
         assert!(missed.is_empty(), "not found: {missed:#?}");
+
+        // A witness depends on exact times, so any change of the server may make a few stale. `.ci/extended` allows none.
+        let ids = |state| -> Vec<&str> {
+            let results = results
+                .iter()
+                .filter(|result| result.witness == Some(state));
+            results.map(|result| result.id.as_str()).collect()
+        };
+        let stale = ids(WitnessState::Stale);
+        assert!(
+            stale.len() < ids(WitnessState::Detects).len(),
+            "the witnesses of {stale:?} are stale: run `cargo sim witnesses --repair`"
+        );
     }
 }

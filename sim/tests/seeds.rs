@@ -13,8 +13,9 @@ mod simulated {
         commit,
         coverage::{Coverage, SCARCE},
         plan::{Plan, Reseed},
-        report::report,
-        run::{run, run_twice},
+        report::{report, seed_report, side_report},
+        run::run,
+        seed::{AnyPlan, Repetition, run_seed},
     };
 
     /// The number of seeds.
@@ -46,11 +47,11 @@ mod simulated {
     #[test]
     fn fresh_seeds_pass() {
         let (mut failures, mut coverage) = (Vec::new(), Coverage::default());
-        let runner = |plan: &Plan| run(plan, false);
+        let runner = |plan: &Plan| run_seed(plan, Repetition::Once);
         campaign(fresh(SEEDS), jobs(), Plan::draw, runner, |plan, outcome| {
-            coverage.add(&outcome.coverage);
-            if outcome.violation.is_some() {
-                failures.push(report(plan, &outcome));
+            coverage.add(&outcome.cluster.coverage);
+            if outcome.violation().is_some() {
+                failures.push(seed_report(plan, &outcome));
             }
             failures.len() < 3
         });
@@ -69,9 +70,13 @@ mod simulated {
         let mut hashes = Vec::new();
         for seed in fresh(TWICE) {
             let plan = Plan::draw(seed);
-            let outcome = run_twice(&plan);
-            assert!(outcome.violation.is_none(), "\n{}", report(&plan, &outcome));
-            hashes.push(outcome.hash);
+            let outcome = run_seed(&plan, Repetition::Twice);
+            assert!(
+                outcome.violation().is_none(),
+                "\n{}",
+                seed_report(&plan, &outcome)
+            );
+            hashes.push(outcome.cluster.hash);
         }
         hashes.sort_unstable();
         hashes.dedup();
@@ -87,7 +92,7 @@ mod simulated {
         pass_all("plans");
     }
 
-    /// A plan detects a planted bug only if it passes without it.
+    /// A plan detects a planted bug only if it passes without it. `cargo sim witnesses` checks that it fails with it.
     #[test]
     fn plans_that_detect_planted_bugs_pass_without_them() {
         pass_all("mutants/witness");
@@ -137,14 +142,19 @@ mod simulated {
 
     fn pass_all(folder: &str) {
         for path in saved_plans(folder) {
-            let plan = Plan::load(&path).unwrap_or_else(|error| panic!("{error}"));
-            let outcome = run(&plan, false);
-            let name = path.display();
-            assert!(
-                outcome.violation.is_none(),
-                "{name}\n{}",
-                report(&plan, &outcome)
-            );
+            let failure = match AnyPlan::load(&path).unwrap_or_else(|error| panic!("{error}")) {
+                AnyPlan::Cluster(plan) => {
+                    let outcome = run(&plan, false);
+                    outcome.violation.is_some().then(|| report(&plan, &outcome))
+                }
+                AnyPlan::Side(plan) => {
+                    let violation = plan.run().violation;
+                    violation.map(|violation| side_report(&plan, &violation, "plan"))
+                }
+            };
+            if let Some(failure) = failure {
+                panic!("{}\n{failure}", path.display());
+            }
         }
     }
 

@@ -8,7 +8,7 @@ use crate::{
     commit,
     findings::{Finding, RangeFindings},
     plan::Plan,
-    run::run_sampled,
+    seed::{Repetition, run_seed},
 };
 
 /// The number of seeds after which the findings are written again.
@@ -51,11 +51,11 @@ pub(super) fn execute(args: &CampaignArgs) -> Result<ExitCode, String> {
         seeds.clone(),
         jobs,
         Plan::draw,
-        run_sampled,
+        |plan| run_seed(plan, Repetition::Sampled),
         |plan, outcome| {
             bar.inc(1);
             findings.end = plan.seed + 1;
-            if let Some(violation) = &outcome.violation {
+            if let Some(violation) = outcome.violation() {
                 findings.failed.push(Finding::of(plan.seed, violation));
             }
             if findings.end == seeds.end || findings.end.is_multiple_of(SAVED_EVERY) {

@@ -12,8 +12,7 @@ use crate::{
     campaign::campaign,
     commit,
     plan::Plan,
-    run::{run, run_twice},
-    world::RunOutcome,
+    seed::{Repetition, run_seed},
 };
 
 /// The arguments of `cargo sim figures`.
@@ -44,8 +43,8 @@ struct Measurement {
 /// Runs both campaigns and prints the table. The exit code is that of `cargo sim run`.
 pub(super) fn execute(args: FiguresArgs) -> ExitCode {
     let jobs = jobs_or_cpus(args.jobs);
-    let once = measure(args.seeds, jobs, "", |plan| run(plan, false));
-    let twice = measure(args.twice, jobs, " --twice", run_twice);
+    let once = measure(args.seeds, jobs, "", Repetition::Once);
+    let twice = measure(args.twice, jobs, " --twice", Repetition::Twice);
     print!("{}", table(&once, &twice, jobs));
     let failed = once.totals.failed.keys();
     super::exit_code(failed.chain(twice.totals.failed.keys()).copied())
@@ -55,21 +54,17 @@ pub(super) fn execute(args: FiguresArgs) -> ExitCode {
     clippy::disallowed_methods,
     reason = "campaigns are timed by the real clock"
 )]
-fn measure(
-    seeds: Range<u64>,
-    jobs: usize,
-    flags: &str,
-    runner: impl Fn(&Plan) -> RunOutcome + Sync,
-) -> Measurement {
+fn measure(seeds: Range<u64>, jobs: usize, flags: &str, repetition: Repetition) -> Measurement {
     let command = format!(
         "cargo sim run --seeds {}..{}{flags}",
         seeds.start, seeds.end
     );
     let bar = super::progress_bar(seeds.end - seeds.start, "seeds");
     let (mut totals, mut cpu_us, started) = (Totals::default(), Vec::new(), Instant::now());
+    let runner = |plan: &Plan| run_seed(plan, repetition);
     campaign(seeds, jobs, Plan::draw, runner, |plan, outcome| {
         totals.add(plan, &outcome);
-        cpu_us.push(outcome.cpu_us);
+        cpu_us.push(outcome.cpu_us());
         bar.inc(1);
         bar.set_message(totals.progress_line(started.elapsed()));
         true
@@ -90,7 +85,7 @@ fn table(once: &Measurement, twice: &Measurement, jobs: usize) -> String {
     let mismatches = twice.totals.failed.get("DET").copied().unwrap_or(0);
     let rows = [
         (
-            "CPU time per seed, all oracles enabled",
+            "CPU time per seed, with all oracles and side runs",
             "≤ 120 ms",
             format!(
                 "mean {:.0} ms, median {median}, 95th percentile {p95}, for {:.1} s of simulated time",

@@ -6,11 +6,10 @@ use std::{
     process::ExitCode,
 };
 
-use super::{jobs_or_cpus, shrink::shrink_and_save};
+use super::{jobs_or_cpus, shrink::shrink_failure};
 use crate::{
     files,
     findings::{RangeFindings, by_cause},
-    plan::Plan,
 };
 
 /// The beginning of the ledger.
@@ -58,8 +57,7 @@ pub(super) fn execute(args: &GatherArgs) -> Result<ExitCode, String> {
             first.oracle, first.seed
         );
         if !args.no_shrink {
-            let plan = Plan::draw(first.seed);
-            let shrunk = shrink_and_save(&plan, &first.seed.to_string(), jobs_or_cpus(args.jobs));
+            let shrunk = shrink_failure(&first.seed.to_string(), jobs_or_cpus(args.jobs));
             // A failure that depends on another commit does not stop the others.
             println!("{}", shrunk.unwrap_or_else(|error| error));
         }

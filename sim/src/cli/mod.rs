@@ -16,7 +16,7 @@
 
 mod campaign;
 mod coverage;
-mod engine;
+
 mod figures;
 mod gather;
 mod plans;
@@ -24,16 +24,24 @@ mod replay;
 mod report;
 mod run;
 mod shrink;
+mod side;
 mod totals;
+mod uncalled;
 
-use std::{io::IsTerminal, path::Path, process::ExitCode, thread};
+use std::{
+    io::IsTerminal,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    thread,
+};
 
 use clap::{Parser, Subcommand, ValueEnum};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::{
-    mutants::{HuntArgs, MutantArgs},
+    mutants::{HuntArgs, MutantArgs, WitnessArgs},
     plan::Plan,
+    seed::AnyPlan,
 };
 
 pub(crate) use run::range;
@@ -70,6 +78,9 @@ enum SimCommand {
     /// Runs many seeds and counts how many of them reached each rare event. Exit code 1 if one was never
     /// reached.
     Coverage(coverage::CoverageArgs),
+    /// Runs many seeds in a build with counters, and lists the functions of the server that none has called. Exit code 1 if
+    /// one of them has no reason in sim/uncalled.toml.
+    Uncalled(uncalled::UncalledArgs),
     /// Measures the cost per seed, false alarms and determinism, and prints a Markdown table.
     Figures(figures::FiguresArgs),
     /// Runs one seed or saved plan and prints the hash of its events.
@@ -84,6 +95,8 @@ enum SimCommand {
     Diff(plans::DiffArgs),
     /// Mutation testing: plants known bugs one at a time and counts the seeds until each is found.
     Mutants(MutantArgs),
+    /// Checks that each plan in sim/mutants/witness fails with its planted bug. Exit code 1 if one does not.
+    Witnesses(WitnessArgs),
     #[command(hide = true)]
     Hunt(HuntArgs),
 }
@@ -95,6 +108,7 @@ pub fn main() -> ExitCode {
         SimCommand::Campaign(args) => campaign::execute(&args),
         SimCommand::Gather(args) => gather::execute(&args),
         SimCommand::Coverage(args) => Ok(coverage::execute(args)),
+        SimCommand::Uncalled(args) => uncalled::execute(args),
         SimCommand::Figures(args) => Ok(figures::execute(args)),
         SimCommand::Replay(args) => replay::execute(&args),
         SimCommand::Report(args) => report::execute(&args),
@@ -102,6 +116,7 @@ pub fn main() -> ExitCode {
         SimCommand::Show(args) => plans::show(&args),
         SimCommand::Diff(args) => plans::diff(&args),
         SimCommand::Mutants(args) => Ok(args.run()),
+        SimCommand::Witnesses(args) => args.run(),
         SimCommand::Hunt(args) => args.run(),
     };
     result.unwrap_or_else(|error| {
@@ -135,17 +150,35 @@ fn exit_code<'a>(oracles: impl IntoIterator<Item = &'a str>) -> ExitCode {
     ExitCode::from(most_severe.unwrap_or(0))
 }
 
-/// Loads a plan, given as a seed or as the path of a file.
-fn load_plan(seed_or_path: &str) -> Result<Plan, String> {
+/// Returns the plans of a seed in the order of their runs, or the plan in a file.
+fn load_plans(seed_or_path: &str) -> Result<Vec<AnyPlan>, String> {
     if let Ok(seed) = seed_or_path.parse() {
-        return Ok(Plan::draw(seed));
+        return Ok(AnyPlan::of_seed(seed));
     }
-    Plan::load(Path::new(seed_or_path)).map_err(|error| match seed_or_path.ends_with(".json") {
-        true => error,
-        false => format!(
+    match AnyPlan::load(Path::new(seed_or_path)) {
+        Ok(plan) => Ok(vec![plan]),
+        Err(error) if seed_or_path.ends_with(".json") => Err(error),
+        Err(error) => Err(format!(
             "{error}\nexpected a seed or the path of a plan, such as target/sim/7/plan.json"
-        ),
-    })
+        )),
+    }
+}
+
+/// Loads the plan of a cluster, given as a seed or as the path of a file.
+fn load_plan(seed_or_path: &str) -> Result<Plan, String> {
+    match load_plans(seed_or_path)?.swap_remove(0) {
+        AnyPlan::Cluster(plan) => Ok(*plan),
+        AnyPlan::Side(plan) => Err(format!(
+            "{seed_or_path} is a plan of {}, not of a cluster: use `replay`, `shrink` or `show`",
+            plan.kind().subject()
+        )),
+    }
+}
+
+/// The repository from which this program was built.
+pub(crate) fn repository() -> PathBuf {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    root.canonicalize().unwrap_or(root)
 }
 
 /// The number of parallel runs: the given one, or the number of CPUs.

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use crate::plan;
+use crate::{plan, report::show_side, seed::AnyPlan};
 
 /// The arguments of `cargo sim show`.
 #[derive(Debug, clap::Args)]
@@ -25,11 +25,13 @@ pub(super) struct DiffArgs {
 
 /// Prints one plan.
 pub(super) fn show(args: &ShowArgs) -> Result<ExitCode, String> {
-    let plan = super::load_plan(&args.plan)?;
-    match args.json {
-        true => print!("{}", plan.to_json()),
-        false => print!("{}", plan::show(&plan)),
-    }
+    let text = match (&super::load_plans(&args.plan)?[0], args.json) {
+        (AnyPlan::Cluster(plan), true) => plan.to_json(),
+        (AnyPlan::Cluster(plan), false) => plan::show(plan),
+        (AnyPlan::Side(plan), true) => plan.to_json(),
+        (AnyPlan::Side(plan), false) => show_side(plan),
+    };
+    print!("{text}");
     Ok(ExitCode::SUCCESS)
 }
 

@@ -2,7 +2,10 @@
 
 use std::process::ExitCode;
 
-use crate::report::{create_report, summary};
+use crate::{
+    report::{create_report, operations_text, side_report, summary},
+    side_run::SidePlan,
+};
 
 /// The arguments of `cargo sim report`.
 #[derive(Debug, clap::Args)]
@@ -23,8 +26,23 @@ pub(super) fn execute(args: &ReportArgs) -> Result<ExitCode, String> {
     let jobs = args.likelihood.then(|| super::jobs_or_cpus(args.jobs));
     let (path, outcome) = create_report(&plan, &args.plan, jobs)
         .map_err(|error| format!("the report cannot be saved: {error}"))?;
-    print!("{}", summary(&plan, &outcome));
+    print!(
+        "{}{}",
+        summary(&plan, &outcome),
+        operations_text(&plan, &outcome)
+    );
     println!("report: {}", path.display());
+    if outcome.violation.is_none() && args.plan.parse::<u64>().is_ok() {
+        for side in SidePlan::of_seed(plan.seed) {
+            if let Some(violation) = side.run().violation {
+                print!(
+                    "The cluster passed.\n{}",
+                    side_report(&side, &violation, "plan")
+                );
+                return Ok(super::exit_code([violation.oracle]));
+            }
+        }
+    }
     Ok(super::exit_code(
         outcome.violation.iter().map(|violation| violation.oracle),
     ))

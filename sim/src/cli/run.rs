@@ -9,15 +9,14 @@ use std::{
 
 use indicatif::ProgressBar;
 
-use super::{OutputFormat, totals::Totals};
+use super::{OutputFormat, side::SideArgs, totals::Totals};
 use crate::{
     campaign::campaign,
     commit,
     findings::Finding,
     plan::Plan,
-    report::{report, summary},
-    run::{run_sampled, run_twice},
-    world::RunOutcome,
+    report::{seed_report, seed_summary},
+    seed::{Repetition, SeedOutcome, run_seed},
 };
 
 /// The number of failures that are reported in full. Further ones get a short summary.
@@ -49,16 +48,15 @@ pub(super) struct RunArgs {
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
     /// Run every seed twice and fail (DET) if the two runs differ. Default: one seed in fifty.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "side")]
     twice: bool,
     /// Do not shrink the first failing plan.
     #[arg(long)]
     no_shrink: bool,
-    /// Run the storage engine alone, on a disk with crashes, power losses, errors and damage.
-    #[arg(long, conflicts_with_all = ["twice", "output"])]
-    engine: bool,
+    #[command(flatten)]
+    side: SideArgs,
     /// Output format: JSON has one line per failure, and one with the totals.
-    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text, conflicts_with = "side")]
     output: OutputFormat,
 }
 
@@ -69,8 +67,8 @@ struct Campaign {
     started: Instant,
     /// The elapsed time at the last progress line.
     last_line: Duration,
-    /// The first plan that failed.
-    first_failure: Option<Plan>,
+    /// The first seed that failed.
+    first_failure: Option<u64>,
     output: OutputFormat,
 }
 
@@ -85,45 +83,49 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
         return Err(right_command(argument));
     }
     let seeds = seeds(&args)?;
-    if args.engine {
-        return super::engine::run_seeds(seeds, jobs);
-    }
+
     let is_text = args.output == OutputFormat::Text;
     let limit = args
         .minutes
         .map(|minutes| Duration::from_secs(minutes * 60));
+    let started = Instant::now();
+    let goes_on = || limit.is_none_or(|limit| started.elapsed() < limit);
+    if let Some(kind) = args.side.kind() {
+        return Ok(super::side::run_seeds(
+            kind,
+            seeds,
+            jobs,
+            !args.no_shrink,
+            goes_on,
+        ));
+    }
     if is_text {
         println!("first seed: {}", seeds.start);
     }
-    let length = if seeds.end == u64::MAX {
-        0
-    } else {
-        seeds.end - seeds.start
-    };
     let mut run = Campaign {
         totals: Totals::default(),
-        bar: super::progress_bar(length, "seeds"),
-        started: Instant::now(),
+        bar: super::progress_bar(length(&seeds), "seeds"),
+        started,
         last_line: Duration::ZERO,
         first_failure: None,
         output: args.output,
     };
-    let runner = match args.twice {
-        true => run_twice,
-        false => run_sampled,
+    let repetition = match args.twice {
+        true => Repetition::Twice,
+        false => Repetition::Sampled,
     };
+    let runner = |plan: &Plan| run_seed(plan, repetition);
     campaign(seeds, jobs, Plan::draw, runner, |plan, outcome| {
         run.add(plan, &outcome);
-        limit.is_none_or(|limit| run.started.elapsed() < limit)
+        goes_on()
     });
     run.bar.finish_and_clear();
     match is_text {
         true => println!("{}", run.totals.summary(run.started.elapsed(), jobs)),
         false => println!("{}", run.totals.json()),
     }
-    if let Some(plan) = run.first_failure.filter(|_| !args.no_shrink) {
-        let name = plan.seed.to_string();
-        let shrunk = super::shrink::shrink_and_save(&plan, &name, jobs)?;
+    if let Some(seed) = run.first_failure.filter(|_| !args.no_shrink) {
+        let shrunk = super::shrink::shrink_failure(&seed.to_string(), jobs)?;
         if is_text {
             println!("\n{shrunk}");
         }
@@ -133,15 +135,15 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
 
 impl Campaign {
     /// Counts a finished run, prints its failure if there is one, and updates the progress.
-    fn add(&mut self, plan: &Plan, outcome: &RunOutcome) {
+    fn add(&mut self, plan: &Plan, outcome: &SeedOutcome) {
         self.totals.add(plan, outcome);
-        if let Some(violation) = &outcome.violation {
-            self.first_failure.get_or_insert_with(|| plan.clone());
+        if let Some(violation) = outcome.violation() {
+            self.first_failure.get_or_insert(plan.seed);
             let is_text = self.output == OutputFormat::Text;
             let text = match self.totals.failures() <= FULL_REPORTS_MAX {
                 _ if !is_text => Finding::of(plan.seed, violation).json(),
-                true => report(plan, outcome),
-                false => summary(plan, outcome),
+                true => seed_report(plan, outcome),
+                false => seed_summary(plan, outcome),
             };
             self.bar.suspend(|| println!("{text}"));
         }
@@ -180,6 +182,14 @@ fn seeds(args: &RunArgs) -> Result<Range<u64>, String> {
         None => first + SEEDS,
     };
     Ok(args.seeds.clone().unwrap_or(first..end))
+}
+
+/// The number of seeds for a progress bar; 0 if the range is unbounded.
+pub(super) fn length(seeds: &Range<u64>) -> u64 {
+    match seeds.end {
+        u64::MAX => 0,
+        end => end - seeds.start,
+    }
 }
 
 /// Parses a range of seeds, `FIRST..END`, without END.

@@ -4,8 +4,9 @@ use std::{fmt::Write, process::ExitCode, time::Instant};
 
 use crate::{
     plan::Plan,
-    report::save_shrunk,
-    run::{run, run_for, run_twice},
+    report::{operations_text, save_shrunk, summary},
+    run::{run, run_for},
+    seed::AnyPlan,
     shrink::{RUNS_MAX, ShrinkProgress, Shrunk, shrink},
     world::RunOutcome,
 };
@@ -22,25 +23,38 @@ pub(super) struct ShrinkArgs {
 
 /// Shrinks the plan and prints the result.
 pub(super) fn execute(args: &ShrinkArgs) -> Result<ExitCode, String> {
-    let plan = super::load_plan(&args.plan)?;
     let jobs = super::jobs_or_cpus(args.jobs);
-    print!("{}", shrink_and_save(&plan, &args.plan, jobs)?);
+    print!("{}", shrink_failure(&args.plan, jobs)?);
     Ok(ExitCode::SUCCESS)
 }
 
-/// Shrinks `plan`, saves the result and returns a description of it. `name` is the seed or path that denotes
-/// the plan on the command line. Errors: the plan does not fail, or the result cannot be saved.
+/// Shrinks the first plan of a seed or file that fails in one run or in two, saves the result and returns a description of it.
+/// Errors: no plan fails, or the result cannot be saved.
+pub(super) fn shrink_failure(seed_or_path: &str, jobs: usize) -> Result<String, String> {
+    let plans = super::load_plans(seed_or_path)?;
+    let mut runs = [false, true]
+        .into_iter()
+        .flat_map(|is_twice| plans.iter().map(move |plan| (plan, is_twice)));
+    let failed = runs.find_map(|(plan, is_twice)| Some((plan, plan.violation(is_twice)?)));
+    match failed {
+        Some((AnyPlan::Cluster(plan), violation)) => {
+            shrink_and_save(plan, violation.oracle, seed_or_path, jobs)
+        }
+        Some((AnyPlan::Side(plan), violation)) => {
+            Ok(super::side::shrink_and_save(plan, &violation))
+        }
+        None => Err(format!("{seed_or_path}: the plan does not fail")),
+    }
+}
+
+/// Shrinks the plan of a cluster that fails with this oracle. `name` is the seed or path that denotes it on the command line.
 #[expect(
     clippy::disallowed_methods,
     reason = "shrinking is timed by the real clock"
 )]
-pub(super) fn shrink_and_save(plan: &Plan, name: &str, jobs: usize) -> Result<String, String> {
+fn shrink_and_save(plan: &Plan, oracle: &str, name: &str, jobs: usize) -> Result<String, String> {
     let started = Instant::now();
-    let before = failing_run(plan)?;
-    let oracle = before
-        .violation
-        .as_ref()
-        .map_or("", |violation| violation.oracle);
+    let before = run(plan, false);
     let bar = super::progress_bar(RUNS_MAX as u64, "runs");
     let mut report_progress = |now: ShrinkProgress| {
         bar.set_position(now.runs as u64);
@@ -60,17 +74,6 @@ pub(super) fn shrink_and_save(plan: &Plan, name: &str, jobs: usize) -> Result<St
     Ok(result_text(plan, &before, &shrunk, seconds)
         + &format!("reproduce: cargo sim replay {dir}/min.json\n")
         + &format!("report:    {dir}/report.html\n"))
-}
-
-/// Runs the plan once, then twice for determinism, and returns the failing outcome.
-fn failing_run(plan: &Plan) -> Result<RunOutcome, String> {
-    for runner in [|plan: &Plan| run(plan, false), run_twice] {
-        let outcome = runner(plan);
-        if outcome.violation.is_some() {
-            return Ok(outcome);
-        }
-    }
-    Err(format!("seed {}: the plan does not fail", plan.seed))
 }
 
 /// The sizes before and after, and the shrunk plan.
@@ -99,4 +102,6 @@ fn result_text(plan: &Plan, before: &RunOutcome, shrunk: &Shrunk, seconds: f64) 
         let _ = writeln!(text, "  {name:<11}{old:>5} → {new}");
     }
     text + &crate::plan::show(small)
+        + &summary(small, &shrunk.outcome)
+        + &operations_text(small, &run(small, true))
 }

@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use crate::{
     plan::{Plan, Trigger, kind},
-    world::{OperationCounts, RunOutcome},
+    seed::SeedOutcome,
+    side_run::SideKind,
+    world::OperationCounts,
 };
 
 /// Totals over runs.
@@ -20,18 +22,27 @@ pub(super) struct Totals {
     /// Faults by kind of trigger: (planned, injected).
     triggers: BTreeMap<&'static str, (u64, u64)>,
     simulated_ms: u64,
+    /// The CPU time of all runs, side runs included.
     cpu_us: u64,
+    /// The side runs by kind: (number, CPU time in microseconds).
+    sides: BTreeMap<SideKind, (u64, u64)>,
     events: u64,
 }
 
 impl Totals {
-    /// Adds one run.
-    pub fn add(&mut self, plan: &Plan, outcome: &RunOutcome) {
+    /// Adds one seed.
+    pub fn add(&mut self, plan: &Plan, seed: &SeedOutcome) {
+        for (side, outcome) in &seed.sides {
+            let (runs, cpu_us) = self.sides.entry(side.kind()).or_default();
+            *runs += 1;
+            *cpu_us += outcome.cpu_us;
+        }
+        let outcome = &seed.cluster;
         self.seeds += 1;
         self.simulated_ms += outcome.simulated_ms;
-        self.cpu_us += outcome.cpu_us;
+        self.cpu_us += seed.cpu_us();
         self.events += outcome.events;
-        if let Some(violation) = &outcome.violation {
+        if let Some(violation) = seed.violation() {
             *self.failed.entry(violation.oracle).or_default() += 1;
         }
         for fault in &plan.faults {
@@ -57,7 +68,7 @@ impl Totals {
         self.failed.values().sum()
     }
 
-    /// The mean CPU time per seed, in milliseconds.
+    /// The mean CPU time per seed with its side runs, in milliseconds.
     pub fn cpu_ms_per_seed(&self) -> f64 {
         self.cpu_us as f64 / 1_000.0 / self.seeds.max(1) as f64
     }
@@ -97,6 +108,7 @@ impl Totals {
         format!(
             "{} seeds in {:.1} s with {jobs} jobs: {}\n\
              mean per seed: {:.0} ms CPU for {:.1} s simulated time ({:.0} ×), {:.0} events, {:.1} faults\n\
+             side runs, included in that CPU time: {}\n\
              client operations: {done} done, {failed} not done, {unknown} unknown\n\
              faults injected: {}\n\
              injected of planned, by trigger: {}",
@@ -108,6 +120,7 @@ impl Totals {
             self.speedup(),
             self.events as f64 / seeds,
             self.injected.values().sum::<u64>() as f64 / seeds,
+            self.sides_text(),
             counts(&self.injected),
             self.triggers_text(),
         )
@@ -127,6 +140,14 @@ impl Totals {
             },
             "faults": self.injected,
         })
+    }
+
+    fn sides_text(&self) -> String {
+        let texts = self.sides.iter().map(|(kind, (runs, cpu_us))| {
+            let ms = *cpu_us as f64 / 1_000.0 / self.seeds.max(1) as f64;
+            format!("{runs} {} ({ms:.1} ms per seed)", kind.name())
+        });
+        texts.collect::<Vec<_>>().join(", ")
     }
 
     fn triggers_text(&self) -> String {

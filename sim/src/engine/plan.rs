@@ -1,7 +1,5 @@
 //! The plan of a run of the storage engine alone.
 
-use std::path::Path;
-
 use serde::{Deserialize, Serialize};
 use sisyphus::{
     lsm::Options,
@@ -139,18 +137,6 @@ impl EnginePlan {
                 .map(|number| opening(draw(seed, OPENING, number), number))
                 .collect(),
         }
-    }
-
-    /// Loads a saved plan. Errors name the file.
-    pub fn load(path: &Path) -> Result<EnginePlan, String> {
-        let named = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let text = std::fs::read_to_string(path).map_err(|error| named(&error))?;
-        serde_json::from_str(&text).map_err(|error| named(&error))
-    }
-
-    /// Returns the plan as JSON.
-    pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("a plan is plain data") + "\n"
     }
 }
 

@@ -1,35 +1,13 @@
-//! Reduces a failing plan of the storage engine.
-//!
-//! A plan has a few openings with a few settings each, so every simplification is tried in turn until none is left.
+//! The simplifications of a plan of the storage engine, for shrinking it.
 
 use super::plan::{EnginePlan, Opening, OpeningEnd, OpeningFaults};
 use crate::plan::DiskModel;
 
-/// The most runs for one plan.
-const RUNS_MAX: usize = 1_000;
-
 /// The shortest working time that is worth halving, in milliseconds.
 const WORK_MS_FEW: u64 = 4;
 
-/// Returns the simplest plan found that still fails.
-pub fn shrink(plan: &EnginePlan, fails: impl Fn(&EnginePlan) -> bool) -> EnginePlan {
-    let mut smallest = plan.clone();
-    let mut runs = 0;
-    loop {
-        let mut candidates = simpler(&smallest).into_iter();
-        let found = candidates.find(|candidate| {
-            runs += 1;
-            runs <= RUNS_MAX && fails(candidate)
-        });
-        match found {
-            Some(found) => smallest = found,
-            None => return smallest,
-        }
-    }
-}
-
 /// Returns the plans that are one step simpler, the largest steps first.
-fn simpler(plan: &EnginePlan) -> Vec<EnginePlan> {
+pub fn simpler(plan: &EnginePlan) -> Vec<EnginePlan> {
     let mut plans = Vec::new();
     let mut add = |change: &dyn Fn(&mut EnginePlan)| {
         let mut other = plan.clone();

@@ -8,7 +8,7 @@ use std::{
 use super::{Class, MutantResult};
 use crate::plan::Plan;
 
-/// All oracles that can report a violation in a hunt.
+/// The oracles that have a row even if they found no mutant.
 const ORACLES: [&str; 25] = [
     "AUD", "DET", "DUR", "ELS", "ENG", "KEEP", "LC", "LEAS", "LIN", "LIVE", "LOCK", "LOGM", "MEM",
     "MONO", "PAN", "PERM", "PRE", "PROM", "QRM", "SMS", "SNAP", "STALE", "VAL", "WAT", "XO",
@@ -37,7 +37,11 @@ pub(super) fn tables(known: &[&MutantResult]) -> String {
         size.flat_map(|size| size.kinds.clone()).collect()
     });
     let needed_faults = ids(&results, |result| result.needed_faults.clone());
-    let oracles = ORACLES.map(str::to_owned).into();
+    let oracles = ORACLES
+        .map(str::to_owned)
+        .into_iter()
+        .chain(first.keys().cloned())
+        .collect();
     let kinds = (0..PLANS).flat_map(|seed| Plan::draw(seed).fault_kinds());
     table(ORACLE_HEADING, oracles, &first, &needed_oracles)
         + &table(FAULT_HEADING, kinds.collect(), &in_plan, &needed_faults)

@@ -1,39 +1,60 @@
-//! The arguments of `cargo sim mutants`, and of the hidden subcommand `hunt` that it starts as a process.
+//! The arguments of `cargo sim mutants` and `cargo sim witnesses`, and of the hidden subcommand `hunt` that they start as a
+//! process.
 
 use std::{
     io::Write,
     ops::Range,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::ExitCode,
     time::{SystemTime, UNIX_EPOCH},
 };
 
 use clap::Args;
 
-use super::{Build, Disabled, HuntWorker, MutantResult, ScoreOptions};
-use crate::{cli::OutputFormat, plan::Plan};
+use super::{Build, Disabled, HuntWorker, MutantResult, ScoreOptions, WitnessMode, WitnessState};
+use crate::{
+    cli::{OutputFormat, repository},
+    seed::AnyPlan,
+};
 
-/// The repository.
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-
-/// Mutation testing: plants known bugs one at a time and counts the seeds until each is found.
+/// The arguments that select, build and hunt mutants.
 #[derive(Debug, Args)]
-pub struct MutantArgs {
+struct PlantingArgs {
     /// Test only these mutants, separated by commas. Default: all.
     #[arg(long, value_delimiter = ',', value_name = "IDS")]
     only: Vec<String>,
     /// Maximum number of seeds per hunt.
     #[arg(long, value_name = "N", default_value_t = 500)]
     seeds: u64,
-    /// Number of hunts per mutant, each with other seeds. If the first one finds nothing, the others are skipped.
-    #[arg(long, value_name = "N", default_value_t = 5)]
-    hunts: u64,
     /// First seed of the first hunt. Default: derived from the current time.
     #[arg(long, value_name = "SEED")]
     first_seed: Option<u64>,
     /// Number of parallel hunts.
     #[arg(long, value_name = "N", default_value_t = 2)]
     jobs: usize,
+    /// Use the combined program of the previous command, even if the sources have changed.
+    #[arg(long)]
+    no_build: bool,
+}
+
+/// Checks that each witness fails with its mutant.
+#[derive(Debug, Args)]
+pub struct WitnessArgs {
+    #[command(flatten)]
+    planting: PlantingArgs,
+    /// Replace each stale witness by the shrunk plan of a hunt, or delete it if the hunt finds nothing.
+    #[arg(long)]
+    repair: bool,
+}
+
+/// Mutation testing: plants known bugs one at a time and counts the seeds until each is found.
+#[derive(Debug, Args)]
+pub struct MutantArgs {
+    #[command(flatten)]
+    planting: PlantingArgs,
+    /// Number of hunts per mutant, each with other seeds. If the first one finds nothing, the others are skipped.
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    hunts: u64,
     /// Directory with other mutants. Their results are printed, but not written to SCORE.md.
     #[arg(long)]
     dir: Option<PathBuf>,
@@ -46,9 +67,6 @@ pub struct MutantArgs {
     /// Do not search for the smallest plan that detects each mutant.
     #[arg(long)]
     no_witnesses: bool,
-    /// Use the combined program of the previous score, even if the sources have changed.
-    #[arg(long)]
-    no_build: bool,
     /// Output format: one line per mutant.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     output: OutputFormat,
@@ -88,7 +106,7 @@ impl HuntArgs {
             },
         };
         match (&self.plan, self.shrink) {
-            (Some(path), _) => Ok(worker.run_plan(&Plan::load(path)?)),
+            (Some(path), _) => Ok(worker.run_plan(&AnyPlan::load(path)?)),
             (None, Some(seed)) => Ok(worker.shrink(seed)),
             (None, None) => Ok(worker.run_seeds(self.seeds.unwrap_or_default())),
         }
@@ -111,23 +129,79 @@ impl MutantArgs {
     }
 
     fn options(self) -> ScoreOptions {
-        let root = Path::new(REPOSITORY)
-            .canonicalize()
-            .unwrap_or(PathBuf::from(REPOSITORY));
+        let usual = self.planting.options(match self.no_witnesses {
+            true => WitnessMode::Skip,
+            false => WitnessMode::Repair,
+        });
         ScoreOptions {
-            updates_score: self.dir.is_none(),
-            mutants: self.dir.unwrap_or_else(|| root.join("sim/mutants")),
+            updates_repository: self.dir.is_none(),
+            mutants: self.dir.unwrap_or_else(|| usual.mutants.clone()),
+            resume: self.resume,
+            hunts: self.hunts,
+            ablation: self.ablation,
+            ..usual
+        }
+    }
+}
+
+impl WitnessArgs {
+    /// Checks or repairs the witnesses. Exit codes: 0 none is stale any more, 1 one is stale, 2 one could not be checked.
+    pub fn run(self) -> Result<ExitCode, String> {
+        let options = self.planting.options(match self.repair {
+            true => WitnessMode::Repair,
+            false => WitnessMode::Check,
+        });
+        let results = options.check_witnesses(|(id, state)| {
+            let _ = match state {
+                Ok(state) => writeln!(std::io::stdout().lock(), "{id} {state}"),
+                Err(error) => writeln!(
+                    std::io::stdout().lock(),
+                    "{id} could not be checked: {error}"
+                ),
+            };
+        })?;
+        let count = |wanted| {
+            results
+                .iter()
+                .filter(|(_, state)| *state == Ok(wanted))
+                .count()
+        };
+        let stale = count(WitnessState::Stale);
+        println!(
+            "{} witnesses: {} detect their mutant, {stale} stale, {} regenerated, {} deleted",
+            results.len(),
+            count(WitnessState::Detects),
+            count(WitnessState::Regenerated),
+            count(WitnessState::Deleted)
+        );
+        if stale > 0 {
+            println!("`cargo sim witnesses --repair` replaces the stale ones");
+        }
+        Ok(match results.iter().any(|(_, state)| state.is_err()) {
+            true => 2.into(),
+            false => u8::from(stale > 0).into(),
+        })
+    }
+}
+
+impl PlantingArgs {
+    /// The options for one hunt of each of the repository's mutants.
+    fn options(self, witnesses: WitnessMode) -> ScoreOptions {
+        let root = repository();
+        ScoreOptions {
+            updates_repository: true,
+            mutants: root.join("sim/mutants"),
             work_dir: root.join("target/mutants"),
             build: Build::Fast,
             root,
-            resume: self.resume,
-            witnesses: !self.no_witnesses,
+            resume: false,
+            witnesses,
             only: self.only,
             seeds: self.seeds,
-            hunts: self.hunts,
+            hunts: 1,
             first_seed: self.first_seed.unwrap_or_else(seed_from_clock),
             jobs: self.jobs,
-            ablation: self.ablation,
+            ablation: false,
             skips_build: self.no_build,
         }
     }

@@ -1,5 +1,4 @@
-//! The evaluation of one mutant: hunts from several seeds, the smallest plan that detects it, and the oracles and
-//! faults that are needed to find it.
+//! The evaluation of one mutant: hunts from several seeds, and the oracles and faults that are needed to find it.
 
 use std::{
     path::{Path, PathBuf},
@@ -7,12 +6,10 @@ use std::{
 };
 
 use super::{
-    Class, Mutant, MutantResult, ScoreOptions, files,
+    Class, Mutant, MutantResult, ScoreOptions, WitnessMode,
     hunt::{Disabled, Hunt, HuntResult, HuntTask, SeedResult},
     planting::COMBINED_PROGRAM,
-    results::PlanSize,
 };
-use crate::plan::Plan;
 
 /// The distance between the first seeds of two hunts.
 const HUNT_GAP: u64 = 1_000_000;
@@ -32,9 +29,6 @@ const ABLATION_SEEDS_MIN: u64 = 50;
 
 /// The maximum length of such a hunt, in seeds. Mutants that would need more are not ablated.
 const ABLATION_SEEDS_MAX: u64 = 1_500;
-
-/// The directory of the smallest plans, beside the mutants.
-const WITNESSES: &str = "witness";
 
 /// The evaluation of one mutant.
 pub(super) struct Evaluation<'a> {
@@ -64,7 +58,7 @@ impl Evaluation<'_> {
         if self.mutant.class == Class::Simulator {
             return Ok(());
         }
-        if self.options.witnesses {
+        if self.options.witnesses != WitnessMode::Skip {
             self.update_witness(program, result)?;
         }
         match self.options.ablation && result.is_found() {
@@ -86,7 +80,8 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    fn hunt(&self, program: &Path, number: u64) -> Hunt {
+    /// Returns the hunt with this number, counted from 0.
+    pub(super) fn hunt(&self, program: &Path, number: u64) -> Hunt {
         Hunt {
             program: program.to_owned(),
             mutants: self.mutant.id.clone(),
@@ -129,54 +124,6 @@ impl Evaluation<'_> {
         let seeds = with.seeds;
         result.add(HuntResult { seeds, failure });
         Ok(())
-    }
-
-    /// Determines the smallest plan that detects the mutant: the saved one if it still does, else the first failing
-    /// plan, shrunk. Such a plan must pass without the mutant.
-    fn update_witness(&self, program: &Path, result: &mut MutantResult) -> Result<(), String> {
-        let name = format!("{WITNESSES}/{}.json", self.mutant.id);
-        let path = self.options.mutants.join(name);
-        let detects = |plan: PathBuf| -> Result<bool, String> {
-            let task = HuntTask::Plan { path: plan };
-            let hunt = Hunt {
-                task,
-                ..self.hunt(program, 0)
-            };
-            Ok(run_hunt(hunt)?.failure.is_some())
-        };
-        if files::bytes(&path).is_some() && detects(path.clone())? {
-            result.size = Some(PlanSize::of(&Plan::load(&path)?));
-            return Ok(());
-        }
-        let Some(plan) = self.shrink_first_find(program, result)? else {
-            return Ok(());
-        };
-        let candidate = self.options.work_dir.join(WITNESSES).join(&self.mutant.id);
-        files::write(&candidate, plan.to_json().as_bytes())?;
-        if detects(candidate)? {
-            result.size = Some(PlanSize::of(&plan));
-            if self.options.updates_score {
-                files::write(&path, plan.to_json().as_bytes())?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Shrinks the first failing plan. `None` if no hunt failed or the plan could not be shrunk.
-    fn shrink_first_find(
-        &self,
-        program: &Path,
-        result: &MutantResult,
-    ) -> Result<Option<Plan>, String> {
-        let Some(first) = &result.first_find else {
-            return Ok(None);
-        };
-        let hunt = Hunt {
-            task: HuntTask::Shrink { seed: first.seed },
-            ..self.hunt(program, 0)
-        };
-        let failure = hunt.run()?.failure;
-        Ok(failure.and_then(|failure| failure.shrunk).map(|plan| *plan))
     }
 
     /// Determines what is needed to find the mutant: its oracle, if every hunt ended with the same one, and each kind of
@@ -232,7 +179,7 @@ fn now() -> Instant {
 }
 
 /// Hunts until a seed fails because of the mutant. Seeds that also fail without it are skipped.
-fn run_hunt(mut hunt: Hunt) -> Result<HuntResult, String> {
+pub(super) fn run_hunt(mut hunt: Hunt) -> Result<HuntResult, String> {
     let mut seeds = 0;
     loop {
         let result = hunt.run()?;

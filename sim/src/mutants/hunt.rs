@@ -12,7 +12,6 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::planting::VARIABLE;
-use crate::plan::Plan;
 
 /// The maximum time without output. A run that hangs ends itself before that.
 const SILENCE_MAX: Duration = Duration::from_secs(150);
@@ -39,9 +38,9 @@ pub struct SeedResult {
     /// The kinds of faults in the plan, if the run failed.
     #[serde(default)]
     pub faults: Vec<String>,
-    /// The shrunk plan, if it was requested.
+    /// The shrunk plan as JSON, if it was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shrunk: Option<Box<Plan>>,
+    pub shrunk: Option<String>,
 }
 
 /// The task of a worker process.

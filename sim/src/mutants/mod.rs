@@ -15,11 +15,11 @@
 //!   earlier ones are being hunted. Both ways give the same behaviour ([`planting`]).
 //! * A *hunt* runs seeds until one fails. It is a separate process with limits on memory and silence, because a mutant
 //!   may do anything. A process that dies or hangs counts as a find.
-//! * The first failing plan is shrunk and stored beside the mutants (`witness/`) as long as it detects the mutant. For
-//!   a survivor such a plan can be written by hand; it proves that the bug has an effect.
+//! * The first failing plan is shrunk and stored beside the mutants as long as it detects the mutant ([`witness`]). For
+//!   a survivor such a plan can be constructed; it proves that the bug has an effect.
 //! * Ablation ([`ablation`]): found mutants are hunted again without the oracle that found them, and without each kind
 //!   of fault of their smallest plan.
-//! * Some mutants were written by people who had not seen the simulator. The result of their first hunt is kept
+//! * All mutants are model-written, some from the server's code alone. The result of their first hunt is kept
 //!   ([`first_sight`]), because it shows how many unknown bugs the simulator finds.
 //! * A mutant of the simulator counts as found if the correct server fails with it, or if a mutant that was found
 //!   before is no longer found.
@@ -48,13 +48,16 @@ mod scratch_tree;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod witness;
 mod worker;
 
 use crate::files;
-pub use args::{HuntArgs, MutantArgs};
+pub use args::{HuntArgs, MutantArgs, WitnessArgs};
 pub use hunt::{Disabled, SeedResult};
 pub use mutant::{Class, Mutant, Replacement};
 pub use results::MutantResult;
 pub use score::ScoreOptions;
 pub use scratch_tree::Build;
+pub(crate) use scratch_tree::ScratchTree;
+pub use witness::{WitnessMode, WitnessState};
 pub use worker::HuntWorker;

@@ -38,7 +38,7 @@ pub struct Mutant {
     pub story: String,
     /// The oracles that are expected to report it, the most likely first.
     pub oracles: Vec<String>,
-    /// True if the author had read only the server's code.
+    /// True if the model that wrote it had read only the server's code.
     #[serde(default)]
     pub by_outsider: bool,
     /// For a bug of the simulator: mutants that are no longer found when it is planted as well.

@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, path::Path};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Class, Mutant, files,
+    Class, Mutant, WitnessState, files,
     hunt::{HuntResult, SeedResult},
     statistics,
 };
-use crate::plan::Plan;
+use crate::seed::AnyPlan;
 
 /// The results of all mutants that were tested in this working tree, by id.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -35,6 +35,9 @@ pub struct MutantResult {
     /// The size of the smallest known plan that detects the mutant.
     #[serde(default)]
     pub size: Option<PlanSize>,
+    /// The state of the saved witness; `None` if there is none, or it was not run.
+    #[serde(default)]
+    pub witness: Option<WitnessState>,
     /// True if the mutant was also hunted without single oracles and faults.
     #[serde(default)]
     pub is_ablated: bool,
@@ -52,8 +55,11 @@ pub struct MutantResult {
 }
 
 /// The size of a plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanSize {
+    /// The kind of side run; `None` for the plan of a cluster, which alone has faults and operations.
+    #[serde(default)]
+    pub side: Option<String>,
     /// The number of faults.
     pub faults: u64,
     /// The kinds and varieties of the faults, sorted and distinct.
@@ -64,11 +70,18 @@ pub struct PlanSize {
 
 impl PlanSize {
     /// Returns the size of this plan.
-    pub(super) fn of(plan: &Plan) -> PlanSize {
-        PlanSize {
-            faults: plan.faults.len() as u64,
-            kinds: plan.fault_kinds(),
-            operations: plan.operations_max(),
+    pub(super) fn of(plan: &AnyPlan) -> PlanSize {
+        match plan {
+            AnyPlan::Cluster(plan) => PlanSize {
+                side: None,
+                faults: plan.faults.len() as u64,
+                kinds: plan.fault_kinds(),
+                operations: plan.operations_max(),
+            },
+            AnyPlan::Side(plan) => PlanSize {
+                side: Some(plan.kind().name().to_owned()),
+                ..PlanSize::default()
+            },
         }
     }
 }
@@ -85,6 +98,7 @@ impl MutantResult {
             first_find: None,
             oracles: BTreeMap::new(),
             size: None,
+            witness: None,
             is_ablated: false,
             needed_oracle: None,
             needed_faults: Vec::new(),

@@ -10,7 +10,7 @@ use std::{
 use parking_lot::Mutex;
 
 use super::{
-    Mutant, MutantResult,
+    Mutant, MutantResult, WitnessMode,
     evaluation::Evaluation,
     files,
     first_sight::FirstSight,
@@ -45,10 +45,10 @@ pub struct ScoreOptions {
     pub resume: bool,
     /// True if mutants are also hunted without single oracles and faults.
     pub ablation: bool,
-    /// True if the smallest plan that detects each mutant is determined.
-    pub witnesses: bool,
-    /// True if the results are written to the repository's score.
-    pub updates_score: bool,
+    /// The treatment of the smallest plan that detects each mutant.
+    pub witnesses: WitnessMode,
+    /// True if the score and the witnesses in the repository are updated.
+    pub updates_repository: bool,
     /// True if the combined program of an earlier score is used.
     pub skips_build: bool,
 }
@@ -60,8 +60,8 @@ struct EvaluationJob {
 }
 
 impl ScoreOptions {
-    /// The selected mutants. Errors: an id does not exist.
-    fn selected(&self, all: &[Mutant]) -> Result<Vec<Mutant>, String> {
+    /// The selected mutants. Errors: an id does not exist, or a mutant does not apply.
+    pub(super) fn selected(&self, all: &[Mutant]) -> Result<Vec<Mutant>, String> {
         let ids: BTreeSet<&str> = all.iter().map(|mutant| mutant.id.as_str()).collect();
         if let Some(unknown) = self.only.iter().find(|id| !ids.contains(id.as_str())) {
             return Err(format!(
@@ -70,7 +70,10 @@ impl ScoreOptions {
             ));
         }
         let is_selected = |mutant: &&Mutant| self.only.is_empty() || self.only.contains(&mutant.id);
-        Ok(all.iter().filter(is_selected).cloned().collect())
+        let selected = all.iter().filter(is_selected);
+        selected
+            .map(|mutant| planting::plant_one(&self.root, mutant).map(|_| mutant.clone()))
+            .collect()
     }
 
     /// Evaluates the mutants, and calls `each` for each result as soon as it is known. Errors: a mutant does not apply,
@@ -78,9 +81,7 @@ impl ScoreOptions {
     pub fn score(&self, each: impl Fn(&MutantResult) + Sync) -> Result<Vec<MutantResult>, String> {
         let all = Mutant::load_all(&self.mutants)?;
         let mut selected = self.selected(&all)?;
-        for mutant in &selected {
-            planting::plant_one(&self.root, mutant)?;
-        }
+
         let commit = commit(&self.root);
         let path = self.results_path();
         if self.resume {
@@ -99,22 +100,19 @@ impl ScoreOptions {
             let mut saved = Results::load(&path);
             saved.0.insert(result.id.clone(), result.clone());
             saved.save(&path)?;
-            if !self.updates_score {
+            if !self.updates_repository {
                 return Ok(());
             }
             let mut first_sight = FirstSight::load(&self.root)?;
             if let Some(mutant) = all.iter().find(|mutant| mutant.id == result.id) {
-                first_sight.add(mutant, &result);
+                first_sight.add(mutant, &result, self.seeds);
                 first_sight.save(&self.root)?;
             }
             score_page::write(&self.root, &all, &saved, &first_sight)
         };
-        let evaluate = |job: EvaluationJob| {
-            let EvaluationJob { mutant, program } = job;
-            let options = self;
-            add(Evaluation { options, mutant }.run(program, &commit))
-        };
-        self.run_jobs(&all, selected, evaluate)?;
+        self.run_jobs(&all, selected, |evaluation, program| {
+            add(evaluation.run(program, &commit))
+        })?;
         let mut results = results.into_inner();
         results.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(results)
@@ -123,7 +121,7 @@ impl ScoreOptions {
     /// The file with the results. Those of another directory of mutants have a file of their own.
     fn results_path(&self) -> PathBuf {
         let name = self.mutants.file_name().unwrap_or_default();
-        self.work_dir.join(match self.updates_score {
+        self.work_dir.join(match self.updates_repository {
             true => "results.json".to_owned(),
             false => format!("results-{}.json", name.to_string_lossy()),
         })
@@ -141,11 +139,11 @@ impl ScoreOptions {
     }
 
     /// Builds the programs, and evaluates mutants in parallel as soon as their program is built.
-    fn run_jobs(
+    pub(super) fn run_jobs(
         &self,
         all: &[Mutant],
         selected: Vec<Mutant>,
-        evaluate: impl Fn(EvaluationJob) -> Result<(), String> + Sync,
+        evaluate: impl Fn(Evaluation<'_>, Result<PathBuf, String>) -> Result<(), String> + Sync,
     ) -> Result<(), String> {
         let (sender, jobs) = mpsc::sync_channel(selected.len());
         let jobs = Mutex::new(jobs);
@@ -155,7 +153,10 @@ impl ScoreOptions {
                     loop {
                         let job = jobs.lock().recv();
                         match job {
-                            Ok(job) => evaluate(job)?,
+                            Ok(EvaluationJob { mutant, program }) => {
+                                let options = self;
+                                evaluate(Evaluation { options, mutant }, program)?;
+                            }
                             Err(_) => return Ok(()),
                         }
                     }

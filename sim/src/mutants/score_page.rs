@@ -47,7 +47,8 @@ fn page(mutants: &[Mutant], results: &Results, first_sight: &FirstSight) -> Stri
         .filter_map(|mutant| results.0.get(&mutant.id))
         .collect();
     let mut out = String::from(INTRODUCTION);
-    out += &first_sight.text();
+    out += &first_sight.text(mutants);
+    out += "## Known mutants\n\n";
     out += &totals(mutants.len(), &known);
     for (class, heading) in CLASSES {
         let mut rows: Vec<&MutantResult> =
@@ -65,14 +66,15 @@ const INTRODUCTION: &str = "\
 <!-- Written by `cargo sim mutants`. Do not edit by hand. -->
 # Mutation score of the simulator
 
-Each mutant is one bug, planted in the server (`sim/mutants/*.toml`) and searched for with random seeds. The simulator
-has no information about the mutants. [mutants/README.md](mutants/README.md) describes the method and the mutants that
-survive.
+Each mutant is one bug, planted in the server (`sim/mutants/*.toml`) and searched for with random seeds. All mutants are
+model-written. The simulator was improved after known mutants had survived, so only the results at first sight estimate
+what it finds of new bugs. Each result holds for the commit and the seeds that are listed with it.
+[mutants/README.md](mutants/README.md) describes the method and the mutants that survive.
 
-* **Seeds**: the median number of seeds until the mutant is found, over several hunts with different seeds, and its 95 %
-  confidence interval.
-* **Smallest plan**: the number of faults and operations in the smallest known plan that detects the mutant
-  (`sim/mutants/witness/`). Each of these plans passes without the mutant.
+* **Seeds**: the median number of seeds until the mutant is found, over the hunts that found it, and its 95 % confidence
+  interval. With one hunt it is the length of that hunt.
+* **Smallest plan**: the number of faults and operations in a plan that failed with the mutant during the score
+  (`sim/mutants/witness/`), or the side run that did. Empty if no such plan was run.
 
 ";
 
@@ -101,6 +103,13 @@ fn totals(all: usize, known: &[&MutantResult]) -> String {
             out,
             "{} mutants have not been tested yet.",
             all - known.len()
+        );
+    }
+    let untested = known.iter().filter(|result| result.error.is_some()).count();
+    if untested > 0 {
+        let _ = writeln!(
+            out,
+            "{untested} mutants could not be tested, and count as not found unless a hunt had found them."
         );
     }
     let mut commits: BTreeMap<&str, u64> = BTreeMap::new();
@@ -146,8 +155,9 @@ fn row(result: &MutantResult) -> String {
         return format!("| {id} | {title} | could not be tested: {error} | | | | |\n");
     }
     let size = result.size.as_ref();
-    let size = size.map_or(String::new(), |size| {
-        format!("{} / {}", size.faults, size.operations)
+    let size = size.map_or(String::new(), |size| match &size.side {
+        Some(side) => format!("{side} run"),
+        None => format!("{} / {}", size.faults, size.operations),
     });
     let (Some(first), Some(median), Some((low, high))) =
         (&result.first_find, result.median(), result.interval())

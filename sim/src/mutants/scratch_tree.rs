@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    ffi::OsStr,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -30,7 +31,7 @@ impl Build {
 }
 
 /// A copy of the repository, whose build is reused from one mutant to the next.
-pub(super) struct ScratchTree {
+pub(crate) struct ScratchTree {
     /// The repository.
     root: PathBuf,
     /// The copy.
@@ -47,8 +48,8 @@ impl ScratchTree {
     pub fn create(root: &Path, work_dir: &Path, build: &Build) -> Result<ScratchTree, String> {
         let tree = ScratchTree {
             root: root.to_owned(),
-            copy: work_dir.join("tree"),
-            target: work_dir.join("target"),
+            copy: ScratchTree::copy_in(work_dir),
+            target: work_dir.join(TARGET_DIR),
             changed: BTreeSet::new(),
         };
         let sources = sources(root)?;
@@ -65,8 +66,18 @@ impl ScratchTree {
         Ok(tree)
     }
 
+    /// The copy of the repository in `work_dir`.
+    pub fn copy_in(work_dir: &Path) -> PathBuf {
+        work_dir.join("tree")
+    }
+
+    /// The simulator that cargo has built in `work_dir`.
+    pub fn program_in(work_dir: &Path) -> PathBuf {
+        work_dir.join(TARGET_DIR).join(PROGRAM)
+    }
+
     /// Replaces the contents of these files, and restores all others.
-    pub fn plant(&mut self, changed: &ChangedFiles) -> Result<(), String> {
+    pub(super) fn plant(&mut self, changed: &ChangedFiles) -> Result<(), String> {
         let before = std::mem::take(&mut self.changed);
         for file in before.iter().filter(|file| !changed.contains_key(*file)) {
             self.restore(file)?;
@@ -80,11 +91,17 @@ impl ScratchTree {
 
     /// Builds the simulator and copies the program to `program`. Errors: the compiler's output.
     pub fn build(&self, program: &Path) -> Result<(), String> {
+        self.build_with(program, &[])
+    }
+
+    /// Like [`build`](Self::build), with further environment variables for cargo.
+    pub fn build_with(&self, program: &Path, variables: &[(&str, &OsStr)]) -> Result<(), String> {
         let mut cargo = Command::new("cargo");
         cargo
             .args(["build", "--bin", "sim"])
             .args(["--quiet", "--offline", "--locked"])
             .current_dir(&self.copy)
+            .envs(variables.iter().copied())
             .env("CARGO_TARGET_DIR", &self.target)
             // Overrides `.cargo/config.toml`: the flags of the copy and of the enclosing repository would add up, and
             // the compiled libraries would not match.
@@ -94,8 +111,7 @@ impl ScratchTree {
             let text = String::from_utf8_lossy(&output.stderr).into_owned();
             return Err(format!("compilation failed:\n{text}"));
         }
-        let built = self.target.join(PROFILE_DIR).join("sim");
-        files::copy(&built, program)
+        files::copy(&self.target.join(PROGRAM), program)
     }
 
     /// Copies a file from the repository, with warnings allowed in the manifest.
@@ -123,6 +139,10 @@ const ALLOWED: &str = "warnings = \"allow\"";
 
 /// The directory of the profile within a target directory.
 const PROFILE_DIR: &str = "debug";
+
+/// The target directory within a work directory, and the simulator within that.
+const TARGET_DIR: &str = "target";
+const PROGRAM: &str = "debug/sim";
 
 /// The files that git tracks or would track.
 fn sources(root: &Path) -> Result<BTreeSet<PathBuf>, String> {
@@ -160,6 +180,7 @@ pub(super) fn commit(root: &Path) -> String {
         "sim/mutants",
         // Written by the score itself.
         ":!sim/mutants/witness",
+        ":!sim/mutants/first-sight.json",
     ];
     let changed = commit::git(root, &words).unwrap_or_default();
     let mark = if changed.is_empty() { "" } else { "+" };

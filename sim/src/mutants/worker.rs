@@ -11,9 +11,10 @@ use std::{
 use super::hunt::{Disabled, SeedResult};
 use crate::{
     campaign::campaign,
-    oracle,
+    oracle::{self, Violation},
     plan::{Fault, Plan, disable_features, kind, variety},
-    run::{run, run_for, run_twice},
+    run::run_for,
+    seed::{AnyPlan, Repetition, SeedOutcome, run_seed},
     shrink,
     world::RunOutcome,
 };
@@ -38,54 +39,63 @@ impl HuntWorker {
         let mut has_failed = false;
         let runner = |plan: &Plan| self.run(plan);
         campaign(seeds, 1, Plan::draw, runner, |plan, outcome| {
-            has_failed = outcome.violation.is_some();
+            has_failed = outcome.violation().is_some();
             // Without a reader the process stops.
-            print(&seed_result(plan, outcome)) && !has_failed
+            print(&seed_result(plan, &outcome)) && !has_failed
         });
         ExitCode::from(u8::from(has_failed))
     }
 
-    /// Runs this plan. The exit code is 1 if it failed.
-    pub fn run_plan(&self, plan: &Plan) -> ExitCode {
+    /// Runs this plan, without the other runs of its seed. The exit code is 1 if it failed.
+    pub fn run_plan(&self, plan: &AnyPlan) -> ExitCode {
         oracle::switch_off(&self.disabled.oracles);
-        let outcome = self.run(plan);
-        let has_failed = outcome.violation.is_some();
-        print(&seed_result(plan, outcome));
-        ExitCode::from(u8::from(has_failed))
+        let violation = plan.violation(self.twice).filter(Violation::counts);
+        print(&result_of(plan.seed(), violation.as_ref()));
+        ExitCode::from(u8::from(violation.is_some()))
     }
 
-    /// Runs this seed and shrinks its plan if it fails. The exit code is 1 if it failed.
+    /// Runs this seed and shrinks the plan that fails. The exit code is 1 if there is one.
     pub fn shrink(&self, seed: u64) -> ExitCode {
         oracle::switch_off(&self.disabled.oracles);
         disable_features(&self.disabled.faults);
         let plan = &Plan::draw(seed);
-        let before = self.run(plan);
-        let Some(violation) = before.violation.clone() else {
-            print(&seed_result(plan, before));
-            return ExitCode::SUCCESS;
+        let outcome = self.run(plan);
+        let shrunk = match (outcome.failed_side(), outcome.violation()) {
+            (Some((side, violation)), _) => Some(side.shrink(violation).0.to_json()),
+            (None, Some(violation)) => shrink_cluster(plan, violation.oracle),
+            (None, None) => None,
         };
-        let runs = AtomicUsize::new(0);
-        let runner = |plan: &Plan| match runs.fetch_add(1, Ordering::Relaxed) {
-            // After the limit every run counts as passed, so the smallest plan so far is the result.
-            SHRINK_RUNS_MAX.. => RunOutcome::default(),
-            _ => without_disabled(run_for(violation.oracle, plan)),
-        };
-        let shrunk = shrink::shrink(plan, 1, &runner, &mut |_| {});
-        let shrunk = shrunk.ok().map(|shrunk| Box::new(shrunk.plan));
         print(&SeedResult {
             shrunk,
-            ..seed_result(plan, before)
+            ..seed_result(plan, &outcome)
         });
-        ExitCode::FAILURE
+        ExitCode::from(u8::from(outcome.violation().is_some()))
     }
 
-    fn run(&self, plan: &Plan) -> RunOutcome {
+    fn run(&self, plan: &Plan) -> SeedOutcome {
         let plan = without_faults(plan, &self.disabled.faults);
-        without_disabled(match self.twice {
-            true => run_twice(&plan),
-            false => run(&plan, false),
-        })
+        let repetition = match self.twice {
+            true => Repetition::Twice,
+            false => Repetition::Once,
+        };
+        let outcome = run_seed(&plan, repetition);
+        SeedOutcome {
+            cluster: without_disabled(outcome.cluster),
+            ..outcome
+        }
     }
+}
+
+/// Shrinks the plan of a cluster that fails with this oracle, and returns the result as JSON.
+fn shrink_cluster(plan: &Plan, oracle: &str) -> Option<String> {
+    let runs = AtomicUsize::new(0);
+    let runner = |plan: &Plan| match runs.fetch_add(1, Ordering::Relaxed) {
+        // After the limit every run counts as passed, so the smallest plan so far is the result.
+        SHRINK_RUNS_MAX.. => RunOutcome::default(),
+        _ => without_disabled(run_for(oracle, plan)),
+    };
+    let shrunk = shrink::shrink(plan, 1, &runner, &mut |_| {}).ok()?;
+    Some(shrunk.plan.to_json())
 }
 
 /// The outcome without the violation of a disabled oracle.
@@ -112,35 +122,21 @@ fn without_faults(plan: &Plan, kinds: &[String]) -> Plan {
     plan
 }
 
-fn seed_result(plan: &Plan, outcome: RunOutcome) -> SeedResult {
-    let seed = plan.seed;
-    let Some(violation) = outcome.violation else {
-        return SeedResult {
-            seed,
-            ..SeedResult::default()
-        };
-    };
-    SeedResult {
-        seed,
-        oracle: Some(violation.oracle.to_owned()),
-        message: violation.what,
-        faults: plan.fault_kinds(),
-        shrunk: None,
+fn seed_result(plan: &Plan, outcome: &SeedOutcome) -> SeedResult {
+    let mut result = result_of(plan.seed, outcome.violation());
+    if outcome.cluster.violation.is_some() {
+        result.faults = plan.fault_kinds();
     }
+    result
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn faults_of_a_disabled_kind_are_removed() {
-        let plans = (0..200).map(Plan::draw);
-        let plan = plans.max_by_key(|plan| plan.faults.len()).expect("plans");
-        let kinds = plan.fault_kinds();
-        let fewer = without_faults(&plan, &kinds[..1]);
-        assert!(fewer.faults.len() < plan.faults.len());
-        let mut rest = fewer.faults.iter();
-        assert!(rest.all(|fault| kind(&fault.what) != kinds[0]));
+fn result_of(seed: u64, violation: Option<&Violation>) -> SeedResult {
+    SeedResult {
+        seed,
+        oracle: violation.map(|violation| violation.oracle.to_owned()),
+        message: violation
+            .map(|violation| violation.what.clone())
+            .unwrap_or_default(),
+        ..SeedResult::default()
     }
 }

@@ -21,6 +21,7 @@ use super::{
     messages::messages,
     operations::{ClientOperation, operations},
     row_limit::{ROWS_MAX, select_rows},
+    script,
     trace_event::{TraceEvent, shorten_padding},
 };
 use crate::{
@@ -152,7 +153,10 @@ pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
     let lanes = lanes(&events, run.plan.nodes, end);
     let mut operations = operations(&events, run.history);
     let not_linearizable = linearize(run.history, &mut operations);
-    let result = result(run, &events, &lanes, &operations, not_linearizable.as_ref());
+    let mut result = result(run, &events, &lanes, &operations, not_linearizable.as_ref());
+    script::add_script(run.plan, &mut operations, end);
+    result.sequence.extend(script::steps(&operations));
+    result.sequence.sort_by_key(|step| step.us);
     let failed_us = if result.failed { result.us } else { end };
     let (kept, omitted) = select_rows(&events, failed_us, ROWS_MAX);
     let mut names = Names::default();

@@ -11,6 +11,7 @@
 //!                lanes: role, term, progress and syncs    with the data as JSON
 //!                messages: sent messages and arrivals
 //!                operations, linearization: client operations
+//!                script: the operations of a shrunk plan
 //!                evidence: the events behind the violation
 //!                row_limit: the events that a large page omits
 //!                descriptions: oracles, faults and plans as text
@@ -23,6 +24,9 @@
 //! 3. It is smaller than 5 MB and lists what it omits.
 //! 4. Trace data cannot become markup: it is embedded as JSON without `<`, and the script inserts text only.
 //! 5. Unknown faults and oracles are shown by name, not omitted.
+//! 6. Every operation of a shrunk plan has a bar in its client's lane, even if it never began or never ended.
+//!
+//! A failed side run has a report for the terminal only ([`side`]).
 //!
 //! Left out: arrows for snapshot chunks (their arrival is not an event); the reason why a message was lost; the
 //! moment at which a leader steps down without contact to a newer one.
@@ -37,6 +41,8 @@ mod linearization;
 mod messages;
 mod operations;
 mod row_limit;
+mod script;
+mod side;
 mod terminal;
 mod trace_event;
 
@@ -46,7 +52,9 @@ mod tests;
 use std::{io, path::PathBuf};
 
 pub use likelihood::{Likelihood, LikelihoodPoint, likelihood};
-pub use terminal::{report, summary};
+pub use script::operations_text;
+pub use side::{show_side, side_report, side_summary};
+pub use terminal::{report, seed_report, seed_summary, summary};
 
 use crate::{plan::Plan, run::run, world::RunOutcome};
 use data::{FinishedRun, ReportData};
@@ -143,7 +151,7 @@ fn save(plan: &Plan, files: &[(&str, &str)]) -> io::Result<PathBuf> {
 
 /// Writes a file into a subdirectory for failures. Returns its path, relative to the repository.
 #[expect(clippy::disallowed_methods, reason = "reports go to the real disk")]
-pub(crate) fn save_file(name: &str, file: &str, text: &str) -> io::Result<PathBuf> {
+fn save_file(name: &str, file: &str, text: &str) -> io::Result<PathBuf> {
     let dir = PathBuf::from(DIR).join(name);
     let here = std::env::current_dir()?;
     let repository = here.ancestors().find(|above| above.join(MARK).exists());

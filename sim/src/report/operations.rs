@@ -62,15 +62,22 @@ pub(super) struct ClientOperation {
     pub linearization_us: Option<u64>,
     /// True if no linearization explains the response.
     pub illegal: bool,
+    /// True if the script of the plan lists it.
+    pub is_scripted: bool,
 }
 
 /// Returns all operations of a run, from the trace and from the history, ordered by number.
 pub(super) fn operations(events: &[TraceEvent], history: &[Event]) -> Vec<ClientOperation> {
     let mut operations: BTreeMap<OpId, ClientOperation> = BTreeMap::new();
-    let mut open: BTreeMap<u64, OpId> = BTreeMap::new();
+    let mut begun: BTreeMap<u64, Vec<OpId>> = BTreeMap::new();
     for event in events {
         if let EventSource::Client(client) = event.source {
-            add_trace_event(&mut operations, &mut open, client, event);
+            add_trace_event(
+                &mut operations,
+                begun.entry(client).or_default(),
+                client,
+                event,
+            );
         }
     }
     for event in history {
@@ -79,9 +86,11 @@ pub(super) fn operations(events: &[TraceEvent], history: &[Event]) -> Vec<Client
     operations.into_values().collect()
 }
 
+/// Adds an event of a client, which has `begun` these operations. It belongs to the one that it names, or else to the latest
+/// open one.
 fn add_trace_event(
     operations: &mut BTreeMap<OpId, ClientOperation>,
-    open: &mut BTreeMap<u64, OpId>,
+    begun: &mut Vec<OpId>,
     client: u64,
     event: &TraceEvent,
 ) {
@@ -89,7 +98,7 @@ fn add_trace_event(
         let op = event
             .number("op")
             .unwrap_or(NOT_IN_HISTORY + operations.len() as u64);
-        open.insert(client, op);
+        begun.push(op);
         let mut operation = invoked(op, client, event.us, event.text());
         operation.operation = event.number("operation").unwrap_or(0);
         operation.writes = event.flag("writes").unwrap_or(operation.writes);
@@ -97,7 +106,12 @@ fn add_trace_event(
         operations.insert(op, operation);
         return;
     }
-    let Some(operation) = open.get(&client).and_then(|op| operations.get_mut(op)) else {
+    let is_meant = |op: &&OpId| match event.number("operation") {
+        Some(number) => operations[*op].operation == number,
+        None => operations[*op].to.is_none(),
+    };
+    let meant = begun.iter().rev().find(is_meant);
+    let Some(operation) = meant.and_then(|op| operations.get_mut(op)) else {
         return;
     };
     match event.name.as_str() {
@@ -170,7 +184,8 @@ fn made_revision(outcome: &Outcome) -> bool {
     }
 }
 
-fn invoked(op: OpId, client: u64, from: u64, call: String) -> ClientOperation {
+/// Returns an operation that has begun and has no response.
+pub(super) fn invoked(op: OpId, client: u64, from: u64, call: String) -> ClientOperation {
     ClientOperation {
         op,
         client,
@@ -188,6 +203,7 @@ fn invoked(op: OpId, client: u64, from: u64, call: String) -> ClientOperation {
         attempts: Vec::new(),
         linearization_us: None,
         illegal: false,
+        is_scripted: false,
     }
 }
 

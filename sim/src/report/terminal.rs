@@ -2,11 +2,27 @@
 
 use std::fmt::Write;
 
-use super::{html, save};
-use crate::{plan::Plan, run::run, trace::first_difference, world::RunOutcome};
+use super::{html, name_of, operations_text, save, side_report, side_summary};
+use crate::{plan::Plan, run::run, seed::SeedOutcome, trace::first_difference, world::RunOutcome};
 
 /// The number of events before the violation that are printed.
 const LAST_EVENTS: usize = 25;
+
+/// Returns the full report of the run that failed in a seed, and saves its files.
+pub fn seed_report(plan: &Plan, outcome: &SeedOutcome) -> String {
+    match outcome.failed_side() {
+        Some((side, violation)) => side_report(side, violation, "plan"),
+        None => report(plan, &outcome.cluster),
+    }
+}
+
+/// Describes the run that failed in a seed in a few lines. Empty if all passed.
+pub fn seed_summary(plan: &Plan, outcome: &SeedOutcome) -> String {
+    match outcome.failed_side() {
+        Some((side, violation)) => side_summary(side, violation),
+        None => summary(plan, &outcome.cluster),
+    }
+}
 
 /// Runs a failed plan again with its trace enabled, saves plan, trace and HTML report, and returns a description of
 /// the failure.
@@ -22,6 +38,7 @@ pub fn report(plan: &Plan, outcome: &RunOutcome) -> String {
         );
         text += &first_difference(&again.lines, &run(plan, true).lines).unwrap_or_default();
     }
+    text += &operations_text(plan, &again);
     let _ = writeln!(text, "  Last events before the violation:");
     for line in last_events(&again.lines) {
         let _ = writeln!(text, "    {}", without_padding(line));
@@ -45,7 +62,11 @@ pub fn report(plan: &Plan, outcome: &RunOutcome) -> String {
             let _ = writeln!(text, "  Plan, trace and report could not be saved: {error}");
         }
     }
-    let _ = writeln!(text, "  Reproduce: cargo sim replay {} --trace", plan.seed);
+    let _ = writeln!(
+        text,
+        "  Reproduce: cargo sim replay {} --trace",
+        name_of(plan)
+    );
     text
 }
 

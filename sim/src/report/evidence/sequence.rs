@@ -19,7 +19,7 @@ pub(in crate::report) struct SequenceStep {
     pub text: String,
     /// The number of the key event, counted from 1; 0 if it is none.
     pub key_event: usize,
-    /// The kind of step, which selects its colour: `fault`, `process`, `leader` or `key-event`.
+    /// The kind of step, which selects its colour: `fault`, `process`, `leader`, `operation` or `key-event`.
     pub kind: &'static str,
 }
 

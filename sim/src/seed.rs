@@ -1,0 +1,140 @@
+//! All runs of a seed: the cluster, and then its [side runs](crate::side_run).
+
+use std::path::Path;
+
+use serde_json::{Map, Value};
+
+use crate::{
+    draw::{Stream, draw},
+    files,
+    oracle::Violation,
+    plan::Plan,
+    run::{run, run_twice},
+    side_run::{SideOutcome, SidePlan},
+    world::RunOutcome,
+};
+
+/// The seeds that run twice.
+const TWICE: Stream = Stream::new("twice");
+
+/// The number of runs of each plan. Two runs that differ are a violation of `DET`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repetition {
+    /// One run.
+    Once,
+    /// Two runs for one seed in fifty.
+    Sampled,
+    /// Two runs.
+    Twice,
+}
+
+/// The outcomes of all runs of a seed.
+#[derive(Clone, Debug)]
+pub struct SeedOutcome {
+    /// The outcome of the cluster.
+    pub cluster: RunOutcome,
+    /// The side runs. None follows a failure.
+    pub sides: Vec<(SidePlan, SideOutcome)>,
+}
+
+/// The plan of any run.
+#[derive(Clone, Debug, PartialEq)]
+pub enum AnyPlan {
+    /// The plan of a cluster.
+    Cluster(Box<Plan>),
+    /// The plan of a side run.
+    Side(Box<SidePlan>),
+}
+
+/// Runs the plan of a cluster and the side runs of its seed, until one fails.
+pub fn run_seed(plan: &Plan, repetition: Repetition) -> SeedOutcome {
+    let is_twice = match repetition {
+        Repetition::Once => false,
+        Repetition::Sampled => draw(plan.seed, TWICE, 0).below(50) == 0,
+        Repetition::Twice => true,
+    };
+    let cluster = match is_twice {
+        true => run_twice(plan),
+        false => run(plan, false),
+    };
+    let mut outcome = SeedOutcome {
+        cluster,
+        sides: Vec::new(),
+    };
+    for side in SidePlan::of_seed(plan.seed) {
+        if outcome.violation().is_some() {
+            break;
+        }
+        let mut result = match is_twice {
+            true => side.run_twice(),
+            false => side.run(),
+        };
+        result.violation.take_if(|violation| !violation.counts());
+        outcome.sides.push((side, result));
+    }
+    outcome
+}
+
+impl SeedOutcome {
+    /// Returns the violation of any run.
+    pub fn violation(&self) -> Option<&Violation> {
+        let of_side = self.failed_side().map(|(_, violation)| violation);
+        self.cluster.violation.as_ref().or(of_side)
+    }
+
+    /// Returns the side run that failed, with its violation.
+    pub fn failed_side(&self) -> Option<(&SidePlan, &Violation)> {
+        let (plan, outcome) = self.sides.last()?;
+        Some((plan, outcome.violation.as_ref()?))
+    }
+
+    /// Returns the CPU time of all runs in microseconds, without repetitions.
+    pub fn cpu_us(&self) -> u64 {
+        let sides = self.sides.iter().map(|(_, outcome)| outcome.cpu_us);
+        self.cluster.cpu_us + sides.sum::<u64>()
+    }
+}
+
+impl AnyPlan {
+    /// Generates the plans of a seed, in the order of their runs.
+    pub fn of_seed(seed: u64) -> Vec<AnyPlan> {
+        let cluster = AnyPlan::Cluster(Box::new(Plan::draw(seed)));
+        let sides = SidePlan::of_seed(seed).into_iter().map(AnyPlan::from);
+        [cluster].into_iter().chain(sides).collect()
+    }
+
+    /// Reads a saved plan of any kind. Errors: the path, and the defect.
+    pub fn load(path: &Path) -> Result<AnyPlan, String> {
+        let text = files::read(path)?;
+        let fields = serde_json::from_str::<Map<String, Value>>(&text);
+        if !fields.is_ok_and(|fields| fields.len() == 1) {
+            return Ok(AnyPlan::Cluster(Box::new(Plan::load(path)?)));
+        }
+        let side = serde_json::from_str(&text).map(AnyPlan::Side);
+        side.map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    /// Runs the plan once or twice, and returns its violation.
+    pub fn violation(&self, is_twice: bool) -> Option<Violation> {
+        match (self, is_twice) {
+            (AnyPlan::Cluster(plan), false) => run(plan, false).violation,
+            (AnyPlan::Cluster(plan), true) => run_twice(plan).violation,
+            (AnyPlan::Side(plan), false) => plan.run().violation,
+            (AnyPlan::Side(plan), true) => plan.run_twice().violation,
+        }
+    }
+
+    /// The seed.
+    pub fn seed(&self) -> u64 {
+        match self {
+            AnyPlan::Cluster(plan) => plan.seed,
+            AnyPlan::Side(plan) => plan.seed(),
+        }
+    }
+}
+
+impl From<SidePlan> for AnyPlan {
+    fn from(plan: SidePlan) -> AnyPlan {
+        AnyPlan::Side(Box::new(plan))
+    }
+}

@@ -1,0 +1,174 @@
+//! Side runs: small simulations of one part of the product, which a seed runs after its cluster.
+//!
+//! Each kind has a plan of its own, which is drawn from the seed. A failure is reported, shrunk, saved and replayed with
+//! that plan, and the plan of the cluster plays no part in it. A new kind is a variant of [`SideKind`] and [`SidePlan`].
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    draw::fingerprint,
+    engine::{self, plan::EnginePlan},
+    oracle::Violation,
+    run::{isolated, thread_cpu_time},
+    shrink::Cause,
+};
+
+/// The most runs for shrinking one plan.
+const SHRINK_RUNS_MAX: usize = 1_000;
+
+/// A kind of side run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SideKind {
+    /// The storage engine alone, in every seed.
+    Engine,
+}
+
+/// The plan of a side run. As JSON it is an object whose only field names the kind.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SidePlan {
+    /// The storage engine alone.
+    Engine(EnginePlan),
+}
+
+/// The outcome of a side run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SideOutcome {
+    /// The first violation.
+    pub violation: Option<Violation>,
+    /// A hash that is equal for equal runs; 0 if the run ended abruptly.
+    pub hash: u64,
+    /// The events or counters as text.
+    pub lines: Vec<String>,
+    /// The CPU time in microseconds; 0 if the run ended abruptly.
+    pub cpu_us: u64,
+}
+
+impl SideKind {
+    /// The name in flags, files and totals.
+    pub fn name(self) -> &'static str {
+        match self {
+            SideKind::Engine => "engine",
+        }
+    }
+
+    /// The subject of the run, for messages.
+    pub fn subject(self) -> &'static str {
+        match self {
+            SideKind::Engine => "the storage engine alone",
+        }
+    }
+
+    /// Generates a plan of this kind, even for a seed that would not run one.
+    pub fn draw(self, seed: u64) -> SidePlan {
+        match self {
+            SideKind::Engine => SidePlan::Engine(EnginePlan::draw(seed)),
+        }
+    }
+}
+
+impl SidePlan {
+    /// Generates the side runs of a seed.
+    pub fn of_seed(seed: u64) -> Vec<SidePlan> {
+        vec![SideKind::Engine.draw(seed)]
+    }
+
+    /// The kind.
+    pub fn kind(&self) -> SideKind {
+        match self {
+            SidePlan::Engine(_) => SideKind::Engine,
+        }
+    }
+
+    /// The seed.
+    pub fn seed(&self) -> u64 {
+        match self {
+            SidePlan::Engine(plan) => plan.seed,
+        }
+    }
+
+    /// Returns the plans that are one step simpler.
+    fn simpler(&self) -> Vec<SidePlan> {
+        match self {
+            SidePlan::Engine(plan) => {
+                let plans = engine::shrink::simpler(plan).into_iter();
+                plans.map(SidePlan::Engine).collect()
+            }
+        }
+    }
+
+    fn run_on_this_thread(&self) -> SideOutcome {
+        match self {
+            SidePlan::Engine(plan) => {
+                let counters = format!("{:?}", engine::run(plan));
+                SideOutcome {
+                    hash: fingerprint(counters.as_bytes()),
+                    lines: vec![counters],
+                    ..SideOutcome::default()
+                }
+            }
+        }
+    }
+
+    /// Runs the plan on a fresh thread.
+    pub fn run(&self) -> SideOutcome {
+        let plan = self.clone();
+        let outcome = isolated(move || {
+            let mut outcome = plan.run_on_this_thread();
+            outcome.cpu_us = thread_cpu_time().as_micros() as u64;
+            outcome
+        });
+        outcome.unwrap_or_else(|mut violation| {
+            // The checks of the storage engine are assertions.
+            if violation.oracle == "PAN" && self.kind() == SideKind::Engine {
+                violation.oracle = "ENG";
+            }
+            SideOutcome {
+                violation: Some(violation),
+                ..SideOutcome::default()
+            }
+        })
+    }
+
+    /// Runs the plan twice; a second run that differs is a violation of `DET`.
+    pub fn run_twice(&self) -> SideOutcome {
+        let mut first = self.run();
+        if first.violation.is_none() {
+            let second = self.run();
+            first.violation = (first.hash != second.hash).then(|| {
+                let lines = crate::trace::first_difference(&first.lines, &second.lines);
+                let what = format!("two runs differ\n{}", lines.unwrap_or_default());
+                Violation::new("DET", what)
+            });
+        }
+        first
+    }
+
+    /// Returns the simplest plan found that fails like `violation`, with its own violation. Every simplification is tried
+    /// in turn until none is left, because these plans are small.
+    pub fn shrink(&self, violation: &Violation) -> (SidePlan, Violation) {
+        let cause = Cause::of(violation);
+        let mut smallest = (self.clone(), violation.clone());
+        let mut runs = 0..SHRINK_RUNS_MAX;
+        loop {
+            let mut candidates = smallest.0.simpler().into_iter().zip(&mut runs);
+            let simpler = candidates.find_map(|(plan, _)| {
+                let outcome = match violation.oracle {
+                    "DET" => plan.run_twice(),
+                    _ => plan.run(),
+                };
+                let same = outcome.violation.filter(|found| Cause::of(found) == cause);
+                Some((plan, same?))
+            });
+            match simpler {
+                Some(simpler) => smallest = simpler,
+                None => return smallest,
+            }
+        }
+    }
+
+    /// Returns the plan as JSON.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string_pretty(self).expect("a plan is plain data") + "\n"
+    }
+}
