@@ -12,8 +12,10 @@
 //! * [`oracle`]: the interface to the oracles, and the values that pass through it.
 //! * [`world`]: servers, the nemesis and operators.
 //! * `client`: the workload. It depends on `world`, never the other way round.
+//! * [`api`]: the clients that call every method of the API.
 //! * [`scenario`]: the phases of a run: safety under faults, healing, liveness, audits.
 
+pub mod api;
 #[cfg(madsim)]
 mod client;
 pub mod coverage;

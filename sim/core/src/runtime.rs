@@ -7,7 +7,10 @@ use std::{
 
 use sisyphus_env::simulator::{self, SimulatedSleep, SimulatedTask, Simulator};
 
-use crate::rare;
+use crate::{
+    api::{current_call, on_behalf_of},
+    rare,
+};
 
 /// So few that some clients exceed it: then evictions are common. All nodes of a simulation are of one build.
 pub const SESSIONS_MAX: usize = 32;
@@ -21,7 +24,12 @@ pub fn new(seed: u64, config: madsim::Config) -> madsim::runtime::Runtime {
 /// Makes the server's crates use madsim and the limits of a simulation, in the whole process.
 fn install() {
     simulator::install(Simulator {
-        spawn: |work| Box::new(MadsimTask(tokio::spawn(work))),
+        spawn: |work| {
+            Box::new(MadsimTask(match current_call() {
+                Some(call) => tokio::spawn(on_behalf_of(call, work)),
+                None => tokio::spawn(work),
+            }))
+        },
         sleep: |duration| Box::pin(MadsimSleep(tokio::time::sleep(duration))),
         probe: rare::probe,
         buggify: rare::buggify,

@@ -52,6 +52,9 @@ const TABLE_BYTES: u64 = 1 << 10;
 /// The largest transaction of the workloads without a register's value, in bytes.
 const TXN_BYTES: u64 = 1_100;
 
+/// The largest value of the clients of the whole API, in bytes.
+const API_VALUE_BYTES: u64 = 4 << 10;
+
 /// The bounds of a node's [`Resources`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ResourceBounds {
@@ -74,8 +77,13 @@ impl ResourceBounds {
         });
         let all: Vec<&Limits> = faults.chain([&plan.limits]).collect();
         let most = |of: fn(&Limits) -> u64| all.iter().map(|limits| of(limits)).max().unwrap_or(0);
-        let entry_bytes = plan.workload.value_bytes_max.max(TXN_BYTES) + TXN_BYTES;
-        let value_bytes = plan.workload.value_bytes_max.max(TXN_BYTES);
+        let api_bytes = if plan.api.roles.is_empty() {
+            0
+        } else {
+            API_VALUE_BYTES
+        };
+        let value_bytes = plan.workload.value_bytes_max.max(TXN_BYTES).max(api_bytes);
+        let entry_bytes = value_bytes + TXN_BYTES;
         let unflushed =
             UNFLUSHED_MEMTABLES * (most(|limits| limits.memtable_bytes as u64) + entry_bytes);
         ResourceBounds {

@@ -122,7 +122,9 @@ fn expected(
     if made.is_some_and(|change| change.is(txn, None, reply)) {
         return Ok(reply.clone());
     }
-    let (changes, expected) = reference.evaluate(txn, reply.revision)?;
+    let (changes, expected) = reference
+        .evaluate(txn, reply.revision)
+        .map_err(|refusal| format!("but it is refused: {refusal}"))?;
     match changes.is_empty() {
         true => Ok(expected),
         false => Err(format!("but it did not create revision {}", reply.revision)),

@@ -14,7 +14,7 @@ use sisyphus_sim_core::{
     plan::Plan,
 };
 
-use super::{EventOracle, lease_expiry::drift_ppm_max};
+use super::{EventOracle, api::drift_ppm_max};
 
 /// The error of rounding to milliseconds, in microseconds.
 const ROUNDING_US: u64 = 2_000;

@@ -14,15 +14,12 @@
 //! | PRE | [`election_rules`]: every leader has the votes of a majority, every candidate its pre-votes, and a leader hands over only to a node that has its whole log | at every event |
 //! | CONF | [`membership_in_use`]: a replica uses the last membership in its log; [`membership_changes`]: a leader changes it only after a commit in its term | at every event |
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
-//! | LEAS | [`lease_expiry`]: no client's lease ends early | at every event and reply |
 //! | CLK | [`log_time`] runs no faster than the leaders' clocks | at every event |
-//! | LOCK | [`locks`]: a lock has one holder at a time, who keeps it | at every response; at the end |
 //! | MEM | [`bounded_resources`]: logs, files and memory stay within bounds | four times a second |
 //! | LIN | [`linearizability`] of the clients' history, by revision and by search | at every reply; at the end |
 //! | XO | [`exactly_once`]: a write takes effect once, at the reported revision, or never | at every reply; at the end |
 //! | SNAP | [`snapshot_reads`]: a read shows a single point of history | at every reply |
-//! | WAT | [`watches`]: a watcher receives every change once and in order, on whichever nodes | at every response |
-//! | PERM | [`permissions`]: a user reads what the permissions at some point of the log allow | at every response |
+//! | API, WAT, LEAS, LOCK, PERM | [`api`]: every response of every method is complete and true, also those of watches, leases, locks and users | at every response and entry |
 //! | STALE | [`staleness`]: a read that may be stale is no older than reported | at every reply |
 //! | DUR | [`durability`]: every acknowledged write is present at the end, on every replica | at the end |
 //! | AUD | [`storage_audit`]: stores equal the applied commands, files equal their manifests, and nodes agree on the membership | at the end |
@@ -38,6 +35,7 @@
 //!
 //! The first violation is the verdict, because later ones are often consequences.
 
+mod api;
 mod bounded_resources;
 mod durability;
 mod durable_log;
@@ -45,17 +43,14 @@ mod election_rules;
 mod election_safety;
 mod exactly_once;
 mod leader_completeness;
-mod lease_expiry;
 mod lease_promises;
 mod linearizability;
-mod locks;
 mod log_matching;
 mod log_time;
 mod membership_changes;
 mod membership_in_use;
 mod monotonicity;
 mod observed_state;
-mod permissions;
 mod persist_before_reply;
 mod quorum_durability;
 mod reference;
@@ -66,7 +61,6 @@ mod state_machine_safety;
 mod state_oracle;
 mod storage_audit;
 mod value_integrity;
-mod watches;
 
 #[cfg(test)]
 mod testing;
@@ -76,28 +70,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use sisyphus::{
     cluster::Roster,
-    gateway::QueuePlace,
     lsm::VerifyReport,
-    machine::{Page, Query, Txn},
+    machine::{Page, Query, Reader, Txn},
     node::Event,
     types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 use sisyphus_checker::history::{self, History};
 use sisyphus_sim_core::oracle::{
-    OracleResult, Oracles, RecoveryCheck, Resources, UserRead,
+    OracleResult, Oracles, RecoveryCheck, Resources,
     ablation::counted,
+    calls::{CallEvent, CallId, LiveLease},
     exchange::{Exchange, NodeProgress},
 };
 
-pub use sisyphus_sim_core::oracle::{Violation, WatchedChanges, ablation::switch_off};
+pub use sisyphus_sim_core::oracle::{Violation, ablation::switch_off};
+
+pub use self::reference::ReferenceStore;
 
 use self::{
+    api::ApiOracles,
     bounded_resources::{BoundedResources, ResourceBounds},
     durability::Durability,
     election_rules::ElectionRules,
     election_safety::ElectionSafety,
     leader_completeness::LeaderCompleteness,
-    lease_expiry::LeaseExpiry,
     lease_promises::LeasePromises,
     log_matching::LogMatching,
     log_time::LogTime,
@@ -127,10 +123,8 @@ pub struct OracleSet {
     state_machine_safety: StateMachineSafety,
     monotonicity: Monotonicity,
     lease_promises: LeasePromises,
-    lease_expiry: LeaseExpiry,
+    api: ApiOracles,
     log_time: LogTime,
-    /// The places with which clients were told that they hold the lock.
-    held_locks: Vec<QueuePlace>,
     bounded_resources: BoundedResources,
     durability: Durability,
     state: ObservedState,
@@ -154,9 +148,8 @@ impl OracleSet {
             state_machine_safety: StateMachineSafety::default(),
             monotonicity: Monotonicity::default(),
             lease_promises: LeasePromises::new(plan),
-            lease_expiry: LeaseExpiry::new(plan),
+            api: ApiOracles::new(plan),
             log_time: LogTime::new(plan),
-            held_locks: Vec::new(),
             bounded_resources: BoundedResources::new(bounds),
             durability: Durability::default(),
             state: ObservedState::default(),
@@ -180,16 +173,14 @@ impl Oracles for OracleSet {
         event: &Event<'_>,
     ) -> OracleResult {
         self.lease_promises.set_time(now_us);
-        self.lease_expiry.set_time(now_us);
         self.state.event(node, shard, event);
-        let oracles: [&mut dyn EventOracle; 10] = [
+        let oracles: [&mut dyn EventOracle; 9] = [
             &mut self.election_safety,
             &mut self.membership_changes,
             &mut self.membership_in_use,
             &mut self.state_machine_safety,
             &mut self.monotonicity,
             &mut self.lease_promises,
-            &mut self.lease_expiry,
             &mut self.log_time,
             &mut self.bounded_resources,
             &mut self.durability,
@@ -207,7 +198,17 @@ impl Oracles for OracleSet {
         for oracle in oracles {
             counted(oracle.check(&self.state, node, shard, event))?;
         }
-        counted(self.replies.event(node, event))
+        let applied = self.replies.reference().applied();
+        counted(self.replies.event(node, event))?;
+        let reference = self.replies.reference();
+        match *event {
+            Event::Restored { .. } => self.api.started(reference, node),
+            Event::Applied { at, data, .. } if reference.applied() > applied => {
+                counted(self.api.applied(reference, at, data, now_us))?;
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     fn stamped(&mut self, at: LogPosition, log_time_ms: u64, now_us: u64) {
@@ -218,29 +219,27 @@ impl Oracles for OracleSet {
         self.replies.reply(exchange)
     }
 
-    fn watched(&mut self, changes: &WatchedChanges) -> OracleResult {
-        watches::check_changes(self.replies.reference(), changes)
+    fn call(&mut self, now_us: u64, call: CallId, event: CallEvent<'_>) -> OracleResult {
+        let applied = |node| self.replies.progress(node).applied;
+        self.api
+            .event(self.replies.reference(), applied, (now_us, call, event))
     }
 
-    fn lease_renewed(&mut self, lease: i64, began_us: u64, ttl_s: u64) {
-        self.lease_expiry.renewed(lease, began_us, ttl_s);
+    fn check_streams(&self, revision: Revision) -> OracleResult {
+        self.api.check_streams(self.replies.reference(), revision)
     }
 
-    fn lease_ended(&self, lease: i64, now_us: u64) -> OracleResult {
-        counted(self.lease_expiry.ended(lease, now_us))
+    fn check_abandoned(&self) -> OracleResult {
+        self.api.check_abandoned(self.replies.reference())
     }
 
-    fn lock_held(&mut self, queue: &Query, place: &QueuePlace) -> OracleResult {
-        self.held_locks.push(place.clone());
-        counted(locks::check_holder(self.replies.reference(), queue, place))
+    fn leases(&self) -> Vec<LiveLease> {
+        self.api.leases(self.replies.reference())
     }
 
-    fn user_read(&self, read: &UserRead) -> OracleResult {
-        counted(permissions::check_read(self.replies.reference(), read))
-    }
-
-    fn acknowledged(&self) -> Index {
-        self.state.acknowledged(ShardId(0))
+    fn check_settings(&self, node: NodeId, reader: &Reader) -> OracleResult {
+        let applied = self.replies.progress(node).applied;
+        api::check_settings(self.replies.reference(), node, applied, reader)
     }
 
     fn rejected(&mut self, txn: &Txn, request: Option<RequestId>) {
@@ -314,9 +313,6 @@ impl Oracles for OracleSet {
     }
 
     fn check_rejected(&self) -> OracleResult {
-        for place in &self.held_locks {
-            counted(locks::check_kept(self.replies.reference(), place))?;
-        }
         self.replies.check_rejected()
     }
 

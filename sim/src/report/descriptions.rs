@@ -99,9 +99,14 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "A scan, or a read at a revision, returns the state of the store at one revision.",
             "the API's guarantees on revisions",
         ),
+        "API" => (
+            "Responses",
+            "Every field of a response is true for one moment of the call, and a refused call has no effect.",
+            "the API's guarantees",
+        ),
         "WAT" => (
             "Watches",
-            "A watcher receives every change once, in order and wholly, also if it continues on another node.",
+            "A watch reports every change once, in order, wholly and without undue delay, also if it continues on another node.",
             "the API's guarantees on watches",
         ),
         "LEAS" => (
@@ -121,7 +126,7 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
         ),
         "PERM" => (
             "Permissions",
-            "A user reads keys only if the permissions allow it, and is refused only if they forbid it.",
+            "A call succeeds only if the caller has proved an identity that may make it, and is refused only if not.",
             "the API's guarantees on users and roles",
         ),
         "ENG" => (

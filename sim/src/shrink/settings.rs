@@ -20,8 +20,10 @@ const DEFAULTS: [(&str, u64); 6] = [
 ];
 
 /// Features of a run that are off by default.
-const FLAGS: [&str; 7] = [
+const FLAGS: [&str; 9] = [
+    "/api/jwt",
     "/buggify",
+    "/small_bounds",
     "/late_founder",
     "/small_engine",
     "/users",

@@ -7,21 +7,18 @@
 //! * `passwords`: their hashes. They take much processor time, so few are computed at a time.
 //! * `common_name`: the user in a certificate.
 //!
-//! In the simulation, tokens are not signed and passwords not hashed.
+//! The simulation replaces bcrypt and the source of secrets (`hashing`), and the key files of JSON web tokens.
 //!
 //! Left out: a token cannot be revoked by itself. It ends with its time, with a new password, or with the user.
 
 #[cfg(not(feature = "simulated"))]
 mod common_name;
 #[cfg(not(feature = "simulated"))]
-mod passwords;
+mod hashing;
 #[cfg(feature = "simulated")]
-#[path = "passwords_simulated.rs"]
+#[path = "hashing_simulated.rs"]
+mod hashing;
 mod passwords;
-#[cfg(not(feature = "simulated"))]
-mod tokens;
-#[cfg(feature = "simulated")]
-#[path = "tokens_simulated.rs"]
 mod tokens;
 
 use std::sync::Arc;

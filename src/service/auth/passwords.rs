@@ -7,7 +7,8 @@ use bytes::Bytes;
 use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
 
-use crate::env::{run_blocking, task::Semaphore};
+use super::hashing;
+use crate::env::{rare, run_blocking, task::Semaphore};
 
 /// The number of hashes that are computed at a time, so that logins leave processors to others.
 const CONCURRENT_MAX: usize = 2;
@@ -32,7 +33,11 @@ impl Passwords {
     pub fn new(cost: u32) -> Passwords {
         Passwords {
             cost,
-            turns: Arc::new(Semaphore::new(CONCURRENT_MAX)),
+            turns: Arc::new(Semaphore::new(rare::bound(
+                "hashes of passwords",
+                CONCURRENT_MAX,
+                1,
+            ))),
             known: Arc::new(Cache::new(KNOWN_MAX)),
         }
     }
@@ -40,7 +45,7 @@ impl Passwords {
     /// Returns the hash of a password. Errors: it is too long.
     pub async fn hash(&self, password: String) -> Result<Bytes, String> {
         let cost = self.cost;
-        let hashed = self.in_turn(move || bcrypt::non_truncating_hash(password, cost));
+        let hashed = self.in_turn(move || hashing::hash(&password, cost));
         match hashed.await {
             Some(Ok(hash)) => Ok(hash.into()),
             Some(Err(error)) => Err(format!("the password cannot be hashed: {error}")),
@@ -54,10 +59,8 @@ impl Passwords {
             .decode(text)
             .ok()
             .and_then(|hash| String::from_utf8(hash).ok());
-        let is_usable = |hash: &String| {
-            let parts = hash.parse::<bcrypt::HashParts>();
-            parts.is_ok_and(|parts| COSTS.contains(&parts.get_cost()))
-        };
+        let is_usable =
+            |hash: &String| hashing::cost(hash).is_some_and(|cost| COSTS.contains(&cost));
         let (least, most) = COSTS.into_inner();
         let invalid = || {
             format!(
@@ -75,11 +78,9 @@ impl Passwords {
         if key.is_some_and(|key| self.known.get(&key).is_some()) {
             return true;
         }
-        let compare = move || {
-            let hash = std::str::from_utf8(&hash).ok()?;
-            bcrypt::verify(password, hash).ok()
-        };
-        let is_right = self.in_turn(compare).await.flatten() == Some(true);
+        let compare =
+            move || str::from_utf8(&hash).is_ok_and(|hash| hashing::verify(&password, hash));
+        let is_right = self.in_turn(compare).await == Some(true);
         if let Some(key) = key.filter(|_| is_right) {
             self.known.insert(key, ());
         }

@@ -18,7 +18,6 @@ use sisyphus::{
         DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
         RangeResponse, TxnRequest, TxnResponse, kv_client::KvClient, kv_server::Kv,
     },
-    service::grpc::KvService,
     types::NodeId,
 };
 use tonic::{
@@ -26,7 +25,7 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-use crate::world::World;
+use crate::{api::Services, world::World};
 
 /// The delay of a request, in microseconds: about as long as over gRPC, which opens a connection first.
 /// Requests overtake each other.
@@ -51,6 +50,8 @@ pub(super) struct DirectCall<'a> {
     reply_delay: Duration,
     /// The timeout, without the two delays.
     timeout: Duration,
+    /// True if the server learns of the timeout, and drops the request.
+    cancels: bool,
 }
 
 impl<'a> ClientConnection<'a> {
@@ -71,6 +72,7 @@ impl<'a> ClientConnection<'a> {
             node,
             request_delay,
             reply_delay,
+            cancels: rng.chance(0.5),
             timeout: timeout.saturating_sub(request_delay + reply_delay),
         })
     }
@@ -82,7 +84,7 @@ impl<'a> ClientConnection<'a> {
         match self {
             ClientConnection::Grpc(client) => Box::pin(client.range(request)).await,
             ClientConnection::Direct(call) => {
-                call.call(|service| async move { service.range(request).await })
+                call.call(|service| async move { service.kv.range(request).await })
                     .await
             }
         }
@@ -95,7 +97,7 @@ impl<'a> ClientConnection<'a> {
         match self {
             ClientConnection::Grpc(client) => Box::pin(client.put(request)).await,
             ClientConnection::Direct(call) => {
-                call.call(|service| async move { service.put(request).await })
+                call.call(|service| async move { service.kv.put(request).await })
                     .await
             }
         }
@@ -108,7 +110,7 @@ impl<'a> ClientConnection<'a> {
         match self {
             ClientConnection::Grpc(client) => Box::pin(client.delete_range(request)).await,
             ClientConnection::Direct(call) => {
-                call.call(|service| async move { service.delete_range(request).await })
+                call.call(|service| async move { service.kv.delete_range(request).await })
                     .await
             }
         }
@@ -121,7 +123,7 @@ impl<'a> ClientConnection<'a> {
         match self {
             ClientConnection::Grpc(client) => Box::pin(client.txn(request)).await,
             ClientConnection::Direct(call) => {
-                call.call(|service| async move { service.txn(request).await })
+                call.call(|service| async move { service.kv.txn(request).await })
                     .await
             }
         }
@@ -133,14 +135,17 @@ impl DirectCall<'_> {
     /// timer: each one wakes its task in the end.
     async fn call<A, F>(
         &self,
-        serve: impl FnOnce(Arc<KvService>) -> F,
+        serve: impl FnOnce(Arc<Services>) -> F,
     ) -> Result<Response<A>, Status>
     where
         A: Send + 'static,
         F: Future<Output = Result<Response<A>, Status>> + Send + 'static,
     {
         tokio::time::sleep(self.request_delay).await;
-        let reply = match self.world.serve(self.node, serve) {
+        let reply = match self
+            .world
+            .serve(self.node, self.cancels, |_, services| serve(services))
+        {
             None => Err(Status::unavailable("connection refused")),
             Some(reply) => match tokio::time::timeout(self.timeout, reply).await {
                 Ok(Ok(reply)) => reply,

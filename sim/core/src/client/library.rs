@@ -42,7 +42,8 @@ const NO_LEASE: i64 = 1;
 pub(crate) async fn run_library_client(world: Arc<World>) {
     let nodes = world.node_ids().into_iter();
     let addresses: Vec<String> = nodes.map(|node| world.address(node).to_string()).collect();
-    let connections = Connections::new(&addresses).expect("the addresses are valid");
+    let connections =
+        Connections::secured(&addresses, world.security()).expect("the addresses are valid");
     let timeout = Duration::from_millis(world.plan.workload.timeout_ms * 2);
     let mut rng = draw(world.plan.seed, LIBRARY, 0);
     let mut client = Client::new(connections, timeout, Clock::system(), rng.fork("session"));
@@ -83,9 +84,10 @@ pub(crate) async fn run_library_client(world: Arc<World>) {
     }
 }
 
-/// Returns true if a valid request was refused for another reason than a full disk.
+/// Returns true if a valid request was refused for another reason than a full disk, or a change of the users.
 fn is_wrong(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { reason, .. } if !reason.contains("space exceeded"))
+    let excuses = ["space exceeded", "user name is empty", "invalid auth token"];
+    matches!(error, ClientError::Refused { reason, .. } if !excuses.iter().any(|excuse| reason.contains(excuse)))
 }
 
 fn context(rng: Rng, operation: u64) -> OpContext {

@@ -124,7 +124,7 @@ impl SimClient {
     async fn operation(&mut self, operation: u64) {
         let now = self.world.now_us();
         self.world.begin(self.number, operation);
-        let lease = self.world.latest_lease();
+        let lease = self.world.api.latest_lease();
         let (generator, generated) = self.decisions.next(operation, lease);
         let op =
             (generated.call.clone()).map(|call| self.world.recorder.invoke(self.number, now, call));

@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use sisyphus::{
-    machine::{Op, OpResult, Reply, Txn},
+    machine::{Op, OpResult, ROOT, Reply, Txn},
     rng::Rng,
     rpc::{
         etcd::{
@@ -12,6 +12,7 @@ use sisyphus::{
         },
         proto::etcdserverpb::RangeRequest,
     },
+    service::auth::CommonName,
     types::{NodeId, WriteIdentity},
 };
 use tonic::{Code, Request, Status, metadata::MetadataMap};
@@ -33,6 +34,8 @@ const HEALTHY_TIMEOUT: Duration = Duration::from_millis(400);
 pub(crate) struct RequestSender {
     timeout: Duration,
     is_direct: bool,
+    /// True to present the certificate of the administrator.
+    is_root: bool,
 }
 
 /// A request without a reply.
@@ -51,6 +54,7 @@ impl RequestSender {
         RequestSender {
             timeout: Duration::from_millis(plan.workload.timeout_ms),
             is_direct: plan.workload.direct,
+            is_root: plan.users,
         }
     }
 
@@ -165,6 +169,9 @@ impl RequestSender {
     fn with_timeout<T>(self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.set_timeout(self.timeout);
+        if self.is_root {
+            request.extensions_mut().insert(CommonName(ROOT.into()));
+        }
         request
     }
 }

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 50] = [
+pub const PROBES: [&str; 49] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -56,7 +56,6 @@ pub const PROBES: [&str; 50] = [
     "a table was moved to the next level without rewriting",
     "a vote was rejected",
     "a vote was split",
-    "a user's read was refused",
     "a write waited for a flush",
     "an entry was refused because of its user",
     "log truncation waited for a snapshot",

@@ -4,10 +4,12 @@
 //! knows no property itself. The implementation is in the package `sisyphus-sim`, one file for each property.
 //!
 //! * [`exchange`]: requests and replies of clients, in the state machine's terms.
+//! * [`calls`]: the calls of the whole API.
 //! * [`ablation`]: ignoring some oracles, to measure what only they find.
 //! * [`testing`]: events for the tests of oracles.
 
 pub mod ablation;
+pub mod calls;
 pub mod exchange;
 pub mod testing;
 
@@ -16,16 +18,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use sisyphus::{
     cluster::Roster,
-    gateway::QueuePlace,
     lsm::VerifyReport,
-    machine::{AuthenticatedUser, ChangeEvent, KeyRange, KeyValue, Page, Query, Txn},
+    machine::{Page, Query, Reader, Txn},
     node::Event,
     raft::Restored,
     types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 use sisyphus_checker::history::{self, History};
 
-use self::exchange::{Exchange, NodeProgress};
+use self::{
+    calls::{CallEvent, CallId, LiveLease},
+    exchange::{Exchange, NodeProgress},
+};
 use crate::disk::Usage;
 
 /// A property that does not hold.
@@ -67,23 +71,20 @@ pub trait Oracles: Send {
     /// Checks a reply that a client received.
     fn reply(&mut self, exchange: &Exchange<'_>) -> OracleResult;
 
-    /// Checks the changes that a watcher received.
-    fn watched(&mut self, changes: &WatchedChanges) -> OracleResult;
+    /// Checks a step of a call, `now_us` microseconds after the start of the run.
+    fn call(&mut self, now_us: u64, call: CallId, event: CallEvent<'_>) -> OracleResult;
 
-    /// Records an acknowledged renewal of a lease, whose request began at this time in microseconds.
-    fn lease_renewed(&mut self, lease: i64, began_us: u64, ttl_s: u64);
+    /// Checks that every open stream has received what it is owed up to a revision.
+    fn check_streams(&self, revision: Revision) -> OracleResult;
 
-    /// Checks that a lease may have ended at this time in microseconds.
-    fn lease_ended(&self, lease: i64, now_us: u64) -> OracleResult;
+    /// Checks that the callers who have given up have left their queues.
+    fn check_abandoned(&self) -> OracleResult;
 
-    /// Checks that a client holds a lock, whose queue has the keys of the query.
-    fn lock_held(&mut self, queue: &Query, place: &QueuePlace) -> OracleResult;
+    /// Returns the leases that the applied commands lead to.
+    fn leases(&self) -> Vec<LiveLease>;
 
-    /// Checks that a user could read keys, or could not.
-    fn user_read(&self, read: &UserRead) -> OracleResult;
-
-    /// Returns the last entry that was acknowledged to a client.
-    fn acknowledged(&self) -> Index;
+    /// Checks the users, alarms and revisions that a reader of `node` sees.
+    fn check_settings(&self, node: NodeId, reader: &Reader) -> OracleResult;
 
     /// Records that a client was told that its write has no effect and never will have.
     fn rejected(&mut self, txn: &Txn, request: Option<RequestId>);
@@ -138,7 +139,7 @@ pub trait Oracles: Send {
     /// Checks that every acknowledged entry is applied on all of `nodes`.
     fn check_acknowledged(&self, nodes: &[NodeId]) -> OracleResult;
 
-    /// Checks that no rejected write took effect, and that no cancelled call took a lock from its holder. The history must be complete.
+    /// Checks that no rejected write took effect. The history must be complete.
     fn check_rejected(&self) -> OracleResult;
 
     /// Checks the complete history of the clients. `last` holds the revision that the final reads found for each key.
@@ -151,34 +152,6 @@ pub trait Oracles: Send {
     /// Checks that every value that was read had been written: the only demand on a run whose faults exceed the
     /// budget.
     fn check_values(&self, events: &[history::Event]) -> OracleResult;
-}
-
-/// The changes of all keys in a range of revisions, as a watcher received them.
-#[derive(Clone, Debug)]
-pub struct WatchedChanges {
-    /// The node that reported them.
-    pub node: NodeId,
-    /// The first revision.
-    pub from: Revision,
-    /// The last revision.
-    pub through: Revision,
-    /// The events in their order, with the key before each change if the node stated it.
-    pub events: Vec<(ChangeEvent, Option<KeyValue>)>,
-}
-
-/// A read on behalf of a user.
-#[derive(Clone, Debug)]
-pub struct UserRead {
-    /// The node that executed it.
-    pub node: NodeId,
-    /// The user.
-    pub user: AuthenticatedUser,
-    /// The keys.
-    pub keys: KeyRange,
-    /// The read reflects at least the entries up to this one.
-    pub since: Index,
-    /// False if it was refused.
-    pub is_permitted: bool,
 }
 
 /// The state that a disk must contain after a crash.

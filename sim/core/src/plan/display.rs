@@ -54,6 +54,9 @@ pub fn show(plan: &Plan) -> String {
         line("order", format!("task order drawn from seed {order}"));
     }
     line("limits", changed_limits(&value(&plan.limits)));
+    if plan.small_bounds {
+        line("bounds", "small capacities and short intervals".to_owned());
+    }
     if let Some(history) = plan.history {
         line("history", history.to_string());
     }
@@ -63,6 +66,16 @@ pub fn show(plan: &Plan) -> String {
     line("disk", fields(&value(&plan.disk)));
     line("link", fields(&value(&plan.link)));
     line("workload", fields(&value(&plan.workload)));
+    if !plan.api.roles.is_empty() {
+        let mut api = value(&plan.api);
+        let roles = api["roles"].take();
+        let roles = plan
+            .api
+            .clients()
+            .zip(roles.as_array().into_iter().flatten());
+        let roles = roles.map(|(client, role)| format!("c{client} {}, ", plain(role)));
+        line("api", roles.collect::<String>() + &fields(&api));
+    }
     for client in plan.script.iter().flat_map(|script| script.clients()) {
         let steps = plan.script.iter().flat_map(|script| script.of(client));
         let steps: Vec<String> = steps.map(|step| step.to_string()).collect();

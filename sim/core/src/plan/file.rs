@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{CLIENTS_MAX, Fault, FaultKind, NODES_MAX, Plan, Trigger, VERSION};
+use super::{CLIENTS_MAX, Fault, FaultKind, NODES_MAX, Plan, Trigger, VERSION, api::ROLES_MAX};
 
 /// The largest accepted file, in bytes.
 const FILE_BYTES_MAX: usize = 16 << 20;
@@ -67,9 +67,14 @@ impl Plan {
             ));
         }
         let mut scripted = self.script.iter().flat_map(|script| script.clients());
-        if let Some(client) = scripted.find(|n| *n > CLIENTS_MAX) {
+        if let Some(client) = scripted.find(|n| *n > CLIENTS_MAX && self.api.role(*n).is_none()) {
             return Err(format!(
-                "`script` names client {client}: it must be at most {CLIENTS_MAX}"
+                "`script` names client {client}: it must be at most {CLIENTS_MAX}, or one of `api.roles`"
+            ));
+        }
+        if self.api.roles.len() > ROLES_MAX || self.api.token_ttl_s == 0 {
+            return Err(format!(
+                "`api` must have at most {ROLES_MAX} roles, and a `token_ttl_s` above 0"
             ));
         }
         self.workload.check()?;

@@ -7,6 +7,7 @@
 //!   so almost half of all crashes wait for an event. Or it is a condition under which the cluster is vulnerable: a
 //!   lagging follower, two leaders, a membership change in progress.
 //! * [`model`]: the behaviour of disks, links and clients without faults.
+//! * [`api`]: the clients of the whole API.
 //! * [`generate`]: the generation of a plan from a seed.
 //! * [`script`]: the operations that clients run, and their times, if they are not the whole workload. A shrunk
 //!   plan has one, so that the remaining operations keep their times.
@@ -19,6 +20,7 @@
 //! Rates are in millionths (`ppm`) and times in whole micro- or milliseconds, because JSON preserves integers
 //! exactly.
 
+mod api;
 mod difference;
 mod display;
 mod fault;
@@ -40,6 +42,7 @@ use sisyphus::{
     types::NodeId,
 };
 
+pub use api::{ApiWorkload, ClientRole};
 pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
@@ -80,12 +83,15 @@ pub struct Plan {
     /// later support a newer cluster version, with another kind of command and another rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade_ms: Option<u64>,
-    /// Has users whose permissions change during the run.
+    /// Makes clients present certificates and tokens, because an administrator may require them.
     #[serde(default, skip_serializing_if = "is_false")]
     pub users: bool,
     /// Gives the storage engine small internal limits, which differ from one start of a server to the next.
     #[serde(default, skip_serializing_if = "is_false")]
     pub small_engine: bool,
+    /// Makes some capacities and intervals of the servers small ones, the same on all nodes.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub small_bounds: bool,
     /// Starts the last founder with `join`, so that it takes its place when the others have formed the cluster.
     #[serde(default, skip_serializing_if = "is_false")]
     pub late_founder: bool,
@@ -95,6 +101,9 @@ pub struct Plan {
     pub link: LinkModel,
     /// The operations of clients.
     pub workload: Workload,
+    /// The operations of the clients that call every method of the API.
+    #[serde(default, skip_serializing_if = "ApiWorkload::is_default")]
+    pub api: ApiWorkload,
     /// The operations of the workload that run, with their times. `None` runs all of them, one after the other.
     /// With a script, the fault phase has its full length even if the clients finish earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,7 +159,10 @@ impl Plan {
     pub fn operations_max(&self) -> u64 {
         match &self.script {
             Some(script) => script.len() as u64,
-            None => self.workload.clients * self.workload.operations,
+            None => {
+                self.workload.clients * self.workload.operations
+                    + self.api.roles.len() as u64 * self.api.operations
+            }
         }
     }
 
@@ -171,7 +183,9 @@ impl Plan {
     pub fn clients(&self) -> Vec<u64> {
         match &self.script {
             Some(script) => script.clients().collect(),
-            None => (1..=self.workload.clients).collect(),
+            None => (1..=self.workload.clients)
+                .chain(self.api.clients())
+                .collect(),
         }
     }
 
@@ -179,7 +193,11 @@ impl Plan {
     /// the start of the clients if the plan has a script.
     pub fn agenda(&self, client: u64) -> Vec<(u64, Option<u64>)> {
         let Some(script) = &self.script else {
-            return (1..=self.workload.operations).map(|n| (n, None)).collect();
+            let operations = match self.api.role(client) {
+                Some(_) => self.api.operations,
+                None => self.workload.operations,
+            };
+            return (1..=operations).map(|n| (n, None)).collect();
         };
         let steps = script.of(client).iter();
         steps.map(|step| (step.operation, Some(step.ms))).collect()

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use sisyphus::{
     gateway::SHARD,
-    machine::{KeyRange, Query, RangeEnd},
+    machine::{KeyRange, Page, Query, QueryError, RangeEnd, Reader},
     node::{Node, Status},
-    types::{NodeId, Revision},
+    types::{NodeId, Revision, key_after},
 };
 
 use crate::{
@@ -71,7 +71,7 @@ impl World {
         for at in [0].into_iter().chain(past) {
             let query = everything(at);
             for attempt in 0.. {
-                let (revision, page) = match reader.query(&query).await {
+                let (revision, page) = match read_whole(&reader, &query).await {
                     Ok(answer) => answer,
                     // Compacted since the revision was chosen.
                     Err(_) if at != 0 && at < reader.compacted() => break,
@@ -89,6 +89,26 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// Reads all pages of a query.
+async fn read_whole(reader: &Reader, query: &Query) -> Result<(Revision, Page), QueryError> {
+    let (revision, mut whole) = reader.query(query).await?;
+    let mut next = Query {
+        revision: if query.revision == 0 {
+            revision
+        } else {
+            query.revision
+        },
+        ..query.clone()
+    };
+    while let Some(last) = whole.kvs.last().filter(|_| whole.more) {
+        next.keys.start = key_after(&last.key).into();
+        let (_, page) = reader.query(&next).await?;
+        whole.kvs.extend(page.kvs);
+        whole.more = page.more;
+    }
+    Ok((revision, whole))
 }
 
 /// A query of all keys at a revision; 0 is the latest.

@@ -4,9 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::SHARD,
-    node::{LeaseResult, Status},
-    rpc::LeaseRequest,
+    node::Status,
     types::{NodeId, Revision},
 };
 use sisyphus_checker::history::{Call, Outcome};
@@ -21,16 +19,13 @@ use crate::{
 };
 
 /// The interval between two polls, in milliseconds.
-const POLL_MS: u64 = 20;
+pub(super) const POLL_MS: u64 = 20;
 
 /// The travel times of the final requests.
 const LAST_TRIP: Stream = Stream::new("last trip");
 
 /// The client of the final requests; it is not part of the workload.
 pub(super) const LAST_CLIENT: u64 = CLIENTS_MAX + 1;
-
-/// The longest duration of a lease, in microseconds.
-const LEASE_US_MAX: u64 = 2_000_000;
 
 /// The key that is written through every node after healing; it is not part of the workload.
 const LAST_KEY: &[u8] = b"last";
@@ -54,7 +49,8 @@ impl World {
         // A server may have found its drive damaged only when it was asked.
         self.await_settled_members(deadline).await?;
         counted(self.await_removed(deadline).await)?;
-        self.await_ended_leases(deadline).await?;
+        self.finish_calls().await?;
+        let deadline = self.deadline();
         self.await_agreement(deadline).await?;
         counted(self.inspect().await)?;
         let last = self.read_all(deadline).await?;
@@ -70,12 +66,13 @@ impl World {
     }
 
     /// Checks that every node that was not left out takes a write before the deadline.
-    async fn check_service(&self, left_out: Option<&LeftOut>) -> OracleResult {
+    async fn check_service(self: &Arc<Self>, left_out: Option<&LeftOut>) -> OracleResult {
         let deadline = self.deadline();
         self.await_settled_members(deadline).await?;
         for slot in self.slots_without(left_out) {
             self.write_on(slot, deadline).await?;
         }
+        self.check_features(&self.slots_without(left_out)).await?;
         Ok(())
     }
 
@@ -108,29 +105,8 @@ impl World {
         Ok(())
     }
 
-    /// Waits until all leases have ended: nobody renews them any more.
-    async fn await_ended_leases(&self, deadline: u64) -> OracleResult {
-        loop {
-            self.check_servers()?;
-            let nodes = self.node_ids();
-            let server = nodes.into_iter().find_map(|node| self.server(node));
-            let found = match server {
-                Some(server) => server.lease(SHARD, LeaseRequest::List, u64::MAX).await,
-                None => Ok(LeaseResult::Retry("no node serves".to_owned())),
-            };
-            if matches!(&found, Ok(LeaseResult::All(leases)) if leases.is_empty()) {
-                return Ok(());
-            }
-            if self.now_us() > deadline + LEASE_US_MAX {
-                let what = format!("after all faults ended, the leases did not end: {found:?}");
-                return Err(Violation::new("LIVE", what));
-            }
-            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
-        }
-    }
-
     /// Checks that a write through the node in `slot` succeeds before the deadline.
-    async fn write_on(&self, slot: NodeId, deadline: u64) -> OracleResult {
+    async fn write_on(self: &Arc<Self>, slot: NodeId, deadline: u64) -> OracleResult {
         let call = |attempt| Call::Put {
             key: Bytes::from_static(LAST_KEY),
             // No two values of a run are equal.
@@ -143,7 +119,7 @@ impl World {
     /// Repeats a request until the node in `slot` replies or the deadline passes. A node that reports damaged
     /// data is replaced meanwhile.
     async fn insist(
-        &self,
+        self: &Arc<Self>,
         slot: NodeId,
         call: impl Fn(u64) -> Call,
         deadline: u64,
@@ -156,6 +132,9 @@ impl World {
                 Err(error) => error,
             };
             self.request_failed(node, &error.to_string());
+            if error.to_string().contains("space exceeded") {
+                self.end_alarm(node).await;
+            }
             self.check_servers()?;
             if self.now_us() > deadline {
                 let status = self.status_line();
@@ -227,7 +206,7 @@ impl World {
 
     /// Reads every key, each from another node. Returns the revision of each key, `None` for an absent one.
     async fn read_all(
-        &self,
+        self: &Arc<Self>,
         deadline: u64,
     ) -> Result<BTreeMap<Bytes, Option<Revision>>, Violation> {
         let mut last = BTreeMap::new();
@@ -245,7 +224,7 @@ impl World {
     }
 
     /// Checks that no server has failed.
-    fn check_servers(&self) -> OracleResult {
+    pub(super) fn check_servers(&self) -> OracleResult {
         if let Some(violation) = self.violation() {
             return Err(violation);
         }
@@ -263,7 +242,7 @@ impl World {
     }
 
     /// Returns the Raft status of all nodes in one line.
-    fn status_line(&self) -> String {
+    pub(super) fn status_line(&self) -> String {
         let all = self.statuses();
         let nodes = all.iter().flat_map(|status| {
             status.shards.iter().map(|shard| {

@@ -3,9 +3,11 @@
 //! 1. **Safety**: clients work while faults strike. The oracles check every event and every reply.
 //! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
+//!    Every stream and every blocking call makes progress ([`calls`]).
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
 
 mod audit;
+mod calls;
 mod liveness;
 mod partial_heal;
 
@@ -15,6 +17,7 @@ use crate::rare;
 use serde_json::json;
 
 use crate::{
+    api::ApiClient,
     client::{LIBRARY_CLIENT, SimClient, run_library_client},
     oracle::Oracles,
     plan::Plan,
@@ -31,6 +34,7 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
         plan.buggify.then_some(plan.seed),
         plan.small_engine.then_some(plan.seed),
     );
+    rare::draw_bounds(plan.small_bounds.then_some(plan.seed));
     let world = World::new(plan.clone(), notes, oracles, |world, number, operations| {
         Box::pin(SimClient::new(world, number).run_burst(operations))
     });
@@ -57,18 +61,26 @@ impl World {
 
     /// Runs all clients until they are done or the fault phase is over.
     async fn run_clients(self: &Arc<Self>) {
-        let clients = self.plan.clients().into_iter();
-        let mut clients: Vec<_> = clients
-            .map(|number| {
-                let machine = self.client_machine(number);
-                machine.spawn(SimClient::new(self.clone(), number).run())
-            })
-            .collect();
-        let Plan {
-            workload, users, ..
-        } = &self.plan;
-        // It logs in as no user.
-        if workload.varied && !users && workload.registers() > 0 {
+        let mut clients = Vec::new();
+        for number in self.plan.clients() {
+            let (machine, world) = (self.client_machine(number), self.clone());
+            match self.plan.api.role(number) {
+                // Its last call may wait until the faults have ended.
+                Some(role) => drop(
+                    machine.spawn(
+                        ApiClient {
+                            world,
+                            number,
+                            role,
+                        }
+                        .run(),
+                    ),
+                ),
+                None => clients.push(machine.spawn(SimClient::new(world, number).run())),
+            }
+        }
+        let workload = &self.plan.workload;
+        if workload.varied && workload.registers() > 0 {
             let machine = self.client_machine(LIBRARY_CLIENT);
             clients.push(machine.spawn(run_library_client(self.clone())));
         }

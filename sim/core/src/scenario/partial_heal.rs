@@ -43,10 +43,19 @@ impl World {
         if !is_drawn || !self.may_leave_out_minority(&nodes) {
             return None;
         }
-        let mut others: Vec<NodeId> = nodes.into_iter().collect();
+        let mut others: Vec<NodeId> = nodes.iter().copied().collect();
         let mut left_out = BTreeSet::new();
         for _ in 0..rng.between(1, most) {
             left_out.insert(others.swap_remove(rng.below(others.len() as u64) as usize));
+        }
+        // A founder that has never started stays away.
+        let absent = nodes.iter().find(|node| self.progress(**node).starts == 0);
+        if let Some(node) = absent {
+            self.hold_down(*node);
+            return Some(LeftOut {
+                absence: Absence::Down,
+                nodes: [*node].into(),
+            });
         }
         let absences = [Absence::Down, Absence::CutOff, Absence::Deaf, Absence::Mute];
         let left_out = LeftOut {

@@ -13,14 +13,16 @@ use std::{
 
 use serde_json::json;
 use sisyphus::{
+    client::{ClientSecurity, Login},
     cluster::Roster,
-    config::{Advertise, Auth, Config, InitialMember, Limits, Listen, Tls},
+    config::{Advertise, Config, InitialMember, Limits, Listen, Tls},
     gateway::SHARD,
+    machine::ROOT,
     types::NodeId,
 };
 
 use super::World;
-use crate::{oracle::Violation, trace::EventSource};
+use crate::{api::ROOT_PASSWORD, oracle::Violation, trace::EventSource};
 
 /// New machines that a run may take into use.
 pub(super) const SPARES: u64 = 8;
@@ -110,7 +112,7 @@ impl World {
     }
 
     /// Returns whether `node` is a member or is being added.
-    pub(super) fn is_present(&self, node: NodeId) -> bool {
+    pub(crate) fn is_present(&self, node: NodeId) -> bool {
         self.fleet.lock().slots.values().any(|id| *id == node)
     }
 
@@ -188,6 +190,23 @@ impl World {
         own.unwrap_or_else(|| self.plan.limits.clone())
     }
 
+    /// Returns the id of the cluster.
+    pub(crate) fn cluster_id(&self) -> u64 {
+        self.config(self.node_ids()[0]).cluster_id()
+    }
+
+    /// Returns the means of a client that logs in as the administrator, if there are users.
+    pub(crate) fn security(&self) -> ClientSecurity {
+        let login = self.plan.users.then(|| Login {
+            name: ROOT.to_owned(),
+            password: ROOT_PASSWORD.to_owned(),
+        });
+        ClientSecurity {
+            login,
+            ..ClientSecurity::default()
+        }
+    }
+
     /// Returns the configuration that `node` starts with.
     pub(super) fn config(&self, node: NodeId) -> Config {
         let (machine, LaunchSpec { name, join }) =
@@ -209,7 +228,7 @@ impl World {
             log: String::new(),
             listen: Listen::default(),
             tls: Tls::default(),
-            auth: Auth::default(),
+            auth: self.plan.api.auth(),
             cluster_secret_file: None,
             stateful_set: None,
             join_user_file: None,

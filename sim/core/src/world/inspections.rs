@@ -8,6 +8,7 @@
 use std::{sync::Arc, time::Duration};
 
 use sisyphus::{
+    gateway::SHARD,
     lsm,
     node::{Event, Node},
     raft::Body,
@@ -143,7 +144,7 @@ impl World {
         }
     }
 
-    /// Checks the resources of all nodes, and verifies the images of stores taken since the last inspection.
+    /// Checks the resources and the settings of all nodes, and verifies the images of stores taken since the last inspection.
     pub(crate) async fn inspect(&self) -> OracleResult {
         for node in self.node_ids() {
             if let Some(used) = self
@@ -151,6 +152,11 @@ impl World {
                 .and_then(|server| self.resources(node, &server))
             {
                 self.ask_oracles(|oracles| oracles.check_resources(node, &used))?;
+            }
+        }
+        for node in self.node_ids() {
+            if let Some(Ok(reader)) = self.server(node).map(|server| server.stale(SHARD)) {
+                self.ask_oracles(|oracles| oracles.check_settings(node, &reader))?;
             }
         }
         let images = std::mem::take(&mut *self.store_images.lock());

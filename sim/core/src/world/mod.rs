@@ -31,7 +31,6 @@ mod disk_loss;
 mod failure_policy;
 mod fleet;
 pub(crate) mod inspections;
-mod lease_holders;
 mod membership;
 mod monitor;
 mod nemesis;
@@ -41,8 +40,6 @@ mod processes;
 mod server;
 mod strangers;
 mod triggers;
-mod users;
-mod watchers;
 
 pub use outcome::{FaultStart, Notes, OperationCounts, OperationStart, RunOutcome, RunRecord};
 
@@ -60,15 +57,13 @@ use sisyphus_checker::history::Recorder;
 use self::{
     fleet::{Fleet, SPARES},
     inspections::StoreImage,
-    lease_holders::LeaseHolders,
     monitor::Monitor,
     nemesis::Nemesis,
     processes::ManagedNode,
     triggers::StateTriggers,
-    users::Users,
-    watchers::Watchers,
 };
 use crate::{
+    api::ApiState,
     disk::Drive,
     draw::Seed,
     net::SimNet,
@@ -107,10 +102,8 @@ pub(crate) struct World {
     /// The record of the run, shared with the caller.
     notes: Notes,
     burst_client: BurstClient,
-    /// Clients that watch all keys.
-    watchers: Watchers,
-    lease_holders: LeaseHolders,
-    users: Users,
+    /// The state of the clients of the whole API.
+    pub api: ApiState,
     bursts: Mutex<Bursts>,
     /// Simulated machines other than servers: they never fail, and are stopped at the end.
     helpers: Mutex<Vec<SimNode>>,
@@ -150,9 +143,7 @@ impl World {
                 fleet: Mutex::new(Fleet::founders(plan.node_ids())),
                 monitor: Mutex::new(Monitor::new(&plan, notes.lines.clone(), oracles)),
                 nodes: Mutex::default(),
-                watchers: Watchers::default(),
-                lease_holders: LeaseHolders::default(),
-                users: Users::default(),
+                api: ApiState::default(),
                 bursts: Mutex::default(),
                 burst_client,
                 helpers: Mutex::default(),

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
@@ -21,10 +22,12 @@ use super::{
     triggers::{EventTriggers, events_of_disk, events_of_replica},
 };
 use crate::{
+    api::current_call,
     coverage,
     disk::{DiskEvent, Hook},
     oracle::{
         Oracles, Violation,
+        calls::{CallEvent, CallId},
         exchange::{Exchange, NodeProgress},
     },
     plan::Plan,
@@ -186,6 +189,12 @@ impl Observer for ProcessObserver {
         }
     }
 
+    fn submitted(&self, command: &Bytes) {
+        if let (Some(call), Some(world)) = (current_call(), self.world.upgrade()) {
+            world.call_event(call, CallEvent::Submitted(command));
+        }
+    }
+
     fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
         let Some(world) = self.world.upgrade() else {
             return;
@@ -241,6 +250,17 @@ impl World {
         monitor.rare.answered(exchange);
         if !monitor.beyond
             && let Err(violation) = monitor.oracles.reply(exchange)
+        {
+            monitor.report(now, violation);
+        }
+    }
+
+    /// Records a step of a call of the whole API.
+    pub fn call_event(&self, call: CallId, event: CallEvent<'_>) {
+        let now = self.now_us();
+        let mut monitor = self.monitor.lock();
+        if !monitor.beyond
+            && let Err(violation) = monitor.oracles.call(now, call, event)
         {
             monitor.report(now, violation);
         }

@@ -11,13 +11,12 @@ use sisyphus::{
     config::Limits,
     env::Clock,
     node::Node,
-    service::grpc::KvService,
     types::{Endpoint, NodeId},
 };
 use tokio::sync::oneshot;
 
 use super::{World, fleet::LaunchSpec};
-use crate::trace::EventSource;
+use crate::{api::Services, trace::EventSource};
 
 /// A node, running or stopped.
 pub(super) struct ManagedNode {
@@ -42,8 +41,8 @@ pub(super) struct ManagedNode {
     pub clock_error: (i64, i64),
     pub clock: Option<Clock>,
     pub server: Option<Node>,
-    /// The service that direct calls of clients reach.
-    pub service: Option<Arc<KvService>>,
+    /// The services that direct calls of clients reach.
+    pub service: Option<Arc<Services>>,
     /// The directory of peers of the latest process.
     pub directory: Option<Directory>,
     /// The URL of the latest process for peers.
@@ -195,11 +194,12 @@ impl World {
     }
 
     /// Runs a request in a task of the process at the address of `node`. Returns the receiver of its result, or
-    /// `None` if no process serves there.
+    /// `None` if no process serves there. If it `is_cancellable`, the request ends when the receiver is dropped.
     pub(crate) fn serve<A, F>(
         &self,
         node: NodeId,
-        serve: impl FnOnce(Arc<KvService>) -> F,
+        is_cancellable: bool,
+        serve: impl FnOnce(NodeId, Arc<Services>) -> F,
     ) -> Option<oneshot::Receiver<A>>
     where
         A: Send + 'static,
@@ -208,11 +208,15 @@ impl World {
         let occupant = self.occupant(self.with_node(node, |state| state.machine));
         let (sim_node, service) =
             self.with_node(occupant, |state| state.sim_node.zip(state.service.clone()))?;
-        let (sender, receiver) = oneshot::channel();
-        let work = serve(service);
+        let (mut sender, receiver) = oneshot::channel();
+        let work = serve(occupant, service);
         self.handle.get_node(sim_node)?.spawn(async move {
-            // The client may have given up.
-            let _ = sender.send(work.await);
+            tokio::select! {
+                biased;
+                // The client may have given up.
+                result = work => drop(sender.send(result)),
+                () = sender.closed(), if is_cancellable => {}
+            }
         });
         Some(receiver)
     }

@@ -9,22 +9,22 @@ use std::{
 
 use parking_lot::Mutex;
 use sisyphus::{
-    client::ClientSecurity,
-    cluster::Directory,
-    env::{Clock, task::Tasks},
+    config::Config,
+    env::{Clock, task::watch},
     gateway::{Gateway, SHARD},
     machine::{self, Command, Request, TEST_VERSION},
     node::{Environment, Node, NodeConfig, look},
     rng::Rng,
     rpc::proto::etcdserverpb::{
-        cluster_server::ClusterServer, kv_server::KvServer, maintenance_server::MaintenanceServer,
+        auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
+        maintenance_server::MaintenanceServer,
     },
     service::{
-        Dialer, LocalMember, MembershipSync, StartError,
+        AssembledNode, Dialer, LocalMember, NodeAssembly, StartError,
         auth::{Authenticator, Passwords, Tokens},
         bootstrap, cluster_view,
-        grpc::{ClusterService, Frontend, KvService, MaintenanceService},
-        load_members, node_config,
+        grpc::Frontend,
+        node_config,
     },
     types::NodeId,
 };
@@ -32,12 +32,13 @@ use sisyphus::{
 use super::{
     World,
     fleet::{LaunchSpec, address_of},
-    lease_holders,
     monitor::ProcessObserver,
     peer_links::{PeerReceiver, PeerSender, open_streams},
-    users, watchers,
 };
-use crate::draw::{Stream, draw};
+use crate::{
+    api::Services,
+    draw::{Stream, draw},
+};
 
 /// The randomness of a process.
 const NODE: Stream = Stream::new("node");
@@ -107,7 +108,7 @@ impl Process {
     /// Returns the means to ask other members. The label selects the random numbers.
     fn dialer(&self, label: &str) -> Dialer {
         Dialer {
-            security: ClientSecurity::default(),
+            security: self.world.security(),
             clock: self.clock.clone(),
             rng: self.rng.fork(label),
         }
@@ -144,11 +145,10 @@ impl Process {
         }
     }
 
-    async fn serve(self, config: sisyphus::config::Config, local: LocalMember) {
+    async fn serve(self, config: Config, local: LocalMember) {
         let (world, node) = (&self.world, self.node);
-        let view = cluster_view(&config, &local);
-        let peer_url = view.peer_url.clone();
-        let directory = Directory::new(view, self.clock.clone());
+        let directory = NodeAssembly::directory(&config, &local, false, &self.clock);
+        let peer_url = cluster_view(&config, &local).peer_url;
         world.with_node(node, |state| {
             (state.directory, state.peer_url) = (Some(directory.clone()), peer_url);
         });
@@ -157,94 +157,73 @@ impl Process {
             directory: directory.clone(),
             port: world.net.boot(node),
         });
-        let environment = Environment {
-            disk: world.drives[&node].boot(),
-            transport: transport.clone(),
-            clock: self.clock.clone(),
-            rng: self.rng.fork("host"),
-            observer: Some(Arc::new(ProcessObserver::new(world, self.incarnation))),
+        let assembly = NodeAssembly {
+            node_config: NodeConfig {
+                supported_version: self.supported_version(),
+                ..node_config(&config, &local)
+            },
+            config: config.clone(),
+            local,
+            directory: directory.clone(),
+            environment: Environment {
+                disk: world.drives[&node].boot(),
+                transport: transport.clone(),
+                clock: self.clock.clone(),
+                rng: self.rng.fork("host"),
+                observer: Some(Arc::new(ProcessObserver::new(world, self.incarnation))),
+            },
+            dialer: self.dialer("presence"),
+            listed_url: None,
+            operations_max: None,
+            backups: None,
+            orchestrator: None,
         };
-        let node_config = NodeConfig {
-            supported_version: self.supported_version(),
-            ..node_config(&config, &local)
-        };
-        let server = match Node::start(node_config, environment).await {
-            Ok(server) => server,
+        let mut assembled = match assembly.start().await {
+            Ok(assembled) => assembled,
             Err(error) => return self.fail(&format!("refuses to start: {error}")),
         };
         // A fault may have struck during the last step of the start.
         if !world.is_alive(node, self.incarnation) {
             return;
         }
-        load_members(&server, &directory);
-        world.with_node(node, |state| state.server = Some(server.clone()));
+        let AssembledNode {
+            host,
+            gateway,
+            tasks,
+            ..
+        } = &mut assembled;
+        world.with_node(node, |state| state.server = Some(host.clone()));
         let receiver = PeerReceiver {
             world: Arc::downgrade(world),
             node,
             directory: directory.clone(),
-            server: server.clone(),
+            server: host.clone(),
             streams: Mutex::default(),
         };
         world.net.attach(node, Arc::new(receiver));
-        let gateway = Gateway::new(server.clone(), self.clock.clone(), config.limits.clone());
-        let auth = Authenticator::new(gateway.clone(), Tokens, Passwords);
-        let cluster = config.cluster_id();
-        let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits);
-        let membership_sync = MembershipSync {
-            host: server.clone(),
-            gateway: gateway.clone(),
-            directory: directory.clone(),
-            config,
-            local,
-            dialer: self.dialer("presence"),
-        };
-        let mut tasks = Tasks::default();
-        membership_sync.begin(&mut tasks);
-        tasks.spawn(open_streams(
-            directory.clone(),
-            transport,
-            self.clock.clone(),
-        ));
-        if server.supported_version() == TEST_VERSION {
+        let clock = &self.clock;
+        tasks.spawn(open_streams(directory.clone(), transport, clock.clone()));
+        if host.supported_version() == TEST_VERSION {
             let world = Arc::downgrade(world);
-            tasks.spawn(send_test_commands(
-                world,
-                server.clone(),
-                self.clock.clone(),
-            ));
+            tasks.spawn(send_test_commands(world, host.clone(), clock.clone()));
         }
-        tasks.spawn(watchers::serve(
-            Arc::downgrade(world),
-            node,
-            frontend.clone(),
-            self.rng.fork("watchers"),
-        ));
-        tasks.spawn(lease_holders::serve(
-            Arc::downgrade(world),
+        let (_serves, stopping) = watch::channel(false);
+        let frontend = self.frontend(&config, gateway).await;
+        let services = Arc::new(Services::new(
             gateway.clone(),
-            self.rng.fork("lease holders"),
+            frontend,
+            directory,
+            stopping,
         ));
-        if world.plan.users {
-            tasks.spawn(users::serve(
-                Arc::downgrade(world),
-                node,
-                gateway,
-                self.rng.fork("users"),
-            ));
-        }
-        let failure = server.failure();
-        drop(server);
-        let service = KvService::new(frontend.clone());
-        world.with_node(node, |state| {
-            state.service = Some(Arc::new(service.clone()));
-        });
+        world.with_node(node, |state| state.service = Some(services.clone()));
+        world.api.serves(node);
         let serving = tonic::transport::Server::builder()
-            .add_service(KvServer::new(service))
-            .add_service(MaintenanceServer::new(MaintenanceService::new(
-                frontend.clone(),
-            )))
-            .add_service(ClusterServer::new(ClusterService::new(frontend, directory)))
+            .add_service(KvServer::new(services.kv.clone()))
+            .add_service(AuthServer::new(services.auth.clone()))
+            .add_service(MaintenanceServer::new(services.maintenance.clone()))
+            .add_service(ClusterServer::new(services.cluster.clone()))
             .serve(world.address(node));
+        let failure = host.failure();
         let reason = tokio::select! {
             biased;
             reason = failure.wait() => format!("has stopped serving: {reason}"),
@@ -255,6 +234,15 @@ impl Process {
             true => world.process_repairs(node, &reason),
             false => self.fail(&reason),
         }
+    }
+
+    async fn frontend(&self, config: &Config, gateway: &Gateway) -> Frontend {
+        let tokens = Tokens::load(&config.auth, &self.clock).await;
+        let tokens = tokens.expect("a plan's tokens are valid");
+        let passwords = Passwords::new(config.auth.bcrypt_cost);
+        let auth = Authenticator::new(gateway.clone(), tokens, passwords);
+        let cluster = config.cluster_id();
+        Frontend::new(gateway.clone(), auth, cluster, self.node, &config.limits)
     }
 
     /// Returns the newest cluster version that the process supports.

@@ -1,31 +1,51 @@
 //! The reference store: a simple model of the store, made of maps.
 //!
-//! It applies each entry once, when the first replica does, and keeps every version forever. SMS checks that
-//! all replicas apply the same entries. XO, SNAP and AUD compare replies and stores with this model.
+//! It applies each entry once, when the first replica does, and keeps every version and every state forever. SMS checks
+//! that all replicas apply the same entries. The other oracles compare responses and stores with this model.
+//!
+//! * [`moment`]: the state after one entry, and the result that a request has there.
+//! * `txn`, `users`, `sessions`: the rules of transactions, of users, and of repeated requests.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod moment;
+mod sessions;
+#[cfg(test)]
+pub(super) mod tests;
+mod txn;
+mod users;
+
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use sisyphus::{
-    machine::{Command, KeyRange, KeyValue, Op, Page, Query, RangeEnd, Reply, Request, Txn},
+    machine::{Command, KeyRange, KeyValue, Page, Query, Refusal, Reply, Request, Txn},
     types::{Index, LogPosition, RequestId, Revision},
 };
-use sisyphus_sim_core::trace::request_name;
+use sisyphus_sim_core::{api::KEY_PREFIX, trace::request_name};
 
-use self::{sessions::ReferenceSessions, users::ReferenceUsers};
-
-mod sessions;
-mod txn;
-mod users;
+pub use self::{
+    moment::Moment,
+    txn::{Changes, is_written_twice, stored_bytes},
+    users::{ReferenceUser, ReferenceUsers},
+};
+use self::{moment::StateAfter, sessions::ReferenceSessions};
 
 /// The revision of an empty store.
 const FIRST: Revision = 1;
 
+/// The number of revisions that a restored cluster skips if its clock is behind the restored revision.
+const REVISIONS_AHEAD: Revision = 1_000_000_000;
+
 /// The complete history of one shard.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct ReferenceStore {
-    /// The revision after each entry, starting with entry 1.
-    revisions: Vec<Revision>,
+    /// Everything that has happened, from which an earlier store is made.
+    steps: Vec<ReferenceStep>,
+    /// The index of the first state: 0, or the base of the log of a restored cluster.
+    base: Index,
+    /// The state at the base, and after each later entry.
+    states: Vec<StateAfter>,
+    /// True while a restored cluster has not chosen its revision.
+    is_sealed: bool,
     keys: BTreeMap<Bytes, Vec<ReferenceVersion>>,
     /// The transactions with an effect, by the revision that they created.
     changes: BTreeMap<Revision, AppliedTxn>,
@@ -35,10 +55,13 @@ pub struct ReferenceStore {
     sessions: ReferenceSessions,
     /// The revision of the first write of each value.
     values: BTreeMap<Bytes, Revision>,
-    /// The leases that exist.
-    leases: BTreeSet<i64>,
-    /// The users after each entry that changed them.
-    users: BTreeMap<Index, ReferenceUsers>,
+}
+
+/// An event in the life of a store.
+#[derive(Clone, Debug)]
+enum ReferenceStep {
+    Entry(LogPosition, Bytes),
+    Restore(Index, Option<u64>),
 }
 
 /// One version of a key.
@@ -52,12 +75,14 @@ struct ReferenceVersion {
 /// A transaction with an effect.
 #[derive(Clone, Debug)]
 pub struct AppliedTxn {
-    /// The transaction.
+    /// The transaction; an empty one for the end of a lease.
     pub txn: Txn,
     /// The identity of the request, if it has one.
     pub request: Option<RequestId>,
     /// The result.
     pub reply: Reply,
+    /// The changes, in the order of the operations.
+    pub changes: Changes,
 }
 
 impl AppliedTxn {
@@ -67,10 +92,31 @@ impl AppliedTxn {
     }
 }
 
+impl Default for ReferenceStore {
+    fn default() -> Self {
+        let empty = StateAfter {
+            revision: FIRST,
+            compacted: FIRST,
+            settings: Arc::default(),
+        };
+        ReferenceStore {
+            steps: Vec::new(),
+            base: 0,
+            states: vec![empty],
+            is_sealed: false,
+            keys: BTreeMap::new(),
+            changes: BTreeMap::new(),
+            requests: BTreeMap::new(),
+            sessions: ReferenceSessions::default(),
+            values: BTreeMap::new(),
+        }
+    }
+}
+
 impl ReferenceStore {
     /// Applies an entry that a replica has applied. Errors: a skipped entry, or a value that is written twice.
     pub fn apply(&mut self, at: LogPosition, data: &Bytes) -> Result<(), String> {
-        let next = self.revisions.len() as Index + 1;
+        let next = self.applied() + 1;
         if at.index < next {
             return Ok(());
         }
@@ -79,43 +125,27 @@ impl ReferenceStore {
                 "{at} is applied, but {next} was not applied by any node"
             ));
         }
+        self.steps.push(ReferenceStep::Entry(at, data.clone()));
+        let mut state = self.now().state.clone();
         let done = match Command::decode(data.clone()) {
-            Ok(command) => self.command(at.index, command),
+            Ok(command) => self.command(at.index, command, &mut state),
             Err(_) => Ok(()),
         };
-        self.revisions.push(self.latest());
+        self.states.push(state);
         done
     }
 
-    fn command(&mut self, index: Index, command: Command) -> Result<(), String> {
-        let Command {
-            id: request,
-            session_start,
-            caller,
-            request: operation,
-        } = command;
-        let txn = match operation {
-            Request::Txn(txn) => txn,
-            Request::LeaseGrant { id, .. } => {
-                self.leases.insert(id);
-                return Ok(());
-            }
-            Request::LeaseRevoke(id) => {
-                self.revoke(id);
-                return Ok(());
-            }
-            Request::Auth(change) => {
-                let mut users = self.users().cloned().unwrap_or_default();
-                if users.may_administer(&caller) {
-                    users.apply(&change);
-                }
-                self.users.insert(index, users);
-                return Ok(());
-            }
-            _ => return Ok(()),
-        };
-        if let Some(request) = request {
-            if !self.sessions.is_first(request, session_start, index) {
+    fn command(
+        &mut self,
+        index: Index,
+        command: Command,
+        state: &mut StateAfter,
+    ) -> Result<(), String> {
+        if let Some(request) = command.id {
+            if !self
+                .sessions
+                .is_first(request, command.session_start, index)
+            {
                 self.requests.entry(request).or_insert(None);
                 return Ok(());
             }
@@ -125,31 +155,41 @@ impl ReferenceStore {
                 return Err(format!("request {name} is applied again by entry {index}"));
             }
         }
-        if (self.users()).is_some_and(|users| !users.may_execute(&caller, &txn)) {
-            self.requests.extend(request.map(|request| (request, None)));
+        if let Request::Unseal(revision) = command.request
+            && std::mem::take(&mut self.is_sealed)
+        {
+            let is_ahead = revision > state.revision;
+            state.skip_to(if is_ahead {
+                revision
+            } else {
+                state.revision + REVISIONS_AHEAD
+            });
             return Ok(());
         }
-        if self.attaches_to_nothing(&txn) {
-            self.requests.extend(request.map(|request| (request, None)));
+        let (outcome, effect) = self.now().execute(&command.caller, &command.request);
+        self.requests
+            .extend(command.id.map(|request| (request, outcome.clone().ok())));
+        *state = effect.state;
+        let (Ok(reply), false) = (outcome, effect.changes.is_empty()) else {
             return Ok(());
-        }
-        let (changes, reply) = self.evaluate(&txn, self.latest())?;
-        if let Some(request) = request {
-            self.requests.insert(request, Some(reply.clone()));
-        }
-        if changes.is_empty() {
-            return Ok(());
-        }
-        let revision = reply.revision;
-        let change = AppliedTxn {
-            txn,
-            request,
-            reply,
         };
-        self.changes.insert(revision, change);
-        let mut twice = Ok(());
-        for (key, kv) in changes {
-            if let Some(kv) = &kv {
+        let txn = match command.request {
+            Request::Txn(txn) => txn,
+            _ => Txn::default(),
+        };
+        self.write(AppliedTxn {
+            txn,
+            request: command.id,
+            reply,
+            changes: effect.changes,
+        })
+    }
+
+    /// Adds the versions of a transaction. Errors: a client whose values identify its writes has written one before.
+    fn write(&mut self, change: AppliedTxn) -> Result<(), String> {
+        let (revision, mut twice) = (change.reply.revision, Ok(()));
+        for (key, kv) in change.changes.clone() {
+            if let Some(kv) = kv.as_ref().filter(|_| key.first() != Some(&KEY_PREFIX)) {
                 let first = *self.values.entry(kv.value.clone()).or_insert(revision);
                 if first != revision {
                     let value = kv.value.escape_ascii();
@@ -158,62 +198,88 @@ impl ReferenceStore {
                     ));
                 }
             }
-            let versions = self.keys.entry(key).or_default();
-            versions.push(ReferenceVersion { revision, kv });
+            self.keys
+                .entry(key)
+                .or_default()
+                .push(ReferenceVersion { revision, kv });
         }
+        self.changes.insert(revision, change);
         twice
     }
 
-    /// Returns true if a transaction is refused because its lease does not exist.
-    fn attaches_to_nothing(&self, txn: &Txn) -> bool {
-        txn.success.iter().any(
-            |op| matches!(op, Op::PutLeased { lease: Some(id), .. } if !self.leases.contains(id)),
-        )
+    /// Returns the store as it was after the entry at `index`.
+    pub fn until(&self, index: Index) -> ReferenceStore {
+        let mut store = ReferenceStore::default();
+        for step in &self.steps {
+            match step {
+                // Its errors were reported the first time.
+                ReferenceStep::Entry(at, data) if at.index <= index => drop(store.apply(*at, data)),
+                ReferenceStep::Restore(base, ahead) if *base <= index => {
+                    store = store.restored(*base, *ahead)
+                }
+                _ => break,
+            }
+        }
+        store
     }
 
-    /// Ends a lease: deletes its keys at one revision.
-    fn revoke(&mut self, id: i64) {
-        let latest = self.latest();
-        let keys = self.keys.keys().cloned();
-        let attached = |key: &Bytes| self.get(key, latest).is_some_and(|kv| kv.lease == id);
-        let keys: Vec<Bytes> = keys.filter(attached).collect();
-        if !self.leases.remove(&id) || keys.is_empty() {
-            return;
+    /// Returns the store of a cluster that was restored from this one, and whose log begins after `base`. It continues
+    /// `revisions_ahead` later; with `None` at the revision that its first leader chooses.
+    pub fn restored(mut self, base: Index, revisions_ahead: Option<u64>) -> ReferenceStore {
+        let mut state = self.now().state.clone();
+        state.skip_to(state.revision + revisions_ahead.unwrap_or(0));
+        Arc::make_mut(&mut state.settings).forget_cluster();
+        self.steps
+            .push(ReferenceStep::Restore(base, revisions_ahead));
+        (self.base, self.states, self.is_sealed) = (base, vec![state], revisions_ahead.is_none());
+        self
+    }
+
+    /// Returns the index of the last entry.
+    pub fn applied(&self) -> Index {
+        self.base + self.states.len() as Index - 1
+    }
+
+    /// Returns the latest state.
+    pub fn now(&self) -> Moment<'_> {
+        self.at(self.applied())
+    }
+
+    /// Returns the state after the entry at `index`; the first or the last state if there is no such entry.
+    pub fn at(&self, index: Index) -> Moment<'_> {
+        let index = index.clamp(self.base, self.applied());
+        Moment {
+            store: self,
+            index,
+            state: &self.states[(index - self.base) as usize],
         }
-        let revision = latest + 1;
-        let change = AppliedTxn {
-            txn: Txn::default(),
-            request: None,
-            reply: Reply {
-                revision,
-                succeeded: true,
-                results: Vec::new(),
-            },
-        };
-        self.changes.insert(revision, change);
-        for key in keys {
-            let kv = None;
-            let versions = self.keys.entry(key).or_default();
-            versions.push(ReferenceVersion { revision, kv });
-        }
+    }
+
+    /// Returns the state after the entry at `index`, and after each later one that changed it.
+    pub fn since(&self, index: Index) -> impl Iterator<Item = Moment<'_>> + Clone {
+        let first = self.at(index);
+        let later = (first.index + 1..=self.applied()).map(|index| self.at(index));
+        let changed = later.filter(|moment| !moment.state.is_same(self.at(moment.index - 1).state));
+        std::iter::once(first).chain(changed)
     }
 
     /// Returns the latest revision.
     pub fn latest(&self) -> Revision {
-        self.changes.keys().next_back().copied().unwrap_or(FIRST)
+        self.now().revision()
     }
 
     /// Returns the revision after the entry at `index`, or `None` if that was not applied.
     pub fn revision_after(&self, index: Index) -> Option<Revision> {
-        match index {
-            0 => Some(FIRST),
-            _ => self.revisions.get(index as usize - 1).copied(),
-        }
+        let is_known = (self.base..=self.applied()).contains(&index);
+        is_known.then(|| self.at(index).revision())
     }
 
     /// Returns the last entry after which the store was at `revision` or before.
     pub fn last_index_at(&self, revision: Revision) -> Index {
-        self.revisions.partition_point(|after| *after <= revision) as Index
+        let count = self
+            .states
+            .partition_point(|state| state.revision <= revision);
+        (self.base + count as Index).saturating_sub(1)
     }
 
     /// Returns `key` at revision `at`.
@@ -223,38 +289,44 @@ impl ReferenceStore {
         versions.get(count.checked_sub(1)?)?.kv.as_ref()
     }
 
+    /// Returns the keys of a range at revision `at`, ascending.
+    pub fn range<'a>(
+        &'a self,
+        keys: &KeyRange,
+        at: Revision,
+    ) -> impl Iterator<Item = &'a KeyValue> + use<'a> {
+        let (known, keys) = (self.keys.range(keys.start.clone()..), keys.clone());
+        let inside = known.take_while(move |(key, _)| txn::is_inside(key, &keys));
+        inside.filter_map(move |(key, _)| self.get(key, at))
+    }
+
     /// Returns the result of a query at revision `at`.
     pub fn page(&self, query: &Query, at: Revision) -> Page {
-        let keys = self.keys.range(query.keys.start.clone()..);
-        let inside = keys.take_while(|(key, _)| is_inside(key, &query.keys));
-        let found = inside.filter_map(|(key, _)| self.get(key, at));
-        page_of(query, found)
+        txn::page_of(query, None, self.range(&query.keys, at).cloned().collect())
     }
 
-    /// Returns the keys that changed from revision `from` to `through`, as they were after each change.
-    pub fn changes_between(
-        &self,
+    /// Returns the changes of a range from revision `from` to `through`, in their order.
+    pub fn changes_between<'a>(
+        &'a self,
+        keys: &'a KeyRange,
         from: Revision,
         through: Revision,
-    ) -> impl Iterator<Item = ((Revision, &Bytes), Option<&KeyValue>)> {
-        self.keys.iter().flat_map(move |(key, versions)| {
-            let first = versions.partition_point(|version| version.revision < from);
-            let rest = versions[first..].iter();
-            let changes = rest.take_while(move |version| version.revision <= through);
-            changes.map(move |version| ((version.revision, key), version.kv.as_ref()))
-        })
+    ) -> impl Iterator<Item = (Revision, &'a Bytes, Option<&'a KeyValue>)> {
+        let later = self
+            .changes
+            .range(from..)
+            .take_while(move |(revision, _)| **revision <= through);
+        let changes = later.flat_map(|(revision, txn)| {
+            txn.changes
+                .iter()
+                .map(|(key, kv)| (*revision, key, kv.as_ref()))
+        });
+        changes.filter(|(_, key, _)| txn::is_inside(key, keys))
     }
 
-    fn users(&self) -> Option<&ReferenceUsers> {
-        self.users.values().next_back()
-    }
-
-    /// Returns the users after the entry at `index`, and after each later one that changed them.
-    pub fn users_since(&self, index: Index) -> impl Iterator<Item = ReferenceUsers> {
-        let first = self.users.range(..=index).next_back();
-        let first = first.map_or_else(ReferenceUsers::default, |(_, users)| users.clone());
-        let later = self.users.range(index + 1..);
-        std::iter::once(first).chain(later.map(|(_, users)| users.clone()))
+    /// Returns the changes and the reply of `txn`, executed on the store at revision `at`.
+    pub fn evaluate(&self, txn: &Txn, at: Revision) -> Result<(Changes, Reply), Refusal> {
+        self.at(self.last_index_at(at)).evaluate(txn, u64::MAX)
     }
 
     /// Returns the transaction that created a revision.
@@ -276,130 +348,5 @@ impl ReferenceStore {
     /// Returns the revision of the first write of a value.
     pub fn written(&self, value: &Bytes) -> Option<Revision> {
         self.values.get(value).copied()
-    }
-}
-
-fn page_of<'a>(query: &Query, found: impl Iterator<Item = &'a KeyValue>) -> Page {
-    let limit = match query.limit {
-        0 => u64::MAX,
-        limit => limit,
-    };
-    let mut page = Page::default();
-    for kv in found {
-        page.count += 1;
-        if query.count_only {
-            continue;
-        }
-        if page.count > limit {
-            page.more = true;
-            continue;
-        }
-        let mut kv = kv.clone();
-        if query.keys_only {
-            kv.value = Bytes::new();
-        }
-        page.kvs.push(kv);
-    }
-    page
-}
-
-fn is_inside(key: &Bytes, keys: &KeyRange) -> bool {
-    match &keys.end {
-        RangeEnd::Single => *key == keys.start,
-        RangeEnd::Before(end) => *key < *end && *key >= keys.start,
-        RangeEnd::Unbounded => *key >= keys.start,
-    }
-}
-
-#[cfg(test)]
-pub(super) mod tests {
-    use sisyphus::machine::{Compare, OpResult, Relation, Target};
-
-    use super::*;
-
-    pub fn put(key: &'static str, value: &'static str) -> Txn {
-        let (key, value) = (Bytes::from(key), Bytes::from(value));
-        let want_previous = false;
-        Txn {
-            success: vec![Op::Put {
-                key,
-                value,
-                want_previous,
-            }],
-            ..Txn::default()
-        }
-    }
-
-    pub fn all() -> Query {
-        Query::of(KeyRange {
-            start: Bytes::from("a"),
-            end: RangeEnd::Unbounded,
-        })
-    }
-
-    /// A reference store with these commands applied.
-    pub fn truth(commands: &[(Option<RequestId>, Txn)]) -> ReferenceStore {
-        let mut truth = ReferenceStore::default();
-        for (index, (request, txn)) in (1..).zip(commands) {
-            let command = Command {
-                id: *request,
-                ..Command::anonymous(Request::Txn(txn.clone()))
-            };
-            let at = LogPosition { term: 1, index };
-            truth.apply(at, &command.encode()).unwrap();
-        }
-        truth
-    }
-
-    pub fn request(sequence: u64) -> Option<RequestId> {
-        let client = 9;
-        Some(RequestId { client, sequence })
-    }
-
-    #[test]
-    fn a_repeated_request_is_applied_once_and_a_skipped_entry_is_an_error() {
-        let once = (request(1), put("k", "a"));
-        let mut truth = truth(&[once.clone(), once, (None, put("k", "b"))]);
-        assert_eq!(truth.latest(), 3);
-        assert_eq!(truth.revision_after(2), Some(2));
-        assert_eq!(truth.last_index_at(2), 2);
-        let kv = truth.get(&Bytes::from("k"), 3).unwrap();
-        assert_eq!((kv.version, kv.create_revision), (2, 2));
-        let at = LogPosition { term: 1, index: 9 };
-        assert!(truth.apply(at, &Bytes::new()).is_err());
-    }
-
-    #[test]
-    fn a_value_that_is_written_twice_is_an_error() {
-        let mut truth = truth(&[(None, put("k", "a"))]);
-        let command = Command::anonymous(Request::Txn(put("k", "a")));
-        let at = LogPosition { term: 1, index: 2 };
-        let seen = truth.apply(at, &command.encode()).unwrap_err();
-        assert!(seen.contains("again at 3"), "{seen}");
-    }
-
-    #[test]
-    fn conditions_choose_the_branch_and_reads_see_earlier_writes() {
-        let mut txn = put("k", "b");
-        let unchanged = Target::ModRevision(2);
-        txn.compares
-            .push(Compare::of("k".into(), Relation::Equal, unchanged));
-        txn.success.push(Op::Range(all()));
-        txn.failure.push(Op::Range(all()));
-        let truth = truth(&[(None, put("k", "a"))]);
-        let (changes, reply) = truth.evaluate(&txn, 2).unwrap();
-        assert_eq!(
-            (changes.len(), reply.succeeded, reply.revision),
-            (1, true, 3)
-        );
-        let OpResult::Range(page) = &reply.results[1] else {
-            panic!("a range answers with a page");
-        };
-        assert_eq!(page.kvs[0].value, "b");
-        let (changes, reply) = truth.evaluate(&txn, 1).unwrap();
-        assert_eq!(
-            (changes.len(), reply.succeeded, reply.revision),
-            (0, false, 1)
-        );
     }
 }

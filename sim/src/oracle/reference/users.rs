@@ -1,167 +1,238 @@
-//! The users of the reference store.
+//! The users of the reference store, by the rules of etcd.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use sisyphus::{
+    env::rare,
     machine::{
-        Access, AuthChange, AuthenticatedUser, Caller, KeyRange, Op, Permission, ROOT, RangeEnd,
-        Txn,
+        Access, AuthChange, AuthError, AuthenticatedUser, Caller, KeyRange, Permission, ROOT,
+        RangeEnd,
     },
     types::key_after,
 };
 
 /// The users and roles at one point of the log.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReferenceUsers {
-    is_enabled: bool,
+    /// True if clients must authenticate.
+    pub is_enabled: bool,
     changes: u64,
-    /// The users, with the number of changes when each was created.
-    users: BTreeMap<String, (u64, BTreeSet<String>)>,
-    roles: BTreeMap<String, Vec<Permission>>,
+    /// The key of tokens.
+    pub secret: Bytes,
+    /// The users by name.
+    pub users: BTreeMap<String, ReferenceUser>,
+    /// The permissions of each role, by the key and the end of their ranges.
+    pub roles: BTreeMap<String, BTreeMap<(Bytes, Bytes), Access>>,
+}
+
+/// A user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReferenceUser {
+    /// The hash of the password.
+    pub password: Option<Bytes>,
+    /// The names of the roles.
+    pub roles: BTreeSet<String>,
+    /// The revision of the users from which on logins are valid.
+    since: u64,
+}
+
+fn require(holds: bool, error: AuthError) -> Result<(), AuthError> {
+    holds.then_some(()).ok_or(error)
 }
 
 impl ReferenceUsers {
-    /// Applies a change, or nothing if it is refused.
-    pub fn apply(&mut self, change: &AuthChange) {
-        let has_role = |roles: &BTreeMap<String, Vec<Permission>>, role: &str| {
-            role == ROOT || roles.contains_key(role)
-        };
-        let is_change = match change {
-            AuthChange::Enable { .. } => {
-                self.is_enabled |=
-                    (self.users.get(ROOT)).is_some_and(|(_, own)| own.contains(ROOT));
-                false
+    /// Returns the revision of the users.
+    pub fn revision(&self) -> u64 {
+        self.changes + 1
+    }
+
+    /// Applies a change. After an error the users must be discarded.
+    pub(super) fn apply(&mut self, change: &AuthChange) -> Result<(), AuthError> {
+        let is_new_revision = self.change(change)?;
+        self.changes += u64::from(is_new_revision);
+        require(
+            self.bytes() <= rare::bound("the size of the users", 4 << 20, 400),
+            AuthError::TooMany,
+        )
+    }
+
+    fn change(&mut self, change: &AuthChange) -> Result<bool, AuthError> {
+        use AuthError::*;
+        let (since, is_enabled) = (self.revision() + 1, self.is_enabled);
+        let keeps_root = |is_root: bool| require(!(is_enabled && is_root), InvalidManagement);
+        match change {
+            AuthChange::Enable { secret } => {
+                let root = self.users.get(ROOT).ok_or(RootUserNotFound)?;
+                require(root.roles.contains(ROOT), RootRoleNotGranted)?;
+                if !is_enabled || self.secret.is_empty() {
+                    (self.is_enabled, self.secret) = (true, secret.clone());
+                }
+                return Ok(false);
             }
-            AuthChange::AddUser { name, .. } => {
-                let is_new = !self.users.contains_key(name);
-                let user = (self.changes + 1, BTreeSet::new());
-                self.users.entry(name.clone()).or_insert(user);
-                is_new
+            AuthChange::Disable => return Ok(std::mem::take(&mut self.is_enabled)),
+            AuthChange::AddUser { name, password } => {
+                require(!name.is_empty(), UserEmpty)?;
+                let user = ReferenceUser {
+                    password: password.clone(),
+                    roles: BTreeSet::new(),
+                    since,
+                };
+                require(self.users.insert(name.clone(), user).is_none(), UserExists)?;
             }
-            AuthChange::DeleteUser(name) => self.users.remove(name).is_some(),
-            AuthChange::GrantRole { user, role } => match self.users.get_mut(user) {
-                Some((_, own)) if has_role(&self.roles, role) => own.insert(role.clone()),
-                _ => false,
-            },
+            AuthChange::DeleteUser(name) => {
+                keeps_root(name == ROOT)?;
+                self.users.remove(name).ok_or(UserNotFound)?;
+            }
+            AuthChange::SetPassword { name, password } => {
+                let user = self.users.get_mut(name).ok_or(UserNotFound)?;
+                (user.since, user.password) =
+                    (since, user.password.as_ref().map(|_| password.clone()));
+            }
+            AuthChange::GrantRole { user, role } => {
+                let user = self.users.get_mut(user).ok_or(UserNotFound)?;
+                require(role == ROOT || self.roles.contains_key(role), RoleNotFound)?;
+                return Ok(user.roles.insert(role.clone()));
+            }
             AuthChange::RevokeRole { user, role } => {
-                let user = self.users.get_mut(user);
-                user.is_some_and(|(_, own)| own.remove(role))
+                keeps_root(user == ROOT && role == ROOT)?;
+                require(
+                    self.users
+                        .get_mut(user)
+                        .ok_or(UserNotFound)?
+                        .roles
+                        .remove(role),
+                    RoleNotGranted,
+                )?;
             }
             AuthChange::AddRole(name) => {
-                let is_new = !self.roles.contains_key(name);
-                self.roles.entry(name.clone()).or_default();
-                is_new
+                require(!name.is_empty(), RoleEmpty)?;
+                require(
+                    self.roles.insert(name.clone(), BTreeMap::new()).is_none(),
+                    RoleExists,
+                )?;
             }
             AuthChange::DeleteRole(name) => {
-                let existed = self.roles.remove(name).is_some();
-                if existed {
-                    for (_, own) in self.users.values_mut() {
-                        own.remove(name);
-                    }
+                keeps_root(name == ROOT)?;
+                self.roles.remove(name).ok_or(RoleNotFound)?;
+                for user in self.users.values_mut() {
+                    user.roles.remove(name);
                 }
-                existed
             }
             AuthChange::GrantPermission { role, permission } => {
-                let Some(permissions) = self.roles.get_mut(role) else {
-                    return;
-                };
-                permissions
-                    .retain(|old| !is_same_range(old, &permission.key, &permission.range_end));
-                permissions.push(permission.clone());
-                true
+                let Permission {
+                    key,
+                    range_end,
+                    access,
+                } = permission.clone();
+                let is_range = matches!(range_end[..], [] | [0]) || key < range_end;
+                require(is_range && !key.is_empty(), InvalidManagement)?;
+                self.roles
+                    .get_mut(role)
+                    .ok_or(RoleNotFound)?
+                    .insert((key, range_end), access);
             }
             AuthChange::RevokePermission {
                 role,
                 key,
                 range_end,
             } => {
-                let Some(permissions) = self.roles.get_mut(role) else {
-                    return;
-                };
-                let before = permissions.len();
-                permissions.retain(|old| !is_same_range(old, key, range_end));
-                permissions.len() < before
+                let role = self.roles.get_mut(role).ok_or(RoleNotFound)?;
+                role.remove(&(key.clone(), range_end.clone()))
+                    .ok_or(PermissionNotGranted)?;
             }
-            // No workload sends them.
-            AuthChange::Disable | AuthChange::SetPassword { .. } => false,
-        };
-        self.changes += u64::from(is_change);
-    }
-
-    /// Returns true if the caller may change users and roles. A node that does not know yet that there are any sends
-    /// changes without their caller.
-    pub fn may_administer(&self, caller: &Caller) -> bool {
-        !self.is_enabled || *caller == Caller::Cluster
-    }
-
-    /// Returns true if a user may read these keys.
-    pub fn may_read(&self, user: &AuthenticatedUser, keys: &KeyRange) -> bool {
-        !self.is_enabled || self.may(user, keys, Access::Read)
-    }
-
-    /// Returns true if the caller may execute a transaction.
-    pub fn may_execute(&self, caller: &Caller, txn: &Txn) -> bool {
-        let user = match caller {
-            _ if !self.is_enabled => return true,
-            Caller::Cluster => return true,
-            Caller::Anonymous => return false,
-            Caller::User(user) => user,
-        };
-        let may_write = |keys: &KeyRange, want_previous: bool| {
-            self.may(user, keys, Access::Write)
-                && (!want_previous || self.may(user, keys, Access::Read))
-        };
-        let mut ops = txn.success.iter().chain(&txn.failure);
-        ops.all(|op| match op {
-            Op::Put {
-                key, want_previous, ..
-            } => may_write(&KeyRange::single(key.clone()), *want_previous),
-            Op::Delete {
-                keys,
-                want_previous,
-            } => may_write(keys, *want_previous),
-            Op::Range(query) | Op::Select(query, _) => self.may(user, &query.keys, Access::Read),
-            Op::PutLeased { .. } | Op::Txn(_) => false,
-        })
-    }
-
-    /// Walks through the range from permission to permission.
-    fn may(&self, user: &AuthenticatedUser, keys: &KeyRange, access: Access) -> bool {
-        let Some((since, roles)) = self.users.get(&user.name) else {
-            return false;
-        };
-        // The first change leads to revision 2.
-        if since + 1 > user.as_of {
-            return false;
         }
-        let permissions = roles.iter().filter_map(|role| self.roles.get(role));
-        let permissions = permissions.flatten();
-        let permissions: Vec<&Permission> = permissions
-            .filter(|permission| [access, Access::ReadWrite].contains(&permission.access))
-            .collect();
-        let end = match &keys.end {
-            RangeEnd::Single => key_after(&keys.start).into(),
-            RangeEnd::Before(end) => end.clone(),
-            RangeEnd::Unbounded => return false,
+        Ok(true)
+    }
+
+    /// Returns the size of the users and roles as they are stored, in bytes.
+    fn bytes(&self) -> usize {
+        let number = |number: u64| (number.max(1).ilog2() / 7 + 1) as usize;
+        let text = |text: &[u8]| number(text.len() as u64) + text.len();
+        let users = self.users.iter().map(|(name, user)| {
+            let roles: usize = user.roles.iter().map(|role| text(role.as_bytes())).sum();
+            text(name.as_bytes())
+                + 1
+                + user.password.as_deref().map_or(0, text)
+                + number(user.since)
+                + 1
+                + roles
+        });
+        let roles = self.roles.iter().map(|(name, role)| {
+            let ranges: usize = role
+                .keys()
+                .map(|(key, end)| text(key) + text(end) + 1)
+                .sum();
+            text(name.as_bytes()) + number(role.len() as u64) + ranges
+        });
+        1 + number(self.changes) + text(&self.secret) + 2 + users.chain(roles).sum::<usize>()
+    }
+
+    /// Returns the user of a caller; `None` if the caller may do everything. Errors: the caller may do nothing.
+    fn restricted(&self, caller: &Caller) -> Result<Option<&ReferenceUser>, AuthError> {
+        let client = match caller {
+            _ if !self.is_enabled => return Ok(None),
+            Caller::Cluster => return Ok(None),
+            Caller::Anonymous => return Err(AuthError::UserEmpty),
+            Caller::User(client) => client,
         };
+        let user = self
+            .users
+            .get(&client.name)
+            .filter(|user| user.since <= client.as_of);
+        let user = user.ok_or(match client.as_of {
+            AuthenticatedUser::BY_CERTIFICATE => AuthError::PermissionDenied,
+            _ => AuthError::InvalidToken,
+        })?;
+        Ok(Some(user).filter(|user| !user.roles.contains(ROOT)))
+    }
+
+    /// Errors: the caller has not authenticated.
+    pub fn check_login(&self, caller: &Caller) -> Result<(), AuthError> {
+        self.restricted(caller).map(drop)
+    }
+
+    /// Errors: the caller is no administrator.
+    pub fn check_root(&self, caller: &Caller) -> Result<(), AuthError> {
+        require(
+            self.restricted(caller)?.is_none(),
+            AuthError::PermissionDenied,
+        )
+    }
+
+    /// Errors: the caller does not have this access to all of these keys.
+    pub fn check(&self, caller: &Caller, access: Access, keys: &KeyRange) -> Result<(), AuthError> {
+        let Some(user) = self.restricted(caller)? else {
+            return Ok(());
+        };
+        let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
+        let granted = roles
+            .flatten()
+            .filter(|(_, own)| [access, Access::ReadWrite].contains(own));
+        let ranges: Vec<&(Bytes, Bytes)> = granted.map(|(range, _)| range).collect();
+        // Walks through the range from permission to permission. The first key counts even in an empty range.
         let mut point = keys.start.clone();
-        while point < end {
-            let here = permissions.iter().filter(|own| own.key <= point);
-            let ends = here.map(|own| match &own.range_end[..] {
-                [] => key_after(&own.key).into(),
-                [0] => end.clone(),
-                _ => own.range_end.clone(),
+        loop {
+            let here = ranges.iter().filter(|(key, _)| *key <= point);
+            if here.clone().any(|(_, end)| end[..] == [0]) {
+                return Ok(());
+            }
+            let ends = here.map(|(key, end)| {
+                if end.is_empty() {
+                    key_after(key).into()
+                } else {
+                    end.clone()
+                }
             });
-            match ends.max() {
-                Some(next) if next > point => point = next,
-                _ => return false,
+            point = ends
+                .max()
+                .filter(|end| *end > point)
+                .ok_or(AuthError::PermissionDenied)?;
+            match &keys.end {
+                RangeEnd::Single => return Ok(()),
+                RangeEnd::Before(end) if *end <= point => return Ok(()),
+                _ => {}
             }
         }
-        true
     }
-}
-
-fn is_same_range(permission: &Permission, key: &Bytes, range_end: &Bytes) -> bool {
-    (&permission.key, &permission.range_end) == (key, range_end)
 }

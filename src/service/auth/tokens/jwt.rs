@@ -12,7 +12,6 @@
 use std::sync::Arc;
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
-use jsonwebtoken::{Algorithm, Header, crypto, encode};
 use ring::hmac;
 use serde_json::{Value, json};
 
@@ -79,27 +78,16 @@ impl JwtTokens {
     }
 
     fn sign(&self, claims: &Value) -> Result<String, String> {
-        let Some(key) = &self.keys.signing else {
-            return Err("this cluster issues no tokens: get one from their issuer".to_owned());
-        };
-        let token = encode(&Header::new(self.keys.algorithm), claims, key);
-        token.map_err(|error| error.to_string())
+        let refusal = "this cluster issues no tokens: get one from their issuer";
+        (self.keys.sign(claims)).unwrap_or_else(|| Err(refusal.to_owned()))
     }
 
     /// Returns the claims of a token with a valid signature. The library's validation would read the system's clock.
     fn signed_claims(&self, token: &str) -> Option<Value> {
-        let JwtKeys {
-            algorithm,
-            verifying,
-            ..
-        } = &self.keys;
         let (signed, signature) = token.rsplit_once('.')?;
-        if !crypto::verify(signature, signed.as_bytes(), verifying, *algorithm).ok()? {
-            return None;
-        }
         let (header, claims) = signed.split_once('.')?;
-        let named: Algorithm = parse(header)?["alg"].as_str()?.parse().ok()?;
-        (named == *algorithm).then(|| parse(claims))?
+        let method = parse(header)?["alg"].as_str()?.to_owned();
+        (self.keys.verifies(&method, signed, signature)).then(|| parse(claims))?
     }
 
     fn user_of(&self, claims: &Value) -> Option<Arc<AuthenticatedUser>> {
@@ -140,17 +128,11 @@ fn cluster_claim(secret: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use jsonwebtoken::{DecodingKey, EncodingKey};
-
     use super::*;
 
     fn tokens(key: &[u8]) -> JwtTokens {
         JwtTokens {
-            keys: JwtKeys {
-                algorithm: Algorithm::HS256,
-                signing: Some(EncodingKey::from_secret(key)),
-                verifying: DecodingKey::from_secret(key),
-            },
+            keys: JwtKeys::shared(key),
             ttl_s: 60,
             clock: Clock::system(),
         }

@@ -11,11 +11,12 @@
 
 use std::{fmt::Display, path::Path};
 
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
+use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, crypto, encode};
 use ring::{
     rand::SystemRandom,
     signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair},
 };
+use serde_json::Value;
 use x509_parser::{parse_x509_certificate, pem::Pem};
 
 use super::der::{self, BIT_STRING, INTEGER, OCTET_STRING, OID, PUBLIC_KEY, SEQUENCE};
@@ -37,11 +38,11 @@ const RSA_BYTES_MIN: usize = 256;
 /// The keys of a method.
 pub(super) struct JwtKeys {
     /// The method.
-    pub algorithm: Algorithm,
+    algorithm: Algorithm,
     /// `None` if others issue the tokens.
-    pub signing: Option<EncodingKey>,
+    signing: Option<EncodingKey>,
     /// The public key, or the shared secret.
-    pub verifying: DecodingKey,
+    verifying: DecodingKey,
 }
 
 /// The kind of keys that a method needs.
@@ -55,6 +56,35 @@ enum KeyFamily {
 }
 
 impl JwtKeys {
+    /// Creates the keys of HS256.
+    #[cfg(test)]
+    pub fn shared(secret: &[u8]) -> JwtKeys {
+        JwtKeys {
+            algorithm: Algorithm::HS256,
+            signing: Some(EncodingKey::from_secret(secret)),
+            verifying: DecodingKey::from_secret(secret),
+        }
+    }
+
+    /// Returns a token with these claims; `None` if others issue the tokens.
+    pub fn sign(&self, claims: &Value) -> Option<Result<String, String>> {
+        let token = encode(&Header::new(self.algorithm), claims, self.signing.as_ref()?);
+        Some(token.map_err(|error| error.to_string()))
+    }
+
+    /// Returns true if `method` is that of the keys, and the signature is valid.
+    pub fn verifies(&self, method: &str, signed: &str, signature: &str) -> bool {
+        let verify = || {
+            crypto::verify(
+                signature,
+                signed.as_bytes(),
+                &self.verifying,
+                self.algorithm,
+            )
+        };
+        method.parse() == Ok(self.algorithm) && verify() == Ok(true)
+    }
+
     /// Reads the keys. Errors: one of them cannot be used, or they are no pair.
     pub async fn load(options: &JwtOptions) -> Result<JwtKeys, ConfigError> {
         let algorithm: Algorithm = options.method.parse().map_err(|_| {

@@ -7,17 +7,22 @@
 //! Both name the user and the revision of the users at which it authenticated. Nothing is stored, so that a node that
 //! restarts accepts the tokens of before.
 
+#[cfg(not(feature = "simulated"))]
 mod der;
 mod jwt;
+#[cfg(not(feature = "simulated"))]
+mod jwt_keys;
+#[cfg(feature = "simulated")]
+#[path = "jwt_keys_simulated.rs"]
 mod jwt_keys;
 mod simple;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ring::rand::{SecureRandom, SystemRandom};
 
 use self::{jwt::JwtTokens, simple::SimpleTokens};
+use super::hashing;
 use crate::{
     config::{Auth, ConfigError},
     env::Clock,
@@ -78,8 +83,7 @@ impl Tokens {
     /// Returns a new secret for a cluster.
     pub fn new_secret(&self) -> Bytes {
         let mut secret = vec![0; SECRET_BYTES];
-        let filled = SystemRandom::new().fill(&mut secret);
-        filled.expect("the operating system has random numbers");
+        hashing::fill(&mut secret);
         secret.into()
     }
 }

@@ -30,11 +30,13 @@ pub enum Feature {
     VariedRequests,
     /// A leader is lost when it has logged a membership change, and nobody else has.
     LostChanges,
+    /// Capacities and intervals of the servers are small.
+    SmallBounds,
 }
 
 impl Feature {
     /// All features with their names.
-    const ALL: [(&'static str, Feature); 12] = [
+    const ALL: [(&'static str, Feature); 13] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("former-leaders", Feature::FormerLeaders),
@@ -47,6 +49,7 @@ impl Feature {
         ("upgrades", Feature::Upgrades),
         ("varied-requests", Feature::VariedRequests),
         ("lost-changes", Feature::LostChanges),
+        ("small-bounds", Feature::SmallBounds),
     ];
 
     /// Returns true unless the feature is disabled.

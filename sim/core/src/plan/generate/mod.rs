@@ -6,8 +6,9 @@
 //! nothing wrong. In a few runs one leader after the other is taken away.
 //!
 //! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
-//!   successive losses of the leader; [`features`]: switches for measurements.
+//!   successive losses of the leader; [`api`]: the clients of the whole API; [`features`]: switches for measurements.
 
+mod api;
 mod effects;
 mod faults;
 mod features;
@@ -24,7 +25,8 @@ use self::{
     features::Feature,
 };
 use super::{
-    DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan, Trigger, Until, VERSION, Workload,
+    ApiWorkload, DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan, Trigger, Until,
+    VERSION, Workload,
 };
 use crate::draw::{Stream, draw, log_uniform};
 
@@ -114,11 +116,11 @@ const OMITTED_STARTS: f64 = 0.25;
 /// The share of runs whose clients use more of the API.
 const VARIED: f64 = 0.5;
 
-/// The share of runs with users.
-const USERS: f64 = 0.3;
-
 /// The share of runs whose storage engine has small internal limits.
 const SMALL_ENGINE: f64 = 0.5;
+
+/// The share of runs whose servers have some small capacities and intervals.
+const SMALL_BOUNDS: f64 = 0.5;
 
 /// The share of runs with a late founder, among those whose faults are temporary.
 const LATE_FOUNDER: f64 = 0.5;
@@ -140,12 +142,14 @@ pub(super) fn plan(seed: u64) -> Plan {
         limits: limits(&mut part(1)),
         history: history(&mut part(60)),
         upgrade_ms: None,
-        users: part(64).chance(USERS),
+        users: false,
+        small_bounds: part(69).chance(SMALL_BOUNDS) && Feature::SmallBounds.is_enabled(),
         small_engine: part(65).chance(SMALL_ENGINE) && Feature::SmallEngine.is_enabled(),
         late_founder: false,
         disk: disk(&mut part(2)),
         link: link(&mut part(3)),
         workload: workload(&mut part(4), safety_ms),
+        api: ApiWorkload::default(),
         script: None,
         safety_ms,
         liveness_ms: 5_000,
@@ -157,6 +161,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         buggify: part(11).chance(0.5),
         reseed: None,
     };
+    api::add_clients(&mut plan, &mut part(64));
     let victim = victim(&mut part(6), nodes);
     let generator = |number| FaultGenerator {
         rng: part(number),
@@ -191,6 +196,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     let is_temporary = |fault: &Fault| is_temporary(&fault.what);
     plan.late_founder =
         nodes >= 3 && plan.faults.iter().all(is_temporary) && part(68).chance(LATE_FOUNDER);
+    api::delay_founder(&mut plan, &mut part(70));
     plan
 }
 

@@ -274,7 +274,7 @@ impl World {
     }
 
     /// Returns whether the fault phase is over.
-    pub(super) fn is_healed(&self) -> bool {
+    pub(crate) fn is_healed(&self) -> bool {
         self.nemesis.state.lock().is_healed
     }
 

@@ -1,0 +1,201 @@
+//! The server's end of a call. It runs in a task of the server's process, and reports each step to the oracles.
+
+use std::{future::pending, pin::pin, sync::Arc, time::Duration};
+
+use sisyphus::{gateway::SHARD, rng::Rng, service::auth::CommonName, types::NodeId};
+use tokio::{sync::mpsc, time::sleep};
+use tonic::{Request, Status, codegen::tokio_stream::StreamExt};
+
+use super::{ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of};
+use crate::{
+    oracle::{
+        Violation,
+        calls::{CallEvent, CallFacts, CallId},
+    },
+    plan::FaultKind,
+    world::World,
+};
+
+/// The interval at which a call that requires a leader is checked.
+const LEADER_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The number of checks in a row without a leader by which such a call must have ended.
+const LEADERLESS_CHECKS: u32 = 5;
+
+/// The longest time for which a client does not read a stream, in milliseconds.
+const UNREAD_MS_MAX: u64 = 100;
+
+/// A call at its server.
+pub(super) struct CallHandler {
+    pub world: Arc<World>,
+    pub services: Arc<Services>,
+    pub id: CallId,
+    pub node: NodeId,
+    pub operation: ApiOperation,
+    pub rng: Rng,
+}
+
+impl CallHandler {
+    /// Executes the call until it is complete or `cancelled`. Returns the last response, if there was any.
+    pub async fn run(
+        self,
+        cancelled: impl Future<Output = ()>,
+    ) -> Option<Result<ApiResponse, Status>> {
+        self.begin();
+        let mut last = None;
+        tokio::select! {
+            biased;
+            () = cancelled => {}
+            () = on_behalf_of(self.id, self.execute(&mut last)) => {}
+            () = self.check_leader() => {}
+        }
+        self.tell(CallEvent::Ended);
+        last
+    }
+
+    fn tell(&self, event: CallEvent<'_>) {
+        self.world.call_event(self.id, event);
+    }
+
+    fn begin(&self) {
+        let (gateway, operation) = (&self.services.gateway, &self.operation);
+        self.tell(CallEvent::Began(&CallFacts {
+            node: self.node,
+            cluster: self.world.cluster_id(),
+            limits: gateway.limits().clone(),
+            request: operation.request.clone(),
+            credential: operation.credential.clone(),
+            timeout_ms: operation.timeout_ms,
+            requires_leader: operation.requires_leader,
+            has_leader: gateway.has_leader(),
+            is_leader_absent: gateway.is_leader_absent(),
+        }));
+    }
+
+    fn request(&self) -> Request<ApiRequest> {
+        let operation = &self.operation;
+        let mut request = Request::new(operation.request.clone());
+        if let Some(ms) = operation.timeout_ms {
+            request.set_timeout(Duration::from_millis(ms));
+        }
+        let text = |text: &str| text.parse().expect("the value is ASCII");
+        if operation.requires_leader {
+            request.metadata_mut().insert("hasleader", text("true"));
+        }
+        match &operation.credential {
+            Credential::Missing => {}
+            Credential::Certificate(name) => {
+                request.extensions_mut().insert(CommonName(name[..].into()));
+            }
+            Credential::Token(token, _) if self.rng.fork("header").chance(0.2) => {
+                let bearer = text(&format!("Bearer {token}"));
+                request.metadata_mut().insert("authorization", bearer);
+            }
+            Credential::Token(token, _) => {
+                drop(request.metadata_mut().insert("token", text(token)))
+            }
+        }
+        request
+    }
+
+    async fn execute(&self, last: &mut Option<Result<ApiResponse, Status>>) {
+        let result = match self.operation.request.is_stream() {
+            false => Box::pin(self.services.call(self.request())).await,
+            true => match Box::pin(self.stream(last)).await {
+                Ok(()) => return,
+                Err(status) => Err(status),
+            },
+        };
+        self.answer(result, last);
+    }
+
+    fn answer(
+        &self,
+        result: Result<ApiResponse, Status>,
+        last: &mut Option<Result<ApiResponse, Status>>,
+    ) {
+        let wants_roster = matches!(
+            result,
+            Ok(ApiResponse::MemberList(_) | ApiResponse::Status(_))
+        );
+        let server = wants_roster.then(|| self.world.server(self.node)).flatten();
+        let roster = server.and_then(|server| Some(server.roster(SHARD).ok()?.borrow().clone()));
+        self.tell(CallEvent::Answered {
+            result: &result,
+            roster: roster.as_ref(),
+        });
+        *last = Some(result);
+    }
+
+    /// Sends the messages of a stream, and reads the responses. Errors: the status that ends the stream.
+    async fn stream(&self, last: &mut Option<Result<ApiResponse, Status>>) -> Result<(), Status> {
+        let operation = &self.operation;
+        let (sender, messages) = mpsc::channel(1 + operation.further.len());
+        let mut responses = self.services.open(self.request(), messages).await?;
+        let mut rng = self.rng.fork("stream");
+        // Some clients close their half of the stream after the last message.
+        let closes = matches!(operation.request, ApiRequest::Watch(_)) && rng.chance(0.2);
+        let send = pin!(async move {
+            let first = [(0, operation.request.clone())];
+            for (pause_ms, message) in first.iter().chain(&operation.further) {
+                if *pause_ms > 0 {
+                    sleep(Duration::from_millis(*pause_ms)).await;
+                }
+                if self.world.is_healed() && *pause_ms > 0 {
+                    break;
+                }
+                if sender.try_send(message.clone()).is_ok() {
+                    self.tell(CallEvent::Received(message));
+                }
+            }
+            let _open = (!closes).then_some(sender);
+            pending().await
+        });
+        let read = pin!(async {
+            while let Some(response) = responses.next().await {
+                self.answer(Ok(response?), last);
+                if rng.chance(0.1) && !self.world.is_healed() {
+                    sleep(Duration::from_millis(rng.below(UNREAD_MS_MAX))).await;
+                }
+            }
+            self.violate("LIVE", "ends without an error");
+            Ok(())
+        });
+        tokio::select! {
+            biased;
+            () = send => Ok(()),
+            ended = read => ended,
+        }
+    }
+
+    /// Reports a call that requires a leader and continues without one. It may be held up by the check of its caller,
+    /// or a watch by its disk.
+    async fn check_leader(&self) {
+        let (plan, operation) = (&self.world.plan, &self.operation);
+        let delays_reads =
+            |fault: &FaultKind| matches!(fault, FaultKind::Disks { .. } | FaultKind::Stuck { .. });
+        let may_be_held = plan.users
+            || matches!(operation.request, ApiRequest::Watch(_))
+                && plan.faults.iter().any(|fault| delays_reads(&fault.what));
+        let lasts = operation.request.is_stream() || operation.request.is_blocking();
+        if !operation.requires_leader || !lasts || may_be_held {
+            return pending().await;
+        }
+        let mut checks = 0;
+        while checks < LEADERLESS_CHECKS {
+            sleep(LEADER_INTERVAL).await;
+            checks = match self.services.gateway.is_leader_absent() {
+                true => checks + 1,
+                false => 0,
+            };
+        }
+        self.violate("API", "continues although its node has no leader");
+    }
+
+    fn violate(&self, oracle: &'static str, what: &str) {
+        if !self.world.plan.beyond && self.world.server(self.node).is_some() {
+            let what = format!("on {}, `{}` {what}", self.node, self.operation);
+            self.world.report(Violation::new(oracle, what));
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! The clients of the whole API: every method, by every kind of caller, through the real handlers.
+//!
+//! The clients of [`client`](crate::client) keep invariants on keys of their own. These have none. They send whatever the
+//! schema permits, invalid requests included, and the oracles compute the right response from the reference store. Their
+//! keys begin with `~`, after all others.
+//!
+//! * [`schema`]: requests and responses; `generate`: the next operation of a client. A test compares what is generated
+//!   with the `.proto` files.
+//! * `client`: a client of the plan. It has a role, such as watcher or lease holder, and one operation at a time.
+//! * `handler`: the server's end of a call. The oracles see each response there, even if it is lost afterwards.
+//! * `attribution`: the call that a command in the log belongs to.
+//! * `services`: the handlers of a node.
+//!
+//! # Left out
+//! Valid changes of the membership are faults of the plan, which keep its budget. So only refused ones are generated here.
+
+#[cfg(madsim)]
+mod attribution;
+#[cfg(madsim)]
+mod client;
+mod generate;
+#[cfg(madsim)]
+mod handler;
+pub mod schema;
+#[cfg(madsim)]
+mod services;
+
+use std::fmt;
+
+#[cfg(madsim)]
+pub(crate) use self::{
+    attribution::{current_call, on_behalf_of},
+    client::{ApiClient, ApiState},
+    services::Services,
+};
+pub use self::{
+    generate::{HASHED_PASSWORDS, KEY_PREFIX, ROOT_PASSWORD, SHORT_LEASE_S},
+    schema::{ApiRequest, ApiResponse},
+};
+
+/// The proof of a caller's identity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Credential {
+    /// None.
+    Missing,
+    /// A verified client certificate with this common name.
+    Certificate(String),
+    /// A token, and the user that the client takes it for.
+    Token(String, String),
+}
+
+/// One operation of a client.
+#[derive(Clone, Debug)]
+pub(crate) struct ApiOperation {
+    pub credential: Credential,
+    pub request: ApiRequest,
+    /// The further messages of a stream, each after a pause in milliseconds.
+    pub further: Vec<(u64, ApiRequest)>,
+    pub requires_leader: bool,
+    /// The deadline that the server is told, in milliseconds.
+    pub timeout_ms: Option<u64>,
+    /// The time after which the client cancels the call, in milliseconds; `None` if it waits for ever.
+    pub cancel_ms: Option<u64>,
+}
+
+impl fmt::Display for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Credential::Missing => Ok(()),
+            Credential::Certificate(name) => write!(f, " with the certificate of {name}"),
+            Credential::Token(_, name) => write!(f, " with a token of {name}"),
+        }
+    }
+}
+
+impl fmt::Display for ApiOperation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.request, self.credential)?;
+        if self.requires_leader {
+            write!(f, ", requiring a leader")?;
+        }
+        let mut further = self.further.iter();
+        further.try_for_each(|(ms, message)| write!(f, "; after {ms} ms {message}"))
+    }
+}

@@ -1,0 +1,59 @@
+//! The generation of the clients that call the whole API.
+
+use sisyphus::{rng::Rng, types::NodeId};
+
+use crate::{
+    draw::log_uniform,
+    plan::{ApiWorkload, ClientRole, Fault, FaultKind, FaultTarget, Plan, Trigger, Until},
+};
+
+/// The share of runs with such clients.
+const API: f64 = 0.0;
+
+/// The share of those with users.
+const USERS: f64 = 0.45;
+
+/// The share of those, among the ones without faults, in which a founder does not start.
+const ABSENT_FOUNDER: f64 = 0.2;
+
+/// Adds clients of some roles, in a share of the runs. The other clients slow down, so that a run costs as much as without.
+pub(super) fn add_clients(plan: &mut Plan, rng: &mut Rng) {
+    if !rng.chance(API) {
+        return;
+    }
+    plan.users = rng.chance(USERS);
+    let roles = ClientRole::ALL.into_iter().flat_map(|role| {
+        let count = match role {
+            ClientRole::Keys => rng.between(1, 2),
+            ClientRole::Watcher => *rng.pick(&[0, 1, 2, 3]),
+            ClientRole::LeaseHolder => *rng.pick(&[0, 1, 1, 2]),
+            ClientRole::Candidate => *rng.pick(&[0, 0, 2, 4]),
+            ClientRole::Administrator => u64::from(plan.users),
+            ClientRole::Operator => rng.below(2),
+        };
+        (0..count).map(move |_| role)
+    });
+    plan.api = ApiWorkload {
+        roles: roles.collect(),
+        operations: 200,
+        think_ms_max: log_uniform(rng, 20, 150),
+        jwt: plan.users && rng.chance(0.3),
+        token_ttl_s: *rng.pick(&[1, 2, 300, 300]),
+    };
+    plan.workload.think_ms_max *= 3;
+    plan.limits.key_bytes_max = rng.between(24, 100) as usize;
+    plan.limits.value_bytes_max = rng.between(1_500, 3_000) as usize;
+}
+
+/// Keeps a founder from starting until the faults end, in some runs. The others must offer every feature without it.
+pub(super) fn delay_founder(plan: &mut Plan, rng: &mut Rng) {
+    if plan.nodes >= 3 && plan.faults.is_empty() && !plan.late_founder && rng.chance(ABSENT_FOUNDER)
+    {
+        let who = FaultTarget::Nodes([NodeId(rng.between(1, plan.nodes))].into());
+        plan.faults.push(Fault {
+            when: Trigger::At { ms: 0 },
+            what: FaultKind::Crash { who },
+            until: Until::Healed,
+        });
+    }
+}

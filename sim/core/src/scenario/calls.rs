@@ -1,0 +1,156 @@
+//! The checks of the whole API after the faults: every feature is offered, and every stream and blocking call makes progress.
+
+use std::{sync::Arc, time::Duration};
+
+use sisyphus::{
+    machine::ROOT,
+    rpc::{etcd::is_not_done, proto::etcdserverpb as pb},
+    types::NodeId,
+};
+use tonic::{Code, Status};
+
+use super::liveness::POLL_MS;
+use crate::{
+    api::{ApiOperation, ApiRequest, ApiResponse, Credential, SHORT_LEASE_S},
+    draw::{Stream, draw},
+    oracle::{OracleResult, Violation, ablation::counted},
+    world::World,
+};
+
+/// The travel times of the final calls.
+const LAST_WAY: Stream = Stream::new("last way");
+
+/// The deadline of a final call, in milliseconds.
+const TIMEOUT_MS: u64 = 500;
+
+impl World {
+    /// Checks that the nodes in `slots` read their own states, and that one of them serves leases.
+    pub(super) async fn check_features(self: &Arc<Self>, slots: &[NodeId]) -> OracleResult {
+        if self.plan.api.roles.is_empty() {
+            return Ok(());
+        }
+        let range = pb::RangeRequest {
+            key: "~".into(),
+            range_end: "\0".into(),
+            serializable: true,
+            count_only: true,
+            ..Default::default()
+        };
+        for slot in slots {
+            self.insist_on_call(*slot, ApiRequest::Range(range.clone()))
+                .await?;
+        }
+        let slot = *draw(self.seed.get(), LAST_WAY, 0).pick(slots);
+        let grant = pb::LeaseGrantRequest { ttl: 1_000, id: 0 };
+        self.insist_on_call(slot, ApiRequest::LeaseGrant(grant))
+            .await?;
+        self.insist_on_call(slot, ApiRequest::LeaseLeases(pb::LeaseLeasesRequest {}))
+            .await
+    }
+
+    /// Waits until the streams have caught up, all leases have ended, and with them the calls that wait in queues.
+    pub(super) async fn finish_calls(self: &Arc<Self>) -> OracleResult {
+        let (deadline, revision) = (
+            self.deadline(),
+            self.ask_oracles(|oracles| oracles.revision_applied()),
+        );
+        let has_caught_up = || {
+            self.ask_oracles(|oracles| {
+                oracles
+                    .check_streams(revision)
+                    .and(oracles.check_abandoned())
+            })
+        };
+        while let Err(violation) = counted(has_caught_up()) {
+            self.pause_until(deadline, violation).await?;
+        }
+        self.api.close_streams();
+        let deadline = self.deadline() + SHORT_LEASE_S * 1_000_000;
+        loop {
+            let leases = self.ask_oracles(|oracles| oracles.leases());
+            let what = match (leases.first(), self.api.blocked_call()) {
+                (Some(lease), _) => format!("lease {} does not end", lease.id),
+                (None, Some(call)) => format!("{call} waits in an empty queue"),
+                (None, None) => return Ok(()),
+            };
+            for lease in leases.iter().filter(|lease| !lease.must_expire) {
+                let revoke = ApiRequest::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.id });
+                self.insist_on_call(self.slots()[0], revoke).await?;
+            }
+            self.pause_until(
+                deadline,
+                Violation::new("LIVE", format!("after all faults ended, {what}")),
+            )
+            .await?;
+        }
+    }
+
+    /// Tries once to end the alarm that an operator has raised.
+    pub(super) async fn end_alarm(self: &Arc<Self>, node: NodeId) {
+        let request = pb::AlarmRequest {
+            action: pb::alarm_request::AlarmAction::Deactivate.into(),
+            ..Default::default()
+        };
+        // The write that it holds up is repeated, and so is this.
+        let _ = self.call_last(node, ApiRequest::Alarm(request)).await;
+    }
+
+    /// Repeats a request until the node in `slot` executes or refuses it. The oracles judge the result.
+    async fn insist_on_call(self: &Arc<Self>, slot: NodeId, request: ApiRequest) -> OracleResult {
+        let deadline = self.deadline();
+        loop {
+            let node = self.node_in_slot(slot);
+            let is_final = |status: &Status| {
+                is_not_done(status)
+                    && matches!(status.code(), Code::NotFound | Code::ResourceExhausted)
+            };
+            let Some(status) = self
+                .call_last(node, request.clone())
+                .await
+                .err()
+                .filter(|status| !is_final(status))
+            else {
+                return Ok(());
+            };
+            self.request_failed(node, status.message());
+            let what = format!(
+                "after all faults ended, {node} does not respond to `{request}`: {}; {}",
+                status.message(),
+                self.status_line()
+            );
+            self.pause_until(deadline, Violation::new("LIVE", what))
+                .await?;
+        }
+    }
+
+    async fn call_last(
+        self: &Arc<Self>,
+        node: NodeId,
+        request: ApiRequest,
+    ) -> Result<ApiResponse, Status> {
+        let operation = ApiOperation {
+            credential: Credential::Certificate(ROOT.to_owned()),
+            request,
+            further: Vec::new(),
+            requires_leader: false,
+            timeout_ms: Some(TIMEOUT_MS),
+            cancel_ms: Some(2 * TIMEOUT_MS),
+        };
+        self.call(
+            node,
+            &operation,
+            draw(self.seed.get(), LAST_WAY, self.now_us()),
+        )
+        .await
+    }
+
+    /// Waits for the next poll. Errors: a server has failed, or `violation` after the deadline.
+    async fn pause_until(&self, deadline: u64, violation: Violation) -> OracleResult {
+        self.check_servers()?;
+        if self.now_us() > deadline {
+            return Err(violation);
+        }
+        tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+        Ok(())
+    }
+}

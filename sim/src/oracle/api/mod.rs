@@ -1,0 +1,428 @@
+//! The oracles of the whole API: every response is complete and true, and every call ends as it should.
+//!
+//! A call has a *window*: the states from the one that its node had, or that any node had, when the handler began, up to the
+//! present. A response must equal, field by field, the one that the reference store gives in one of these states. A write has
+//! one state only, because the entry in the log that it caused is known.
+//!
+//! | code | property |
+//! |---|---|
+//! | API | [`responses`]: a response or an error is the right one; a command does what its request says; a refused request has no effect, and no request has two |
+//! | PERM | the same, if the difference is a permission ([`window`]) |
+//! | WAT | [`watches`]: a watch receives every change of its range once, in order, and wholly |
+//! | LOCK | [`locks`]: a lock has one holder, who keeps it; a caller that has given up leaves the queue |
+//! | LEAS | [`leases`]: no lease ends early |
+//! | AUD | [`derived`]: the settings in a node's memory are those of the log |
+//! | LIVE | after the faults, every stream receives what it is owed |
+//!
+//! [`reads`] and [`maintenance`] have the responses of requests that write nothing. [`requests`] and [`encoding`] translate
+//! between etcd's messages and the reference store. They share no code with the server.
+
+mod derived;
+mod encoding;
+mod leases;
+mod locks;
+mod maintenance;
+mod reads;
+mod requests;
+mod responses;
+mod watches;
+mod window;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use sisyphus::{
+    machine::{AuthChange, Caller, Command, Outcome, Refusal, Request, tag_of_command},
+    rpc::etcd::is_not_done,
+    types::{Index, LogPosition, NodeId, Revision},
+};
+use sisyphus_sim_core::{
+    api::{ApiRequest, ApiResponse, SHORT_LEASE_S},
+    oracle::{
+        OracleResult, Violation,
+        calls::{CallEvent, CallFacts, CallId, LiveLease},
+    },
+    plan::{FaultKind, Plan},
+    trace::describe_difference,
+};
+use tonic::Status;
+
+pub(super) use self::{derived::check_settings, leases::drift_ppm_max};
+use self::{
+    leases::LeaseExpiry,
+    locks::{Locks, ObserverState},
+    watches::WatchStream,
+    window::{Logins, Window, WindowStart},
+};
+use super::reference::ReferenceStore;
+
+/// The oracles with all calls of a run.
+pub(super) struct ApiOracles {
+    calls: BTreeMap<CallId, CallRecord>,
+    /// The calls that have submitted each command. Only commands without a tag can be equal.
+    commands: BTreeMap<Bytes, Vec<CallId>>,
+    /// The last entry that any node had applied when each node started.
+    started: BTreeMap<NodeId, Index>,
+    logins: Logins,
+    leases: LeaseExpiry,
+    locks: Locks,
+    /// True if the plan has no faults.
+    is_calm: bool,
+    /// True if a disk may be full.
+    may_be_full: bool,
+}
+
+/// A call.
+struct CallRecord {
+    facts: CallFacts,
+    start: WindowStart,
+    /// The entries that it has caused.
+    entries: Vec<CausedEntry>,
+    /// True if its commands cannot be told from those of another call.
+    is_ambiguous: bool,
+    /// The error, if it has told the client that the call has no effect.
+    refusal: Option<String>,
+    progress: CallProgress,
+    /// The keep-alives that wait for their responses.
+    renewals: Vec<(i64, WindowStart)>,
+    watches: WatchStream,
+    observer: ObserverState,
+}
+
+/// The stage of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CallProgress {
+    Running,
+    Succeeded,
+    /// It has failed or was cancelled, and its process has noticed that.
+    Failed,
+    /// Its process has ended.
+    Broken,
+}
+
+/// An entry that a call has caused.
+struct CausedEntry {
+    at: LogPosition,
+    /// The command, as the request means it.
+    request: Request,
+    outcome: Outcome,
+    has_effect: bool,
+}
+
+impl ApiOracles {
+    /// The oracles of a run of `plan`.
+    pub fn new(plan: &Plan) -> Self {
+        ApiOracles {
+            calls: BTreeMap::new(),
+            commands: BTreeMap::new(),
+            started: BTreeMap::new(),
+            logins: Logins::new(plan),
+            leases: LeaseExpiry::new(plan),
+            locks: Locks::default(),
+            is_calm: plan.faults.is_empty(),
+            may_be_full: plan
+                .faults
+                .iter()
+                .any(|fault| matches!(fault.what, FaultKind::Failing { .. })),
+        }
+    }
+
+    /// Records the start of a node.
+    pub fn started(&mut self, reference: &ReferenceStore, node: NodeId) {
+        self.started.insert(node, reference.applied());
+    }
+
+    /// Checks a step of a call. `applied` returns the last entry that a node has applied.
+    pub fn event(
+        &mut self,
+        reference: &ReferenceStore,
+        applied: impl Fn(NodeId) -> Index,
+        (now_us, id, event): (u64, CallId, CallEvent<'_>),
+    ) -> OracleResult {
+        let start = |node| WindowStart {
+            local: applied(node),
+            caught_up: applied(node).max(self.started.get(&node).copied().unwrap_or(0)),
+            fresh: reference.applied(),
+            began_us: now_us,
+        };
+        if let CallEvent::Began(facts) = event {
+            self.calls
+                .insert(id, CallRecord::new(facts.clone(), start(facts.node)));
+            self.logins.used(&facts.credential, now_us);
+            return Ok(());
+        }
+        let Some(call) = self.calls.get_mut(&id) else {
+            return Ok(());
+        };
+        match event {
+            CallEvent::Received(ApiRequest::Watch(message)) => {
+                call.watches.received(message, start(call.facts.node))
+            }
+            CallEvent::Received(ApiRequest::LeaseKeepAlive(message)) => {
+                call.renewals.push((message.id, start(call.facts.node)));
+            }
+            CallEvent::Submitted(command) => self.submitted(id, command),
+            CallEvent::Answered { result, roster } => {
+                let mut call = self.calls.remove(&id).expect("it was just found");
+                let checked = self.answered(reference, &mut call, (result, roster), now_us);
+                self.calls.insert(id, call);
+                return checked;
+            }
+            CallEvent::Ended if call.progress == CallProgress::Running => {
+                call.progress = CallProgress::Failed
+            }
+            CallEvent::Broken => call.progress = CallProgress::Broken,
+            CallEvent::Began(_) | CallEvent::Received(_) | CallEvent::Ended => {}
+        }
+        Ok(())
+    }
+
+    fn submitted(&mut self, id: CallId, command: &Bytes) {
+        let senders = self.commands.entry(command.clone()).or_default();
+        if !senders.contains(&id) {
+            senders.push(id);
+        }
+        for sender in senders.iter().filter(|_| senders.len() > 1) {
+            self.calls
+                .entry(*sender)
+                .and_modify(|call| call.is_ambiguous = true);
+        }
+    }
+
+    fn answered(
+        &mut self,
+        reference: &ReferenceStore,
+        call: &mut CallRecord,
+        (result, roster): (
+            &Result<ApiResponse, Status>,
+            Option<&sisyphus::cluster::Roster>,
+        ),
+        now_us: u64,
+    ) -> OracleResult {
+        match result {
+            Ok(_) if !call.facts.request.is_stream() => call.progress = CallProgress::Succeeded,
+            Err(status) if is_not_done(status) => call.refusal = Some(status.message().to_owned()),
+            _ => {}
+        }
+        let facts = call.facts.clone();
+        let start = call
+            .renewals
+            .first()
+            .map_or(call.start, |(_, start)| *start);
+        let window = Window::new(
+            reference,
+            &facts,
+            start,
+            &self.logins,
+            (self.is_calm, now_us),
+        );
+        let checked = self.check_answer(&window, call, result, roster);
+        self.logins.record(&window, result);
+        let checked = checked.and_then(|()| call.check_effects());
+        checked.map_err(|violation| call.explain(violation))
+    }
+
+    /// Checks the entry that the reference store has just applied.
+    pub fn applied(
+        &mut self,
+        reference: &ReferenceStore,
+        at: LogPosition,
+        data: &Bytes,
+        now_us: u64,
+    ) -> OracleResult {
+        let senders = self.commands.get(data).cloned().unwrap_or_default();
+        self.leases
+            .applied(reference, !senders.is_empty(), now_us)?;
+        if senders.is_empty() {
+            return Ok(());
+        }
+        let command = Command::decode(data.clone())
+            .map_err(|error| Violation::new("API", error.to_string()))?;
+        for id in senders {
+            let Some(call) = self.calls.get_mut(&id) else {
+                continue;
+            };
+            let window = Window::new(
+                reference,
+                &call.facts,
+                call.start,
+                &self.logins,
+                (false, now_us),
+            );
+            let entry = caused_entry(&window, at, &command, tag_of_command(data).is_some());
+            let checked = entry.and_then(|entry| {
+                if call.facts.request.is_blocking() {
+                    self.locks.applied(reference, &entry)?;
+                }
+                call.entries.push(entry);
+                call.check_effects()
+            });
+            checked.map_err(|violation| call.explain(violation))?;
+        }
+        Ok(())
+    }
+
+    /// Checks that every open stream has received what it is owed up to a revision.
+    pub fn check_streams(&self, reference: &ReferenceStore, revision: Revision) -> OracleResult {
+        let open = self
+            .calls
+            .values()
+            .filter(|call| call.progress == CallProgress::Running);
+        for call in open {
+            let owed = match &call.facts.request {
+                ApiRequest::Watch(_) => call.watches.owed(reference, revision),
+                ApiRequest::Observe(request) => {
+                    call.observer.owed(reference, &request.name, revision)
+                }
+                _ => call
+                    .renewals
+                    .first()
+                    .map(|(id, _)| format!("the renewal of lease {id}")),
+            };
+            if let Some(owed) = owed {
+                return Err(call.explain(Violation::new(
+                    "LIVE",
+                    format!("after all faults ended, it lacks {owed}"),
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the callers who have given up have left their queues. A fault may keep a node from doing that.
+    pub fn check_abandoned(&self, reference: &ReferenceStore) -> OracleResult {
+        let failed = self
+            .calls
+            .values()
+            .filter(|call| call.progress == CallProgress::Failed);
+        let mut failed = failed
+            .filter(|call| self.is_calm && call.facts.request.is_blocking() && !call.is_ambiguous);
+        failed.try_for_each(|call| {
+            locks::check_left(reference, &call.entries).map_err(|violation| call.explain(violation))
+        })
+    }
+
+    /// Returns the leases that exist.
+    pub fn leases(&self, reference: &ReferenceStore) -> Vec<LiveLease> {
+        let leases = reference
+            .now()
+            .leases()
+            .iter()
+            .map(|(id, lease)| LiveLease {
+                id: *id,
+                must_expire: lease.ttl_s <= SHORT_LEASE_S && !self.locks.has_granted(*id),
+            });
+        leases.collect()
+    }
+}
+
+/// Checks a command that a call has caused: it names the caller, and has the effect that the request asks for.
+fn caused_entry(
+    window: &Window<'_>,
+    at: LogPosition,
+    command: &Command,
+    has_tag: bool,
+) -> Result<CausedEntry, Violation> {
+    let (before, request) = (window.reference.at(at.index - 1), &window.facts.request);
+    let (outcome, effect) = before.execute(&command.caller, &command.request);
+    let has_effect = before.is_changed_by(&effect);
+    let is_permitted = match (&command.caller, &command.request) {
+        (Caller::Cluster, Request::Auth(AuthChange::Enable { .. })) => {
+            matches!(request, ApiRequest::Authenticate(_))
+                && (!has_effect || before.users().secret.is_empty())
+        }
+        (Caller::Cluster, _) => request.is_blocking(),
+        // A node that does not know the cluster version yet names no caller.
+        (caller, _) => window.callers.contains(caller) || !has_tag && *caller == Caller::Anonymous,
+    };
+    if !is_permitted {
+        return Err(Violation::new(
+            "PERM",
+            format!("entry {at} is executed for {:?}", command.caller),
+        ));
+    }
+    let mut entry = CausedEntry {
+        at,
+        request: command.request.clone(),
+        outcome,
+        has_effect,
+    };
+    let has_steps = request.is_blocking() || matches!(request, ApiRequest::Authenticate(_));
+    // Members of release 0.2 read the whole of a range that is sorted afterwards.
+    let is_too_large = !has_tag && matches!(entry.outcome, Err(Refusal::ReplyTooLarge { .. }));
+    match requests::command(window.facts, &command.request) {
+        _ if has_steps || is_too_large => {}
+        Some(meant) => {
+            let (outcome, meant_effect) = before.execute(&command.caller, &meant);
+            if meant_effect != effect {
+                let difference = describe_difference(&effect, &meant_effect);
+                return Err(Violation::new(
+                    "API",
+                    format!("entry {at} does something else: {difference}"),
+                ));
+            }
+            (entry.request, entry.outcome) = (meant, outcome);
+        }
+        None if has_effect => {
+            return Err(Violation::new("API", format!("entry {at} has an effect")));
+        }
+        None => {}
+    }
+    Ok(entry)
+}
+
+impl CallRecord {
+    fn new(facts: CallFacts, start: WindowStart) -> Self {
+        CallRecord {
+            facts,
+            start,
+            entries: Vec::new(),
+            is_ambiguous: false,
+            refusal: None,
+            progress: CallProgress::Running,
+            renewals: Vec::new(),
+            watches: WatchStream::default(),
+            observer: ObserverState::default(),
+        }
+    }
+
+    /// Checks that a request of one step has one effect at most, and none if it was refused.
+    fn check_effects(&self) -> OracleResult {
+        let request = &self.facts.request;
+        if self.is_ambiguous
+            || request.is_blocking()
+            || matches!(request, ApiRequest::Authenticate(_))
+        {
+            return Ok(());
+        }
+        let mut effects = self
+            .entries
+            .iter()
+            .filter(|entry| entry.has_effect)
+            .map(|entry| entry.at);
+        let what = match (effects.next(), effects.next(), &self.refusal) {
+            (Some(at), _, Some(refusal)) => {
+                format!("it was refused ({refusal}), but entry {at} executes it")
+            }
+            (Some(first), Some(second), _) => {
+                format!("entries {first} and {second} both execute it")
+            }
+            _ => return Ok(()),
+        };
+        Err(Violation::new("XO", what))
+    }
+
+    /// Names the call in a violation.
+    fn explain(&self, violation: Violation) -> Violation {
+        let CallFacts {
+            node,
+            request,
+            credential,
+            ..
+        } = &self.facts;
+        Violation::new(
+            violation.oracle,
+            format!("`{request}`{credential} on {node}: {}", violation.what),
+        )
+    }
+}

@@ -1,0 +1,194 @@
+//! The comparison of a response or an error with all that a server may give.
+
+use sisyphus::{
+    cluster::Roster,
+    machine::Request,
+    rpc::{etcd::is_not_done, proto::etcdserverpb as pb},
+};
+use sisyphus_sim_core::{
+    api::{ApiRequest, ApiResponse},
+    oracle::{OracleResult, Violation},
+    trace::describe_difference,
+};
+use tonic::{Code, Status};
+
+use super::{
+    ApiOracles, CallRecord,
+    encoding::{Expected, ExpectedError, HeaderBase},
+    reads::ReadCheck,
+    requests,
+    window::Window,
+};
+
+/// The error of a call that requires a leader while there is none.
+const NO_LEADER: &str = "etcdserver: no leader";
+
+impl ApiOracles {
+    /// Checks a response or an error.
+    pub(super) fn check_answer(
+        &mut self,
+        window: &Window<'_>,
+        call: &mut CallRecord,
+        result: &Result<ApiResponse, Status>,
+        roster: Option<&Roster>,
+    ) -> OracleResult {
+        let (facts, defects) = (window.facts, requests::defects(window.facts));
+        let lacks_leader = facts.requires_leader && facts.is_leader_absent;
+        let mut expected: Vec<Expected> = defects.iter().cloned().map(Err).collect();
+        if facts.requires_leader {
+            expected.push(Err(ExpectedError::new(Code::Unavailable, NO_LEADER)));
+        }
+        if lacks_leader {
+            return compare(result, expected);
+        }
+        if result.as_ref().is_err_and(|status| self.is_excused(status)) {
+            return Ok(());
+        }
+        expected.extend(window.denials().map(|error| Err(error.into())));
+        let response = result.as_ref().ok();
+        let header = check_header(window, response)?;
+        if let Some(ApiResponse::Watch(response)) = response {
+            let opened = Window::new(
+                window.reference,
+                facts,
+                call.start,
+                &self.logins,
+                (false, window.now_us),
+            );
+            return call.watches.check(&opened, &self.logins, header, response);
+        }
+        if defects.is_empty() && (window.may_admit() || response.is_none()) {
+            let check = ReadCheck {
+                window,
+                header,
+                response,
+                roster,
+                may_be_full: self.may_be_full,
+            };
+            expected.extend(written(&check, call));
+            expected.extend(check.expected());
+            expected.extend(self.leases.expected(&check, call)?);
+            expected.extend(self.locks.expected(&check, call));
+        }
+        compare(result, expected)
+    }
+
+    /// Returns true if an error says that the cluster could not execute the call, as faults may cause at any time.
+    fn is_excused(&self, status: &Status) -> bool {
+        let says = |text| status.message().contains(text);
+        match status.code() {
+            Code::Unavailable => !says(NO_LEADER),
+            Code::Internal => !self.is_calm && !is_not_done(status),
+            Code::DeadlineExceeded => true,
+            Code::ResourceExhausted => {
+                self.may_be_full && says("space") || says("backups are in progress")
+            }
+            Code::FailedPrecondition => {
+                says("needs cluster version") || says("so this node may lack writes")
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Checks that a header names the node, and a revision that the store has reached. Returns it.
+fn check_header(
+    window: &Window<'_>,
+    response: Option<&ApiResponse>,
+) -> Result<HeaderBase, Violation> {
+    let found = response.and_then(ApiResponse::header);
+    let header = pb::ResponseHeader {
+        cluster_id: window.facts.cluster,
+        member_id: window.facts.node.0,
+        ..found.unwrap_or_default()
+    };
+    // An event of a watch has its own revision, however old.
+    let least = match response {
+        Some(ApiResponse::Watch(watch)) if !watch.events.is_empty() => 1,
+        _ => window
+            .reference
+            .revision_after(window.start.local)
+            .unwrap_or(1),
+    };
+    let revisions = least as i64..=window.reference.latest() as i64;
+    match found.is_none() || revisions.contains(&header.revision) {
+        true => Ok(HeaderBase(header)),
+        false => {
+            let what = format!(
+                "the header has revision {}, but the node was at {revisions:?}",
+                header.revision
+            );
+            Err(Violation::new("API", what))
+        }
+    }
+}
+
+/// Returns the responses that the entries of a call lead to.
+fn written(check: &ReadCheck<'_>, call: &CallRecord) -> Vec<Expected> {
+    let (request, reference) = (&call.facts.request, check.window.reference);
+    let responses = call.entries.iter().filter_map(|entry| {
+        let reply = match &entry.outcome {
+            Ok(reply) => reply,
+            Err(refusal) => return Some(Err(refusal.clone().into())),
+        };
+        let mut header = check.header;
+        if matches!(
+            (request, &entry.request),
+            (
+                ApiRequest::Put(_) | ApiRequest::DeleteRange(_),
+                Request::Txn(_)
+            )
+        ) {
+            header.0.raft_term = entry.at.term;
+        }
+        header.written(
+            request,
+            &entry.request,
+            reference.at(entry.at.index - 1).revision(),
+            reply,
+        )
+    });
+    responses.collect()
+}
+
+/// Errors: the result is none of the expected ones.
+fn compare(result: &Result<ApiResponse, Status>, expected: Vec<Expected>) -> OracleResult {
+    let is_match = |expected: &Expected| match (result, expected) {
+        (Ok(response), Ok(expected)) => response == expected,
+        (Err(status), Err(expected)) => expected.matches(status) && is_not_done(status),
+        _ => false,
+    };
+    if expected.iter().any(is_match) {
+        return Ok(());
+    }
+    let found = match result {
+        Ok(response) => response.to_string(),
+        Err(status) => {
+            let mark = if is_not_done(status) {
+                ""
+            } else {
+                " of unknown outcome"
+            };
+            format!("the error{mark} {:?} {:?}", status.code(), status.message())
+        }
+    };
+    let denies = |status: &Status| ExpectedError::new(status.code(), status.message()).is_denial();
+    let response = expected
+        .iter()
+        .rev()
+        .find_map(|expected| expected.as_ref().ok());
+    let (is_about_caller, right) = match (result, response, expected.last()) {
+        (Ok(found), Some(right), _) => (
+            false,
+            format!("{right}; {}", describe_difference(found, right)),
+        ),
+        (Err(status), Some(right), _) => (denies(status), right.to_string()),
+        (_, None, Some(Err(error))) => (error.is_denial(), format!("the error {error}")),
+        _ => (false, "another one".to_owned()),
+    };
+    let oracle = if is_about_caller { "PERM" } else { "API" };
+    Err(Violation::new(
+        oracle,
+        format!("the response is {found}, but the right one is {right}"),
+    ))
+}

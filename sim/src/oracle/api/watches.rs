@@ -1,0 +1,390 @@
+//! WAT, watches: each receives every change of its range once, in the order of the revisions and operations, and wholly.
+//!
+//! A server handles the messages of a stream in their order, and its responses keep theirs. So the model of a stream has,
+//! at each response, the watches that the server had when it sent it.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use sisyphus::{
+    machine::{Access, AuthError, KeyRange, RangeEnd},
+    rpc::proto::{
+        etcdserverpb::{self as pb, watch_request::RequestUnion},
+        mvccpb,
+    },
+    types::{Index, Revision},
+};
+use sisyphus_sim_core::{
+    api::ApiResponse,
+    oracle::{OracleResult, Violation},
+    trace::describe_difference,
+};
+
+use super::{
+    encoding::{HeaderBase, key_value},
+    requests::{key_range, natural},
+    window::{Logins, Window, WindowStart},
+};
+use crate::oracle::reference::ReferenceStore;
+
+/// The id in responses that concern no single watch.
+const NO_WATCH: i64 = -1;
+
+/// The model of a stream.
+#[derive(Debug, Default)]
+pub(super) struct WatchStream {
+    /// The messages whose responses have not come.
+    pending: VecDeque<(RequestUnion, WindowStart)>,
+    watches: BTreeMap<i64, WatchState>,
+    /// The lowest id that the server may choose.
+    next_id: i64,
+}
+
+/// The model of a watch.
+#[derive(Debug)]
+struct WatchState {
+    request: pb::WatchCreateRequest,
+    keys: KeyRange,
+    /// The state of the node when the request arrived.
+    created: Index,
+    /// The revision of the next event.
+    next: Revision,
+    /// The number of events in the fragments so far.
+    fragments: usize,
+}
+
+fn ensure(holds: bool, what: impl FnOnce() -> String) -> Result<(), String> {
+    holds.then_some(()).ok_or_else(what)
+}
+
+/// Returns the reason with which a watch ends for a caller that may not have it.
+fn denial(error: AuthError) -> String {
+    let code = match error {
+        AuthError::UserEmpty => "InvalidArgument",
+        AuthError::InvalidToken => "Unauthenticated",
+        _ => "PermissionDenied",
+    };
+    format!("rpc error: code = {code} desc = etcdserver: {error}")
+}
+
+/// Returns the results of the check of the caller for these keys, from an entry on.
+fn permissions<'a>(
+    opened: &'a Window<'_>,
+    keys: &'a KeyRange,
+    from: Index,
+) -> impl Iterator<Item = Result<(), AuthError>> + 'a {
+    opened
+        .cases(from)
+        .map(|(moment, caller)| moment.users().check(caller, Access::Read, keys))
+}
+
+impl WatchStream {
+    /// Records a message of the client.
+    pub fn received(&mut self, message: &pb::WatchRequest, start: WindowStart) {
+        self.pending.extend(
+            message
+                .request_union
+                .clone()
+                .map(|request| (request, start)),
+        );
+    }
+
+    /// Checks a response. `opened` has the callers that the server may have identified when the stream began.
+    pub fn check(
+        &mut self,
+        opened: &Window<'_>,
+        logins: &Logins,
+        header: HeaderBase,
+        found: &pb::WatchResponse,
+    ) -> OracleResult {
+        let plain = pb::WatchResponse {
+            header: header.local(),
+            watch_id: found.watch_id,
+            ..Default::default()
+        };
+        let expected = match found {
+            _ if found.created => self.created(opened, logins, found, plain),
+            _ if found.canceled => self.cancelled(opened, found, plain),
+            _ if found.events.is_empty() => self.progress(opened.reference, plain),
+            _ => self.events(opened, found, plain),
+        };
+        let checked = expected.and_then(|expected| {
+            ensure(expected == *found, || describe_difference(found, &expected))
+        });
+        checked.map_err(|what| {
+            Violation::new(
+                "WAT",
+                format!("{}: {what}", ApiResponse::Watch(found.clone())),
+            )
+        })
+    }
+
+    /// Takes the oldest message that `is_wanted` accepts. Errors: there is none, or one before it lacks its response.
+    fn take(
+        &mut self,
+        is_wanted: impl Fn(&RequestUnion) -> bool,
+    ) -> Result<(RequestUnion, WindowStart), String> {
+        while let Some((request, start)) = self.pending.pop_front() {
+            if is_wanted(&request) {
+                return Ok((request, start));
+            }
+            ensure(!self.is_owed(&request), || {
+                format!("it overtakes the response to {request:?}")
+            })?;
+        }
+        Err("no request asks for it".to_owned())
+    }
+
+    /// Returns true if a message needs a response. Progress is reported only while no watch is ahead.
+    fn is_owed(&self, request: &RequestUnion) -> bool {
+        match request {
+            RequestUnion::CreateRequest(_) => true,
+            RequestUnion::CancelRequest(cancel) => self.watches.contains_key(&cancel.watch_id),
+            RequestUnion::ProgressRequest(_) => self.watches.is_empty(),
+        }
+    }
+
+    fn created(
+        &mut self,
+        opened: &Window<'_>,
+        logins: &Logins,
+        found: &pb::WatchResponse,
+        plain: pb::WatchResponse,
+    ) -> Result<pb::WatchResponse, String> {
+        let (RequestUnion::CreateRequest(request), start) =
+            self.take(|it| matches!(it, RequestUnion::CreateRequest(_)))?
+        else {
+            unreachable!("only such a request is wanted");
+        };
+        let first = Some(request.key.clone()).filter(|key| !key.is_empty());
+        let keys = key_range(
+            &first.unwrap_or(Bytes::from_static(&[0])),
+            &request.range_end,
+        );
+        let now = Window::new(
+            opened.reference,
+            opened.facts,
+            start,
+            logins,
+            (false, opened.now_us),
+        );
+        let mut reasons: Vec<String> = permissions(opened, &keys, start.caught_up)
+            .map(|it| it.map_or_else(denial, |()| String::new()))
+            .collect();
+        reasons.retain(|reason| !reason.is_empty() || !now.callers.is_empty());
+        reasons.extend(
+            now.may_reject_token
+                .then(|| denial(AuthError::InvalidToken)),
+        );
+        if matches!(&keys.end, RangeEnd::Before(end) if *end <= keys.start) {
+            reasons = vec!["mvcc: watcher range is empty".to_owned()];
+        }
+        if self.watches.contains_key(&request.watch_id) && request.watch_id != 0 {
+            let valid = reasons.iter_mut().filter(|reason| reason.is_empty());
+            valid.for_each(|reason| {
+                *reason = "mvcc: duplicate watch ID provided on the WatchStream".to_owned()
+            });
+        }
+        let reason = reasons
+            .iter()
+            .find(|reason| **reason == found.cancel_reason)
+            .or(reasons.last());
+        let cancel_reason = reason.cloned().ok_or("the caller has no identity")?;
+        if !cancel_reason.is_empty() {
+            return Ok(pb::WatchResponse {
+                watch_id: NO_WATCH,
+                created: true,
+                canceled: true,
+                cancel_reason,
+                ..plain
+            });
+        }
+        let mut watch_id = request.watch_id;
+        if watch_id == 0 {
+            watch_id = (self.next_id..)
+                .find(|id| !self.watches.contains_key(id))
+                .unwrap_or_default();
+            self.next_id = watch_id + 1;
+        }
+        let revision = revision_of(&plain);
+        ensure(
+            revision >= opened.reference.at(start.caught_up).revision(),
+            || "the revision is an old one".to_owned(),
+        )?;
+        let next = Some(natural(request.start_revision))
+            .filter(|start| *start > 0)
+            .unwrap_or(revision + 1);
+        let watch = WatchState {
+            request,
+            keys,
+            created: start.caught_up,
+            next,
+            fragments: 0,
+        };
+        self.watches.insert(watch_id, watch);
+        Ok(pb::WatchResponse {
+            watch_id,
+            created: true,
+            ..plain
+        })
+    }
+
+    fn cancelled(
+        &mut self,
+        opened: &Window<'_>,
+        found: &pb::WatchResponse,
+        plain: pb::WatchResponse,
+    ) -> Result<pb::WatchResponse, String> {
+        let id = found.watch_id;
+        if found.compact_revision == 0 && found.cancel_reason.is_empty() {
+            self.take(
+                |it| matches!(it, RequestUnion::CancelRequest(cancel) if cancel.watch_id == id),
+            )?;
+        }
+        let watch = self.watches.remove(&id).ok_or("there is no such watch")?;
+        let mut compactions = opened
+            .reference
+            .since(watch.created)
+            .map(|moment| moment.compacted());
+        let compacted = natural(found.compact_revision);
+        let is_compacted = compacted > watch.next && compactions.any(|it| it == compacted);
+        let mut denials = permissions(opened, &watch.keys, watch.created)
+            .filter_map(Result::err)
+            .map(denial);
+        Ok(pb::WatchResponse {
+            canceled: true,
+            compact_revision: if is_compacted {
+                found.compact_revision
+            } else {
+                0
+            },
+            cancel_reason: denials
+                .find(|reason| *reason == found.cancel_reason)
+                .unwrap_or_default(),
+            ..plain
+        })
+    }
+
+    /// Checks the promise that no event up to the revision of a response follows, for one watch or for all.
+    fn progress(
+        &mut self,
+        reference: &ReferenceStore,
+        plain: pb::WatchResponse,
+    ) -> Result<pb::WatchResponse, String> {
+        let (revision, id) = (revision_of(&plain), plain.watch_id);
+        if id == NO_WATCH {
+            let (_, start) = self.take(|it| matches!(it, RequestUnion::ProgressRequest(_)))?;
+            ensure(revision >= reference.at(start.local).revision(), || {
+                "the revision is an old one".to_owned()
+            })?;
+        } else {
+            let watch = self.watches.get(&id).ok_or("there is no such watch")?;
+            ensure(watch.request.progress_notify, || {
+                "the watch asks for no progress".to_owned()
+            })?;
+        }
+        for (_, watch) in self
+            .watches
+            .iter_mut()
+            .filter(|(own, _)| [NO_WATCH, **own].contains(&id))
+        {
+            let missing = watch.expected(reference, revision);
+            ensure(missing.is_empty(), || {
+                format!("it overtakes {:?}", missing[0])
+            })?;
+            ensure(watch.next <= revision + 1, || {
+                format!("a watch is at revision {}", watch.next)
+            })?;
+            watch.next = revision + 1;
+        }
+        Ok(plain)
+    }
+
+    fn events(
+        &mut self,
+        opened: &Window<'_>,
+        found: &pb::WatchResponse,
+        plain: pb::WatchResponse,
+    ) -> Result<pb::WatchResponse, String> {
+        let (reference, revision) = (opened.reference, revision_of(&plain));
+        let watch = self
+            .watches
+            .get_mut(&found.watch_id)
+            .ok_or("there is no such watch")?;
+        ensure(
+            watch.next >= reference.at(watch.created).compacted(),
+            || "its start was compacted".to_owned(),
+        )?;
+        let reached = reference.last_index_at(revision - 1) + 1;
+        let is_permitted =
+            permissions(opened, &watch.keys, reached.max(watch.created)).any(|it| it.is_ok());
+        ensure(is_permitted, || {
+            "the caller may not read these keys any more".to_owned()
+        })?;
+        let mut events = watch.expected(reference, revision);
+        events.drain(..watch.fragments.min(events.len()));
+        let fragment = watch.request.fragment && found.events.len() < events.len();
+        if fragment {
+            events.truncate(found.events.len());
+        }
+        // The previous value is gone if its revision is compacted.
+        for (event, found) in events.iter_mut().zip(&found.events) {
+            let at = event.kv.as_ref().map_or(0, |kv| natural(kv.mod_revision));
+            event
+                .prev_kv
+                .take_if(|_| found.prev_kv.is_none() && at <= reference.now().compacted());
+        }
+        watch.fragments += events.len();
+        if !fragment {
+            (watch.next, watch.fragments) = (revision + 1, 0);
+        }
+        Ok(pb::WatchResponse {
+            events,
+            fragment,
+            ..plain
+        })
+    }
+
+    /// Describes the first thing that the stream lacks, up to a revision.
+    pub fn owed(&self, reference: &ReferenceStore, revision: Revision) -> Option<String> {
+        let request = self
+            .pending
+            .iter()
+            .find(|(request, _)| self.is_owed(request));
+        let event = self.watches.iter().find_map(|(id, watch)| {
+            Some((id, watch.expected(reference, revision).into_iter().next()?))
+        });
+        let request = request.map(|(request, _)| format!("the response to {request:?}"));
+        request.or(event.map(|(id, event)| format!("{event:?} of watch {id}")))
+    }
+}
+
+fn revision_of(response: &pb::WatchResponse) -> Revision {
+    response.header.map_or(0, |header| natural(header.revision))
+}
+
+impl WatchState {
+    /// Returns the next events up to a revision.
+    fn expected(&self, reference: &ReferenceStore, through: Revision) -> Vec<mvccpb::Event> {
+        let changes = reference.changes_between(&self.keys, self.next, through);
+        let events = changes.map(|(revision, key, kv)| {
+            let deleted = mvccpb::KeyValue {
+                key: key.clone(),
+                mod_revision: revision as i64,
+                ..Default::default()
+            };
+            let previous = reference
+                .get(key, revision - 1)
+                .filter(|_| self.request.prev_kv);
+            // A type of event has the number of the filter that leaves it out.
+            mvccpb::Event {
+                r#type: i32::from(kv.is_none()),
+                kv: Some(kv.map_or(deleted, key_value)),
+                prev_kv: previous.map(key_value),
+            }
+        });
+        events
+            .filter(|event| !self.request.filters.contains(&event.r#type))
+            .collect()
+    }
+}

@@ -1,0 +1,307 @@
+//! The state after one entry, and the result that a request has there.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use sisyphus::{
+    env::rare,
+    machine::{Access, AuthError, Caller, KeyRange, Op, Outcome, Refusal, Reply, Request, Txn},
+    types::{Index, NodeId, Revision},
+};
+
+use super::{Changes, ReferenceStore, ReferenceUsers};
+
+/// The state of the store after one entry.
+#[derive(Clone, Copy)]
+pub struct Moment<'a> {
+    /// The whole history.
+    pub store: &'a ReferenceStore,
+    /// The index of the entry.
+    pub index: Index,
+    pub(super) state: &'a StateAfter,
+}
+
+/// The state beside the keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct StateAfter {
+    pub revision: Revision,
+    /// The oldest revision that can be read.
+    pub compacted: Revision,
+    pub settings: Arc<ReferenceSettings>,
+}
+
+/// The part of the state that seldom changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct ReferenceSettings {
+    leases: BTreeMap<i64, ReferenceLease>,
+    users: ReferenceUsers,
+    /// The members with an alarm for lack of space.
+    alarms: BTreeSet<NodeId>,
+    /// The members with an alarm for corruption.
+    corrupt: BTreeSet<NodeId>,
+}
+
+/// A lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReferenceLease {
+    /// Its duration in seconds.
+    pub ttl_s: u64,
+    /// The entry that granted it.
+    pub granted: Index,
+}
+
+/// The state after a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Effect {
+    /// The changes of keys.
+    pub changes: Changes,
+    pub(super) state: StateAfter,
+}
+
+impl StateAfter {
+    /// Returns true if nothing has changed, without a comparison of the settings.
+    pub fn is_same(&self, other: &StateAfter) -> bool {
+        (self.revision, self.compacted) == (other.revision, other.compacted)
+            && Arc::ptr_eq(&self.settings, &other.settings)
+    }
+
+    /// Continues at a revision. If it is a later one, the older ones are compacted.
+    pub fn skip_to(&mut self, revision: Revision) {
+        if revision > self.revision {
+            (self.revision, self.compacted) = (revision, revision);
+        }
+    }
+}
+
+impl ReferenceSettings {
+    /// Drops what belongs to the members of a lost cluster.
+    pub fn forget_cluster(&mut self) {
+        self.alarms.clear();
+        self.corrupt.clear();
+        self.users.secret = Bytes::new();
+    }
+}
+
+impl<'a> Moment<'a> {
+    /// The latest revision.
+    pub fn revision(self) -> Revision {
+        self.state.revision
+    }
+
+    /// The oldest revision that can be read.
+    pub fn compacted(self) -> Revision {
+        self.state.compacted
+    }
+
+    /// The users and roles.
+    pub fn users(self) -> &'a ReferenceUsers {
+        &self.state.settings.users
+    }
+
+    /// The leases that exist.
+    pub fn leases(self) -> &'a BTreeMap<i64, ReferenceLease> {
+        &self.state.settings.leases
+    }
+
+    /// The members with an alarm for lack of space.
+    pub fn alarms(self) -> &'a BTreeSet<NodeId> {
+        &self.state.settings.alarms
+    }
+
+    /// The members that have had an alarm for corruption, which no operator has ended.
+    pub fn corrupt(self) -> &'a BTreeSet<NodeId> {
+        &self.state.settings.corrupt
+    }
+
+    /// Returns true if an effect changes this state.
+    pub fn is_changed_by(self, effect: &Effect) -> bool {
+        effect.state != *self.state
+    }
+
+    /// Returns the revision of a read that asks for this one; 0 stands for the latest. Errors: it is not readable.
+    pub fn readable(self, asked: Revision) -> Result<Revision, Refusal> {
+        match asked {
+            0 => Ok(self.revision()),
+            _ if (self.compacted()..=self.revision()).contains(&asked) => Ok(asked),
+            _ => Err(self.bad_revision(asked)),
+        }
+    }
+
+    fn bad_revision(self, asked: Revision) -> Refusal {
+        Refusal::BadRevision {
+            asked,
+            compacted: self.compacted(),
+            latest: self.revision(),
+        }
+    }
+
+    /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them.
+    pub fn lease_keys(
+        self,
+        caller: &Caller,
+        id: i64,
+        access: Access,
+    ) -> Result<Vec<Bytes>, AuthError> {
+        self.users().check_login(caller)?;
+        let all = self.store.range(&KeyRange::all(), self.revision());
+        let keys: Vec<Bytes> = all
+            .filter(|kv| kv.lease == id)
+            .map(|kv| kv.key.clone())
+            .collect();
+        let check = |key: &Bytes| {
+            self.users()
+                .check(caller, access, &KeyRange::single(key.clone()))
+        };
+        keys.iter().try_for_each(check)?;
+        Ok(keys)
+    }
+
+    /// Errors: the caller lacks a permission for a part of a transaction, whichever branch is executed.
+    pub fn authorise(self, caller: &Caller, txn: &Txn) -> Result<(), AuthError> {
+        let users = self.users();
+        if users.check_root(caller).is_ok() {
+            return Ok(());
+        }
+        users.check_login(caller)?;
+        for compare in &txn.compares {
+            let (start, end) = (compare.key.clone(), compare.end.clone());
+            users.check(caller, Access::Read, &KeyRange { start, end })?;
+        }
+        let write = |keys: &KeyRange, want_previous: bool| {
+            users.check(caller, Access::Write, keys)?;
+            match want_previous {
+                true => users.check(caller, Access::Read, keys),
+                false => Ok(()),
+            }
+        };
+        txn.success
+            .iter()
+            .chain(&txn.failure)
+            .try_for_each(|op| match op {
+                Op::Txn(nested) => self.authorise(caller, nested),
+                Op::Range(query) | Op::Select(query, _) => {
+                    users.check(caller, Access::Read, &query.keys)
+                }
+                Op::Delete {
+                    keys,
+                    want_previous,
+                } => write(keys, *want_previous),
+                Op::Put {
+                    key, want_previous, ..
+                } => write(&KeyRange::single(key.clone()), *want_previous),
+                Op::PutLeased {
+                    key,
+                    lease,
+                    want_previous,
+                    ..
+                } => {
+                    write(&KeyRange::single(key.clone()), *want_previous)?;
+                    let lease = lease.filter(|id| *id != 0);
+                    lease.map_or(Ok(()), |id| {
+                        self.lease_keys(caller, id, Access::Write).map(drop)
+                    })
+                }
+            })
+    }
+
+    /// Returns the outcome and the effect of a request in the next entry. A refused one has no effect.
+    pub fn execute(self, caller: &Caller, request: &Request) -> (Outcome, Effect) {
+        let unchanged = || Effect {
+            changes: Changes::new(),
+            state: self.state.clone(),
+        };
+        let mut effect = unchanged();
+        match self.try_execute(caller, request, &mut effect) {
+            Ok(reply) => (Ok(reply), effect),
+            Err(refusal) => (Err(refusal), unchanged()),
+        }
+    }
+
+    fn try_execute(self, caller: &Caller, request: &Request, effect: &mut Effect) -> Outcome {
+        let (users, state) = (self.users(), &mut effect.state);
+        let (mut succeeded, mut results) = (true, Vec::new());
+        match request {
+            Request::Txn(txn) => {
+                self.authorise(caller, txn)?;
+                if !self.alarms().is_empty() && txn.may_put() {
+                    return Err(Refusal::NoSpace);
+                }
+                let reads_max = rare::bound("the reads of a transaction", 1 << 20, 4);
+                (
+                    effect.changes,
+                    Reply {
+                        succeeded,
+                        results,
+                        ..
+                    },
+                ) = self.evaluate(txn, reads_max as u64)?;
+            }
+            Request::Compact(revision) => {
+                users.check_root(caller)?;
+                if !(self.compacted() + 1..=self.revision()).contains(revision) {
+                    return Err(self.bad_revision(*revision));
+                }
+                state.compacted = *revision;
+            }
+            Request::LeaseGrant { id, ttl_s } => {
+                users.check_login(caller)?;
+                self.check_new_lease(*id)?;
+                let lease = ReferenceLease {
+                    ttl_s: *ttl_s,
+                    granted: self.index + 1,
+                };
+                Arc::make_mut(&mut state.settings).leases.insert(*id, lease);
+            }
+            Request::LeaseRevoke(id) => {
+                let keys = self.lease_keys(caller, *id, Access::Write)?;
+                let lease = Arc::make_mut(&mut state.settings).leases.remove(id);
+                lease.ok_or(Refusal::LeaseNotFound(*id))?;
+                effect.changes = keys.into_iter().map(|key| (key, None)).collect();
+            }
+            Request::Auth(change) => {
+                users.check_root(caller)?;
+                Arc::make_mut(&mut state.settings).users.apply(change)?;
+            }
+            Request::Alarm { member, is_active }
+            | Request::CorruptionAlarm { member, is_active } => {
+                users.check_root(caller)?;
+                let settings = Arc::make_mut(&mut state.settings);
+                let alarms = match request {
+                    Request::Alarm { .. } => &mut settings.alarms,
+                    _ => &mut settings.corrupt,
+                };
+                succeeded = if *is_active {
+                    alarms.insert(*member)
+                } else {
+                    alarms.remove(member)
+                };
+            }
+            Request::Members(_)
+            | Request::ClusterVersion(_)
+            | Request::LeaseCheckpoint(_)
+            | Request::Unseal(_)
+            | Request::Test(_) => {}
+        }
+        state.revision += u64::from(!effect.changes.is_empty());
+        Ok(Reply {
+            revision: state.revision,
+            succeeded,
+            results,
+        })
+    }
+
+    /// Errors: no lease with this id can be granted.
+    fn check_new_lease(self, id: i64) -> Result<(), Refusal> {
+        let leases_max = rare::bound("leases", 1 << 18, 2);
+        match self.leases() {
+            leases if leases.contains_key(&id) => Err(Refusal::LeaseExists(id)),
+            leases if leases.len() >= leases_max => Err(Refusal::TooManyLeases {
+                leases_max: leases_max as u64,
+            }),
+            _ => Ok(()),
+        }
+    }
+}
