@@ -1,5 +1,5 @@
-//! A bound for the log of the servers (`MEM`). Whoever can send messages to a node must not be able to fill its disk
-//! with log lines about them.
+//! The oracles of the servers' log. Whoever can send messages to a node must not be able to fill its disk with log lines
+//! about them (`MEM`), and equal replicas raise no alarm (`SMS`).
 
 use std::sync::{
     Arc,
@@ -24,10 +24,16 @@ const WARNINGS_MIN: u64 = 400;
 /// The modules that log what strangers send.
 const MODULES: [&str; 2] = ["cluster::directory", "node::node"];
 
-/// Counts the warnings about strangers that are logged on a thread. Clones share the number.
+/// The module that logs an error if replicas differ.
+const CONSISTENCY_MODULE: &str = "replica::consistency_check";
+
+/// Counts the warnings that are logged on a thread. Clones share the numbers.
 #[derive(Clone, Debug, Default)]
 pub struct WarningCounter {
+    /// About strangers.
     count: Arc<AtomicU64>,
+    /// About replicas that differ.
+    differences: Arc<AtomicU64>,
 }
 
 impl WarningCounter {
@@ -42,15 +48,19 @@ impl WarningCounter {
             );
             outcome.violation.get_or_insert(Violation::new("MEM", what));
         }
+        if self.differences.load(Ordering::Relaxed) > 0 && !plan.beyond {
+            let what = "a server has logged that the replicas differ";
+            outcome.violation.get_or_insert(Violation::new("SMS", what));
+        }
         outcome
     }
 }
 
 impl Subscriber for WarningCounter {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        let mut modules = MODULES.iter();
-        let is_about_strangers = modules.any(|module| metadata.target().ends_with(module));
-        is_about_strangers && *metadata.level() <= Level::WARN
+        let mut modules = MODULES.iter().chain([&CONSISTENCY_MODULE]);
+        *metadata.level() <= Level::WARN
+            && modules.any(|module| metadata.target().ends_with(module))
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
@@ -65,8 +75,12 @@ impl Subscriber for WarningCounter {
 
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
-    fn event(&self, _: &Event<'_>) {
-        self.count.fetch_add(1, Ordering::Relaxed);
+    fn event(&self, event: &Event<'_>) {
+        let count = match event.metadata().target().ends_with(CONSISTENCY_MODULE) {
+            true => &self.differences,
+            false => &self.count,
+        };
+        count.fetch_add(1, Ordering::Relaxed);
     }
 
     fn enter(&self, _: &Id) {}
