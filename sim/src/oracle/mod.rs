@@ -10,7 +10,7 @@
 //! | SMS | [`state_machine_safety`]: every replica applies the same commands, in order, once | at every event |
 //! | MONO | [`monotonicity`]: terms, votes, commit index and durable logs never go back, restarts included | at every event |
 //! | QRM | [`quorum_durability`]: committed entries are on a quorum of durable logs | at every event |
-//! | PROM | [`persist_before_reply`]: a vote, an acknowledgement or a read index leaves a node only when disks back it | at every event; in samples against the disk |
+//! | PROM | [`persist_before_reply`]: a vote, an acknowledgement or a read index leaves a node only when disks back it, and recovery returns what was written | at every event; in samples against the disk |
 //! | PRE | [`election_rules`]: every leader has the votes of a majority, every candidate its pre-votes, and a leader hands over only to a node that has its whole log | at every event |
 //! | CONF | [`membership_in_use`]: a replica uses the last membership in its log; [`membership_changes`]: a leader changes it only after a commit in its term | at every event |
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
@@ -101,7 +101,7 @@ use self::{
     membership_in_use::MembershipInUse,
     monotonicity::Monotonicity,
     observed_state::ObservedState,
-    persist_before_reply::{DurablePromises, PersistBeforeReply},
+    persist_before_reply::PersistBeforeReply,
     quorum_durability::QuorumDurability,
     replies::ReplyOracles,
     state_machine_safety::StateMachineSafety,
@@ -281,9 +281,10 @@ impl Oracles for OracleSet {
     }
 
     fn recovery_check(&self, shard: ShardId, node: NodeId) -> Box<dyn RecoveryCheck> {
-        let replica = self.state.replica(node, shard);
-        let log = replica.map(|replica| &replica.log);
-        Box::new(DurablePromises::of(log))
+        Box::new(
+            self.persist_before_reply
+                .recovery_check(&self.state, node, shard),
+        )
     }
 
     fn check_resources(&self, node: NodeId, resources: &Resources) -> OracleResult {

@@ -9,7 +9,10 @@
 //! This oracle detects a missing sync without a crash. [`Monotonicity`](super::Monotonicity) detects the
 //! consequence: the disk has lost something that the node had reported as durable. Both rely on the reports of
 //! nodes. Samples compare these with the disk, in the image that a power loss might leave at that moment
-//! ([`DurablePromises`]).
+//! ([`DurablePromises`]). The converse is checked at every restart and in those images: the disk contains nothing else than
+//! what was written ([`written`]).
+
+mod written;
 
 use std::collections::BTreeMap;
 
@@ -24,6 +27,7 @@ use sisyphus_sim_core::{
     trace::describe_state,
 };
 
+use self::written::WrittenLogs;
 use super::{durable_log::DurableLog, observed_state::ObservedState, state_oracle::StateOracle};
 
 /// The number of requests for a read index that are kept for each follower: the latest ones.
@@ -34,6 +38,8 @@ const REQUESTS_MAX: usize = 64;
 pub struct PersistBeforeReply {
     /// For each reader, the ids of its requests, with the last entry that any client knew of at that time.
     reads: BTreeMap<(ShardId, NodeId), Vec<(u64, Index)>>,
+    /// The state that was given to the logs of each shard.
+    written: BTreeMap<ShardId, WrittenLogs>,
 }
 
 impl StateOracle for PersistBeforeReply {
@@ -44,10 +50,12 @@ impl StateOracle for PersistBeforeReply {
         shard: ShardId,
         event: &Event<'_>,
     ) -> OracleResult {
+        let log = state.replica(node, shard).map(|replica| &replica.log);
+        let written = self.written.entry(shard).or_default();
+        let recovered = log.map_or(Ok(()), |log| written.event(node, log, event));
         let backed = match *event {
             Event::Sent { message } => {
                 self.read_requested(state, node, shard, message);
-                let log = state.replica(node, shard).map(|replica| &replica.log);
                 log.map_or(Ok(()), |log| check(log, message))
             }
             Event::Received { message } => self.check_read_index(node, shard, message),
@@ -56,11 +64,29 @@ impl StateOracle for PersistBeforeReply {
             }
             _ => Ok(()),
         };
-        backed.map_err(|what| Violation::new("PROM", format!("{node} {what}")))
+        (recovered.and(backed)).map_err(|what| Violation::new("PROM", format!("{node} {what}")))
     }
 }
 
 impl PersistBeforeReply {
+    /// Returns the check of a disk image that `node` might leave at this moment.
+    pub(super) fn recovery_check(
+        &self,
+        state: &ObservedState,
+        node: NodeId,
+        shard: ShardId,
+    ) -> ImageCheck {
+        let written = self
+            .written
+            .get(&shard)
+            .map(|written| written.for_node(node));
+        ImageCheck {
+            node,
+            promises: DurablePromises::of(state.replica(node, shard).map(|replica| &replica.log)),
+            written: written.unwrap_or_default(),
+        }
+    }
+
     fn read_requested(
         &mut self,
         state: &ObservedState,
@@ -101,9 +127,27 @@ impl PersistBeforeReply {
     }
 }
 
+/// The state that a disk image of a node must contain, and the state that it may contain.
+pub(super) struct ImageCheck {
+    node: NodeId,
+    promises: DurablePromises,
+    written: WrittenLogs,
+}
+
+impl RecoveryCheck for ImageCheck {
+    fn allows_empty(&self) -> bool {
+        self.promises.allows_empty()
+    }
+
+    fn check(&self, found: &Restored) -> Result<(), String> {
+        self.promises.check(found)?;
+        self.written.check_image(self.node, found)
+    }
+}
+
 /// The state that a node's disk must contain, because the node has reported it as durable.
 #[derive(Clone, Debug, Default)]
-pub(super) struct DurablePromises(DurableLog);
+struct DurablePromises(DurableLog);
 
 impl DurablePromises {
     /// The contents of this log, or nothing if there is none.
