@@ -1,8 +1,8 @@
 //! The functions of the source text, from the records of `llvm-cov export`.
 //!
-//! LLVM has a record for every instance of a generic function, every closure and every async body. A record is that of a
-//! function if it begins at a declaration with `fn`, and all records of one declaration are one function. The others run only
-//! after their function was called, so they add nothing.
+//! LLVM has a record for every instance of a generic function, every closure and every async body. A record belongs to the last
+//! declaration with `fn` before it, if its symbol contains that name. It need not begin at the declaration: that of a method
+//! under `async_trait` begins at the body. Records of derived code belong to no declaration, and do not count.
 
 use std::{collections::BTreeMap, fmt, path::Path};
 
@@ -42,11 +42,13 @@ struct ProgramCounters {
 /// The counters of one compiled function.
 #[derive(Deserialize)]
 struct FunctionRecord {
+    /// The mangled symbol.
+    name: String,
     /// The number of calls.
     count: u64,
     /// Its own file, then those of the macros in it.
     filenames: Vec<String>,
-    /// The regions of the source text, each beginning with its line and column, from 1.
+    /// The regions of the source text, each beginning with its line, from 1.
     regions: Vec<Vec<u64>>,
 }
 
@@ -61,16 +63,16 @@ impl fmt::Display for SourceFunction {
 pub(super) fn parse(json: &[u8], tree: &Path) -> Result<Vec<SourceFunction>, String> {
     let export: CounterExport =
         serde_json::from_slice(json).map_err(|error| format!("llvm-cov export: {error}"))?;
-    let mut by_path: BTreeMap<&str, Vec<RecordStart>> = BTreeMap::new();
+    let mut by_path: BTreeMap<&str, Vec<RecordStart<'_>>> = BTreeMap::new();
     for record in export.data.iter().flat_map(|program| &program.functions) {
         if let Some(path) = record.filenames.first()
-            && let Some([line, column, ..]) = record.regions.first().map(Vec::as_slice)
+            && let Some([line, ..]) = record.regions.first().map(Vec::as_slice)
         {
-            let start = (*line as usize, *column as usize, record.count > 0);
+            let start = (*line as usize, record.name.as_str(), record.count > 0);
             by_path.entry(path).or_default().push(start);
         }
     }
-    let mut by_file: BTreeMap<String, Vec<RecordStart>> = BTreeMap::new();
+    let mut by_file: BTreeMap<String, Vec<RecordStart<'_>>> = BTreeMap::new();
     for (path, starts) in by_path {
         if let Some(file) = server_file(tree, Path::new(path)) {
             by_file.entry(file).or_default().extend(starts);
@@ -86,18 +88,19 @@ pub(super) fn parse(json: &[u8], tree: &Path) -> Result<Vec<SourceFunction>, Str
     }
 }
 
-/// The beginning of a record: (line, column, true if it was called).
-type RecordStart = (usize, usize, bool);
+/// A record: (first line, symbol, true if it was called).
+type RecordStart<'a> = (usize, &'a str, bool);
 
-fn of_file(file: &str, text: &str, starts: &[RecordStart]) -> Vec<SourceFunction> {
+fn of_file(file: &str, text: &str, starts: &[RecordStart<'_>]) -> Vec<SourceFunction> {
     let lines: Vec<&str> = text.lines().collect();
+    let declarations = (1..)
+        .zip(&lines)
+        .filter_map(|(line, text)| Some((line, declared_name(text)?)));
+    let declarations: BTreeMap<usize, &str> = declarations.collect();
     let mut functions: BTreeMap<usize, SourceFunction> = BTreeMap::new();
-    for &(line, column, is_called) in starts {
-        let declaration = line.checked_sub(1).and_then(|at| lines.get(at));
-        // A record that begins after the name is that of an async body or a closure on the same line.
-        let Some((name, _)) = (declaration.and_then(|text| declared_name(text)))
-            .filter(|(_, offset)| column <= offset + 1)
-        else {
+    for &(start, symbol, is_called) in starts {
+        let declaration = declarations.range(..=start).next_back();
+        let Some((&line, name)) = declaration.filter(|(_, name)| is_part_of(name, symbol)) else {
             continue;
         };
         let function = functions.entry(line).or_insert_with(|| SourceFunction {
@@ -105,7 +108,7 @@ fn of_file(file: &str, text: &str, starts: &[RecordStart]) -> Vec<SourceFunction
             line,
             name: match owner(&lines[..line]) {
                 Some(owner) => format!("{owner}::{name}"),
-                None => name.to_owned(),
+                None => name.to_string(),
             },
             is_called: false,
         });
@@ -114,13 +117,20 @@ fn of_file(file: &str, text: &str, starts: &[RecordStart]) -> Vec<SourceFunction
     functions.into_values().collect()
 }
 
-/// Returns the name of the function that a line declares, and its offset in the line.
-fn declared_name(line: &str) -> Option<(&str, usize)> {
+/// Returns true if a mangled symbol contains a name, which follows its length there. A variable of a macro stands for any name.
+fn is_part_of(name: &str, symbol: &str) -> bool {
+    let name = name.trim_start_matches("r#");
+    let separator = if name.starts_with('_') { "_" } else { "" };
+    name.starts_with('$') || symbol.contains(&format!("{}{separator}{name}", name.len()))
+}
+
+/// Returns the name of the function that a line declares.
+fn declared_name(line: &str) -> Option<&str> {
     let (before, rest) = line.split_once("fn ")?;
     let is_qualifier =
         |word: &str| QUALIFIERS.contains(&word) || word.ends_with(')') || word == "pub(in";
     let is_declaration = before.split_whitespace().all(is_qualifier);
-    is_declaration.then(|| (identifier(rest), before.len() + "fn ".len()))
+    is_declaration.then(|| identifier(rest))
 }
 
 /// Returns the type or trait that contains the function in the last of these lines. It relies on the indentation by rustfmt.
@@ -182,20 +192,21 @@ impl<T: Fn() -> u8> Queue<T> {
     pub(in crate::a) fn push<U>(&self) {
         self.each(|| fn_like ());
     }
-    async fn drain(&self) {}
+    async fn drain(&self)
+    {}
 }
 impl<T> fmt::Display for &a::Queue<T> {
     fn fmt(&self) {}
 }
 pub const fn free() {}";
         let starts = [
-            (2, 5, false),
-            (2, 5, true),
-            (3, 22, false),
-            (5, 5, true),
-            (5, 27, false),
-            (8, 5, false),
-            (10, 1, false),
+            (2, "Queue4pushpE", false),
+            (2, "Queue4pushhE", true),
+            (3, "Queue4push0", false),
+            (6, "Queue5drain", true),
+            (9, "Display3fmt", false),
+            (10, "Derived5clone", true),
+            (11, "4free", false),
         ];
         let found = of_file("a.rs", text, &starts);
         let found: Vec<_> = found.iter().map(|f| (&*f.name, f.is_called)).collect();
