@@ -50,6 +50,7 @@ pub(super) fn steps(operations: &[ClientOperation]) -> Vec<SequenceStep> {
     let listed = &scripted[scripted.len().saturating_sub(LISTED_MAX)..];
     let step = |op: &&ClientOperation| {
         let end = match op.to {
+            Some(_) if op.op >= NEVER_BEGUN => op.response.clone(),
             Some(us) => format!("{} (after {} ms)", op.response, (us - op.from) / 1_000),
             None => "still open at the end of the run".to_owned(),
         };
