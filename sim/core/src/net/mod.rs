@@ -11,13 +11,16 @@
 //! So events on one link do not influence the others.
 //!
 //! Invariants:
-//! 1. A frame is delivered only to its receiver, at most twice, and unchanged unless its link corrupts frames.
+//! 1. A frame is delivered only to its receiver, at most twice and once more as a held copy,
+//!    and unchanged unless its link corrupts frames.
 //! 2. A link that is cut delivers nothing that is sent during the cut. Frames that were on their way before
 //!    still arrive.
 //! 3. A node that is down receives nothing, and frames of ended processes are lost. A paused node receives
 //!    everything that its queues can hold, and processes it later.
 //! 4. Frames survive restarts: a frame that was sent before a crash may arrive afterwards.
+//! 5. A [held] frame arrives after its event or after [`SimNet::release_held`], even through a later cut.
 
+mod held;
 mod network;
 
 #[cfg(all(test, madsim))]

@@ -6,18 +6,23 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
     env::{Inbound, Lane, Transport},
+    node::Event,
     rng::Rng,
     types::NodeId,
 };
 use tokio::{sync::Notify, time::Instant};
 
+use super::held::{HeldFrame, HeldFrames, HoldCounter};
 use crate::{
     draw::{Seed, Stream, draw},
-    plan::LinkModel,
+    plan::{Hold, LinkModel},
 };
 
 /// The treatment of frames.
 const FRAME: Stream = Stream::new("frame");
+
+/// The frames that are held back.
+const HELD: Stream = Stream::new("held frame");
 
 /// The resolution of arrival times. It is that of madsim's timers, so that one wake-up serves many frames.
 const GRAIN_US: u64 = 1_000;
@@ -45,6 +50,7 @@ struct NetworkState {
     /// The frames on their way, by arrival time and order of sending.
     in_flight: BTreeMap<(u64, u64), SentFrame>,
     serial: u64,
+    held: HeldFrames,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,9 +62,10 @@ struct LinkState {
     models: Vec<(u64, LinkModel)>,
 }
 
-struct SentFrame {
-    from: NodeId,
-    to: NodeId,
+/// A frame on a link.
+pub(super) struct SentFrame {
+    pub from: NodeId,
+    pub to: NodeId,
     bytes: Bytes,
 }
 
@@ -76,6 +83,7 @@ impl SimNet {
             incarnations: 0,
             in_flight: BTreeMap::new(),
             serial: 0,
+            held: HeldFrames::default(),
         };
         SimNet {
             inner: Arc::new(NetworkInner {
@@ -106,6 +114,18 @@ impl SimNet {
         if let Some((_, place)) = self.inner.state.lock().up.get_mut(&node) {
             *place = Some(inbound);
         }
+        self.inner
+            .release(|held| held.count(HoldCounter::Starts(node)));
+    }
+
+    /// Releases the frames that wait for this event of a replica.
+    pub fn observe(&self, node: NodeId, event: &Event<'_>) {
+        self.inner.release(|held| held.event(node, event));
+    }
+
+    /// Releases all frames that wait for an event.
+    pub fn release_held(&self) {
+        self.inner.release(HeldFrames::release_all);
     }
 
     /// Ends the process of `node`. Returns its receiver, which the caller drops where that is safe.
@@ -199,7 +219,19 @@ impl NetworkInner {
         }
         let first = state.in_flight.keys().next().map(|(due, _)| *due);
         let mut earliest: Option<u64> = None;
-        for (due, noise) in state.arrivals(self.seed.get(), from, to, now) {
+        let arrivals = state.arrivals(self.seed.get(), from, to, now);
+        if arrivals.len() > 0
+            && let Some((hold, delay_us)) = state.draw_hold(self.seed.get(), from, to)
+        {
+            let bytes = bytes.clone();
+            state
+                .held
+                .hold(SentFrame { from, to, bytes }, hold, delay_us);
+            if !hold.only_copies {
+                return;
+            }
+        }
+        for (due, noise) in arrivals {
             earliest = Some(earliest.map_or(due, |earliest| earliest.min(due)));
             state.serial += 1;
             let place = (due, state.serial);
@@ -213,6 +245,26 @@ impl NetworkInner {
         if earliest.is_some_and(|due| first.is_none_or(|first| due < first)) {
             self.earlier.notify_one();
         }
+    }
+
+    /// Sends the held frames that `select` removes on their way.
+    fn release(&self, select: impl FnOnce(&mut HeldFrames) -> Vec<HeldFrame>) {
+        let mut state = self.state.lock();
+        let released = select(&mut state.held);
+        if released.is_empty() {
+            return;
+        }
+        let now = self.now_us();
+        for held in released {
+            state.serial += 1;
+            let place = (
+                (now + held.delay_us).next_multiple_of(GRAIN_US),
+                state.serial,
+            );
+            state.in_flight.insert(place, held.frame);
+        }
+        drop(state);
+        self.earlier.notify_one();
     }
 
     /// Removes the next frame that is due and whose receiver runs. Frames without one are dropped.
@@ -245,6 +297,15 @@ impl NetworkState {
         self.links.entry((from, to)).or_default()
     }
 
+    /// Draws whether the latest frame of a link is held back, and its delay after the release in microseconds.
+    fn draw_hold(&mut self, seed: u64, from: NodeId, to: NodeId) -> Option<(Hold, u64)> {
+        let link = self.link(from, to);
+        let hold = link.models.last()?.1.hold?;
+        let mut rng = draw(seed, HELD.of(from).of(to), link.frames);
+        let is_held = rng.below(1_000_000) < u64::from(hold.held_ppm);
+        is_held.then(|| (hold, rng.between(0, hold.spread_us_max)))
+    }
+
     /// Draws the arrivals of the next frame of a link: none, one or two, each with the randomness of its
     /// corruption, if any.
     fn arrivals(
@@ -253,7 +314,7 @@ impl NetworkState {
         from: NodeId,
         to: NodeId,
         now: u64,
-    ) -> impl Iterator<Item = (u64, Option<Rng>)> + use<> {
+    ) -> impl ExactSizeIterator<Item = (u64, Option<Rng>)> + use<> {
         let base = self.base;
         let link = self.link(from, to);
         link.frames += 1;

@@ -4,11 +4,13 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
     env::{Inbound, Lane, Transport},
+    node::Event,
+    raft::HardState,
     types::NodeId,
 };
 
 use super::*;
-use crate::plan::LinkModel;
+use crate::plan::{Hold, LinkModel, Release};
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
@@ -22,6 +24,7 @@ const GOOD: LinkModel = LinkModel {
     detour_us_max: 0,
     late_us_max: 0,
     corrupt_ppm: 0,
+    hold: None,
 };
 
 /// A receiver that keeps all frames.
@@ -215,6 +218,45 @@ fn the_treatment_of_a_frame_depends_on_its_link_and_number_alone() {
     assert_eq!(base, arrivals(17, false));
     let cut = arrivals(0, true);
     assert!(base.iter().filter(|n| **n > 0).eq(cut.iter()));
+}
+
+#[test]
+fn held_frames_outlast_their_fault_and_arrive_after_their_event() {
+    run(async {
+        let net = network(1, GOOD);
+        let (a, _) = join(&net, A);
+        let (_b, mailbox) = join(&net, B);
+        for (number, until) in (0..).zip(Release::ALL) {
+            let hold = Some(Hold {
+                held_ppm: 1_000_000,
+                until,
+                events: 1,
+                spread_us_max: 0,
+                only_copies: false,
+            });
+            net.degrade(A, B, 7, LinkModel { hold, ..GOOD });
+            a.send(B, Lane::Bulk, frame(number));
+            net.restore(A, B, 7);
+        }
+        let term = |term| Event::Persisted {
+            hard_state: Some(HardState { term, vote: None }),
+            reset: None,
+            entries: &[],
+        };
+        let steps: [(&dyn Fn(), &[u32]); 6] = [
+            (&|| net.observe(B, &term(0)), &[]),
+            (&|| net.observe(A, &term(1)), &[1]),
+            (&|| net.observe(B, &term(1)), &[1, 0]),
+            (&|| net.observe(A, &Event::Leader { term: 1 }), &[1, 0, 2]),
+            (&|| net.attach(B, mailbox.clone()), &[1, 0, 2, 3]),
+            (&|| net.release_held(), &[1, 0, 2, 3, 4]),
+        ];
+        for (step, arrived) in steps {
+            step();
+            pass(1_000).await;
+            assert_eq!(mailbox.numbers(), arrived);
+        }
+    });
 }
 
 #[test]

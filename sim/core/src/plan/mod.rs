@@ -48,7 +48,7 @@ pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
 pub use fault_kind::{Corruption, Cut, Direction, FaultKind, FaultTarget, FileKind};
 pub use generate::disable_features;
-pub use model::{DiskModel, LinkModel, Workload};
+pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
 pub use node_event::NodeEvent;
 pub use script::{ScheduledOp, Script};
 

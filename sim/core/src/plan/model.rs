@@ -50,6 +50,52 @@ pub struct LinkModel {
     /// The share of frames with flipped bits, in millionths.
     #[serde(default)]
     pub corrupt_ppm: u32,
+    /// The frames that wait for an event. Only the link of a fault holds frames back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Hold>,
+}
+
+/// Frames that a link holds back until an event, even if its fault ends before. Healing releases all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Hold {
+    /// The share of held frames, in millionths.
+    pub held_ppm: u32,
+    /// The kind of event.
+    pub until: Release,
+    /// The number of such events after the sending, or of terms.
+    pub events: u64,
+    /// The longest delay after the release, in microseconds. With 0 the frames keep their order.
+    pub spread_us_max: u64,
+    /// Holds a copy back, and delivers the frame as usual.
+    pub only_copies: bool,
+}
+
+/// An event that releases held frames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Release {
+    /// The receiver is in a later term.
+    ReceiverTerm,
+    /// The sender is in a later term.
+    SenderTerm,
+    /// A leader is elected.
+    NewLeader,
+    /// The receiver has restarted.
+    ReceiverRestart,
+    /// The receiver has installed a snapshot.
+    ReceiverSnapshot,
+}
+
+impl Release {
+    /// All kinds.
+    pub const ALL: [Release; 5] = [
+        Release::ReceiverTerm,
+        Release::SenderTerm,
+        Release::NewLeader,
+        Release::ReceiverRestart,
+        Release::ReceiverSnapshot,
+    ];
 }
 
 /// The operations of clients. Each client sends one request at a time.

@@ -202,6 +202,7 @@ impl Observer for ProcessObserver {
         if !world.is_alive(node, self.incarnation) {
             return;
         }
+        world.net.observe(node, &event);
         let now = world.now_us();
         let (triggered, inspected) = {
             let mut monitor = world.monitor.lock();

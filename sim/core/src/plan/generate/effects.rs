@@ -164,6 +164,7 @@ impl FaultGenerator {
             detour_us_max: 0,
             late_us_max: 0,
             corrupt_ppm: log_uniform(rng, 500, 500_000) as u32,
+            hold: None,
         }
     }
 
@@ -186,6 +187,8 @@ impl FaultGenerator {
     }
 
     fn bad_link(&mut self, slowest_us: u64) -> LinkModel {
+        let (hold, holds) = (self.hold(), self.rng.chance(0.15));
+        let hold = (holds && Feature::HeldMessages.is_enabled()).then_some(hold);
         let rng = &mut self.rng;
         let rate = |rng: &mut Rng| match rng.chance(0.5) {
             true => log_uniform(rng, 500, 500_000) as u32,
@@ -206,6 +209,7 @@ impl FaultGenerator {
             detour_us_max: log_uniform(rng, 2_000, 500_000),
             late_us_max,
             corrupt_ppm: 0,
+            hold,
         }
     }
 

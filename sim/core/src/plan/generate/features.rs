@@ -9,6 +9,8 @@ pub enum Feature {
     Minorities,
     /// The second copy of a message arrives seconds later.
     LateCopies,
+    /// Links hold messages back until an event.
+    HeldMessages,
     /// A former leader leads again.
     FormerLeaders,
     /// A leader that is cut off has a slow clock.
@@ -36,9 +38,10 @@ pub enum Feature {
 
 impl Feature {
     /// All features with their names.
-    const ALL: [(&'static str, Feature); 13] = [
+    const ALL: [(&'static str, Feature); 14] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
+        ("held-messages", Feature::HeldMessages),
         ("former-leaders", Feature::FormerLeaders),
         ("slow-leaders", Feature::SlowLeaders),
         ("rereads", Feature::Rereads),

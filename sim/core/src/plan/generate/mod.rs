@@ -6,12 +6,14 @@
 //! nothing wrong. In a few runs one leader after the other is taken away.
 //!
 //! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
-//!   successive losses of the leader; [`api`]: the clients of the whole API; [`features`]: switches for measurements.
+//!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
+//!   [`api`]: the clients of the whole API; [`features`]: switches for measurements.
 
 mod api;
 mod effects;
 mod faults;
 mod features;
+mod held_messages;
 mod leader_churn;
 
 use sisyphus::{
@@ -125,6 +127,9 @@ const SMALL_BOUNDS: f64 = 0.5;
 /// The share of runs with a late founder, among those whose faults are temporary.
 const LATE_FOUNDER: f64 = 0.5;
 
+/// The share of runs with periods of held messages, among those with faults and at least three nodes.
+const HELD_MESSAGES: f64 = 0.2;
+
 /// The most faults of one class in a run.
 const FAULTS_PER_KIND_MAX: u64 = 12;
 
@@ -180,6 +185,11 @@ pub(super) fn plan(seed: u64) -> Plan {
         kinds.extend(DESTRUCTIVE);
     }
     let election_ms = plan.limits.tick_ms * u64::from(plan.limits.election_ticks);
+    let holds = nodes >= 3
+        && !kinds.is_empty()
+        && part(90).chance(HELD_MESSAGES)
+        && Feature::HeldMessages.is_enabled();
+    let held = holds.then(|| generator(91).held_messages(plan.link, election_ms));
     plan.faults = match part(7).chance(0.5) {
         _ if nodes >= 3 && !kinds.is_empty() && part(13).chance(0.15) => {
             generator(14).leader_churn(election_ms)
@@ -187,6 +197,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         true => spells(generator(8), &kinds, election_ms),
         false => storm(generator, &kinds),
     };
+    plan.faults.extend(held.into_iter().flatten());
     if part(9).chance(0.5) {
         read_by_leases(&mut plan);
     }
@@ -339,6 +350,7 @@ fn link(rng: &mut Rng) -> LinkModel {
         detour_us_max: 0,
         late_us_max: 0,
         corrupt_ppm: 0,
+        hold: None,
     }
 }
 

@@ -294,6 +294,7 @@ impl World {
         for fault in active {
             self.end_fault(fault);
         }
+        self.net.release_held();
     }
 
     /// Changes the seed of all later draws, and the order of ready tasks.
