@@ -1,7 +1,10 @@
 //! The scrub: all tables are read and checked continuously, at a limited rate. It finds damage that
 //! no reader has met while there is still a good copy elsewhere.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use super::state::DbState;
 use crate::{
@@ -12,6 +15,9 @@ use crate::{
         yielding::Yielder,
     },
 };
+
+/// The pause between two passes. The rate alone would have a tiny store read thousands of times a second.
+const PASS_PAUSE: Duration = Duration::from_millis(200);
 
 /// Checks one table after another, from old to new, and starts again at the end.
 pub(super) async fn run(db: Arc<DbState>, bytes_per_second: u64) {
@@ -25,7 +31,10 @@ pub(super) async fn run(db: Arc<DbState>, bytes_per_second: u64) {
                 last_id = table.info().id;
                 scrub(&db, &table, &rate).await;
             }
-            None if last_id > 0 => last_id = 0,
+            None if last_id > 0 => {
+                last_id = 0;
+                db.work.clock.sleep(PASS_PAUSE).await;
+            }
             // There are no tables.
             None => _ = changes.changed().await,
         }
