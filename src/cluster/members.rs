@@ -187,7 +187,7 @@ impl Members {
     /// Returns true if this id was assigned and its member has been removed. False for an id that was
     /// assigned after this list was made.
     pub fn was_removed(&self, id: NodeId) -> bool {
-        id.0 <= self.assigned && !self.by_id.contains_key(&id)
+        (1..=self.assigned).contains(&id.0) && !self.by_id.contains_key(&id)
     }
 
     /// Returns true if this list contains or has contained a member that was added after `other` was made.

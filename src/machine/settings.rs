@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{AuthChange, AuthStore, Machine, Members, Outcome, Reader, Refusal, Reply};
+use super::{AuthChange, AuthStore, Machine, Members, Outcome, Reader, Refusal, Reply, since};
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
     types::NodeId,
@@ -74,13 +74,12 @@ impl Machine {
 
     /// Ends the alarms of members that have been removed.
     pub(super) fn forget_alarms(&mut self, members: &Members) {
-        let alarms = &self.state.settings.alarms;
-        if alarms.iter().any(|id| members.was_removed(*id)) {
-            self.change_settings(|settings| {
-                settings.alarms.retain(|id| !members.was_removed(*id));
-            });
+        let keeps_unnamed = self.state.version >= since::LASTING_ALARMS;
+        let is_gone = |id: &NodeId| members.was_removed(*id) || id.0 == 0 && !keeps_unnamed;
+        if self.state.settings.alarms.iter().any(is_gone) {
+            self.change_settings(|settings| settings.alarms.retain(|id| !is_gone(id)));
         }
-        self.change_corruption_alarms(|corrupt| corrupt.retain(|id| !members.was_removed(*id)));
+        self.change_corruption_alarms(|corrupt| corrupt.retain(|id| !is_gone(id)));
     }
 
     /// Raises or ends the alarm that the state of a member was wrong. The reply tells whether the alarm has changed.

@@ -35,6 +35,8 @@ pub mod since {
     pub const ORIGINS: u32 = 4;
     /// The stored reply to a request shows a caller only keys that it may read.
     pub const PRIVATE_REPLIES: u32 = 4;
+    /// An alarm that names no member outlasts changes of the members.
+    pub const LASTING_ALARMS: u32 = 4;
     /// The one version that does not wait for members that have never started.
     pub const MAJORITY_SUFFICES: u32 = 4;
 }
