@@ -46,6 +46,16 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<ReadReply, RequestError> {
         validate::query(&query, &self.limits)?;
+        self.read_valid(query, consistency, context).await
+    }
+
+    /// Does the same without a check of the query's size.
+    pub(super) async fn read_valid(
+        &self,
+        query: Query,
+        consistency: Consistency,
+        context: &RequestContext,
+    ) -> Result<ReadReply, RequestError> {
         let began_us = self.clock.now_us();
         if consistency == Consistency::Linearizable {
             // The disk works while the quorum is asked.

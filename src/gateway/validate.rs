@@ -97,27 +97,17 @@ fn range(keys: &KeyRange, limits: &Limits) -> Result<(), RequestError> {
 }
 
 fn bounds(start: &Bytes, end: &RangeEnd, limits: &Limits) -> Result<(), RequestError> {
+    // Clients continue a range, or end it, at the successor of a key: that key with a zero byte.
+    let bound = |what, bound: &Bytes| {
+        let bytes = bound.len() - usize::from(bound.ends_with(&[0]));
+        at_most(what, bytes, limits.key_bytes_max, KEY_LIMIT)
+    };
     match end {
         RangeEnd::Before(end) => {
-            at_most(
-                "bytes in the range's end",
-                end.len(),
-                limits.key_bytes_max,
-                KEY_LIMIT,
-            )?;
-            at_most(
-                "bytes in the key",
-                start.len(),
-                limits.key_bytes_max,
-                KEY_LIMIT,
-            )
+            bound("bytes in the range's end", end)?;
+            bound("bytes in the key", start)
         }
-        RangeEnd::Unbounded => at_most(
-            "bytes in the key",
-            start.len(),
-            limits.key_bytes_max,
-            KEY_LIMIT,
-        ),
+        RangeEnd::Unbounded => bound("bytes in the key", start),
         RangeEnd::Single => key(start, limits),
     }
 }
@@ -183,6 +173,28 @@ mod tests {
         ] {
             let error = txn(&bad, &limits).unwrap_err().to_string();
             assert!(error.contains(field), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_range_may_begin_and_end_right_after_the_longest_key() {
+        let limits = Limits::default();
+        let longest = vec![b'k'; limits.key_bytes_max];
+        let after = |last: &[u8]| Bytes::from([&longest, last].concat());
+        for (bound, is_valid) in [
+            (after(b"\0"), true),
+            (after(b"k"), false),
+            (after(b"\0\0"), false),
+        ] {
+            assert_eq!(
+                bounds(&bound, &RangeEnd::Unbounded, &limits).is_ok(),
+                is_valid
+            );
+            assert_eq!(
+                bounds(&"a".into(), &RangeEnd::Before(bound.clone()), &limits).is_ok(),
+                is_valid
+            );
+            assert!(bounds(&bound, &RangeEnd::Single, &limits).is_err());
         }
     }
 

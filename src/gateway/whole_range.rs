@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD};
+use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, validate};
 use crate::{
     env::{
         rare,
@@ -45,6 +45,7 @@ pub struct RangePages {
     /// The query for the next page.
     query: Query,
     consistency: Consistency,
+    has_begun: bool,
     is_complete: bool,
 }
 
@@ -54,6 +55,7 @@ impl RangePages {
         RangePages {
             query,
             consistency,
+            has_begun: false,
             is_complete: false,
         }
     }
@@ -65,6 +67,7 @@ impl RangePages {
 
     /// Determines the query for the page after this one.
     fn advance(&mut self, page: &ReadReply) {
+        self.has_begun = true;
         let query = &mut self.query;
         let received = page.page.kvs.len() as u64;
         let is_enough = query.limit > 0 && received >= query.limit;
@@ -91,7 +94,11 @@ impl Gateway {
         pages: &mut RangePages,
         context: &RequestContext,
     ) -> Result<ReadReply, RequestError> {
-        let read = self.read(pages.query.clone(), pages.consistency, context);
+        // A later page begins after a stored key, which may be longer than today's limit.
+        if !pages.has_begun {
+            validate::query(&pages.query, &self.limits)?;
+        }
+        let read = self.read_valid(pages.query.clone(), pages.consistency, context);
         let page = read.await?;
         pages.advance(&page);
         Ok(page)
