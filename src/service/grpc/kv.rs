@@ -62,14 +62,15 @@ impl KvService {
             false => Consistency::Linearizable,
         };
         let mut pages = RangePages::new(read.query, consistency);
-        let mut count = None;
+        let mut first = None;
         while !pages.is_complete() {
             let mut context = self.frontend.step_context(&call.caller);
             context.deadline_us = context.deadline_us.max(call.deadline_us);
             let page = self.frontend.gateway.next_page(&mut pages, &context).await;
             let part = page.map_err(errors::of_request).and_then(|reply| {
-                let count = *count.get_or_insert(reply.page.count);
-                let header = self.frontend.header(reply.revision, reply.term);
+                // The store may change meanwhile, but all pages show it as it was at the first one.
+                let (count, revision) = *first.get_or_insert((reply.page.count, reply.revision));
+                let header = self.frontend.header(revision, reply.term);
                 let part = etcd::range_response(header, &read.post, reply.page);
                 let mut part = part.map_err(errors::of_invalid_request)?;
                 part.count = etcd::signed(count);
