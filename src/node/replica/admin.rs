@@ -44,7 +44,7 @@ impl Replica {
     }
 
     /// Returns true if an entry of this term is applied, and so all that earlier leaders have committed.
-    fn has_applied_own_term(&self) -> bool {
+    pub(super) fn has_applied_own_term(&self) -> bool {
         let applied = self.raft.base_at(self.raft.brief().applied);
         applied.is_some_and(|applied| applied.at.term == self.raft.term())
     }

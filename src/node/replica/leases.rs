@@ -9,7 +9,8 @@
 //! * A leader that was deposed cannot commit the end of a lease.
 //!
 //! No lease lives for ever: from time to time the leader records the remaining time of long leases, and the next leader
-//! starts with that. The first keep-alive after a record removes it, by an entry, before it is answered.
+//! starts with that, rounded up. The first keep-alive after a record was proposed removes it, by an entry, before it is
+//! answered. A new leader ends no lease until it has applied all such entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,6 +61,8 @@ struct LeaseTimer {
     lease: GrantedLease,
     /// The time at which the lease ends, in microseconds.
     deadline_us: u64,
+    /// The number of records of its remaining time that this leader has proposed and not applied.
+    proposed_records: u32,
 }
 
 fn checkpoint_interval_s() -> u64 {
@@ -80,7 +83,11 @@ impl LeaseTimers {
             match change {
                 LeaseChange::Set(id, lease) => match self.leases.get_mut(&id) {
                     // A record of the remaining time changes no deadline.
-                    Some(timer) => timer.lease = lease,
+                    Some(timer) if lease.remaining_s > 0 => {
+                        timer.lease = lease;
+                        timer.proposed_records = timer.proposed_records.saturating_sub(1);
+                    }
+                    Some(_) => self.record_removed(id, lease, now_us),
                     None => self.start(id, lease, now_us),
                 },
                 LeaseChange::Ended(id) => {
@@ -96,13 +103,35 @@ impl LeaseTimers {
         }
     }
 
+    /// Allows a lease its whole duration again. The deadline of a new leader may stem from the record.
+    fn record_removed(&mut self, id: i64, lease: GrantedLease, now_us: u64) {
+        if let Some(timer) = self.find(id) {
+            self.start(id, lease, now_us);
+            self.recording(id, timer.proposed_records);
+        }
+        self.leases
+            .entry(id)
+            .and_modify(|timer| timer.lease = lease);
+    }
+
+    /// Counts further proposed records of a lease.
+    fn recording(&mut self, id: i64, records: u32) {
+        self.leases
+            .entry(id)
+            .and_modify(|timer| timer.proposed_records += records);
+    }
+
     fn start(&mut self, id: i64, lease: GrantedLease, now_us: u64) {
         let allowed_s = match lease.remaining_s {
             0 => lease.ttl_s,
             remaining_s => remaining_s,
         };
         let deadline_us = now_us.saturating_add(allowed_s.saturating_mul(SECOND_US));
-        let timer = LeaseTimer { lease, deadline_us };
+        let timer = LeaseTimer {
+            lease,
+            deadline_us,
+            proposed_records: 0,
+        };
         if let Some(old) = self.leases.insert(id, timer) {
             self.due.remove(&(old.deadline_us, id));
         }
@@ -146,7 +175,8 @@ impl LeaseTimers {
 
     /// Returns the remaining seconds of the leases for which a record is worthwhile.
     fn to_record(&self, now_us: u64) -> Vec<(i64, u64)> {
-        let remaining_s = |timer: &LeaseTimer| timer.deadline_us.saturating_sub(now_us) / SECOND_US;
+        let remaining_s =
+            |timer: &LeaseTimer| timer.deadline_us.saturating_sub(now_us).div_ceil(SECOND_US);
         let long = self.leases.iter().filter(|(_, timer)| {
             let recorded_s = match timer.lease.remaining_s {
                 0 => timer.lease.ttl_s,
@@ -227,7 +257,7 @@ impl Replica {
             }
             LeaseRequest::KeepAlive(id) => match self.leases.find(id) {
                 None => LeaderResult::Lease(None),
-                Some(timer) if timer.lease.remaining_s > 0 => {
+                Some(timer) if timer.lease.remaining_s > 0 || timer.proposed_records > 0 => {
                     return self.reset_lease(id, waiter);
                 }
                 Some(timer) => {
@@ -257,6 +287,9 @@ impl Replica {
         if !self.is_leader() || self.leases.led != self.raft.term() || self.damage.cannot_apply() {
             return;
         }
+        if !self.has_applied_own_term() {
+            return;
+        }
         for id in self.leases.ended(now_us) {
             let request = Command::of_cluster(Request::LeaseRevoke(id), self.cluster_version);
             if !matches!(self.propose(request.encode()), RequestStep::Proposed(_)) {
@@ -267,11 +300,20 @@ impl Replica {
         }
         if now_us >= self.leases.next_checkpoint_us {
             self.leases.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
-            let remaining = self.leases.to_record(now_us);
-            if !remaining.is_empty() {
-                let request = Request::LeaseCheckpoint(remaining);
-                // If it cannot be proposed now, the next record contains more.
-                self.propose(Command::anonymous(request).encode());
+            self.record_leases(now_us);
+        }
+    }
+
+    /// Proposes a record of remaining times. If that is not possible now, the next record contains more.
+    fn record_leases(&mut self, now_us: u64) {
+        let remaining = self.leases.to_record(now_us);
+        if remaining.is_empty() {
+            return;
+        }
+        let command = Command::anonymous(Request::LeaseCheckpoint(remaining.clone()));
+        if let RequestStep::Proposed(_) = self.propose(command.encode()) {
+            for (id, _) in remaining {
+                self.leases.recording(id, 1);
             }
         }
     }
@@ -307,6 +349,25 @@ mod tests {
     }
 
     #[test]
+    fn the_removal_of_a_record_that_a_new_leader_applies_late_allows_the_whole_duration() {
+        let mut timers = LeaseTimers::new(vec![LeaseChange::Set(1, lease(1_000, 5))]);
+        timers.lead(7, 0);
+        timers.update(vec![LeaseChange::Set(1, lease(1_000, 0))], 0);
+        assert_eq!(ended(&timers, 999), [0; 0]);
+        assert_eq!(ended(&timers, 1_000), [1]);
+    }
+
+    #[test]
+    fn a_proposed_record_counts_until_it_is_applied() {
+        let mut timers = LeaseTimers::new(vec![LeaseChange::Set(1, lease(1_000, 700))]);
+        timers.recording(1, 1);
+        for (remaining_s, proposed) in [(0, 1), (400, 0)] {
+            timers.update(vec![LeaseChange::Set(1, lease(1_000, remaining_s))], 0);
+            assert_eq!(timers.leases[&1].proposed_records, proposed);
+        }
+    }
+
+    #[test]
     fn a_lease_whose_end_was_proposed_is_not_found_and_not_ended_again() {
         let mut timers = LeaseTimers::default();
         timers.lead(1, 0);
@@ -330,6 +391,11 @@ mod tests {
         timers.lead(1, 0);
         assert_eq!(timers.to_record(100 * SECOND_US), []);
         assert_eq!(timers.to_record(300 * SECOND_US), [(1, 3_300)]);
+        assert_eq!(
+            timers.to_record(300 * SECOND_US + 1),
+            [(1, 3_300)],
+            "rounded up"
+        );
         timers.update(vec![LeaseChange::Set(1, lease(3_600, 3_300))], 0);
         assert_eq!(timers.to_record(300 * SECOND_US), []);
         assert_eq!(timers.to_record(5_000 * SECOND_US), [(1, 1)]);
