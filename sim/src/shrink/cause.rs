@@ -1,4 +1,4 @@
-//! The identity of a failure: the oracle and the key.
+//! The identity of a failure: the oracle, and the key or the method.
 //!
 //! Wrong contents of a store count as the same failure for AUD, which checks stores at the end, and for SNAP, which checks
 //! responses: with smaller limits a plan may fail earlier.
@@ -11,7 +11,7 @@ use crate::oracle::Violation;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
     oracle: &'static str,
-    /// The key, if the oracle names one; for `PAN` the server's message.
+    /// The method of a call, or the key, if the oracle names one; for `PAN` the server's message.
     subject: String,
 }
 
@@ -26,7 +26,7 @@ impl Cause {
     pub fn of(violation: &Violation) -> Self {
         let subject = match violation.oracle {
             "PAN" => message_without_numbers(&violation.what),
-            _ => key(&violation.what),
+            _ => method(&violation.what).unwrap_or_else(|| key(&violation.what)),
         };
         Cause {
             oracle: canonical_oracle(violation),
@@ -46,6 +46,14 @@ fn canonical_oracle(violation: &Violation) -> &'static str {
         "AUD" if violation.what.contains(" returns for ") => "SNAP",
         oracle => oracle,
     }
+}
+
+/// The method of the call with which a message begins.
+fn method(what: &str) -> Option<String> {
+    let (name, _) = what.strip_prefix('`')?.split_once('(')?;
+    name.chars()
+        .all(char::is_alphabetic)
+        .then(|| name.to_owned())
 }
 
 /// The key that a message names, as in `key "k3"`; empty if it names none.
@@ -79,6 +87,13 @@ mod tests {
         assert_eq!(base, cause("LIN", "NOT linearizable: key \"k1\"\nanother"));
         assert_ne!(base, cause("LIN", "NOT linearizable: key \"k2\"\nan order"));
         assert_ne!(base, cause("DUR", "NOT linearizable: key \"k1\"\nan order"));
+    }
+
+    #[test]
+    fn a_wrong_response_to_another_method_is_another_failure() {
+        let base = cause("API", "`Range({limit: 1})` on n1: wrong");
+        assert_eq!(base, cause("API", "`Range({})` on n2: key \"a\""));
+        assert_ne!(base, cause("API", "`Status({})` on n1: wrong"));
     }
 
     #[test]

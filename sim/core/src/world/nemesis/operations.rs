@@ -36,6 +36,10 @@ impl World {
             if number > CLIENTS_MAX {
                 return;
             }
+            // A script may have taken over the operations of this client.
+            if self.plan.clients().contains(&number) {
+                continue;
+            }
             let client = (self.burst_client)(self.clone(), number, operations);
             let machine = self.client_machine(number);
             bursts.tasks.push(machine.spawn(client));
