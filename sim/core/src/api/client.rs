@@ -236,8 +236,10 @@ impl World {
         };
         drop(cancel);
         if ended.is_none() && operation.request.is_stream() {
-            ended = timeout(Duration::from_micros(TRAVEL_US_MAX), served)
-                .await
+            let last = timeout(Duration::from_micros(TRAVEL_US_MAX), served).await;
+            // The process is paused, and may never notice the end.
+            ended = last
+                .inspect_err(|_| self.call_event(id, CallEvent::Broken))
                 .ok();
         }
         self.api.calls.lock().1.remove(&id);

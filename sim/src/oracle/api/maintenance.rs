@@ -81,6 +81,18 @@ impl ReadCheck<'_> {
         }))]
     }
 
+    /// A node that has lost the leader's reply reports success if the member is a voter, whoever has made it one.
+    pub(super) fn promoted(&self, id: u64) -> Vec<Expected> {
+        let Some(response @ ApiResponse::MemberPromote(found)) = self.response else {
+            return Vec::new();
+        };
+        let is_voter = found
+            .members
+            .iter()
+            .any(|member| member.id == id && !member.is_learner);
+        Vec::from_iter(is_voter.then(|| Ok(response.clone())))
+    }
+
     pub(super) fn status(&self) -> Vec<Expected> {
         let Some(ApiResponse::Status(found)) = self.response else {
             return Vec::new();
@@ -91,10 +103,12 @@ impl ReadCheck<'_> {
         // Faults cause further ones.
         let is_checked =
             |error: &str| error.ends_with("no leader") || error.starts_with("memberID:0 ");
+        // During a transfer a leader is named that takes no requests.
+        let lacks_leader = !window.facts.has_leader && found.leader == 0;
         let statuses = window.reference.since(window.start.local).map(|moment| {
             let mut owed =
                 Vec::from_iter(moment.alarms().first().map(|_| "memberID:0 alarm:NOSPACE "));
-            owed.extend((!window.facts.has_leader).then_some("etcdserver: no leader"));
+            owed.extend(lacks_leader.then_some("etcdserver: no leader"));
             let checked = found.errors.iter().filter(|error| is_checked(error));
             let errors = match checked.eq(&owed) {
                 true => found.errors.clone(),
@@ -104,11 +118,7 @@ impl ReadCheck<'_> {
                 header: self.header.at(moment.revision()),
                 version: "3.6.0".to_owned(),
                 server_version: env!("CARGO_PKG_VERSION").to_owned(),
-                leader: if window.facts.has_leader {
-                    found.leader.max(1)
-                } else {
-                    0
-                },
+                leader: found.leader.max(u64::from(!lacks_leader)),
                 raft_term: self.header.0.raft_term,
                 raft_applied_index: found.raft_applied_index.min(window.reference.applied()),
                 is_learner: self.roster.map_or(found.is_learner, is_learner),

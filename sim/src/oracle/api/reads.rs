@@ -86,12 +86,12 @@ impl ReadCheck<'_> {
             MemberAdd(_) | MemberRemove(_) | MemberUpdate(_) => {
                 [denied(), vec![Err(ExpectedError::no_member())]].concat()
             }
-            MemberPromote(_) => {
+            MemberPromote(request) => {
                 let errors = [
                     Err(ExpectedError::no_member()),
                     refused(Code::FailedPrecondition, "only promote a learner"),
                 ];
-                [denied(), errors.to_vec()].concat()
+                [denied(), errors.to_vec(), self.promoted(request.id)].concat()
             }
             MoveLeader(request) => {
                 let is_founder = request.target_id <= sisyphus_sim_core::plan::NODES_MAX;

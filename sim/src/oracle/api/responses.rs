@@ -57,14 +57,17 @@ impl ApiOracles {
             );
             return call.watches.check(&opened, &self.logins, header, response);
         }
-        if defects.is_empty() && (window.may_admit() || response.is_none()) {
-            let check = ReadCheck {
-                window,
-                header,
-                response,
-                roster,
-                may_be_full: self.may_be_full,
-            };
+        let check = ReadCheck {
+            window,
+            header,
+            response,
+            roster,
+            may_be_full: self.may_be_full,
+        };
+        if !defects.is_empty() {
+            // The state machine finds some defects itself, after it has checked the caller.
+            expected.extend(written(&check, call).into_iter().filter(Result::is_err));
+        } else if window.may_admit() || response.is_none() {
             expected.extend(written(&check, call));
             expected.extend(check.expected());
             expected.extend(self.leases.expected(&check, call)?);

@@ -38,6 +38,8 @@ pub(super) struct WatchStream {
     watches: BTreeMap<i64, WatchState>,
     /// The lowest id that the server may choose.
     next_id: i64,
+    /// True if a watch has begun in the future. Then a request for progress may remain unanswered.
+    was_ahead: bool,
 }
 
 /// The model of a watch.
@@ -135,12 +137,12 @@ impl WatchStream {
         Err("no request asks for it".to_owned())
     }
 
-    /// Returns true if a message needs a response. Progress is reported only while no watch is ahead.
+    /// Returns true if a message needs a response.
     fn is_owed(&self, request: &RequestUnion) -> bool {
         match request {
             RequestUnion::CreateRequest(_) => true,
             RequestUnion::CancelRequest(cancel) => self.watches.contains_key(&cancel.watch_id),
-            RequestUnion::ProgressRequest(_) => self.watches.is_empty(),
+            RequestUnion::ProgressRequest(_) => !self.was_ahead,
         }
     }
 
@@ -214,6 +216,7 @@ impl WatchStream {
         let next = Some(natural(request.start_revision))
             .filter(|start| *start > 0)
             .unwrap_or(revision + 1);
+        self.was_ahead |= next > revision + 1;
         let watch = WatchState {
             request,
             keys,

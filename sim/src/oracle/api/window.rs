@@ -124,6 +124,7 @@ impl<'a> Window<'a> {
         let is_empty = self.start.local < self.reference.at(0).index;
         let may_be_disabled = |index| is_empty || since(index).any(|users| !users.is_enabled);
         let (users, may_be_anonymous) = match &self.facts.credential {
+            _ if admitted(&self.facts.request) == Admitted::Everybody => (Vec::new(), true),
             Credential::Missing => (Vec::new(), true),
             Credential::Certificate(name) => {
                 let (name, as_of) = (name.clone(), AuthenticatedUser::BY_CERTIFICATE);
@@ -191,10 +192,8 @@ impl<'a> Window<'a> {
 
     /// Returns the errors with which the caller may have been turned away.
     pub fn denials(&self) -> impl Iterator<Item = AuthError> {
-        let checks_token =
-            self.may_reject_token && admitted(&self.facts.request) != Admitted::Everybody;
         let denials = self.admissions(self.refusing).filter_map(Result::err);
-        denials.chain(checks_token.then_some(AuthError::InvalidToken))
+        denials.chain(self.may_reject_token.then_some(AuthError::InvalidToken))
     }
 
     /// Returns the result of a login in a state.

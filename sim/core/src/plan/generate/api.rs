@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The share of runs with such clients.
-const API: f64 = 0.0;
+const API: f64 = 0.6;
 
 /// The share of those with users.
 const USERS: f64 = 0.45;
