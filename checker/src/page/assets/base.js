@@ -57,8 +57,11 @@ const latest = (list, us, time) => list[search(list, us + 1, time) - 1];
 /** True for a simulated run. The page of a recorded history has no seed, nodes or plan. */
 const isRun = D.seed !== null;
 
-/** The label of a lane. Clients above 100 are the final reads of the simulator. */
-const labelOf = lane => isRun && lane.startsWith("c") && +lane.slice(1) > 100 ? "final" : lane;
+/** The lanes of clients whose operations have numbers, as those of a plan do. */
+const numberedLanes = new Set(D.operations.filter(op => op.operation).map(op => "c" + op.client));
+
+/** The label of a lane. Other clients above 100 are the final reads of the simulator. */
+const labelOf = lane => isRun && lane.startsWith("c") && +lane.slice(1) > 100 && !numberedLanes.has(lane) ? "final" : lane;
 
 /** A short label for an operation. */
 function shortLabel(op) {
