@@ -265,7 +265,8 @@ mod tests {
     fn a_plan_survives_its_file_format() {
         for seed in 0..50 {
             let plan = EnginePlan::draw(seed);
-            assert_eq!(serde_json::from_str(&plan.to_json()).ok(), Some(plan));
+            let json = serde_json::to_string(&plan).unwrap();
+            assert_eq!(serde_json::from_str(&json).ok(), Some(plan));
         }
     }
 }

@@ -64,7 +64,8 @@ mod tests {
             .map(EnginePlan::draw)
             .find(|plan| needs(plan))
             .unwrap();
-        let small = shrink(&plan, needs);
+        let step = |plan: &EnginePlan| simpler(plan).into_iter().find(needs);
+        let small = std::iter::successors(Some(plan), step).last().unwrap();
         assert_eq!((small.openings.len(), small.writers), (1, 1));
         assert!((21..=41).contains(&small.openings[0].work_ms));
         assert_eq!(small.openings[0].faults, OpeningFaults::default());

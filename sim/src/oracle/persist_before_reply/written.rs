@@ -246,7 +246,7 @@ mod tests {
         };
         let durable = [change, entry(2, 1, "a")];
         let log = DurableLog::restored(HardState::default(), LogPosition::default(), &durable);
-        let (prev, entries) = (at(2), vec![entry(3, 1, "b")].into());
+        let (prev, entries) = (at(2), vec![entry(3, 1, "b")]);
         let append = message(
             2,
             1,
