@@ -22,7 +22,10 @@ impl FaultGenerator {
     pub(super) fn held_messages(mut self, base: LinkModel, election_ms: u64) -> Vec<Fault> {
         let periods = 0..self.rng.between(1, PERIODS_MAX);
         periods
-            .flat_map(|_| self.held_period(base, election_ms))
+            .flat_map(|_| match self.rng.chance(0.5) {
+                true => self.held_replies(base, election_ms),
+                false => self.held_period(base, election_ms),
+            })
             .collect()
     }
 
@@ -36,6 +39,43 @@ impl FaultGenerator {
             spread_us_max: *rng.pick(&[0, 5_000, 50_000, 300_000]),
             only_copies: rng.chance(0.25),
         }
+    }
+
+    /// Generates a node that forwards writes and receives nothing until the leader has changed. The replies stay held while it
+    /// catches up, so it must find the results in its log, or learn that a snapshot hides them.
+    fn held_replies(&mut self, base: LinkModel, election_ms: u64) -> Vec<Fault> {
+        let ms = self
+            .rng
+            .between(self.safety_ms / 10, self.safety_ms * 3 / 4);
+        let length = self.rng.between(election_ms, election_ms * 2);
+        let hold = Some(Hold {
+            held_ppm: 1_000_000,
+            until: *self
+                .rng
+                .pick(&[Release::ReceiverSnapshot, Release::ReceiverTerm]),
+            events: 2,
+            spread_us_max: 0,
+            only_copies: false,
+        });
+        let links = FaultKind::Links {
+            who: FaultTarget::Nodes(vec![NodeId(self.rng.between(1, self.nodes))]),
+            link: LinkModel { hold, ..base },
+            way: Direction::In,
+        };
+        let burst = FaultKind::Burst {
+            clients: 8,
+            operations: 4,
+        };
+        let who = FaultTarget::Leader;
+        let change = match self.rng.below(3) {
+            0 => FaultKind::Crash { who },
+            _ => FaultKind::Resign { who },
+        };
+        vec![
+            timed(ms, links, length),
+            timed(ms, burst, length),
+            timed(ms + election_ms / 2, change, election_ms),
+        ]
     }
 
     fn held_period(&mut self, base: LinkModel, election_ms: u64) -> Vec<Fault> {
