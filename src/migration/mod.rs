@@ -41,7 +41,6 @@ mod bbolt;
 mod database;
 mod error;
 mod export;
-#[cfg(not(feature = "simulated"))]
 mod format1;
 mod import;
 mod records;
@@ -54,10 +53,13 @@ mod users;
 pub use bbolt::BboltError;
 pub use error::ImportError;
 pub(crate) use export::{ExportError, SortingExport};
+#[cfg(feature = "simulated")]
+pub use format1::OldDirectory;
+#[cfg(not(feature = "simulated"))]
+pub use format1::migrate;
 #[cfg(not(feature = "simulated"))]
 pub(crate) use format1::migrate_with_progress;
-#[cfg(not(feature = "simulated"))]
-pub use format1::{MigrateError, Migrated, migrate};
+pub use format1::{MigrateError, Migrated};
 pub use import::{ImportSource, ImportSummary, import};
 
 #[cfg(not(feature = "simulated"))]

@@ -2,8 +2,6 @@
 
 use std::{num::NonZero, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
-
 use super::{
     backup_observer::BackupObserver,
     bootstrap::{Dialer, LocalMember},
@@ -11,6 +9,7 @@ use super::{
     membership_sync::{MembershipSync, cluster_view, load_members},
     scheduled_backups::ScheduledBackups,
     start_error::StartError,
+    stateful_set::StatefulSet,
 };
 use crate::{
     backup::{BackupStore, ManifestCache},
@@ -22,7 +21,7 @@ use crate::{
     },
     gateway::Gateway,
     node::{self, Environment, Node, NodeConfig},
-    types::{Endpoint, NodeId},
+    types::Endpoint,
 };
 
 /// Timeout of the leadership transfer at shutdown. Raft abandons a single attempt after an election timeout.
@@ -48,8 +47,8 @@ pub struct NodeAssembly {
     pub operations_max: Option<NonZero<usize>>,
     /// The place of the backups that the configuration schedules.
     pub backups: Option<BackupTarget>,
-    /// The system that starts and stops the node, if it takes part in changes of the membership.
-    pub orchestrator: Option<Arc<dyn Orchestrator>>,
+    /// The StatefulSet that starts and stops the node, if it is in one.
+    pub orchestrator: Option<StatefulSet>,
 }
 
 /// The place of scheduled backups, and the receiver of their reports.
@@ -58,19 +57,6 @@ pub struct BackupTarget {
     pub store: BackupStore,
     /// The receiver.
     pub observer: Arc<dyn BackupObserver>,
-}
-
-/// The steps of a node whose starts and stops a system such as Kubernetes orders.
-#[async_trait]
-pub trait Orchestrator: Send + Sync {
-    /// Keeps the membership in line with the wanted nodes, as long as this one runs.
-    async fn maintain(&self, host: Node, gateway: Gateway);
-
-    /// Waits until the cluster can do without this node.
-    async fn await_turn(&self, host: &Node, gateway: &Gateway);
-
-    /// Removes this node from the cluster if it is not wanted any more.
-    async fn leave(&self, node: NodeId, gateway: &Gateway);
 }
 
 /// A running node. Dropping it without [`AssembledNode::stop`] has the effect of a crash.
@@ -83,7 +69,7 @@ pub struct AssembledNode {
     pub tasks: Tasks,
     /// Archives the last writes at shutdown.
     archiver: Option<LogArchiver>,
-    orchestrator: Option<Arc<dyn Orchestrator>>,
+    orchestrator: Option<StatefulSet>,
 }
 
 impl NodeAssembly {
@@ -130,8 +116,7 @@ impl NodeAssembly {
             None => membership_sync.begin(&mut tasks),
         }
         if let Some(orchestrator) = self.orchestrator.clone() {
-            let (host, gateway) = (host.clone(), gateway.clone());
-            tasks.spawn(async move { orchestrator.maintain(host, gateway).await });
+            tasks.spawn(orchestrator.maintain(host.clone(), gateway.clone()));
         }
         let archiver = backups
             .and_then(|(target, schedule)| target.begin(schedule, &gateway, clock, &mut tasks));

@@ -14,22 +14,25 @@
 //! No node runs while the mark exists. So the node's files are worthless if `member/` and the mark exist. Without the mark, both
 //! may be the only copy of some data, and the operator must choose.
 
+#[cfg(not(feature = "simulated"))]
+mod on_machine;
 mod own_files;
 
-use std::{io, sync::Arc};
+use std::sync::Arc;
 
-use sisyphus_env::ReadOnlyDisk;
+use async_trait::async_trait;
 
+#[cfg(not(feature = "simulated"))]
+pub(crate) use self::on_machine::open;
 use self::own_files::OwnFiles;
-use super::{
-    LocalMember, StartError, bootstrap::new_data_dir_id, node_config, options::NodeOptions,
-};
+use super::{LocalMember, StartError, bootstrap::new_data_dir_id, node_config};
 use crate::{
     cluster::{Member, Members},
     config::{Config, ConfigError},
-    env::{Disk, DiskError, DiskResult, OsDisk, machine_rng, run_blocking},
+    env::{Disk, DiskResult},
     migration::{RestoredDirectory, RestoredError},
     node::{self, NodeConfig, SCRATCH_FILE},
+    rng::Rng,
     types::NodeId,
 };
 
@@ -46,97 +49,139 @@ const MARK: &str = "ADOPTING";
 /// neither side takes the other for one of its own that has lost its disk.
 const FIRST_ID: u64 = 1_001;
 
-/// Opens the data directory, and adopts it if etcd's restore has written it. Errors: it has other files of an etcd.
-pub(super) async fn open(
-    config: &Config,
-    options: &NodeOptions,
-) -> Result<Arc<dyn Disk>, StartError> {
-    // Before the lock, which is a file.
-    let restored = read_restored(config).await?;
-    let disk: Arc<dyn Disk> = Arc::new(OsDisk::open(&config.data_dir)?);
-    let has_etcd_settings = options.startup.initial_cluster.is_some();
-    if let Some(restored) = restored {
+/// The operations on a data directory that the interface of disks lacks.
+#[async_trait]
+pub trait DirectoryAccess: Sync {
+    /// Shows the directory without creating a file in it.
+    fn unlocked(&self) -> Arc<dyn Disk>;
+
+    /// Opens the directory for this process alone. The disk can also rename a directory in its root.
+    fn lock(&self) -> DiskResult<Arc<dyn Disk>>;
+
+    /// Removes a directory in the root with all its contents, not durably.
+    async fn remove_tree(&self, name: &str) -> DiskResult<()>;
+}
+
+/// The opening of a node's data directory.
+pub struct DirectoryOpening<'a> {
+    /// The configuration of the node.
+    pub config: &'a Config,
+    /// The directory.
+    pub access: &'a dyn DirectoryAccess,
+    /// True if etcd's settings describe the members.
+    pub has_etcd_settings: bool,
+    /// True if the node serves the backup jobs of an etcd.
+    pub serves_etcd_jobs: bool,
+    /// The source of new ids. It must differ between two starts.
+    pub rng: Rng,
+}
+
+impl DirectoryOpening<'_> {
+    /// Opens the data directory, and adopts it if etcd's restore has written it. Errors: it has other files of an etcd.
+    pub async fn open(&self) -> Result<Arc<dyn Disk>, StartError> {
+        // Before the lock, which is a file.
+        let restored = self.read_restored().await?;
+        let disk = self.access.lock()?;
+        if let Some(restored) = restored {
+            Box::pin(self.import(&disk, restored)).await?;
+        }
+        for leftover in [MARK, ADOPTED, SCRATCH_FILE] {
+            self.remove(disk.as_ref(), leftover).await?;
+        }
+        // etcd ignores other files, and a job that runs in its pod can save a snapshot nowhere else.
+        Ok(match self.has_etcd_settings || self.serves_etcd_jobs {
+            true => Arc::new(OwnFiles(disk)),
+            false => disk,
+        })
+    }
+
+    /// Checks `member/`; `None` if it does not exist.
+    async fn read_restored(&self) -> Result<Option<RestoredDirectory>, StartError> {
+        let (config, disk) = (self.config, self.access.unlocked());
+        // Opening the directory creates it, or reports why it cannot be read.
+        let names = disk.list("").await.unwrap_or_default();
+        if !contains(&names, MEMBER) {
+            return Ok(None);
+        }
+        if names.iter().any(|name| node::is_own_name(name)) && !contains(&names, MARK) {
+            return Err(refusal(
+                config,
+                "has both the data of this node and etcd's directory `member`",
+                "to start from a restored `member`, move all other files away; to keep the present data, move `member` away; \
+                 for the data of an etcd that has run, use `sisyphus import`",
+            ));
+        }
+        let rng = self.rng.fork("cluster");
+        let restored = RestoredDirectory::read(disk.as_ref(), &config.limits, rng).await;
+        restored.map(Some).map_err(|error| explain(config, &error))
+    }
+
+    /// Replaces `member/` by the files of a node.
+    async fn import(
+        &self,
+        disk: &Arc<dyn Disk>,
+        restored: RestoredDirectory,
+    ) -> Result<(), StartError> {
+        let config = self.config;
+        let own: Arc<dyn Disk> = Arc::new(OwnFiles(disk.clone()));
+        if contains(&disk.list("").await?, MARK) {
+            for name in own.list("").await? {
+                self.remove(disk.as_ref(), name.trim_end_matches('/'))
+                    .await?;
+            }
+        } else {
+            disk.create(MARK).await?;
+            disk.sync_dir("").await?;
+        }
+        self.remove(disk.as_ref(), ADOPTED).await?;
+
+        tracing::info!("importing the snapshot that etcd's tools have restored");
+        let local = restored_member(config, &restored, &self.rng);
         // With etcd's settings, the id would follow from `--initial-cluster`, which differs between the nodes of kubeadm.
-        let cluster = match has_etcd_settings {
+        let cluster = match self.has_etcd_settings {
             true => restored.cluster,
             false => config.cluster_id(),
         };
-        Box::pin(import(config, &disk, restored, cluster)).await?;
-    }
-    for leftover in [MARK, ADOPTED, SCRATCH_FILE] {
-        remove(config, disk.as_ref(), leftover).await?;
-    }
-    // etcd ignores other files, and a job that runs in its pod can save a snapshot nowhere else.
-    Ok(match has_etcd_settings || options.snapshot.is_for_etcd() {
-        true => Arc::new(OwnFiles(disk)),
-        false => disk,
-    })
-}
-
-/// Checks `member/`; `None` if it does not exist.
-async fn read_restored(config: &Config) -> Result<Option<RestoredDirectory>, StartError> {
-    let disk = ReadOnlyDisk::unlocked(&config.data_dir);
-    // Opening the directory creates it, or reports why it cannot be read.
-    let names = disk.list("").await.unwrap_or_default();
-    if !contains(&names, MEMBER) {
-        return Ok(None);
-    }
-    if names.iter().any(|name| node::is_own_name(name)) && !contains(&names, MARK) {
-        return Err(refusal(
-            config,
-            "has both the data of this node and etcd's directory `member`",
-            "to start from a restored `member`, move all other files away; to keep the present data, move `member` away; \
-             for the data of an etcd that has run, use `sisyphus import`",
-        ));
-    }
-    let restored = RestoredDirectory::read(&disk, &config.limits).await;
-    restored.map(Some).map_err(|error| explain(config, &error))
-}
-
-/// Replaces `member/` by the files of a node of this cluster.
-async fn import(
-    config: &Config,
-    disk: &Arc<dyn Disk>,
-    restored: RestoredDirectory,
-    cluster: u64,
-) -> Result<(), StartError> {
-    let own: Arc<dyn Disk> = Arc::new(OwnFiles(disk.clone()));
-    if contains(&disk.list("").await?, MARK) {
-        for name in own.list("").await? {
-            remove(config, disk.as_ref(), name.trim_end_matches('/')).await?;
-        }
-    } else {
-        disk.create(MARK).await?;
+        let node = NodeConfig {
+            cluster,
+            ..node_config(config, &local)
+        };
+        let imported = restored.import(node, own).await;
+        let summary = imported.map_err(|error| explain(config, &error.into()))?;
+        disk.rename(MEMBER, ADOPTED).await?;
         disk.sync_dir("").await?;
+
+        let members: Vec<&str> = local
+            .founders
+            .iter()
+            .map(|member| &member.name[..])
+            .collect();
+        let (keys, revision) = (summary.keys, summary.revision);
+        tracing::info!(
+            keys,
+            revision,
+            ?members,
+            "restored; these members replace the configured ones"
+        );
+        Ok(())
     }
-    remove(config, disk.as_ref(), ADOPTED).await?;
-    tracing::info!("importing the snapshot that etcd's tools have restored");
-    let local = restored_member(config, &restored);
-    let node = NodeConfig {
-        cluster,
-        ..node_config(config, &local)
-    };
-    let imported = restored.import(node, own).await;
-    let summary = imported.map_err(|error| explain(config, &error.into()))?;
-    disk.rename(MEMBER, ADOPTED).await?;
-    disk.sync_dir("").await?;
-    let members: Vec<&str> = local
-        .founders
-        .iter()
-        .map(|member| &member.name[..])
-        .collect();
-    let (keys, revision) = (summary.keys, summary.revision);
-    tracing::info!(
-        keys,
-        revision,
-        ?members,
-        "restored; these members replace the configured ones"
-    );
-    Ok(())
+
+    /// Removes a file or a directory from the root, durably, if it exists.
+    async fn remove(&self, disk: &dyn Disk, name: &str) -> DiskResult<()> {
+        let names = disk.list("").await?;
+        if names.contains(&format!("{name}/")) {
+            self.access.remove_tree(name).await?;
+        } else if contains(&names, name) {
+            disk.remove(name).await?;
+        } else {
+            return Ok(());
+        }
+        disk.sync_dir("").await
+    }
 }
 
 /// Returns this node as a founder of the restored cluster.
-fn restored_member(config: &Config, restored: &RestoredDirectory) -> LocalMember {
+fn restored_member(config: &Config, restored: &RestoredDirectory, rng: &Rng) -> LocalMember {
     let members = (FIRST_ID..).zip(&restored.members);
     let members = members.map(|(id, (name, peer))| Member {
         name: name.clone(),
@@ -154,27 +199,10 @@ fn restored_member(config: &Config, restored: &RestoredDirectory) -> LocalMember
     let founders = Members::founding(members);
     LocalMember {
         node: NodeId(FIRST_ID + restored.own as u64),
-        data_dir_id: new_data_dir_id(&machine_rng()),
+        data_dir_id: new_data_dir_id(rng),
         members: founders.clone(),
         founders,
     }
-}
-
-/// Removes a file or a directory from the root, durably, if it exists.
-async fn remove(config: &Config, disk: &dyn Disk, name: &str) -> DiskResult<()> {
-    let names = disk.list("").await?;
-    if names.contains(&format!("{name}/")) {
-        // The interface of disks cannot remove a directory.
-        let path = config.data_dir.join(name);
-        let removed = run_blocking(move || std::fs::remove_dir_all(path)).await;
-        let removed = removed.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into()));
-        removed.map_err(|error| DiskError::new("remove", name, &error))?;
-    } else if contains(&names, name) {
-        disk.remove(name).await?;
-    } else {
-        return Ok(());
-    }
-    disk.sync_dir("").await
 }
 
 /// Returns true if a listing has a file, a link or a directory of this name.

@@ -16,13 +16,13 @@
 //! | `assembly` | the order in which the parts of a node start and stop | yes |
 //! | `server`, `listen` | a node with its peers and front ends; its sockets | no |
 //! | `options` | settings that `Config` cannot take | no |
-//! | `etcd_directory` | the start from a directory that etcd's restore has written | no |
-//! | `stateful_set` | scaling and rollouts in Kubernetes | no |
+//! | `etcd_directory` | the start from a directory that etcd's restore has written | yes |
+//! | `stateful_set` | scaling and rollouts in Kubernetes | yes |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | yes |
 //! | `auth` | identification of callers by tokens, passwords and certificates | yes |
 //! | `access` | the permission that each method and route needs | yes |
 //! | `connections` | limits, timeouts and encryption of connections | no |
-//! | `bootstrap`, `join`, `membership_sync` | determines which member a node is; keeps members up to date | yes |
+//! | `entry`, `bootstrap`, `join`, `membership_sync` | determines which member a node is; keeps members up to date | yes |
 //!
 //! Common to all protocols:
 //! * Every request has a *deadline*: the client's or the configured one, whichever is earlier.
@@ -45,9 +45,9 @@ mod connections;
 mod console;
 #[cfg(not(feature = "simulated"))]
 mod dispatch;
+mod entry;
 #[cfg(all(test, not(feature = "simulated")))]
 mod error_table;
-#[cfg(not(feature = "simulated"))]
 mod etcd_directory;
 pub mod grpc;
 #[cfg(not(feature = "simulated"))]
@@ -72,13 +72,12 @@ mod scheduled_backups;
 #[cfg(not(feature = "simulated"))]
 mod server;
 mod start_error;
-#[cfg(not(feature = "simulated"))]
 pub(crate) mod stateful_set;
 #[cfg(not(feature = "simulated"))]
 mod unary;
 
 #[cfg(feature = "simulated")]
-pub use assembly::{AssembledNode, BackupTarget, NodeAssembly, Orchestrator, remove_other_members};
+pub use assembly::{AssembledNode, BackupTarget, NodeAssembly, remove_other_members};
 #[cfg(feature = "simulated")]
 pub use backup_observer::BackupObserver;
 pub use bootstrap::{Dialer, LocalMember, bootstrap, founding_member};
@@ -86,6 +85,10 @@ pub use bootstrap::{Dialer, LocalMember, bootstrap, founding_member};
 pub use connections::RESERVED_FILES;
 #[cfg(not(feature = "simulated"))]
 pub(crate) use connections::divide_files_among;
+#[cfg(feature = "simulated")]
+pub use entry::{InitialCluster, enter};
+#[cfg(feature = "simulated")]
+pub use etcd_directory::{DirectoryAccess, DirectoryOpening};
 #[cfg(not(feature = "simulated"))]
 pub use listen::{Addresses, Listeners};
 pub use membership_sync::{MembershipSync, cluster_view, load_members, node_config};
@@ -93,6 +96,8 @@ pub use request::{request_id, write_identity};
 #[cfg(not(feature = "simulated"))]
 pub use server::{Server, has_started};
 pub use start_error::StartError;
+#[cfg(feature = "simulated")]
+pub use stateful_set::{KubernetesServer, PeerSecrets, PlannedRollout, PrepareError, StatefulSet};
 
 // The names of release 0.1.
 pub use self::{

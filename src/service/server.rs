@@ -1,20 +1,17 @@
 //! Start and stop of a complete node: storage, consensus, connections to peers, and front ends.
 
-mod entry;
-
 use std::{
     net::SocketAddr,
     sync::{Arc, Weak},
     time::Duration,
 };
 
-use async_trait::async_trait;
-
 use super::{
-    assembly::{AssembledNode, BackupTarget, NodeAssembly, Orchestrator},
+    assembly::{AssembledNode, BackupTarget, NodeAssembly},
     auth::Tokens,
     bootstrap::{DISCOVERY_TIMEOUT, Dialer, has_client_address, known_members, others},
     certificates::Certificates,
+    entry::enter,
     etcd_directory,
     listen::{Addresses, FurtherListeners, Listeners},
     membership_sync::node_config,
@@ -32,7 +29,7 @@ use crate::{
         task::{JoinHandle, timeout, watch},
     },
     gateway::Gateway,
-    node::{Environment, Failure, Node},
+    node::{Environment, Failure},
     rpc::peers::PeerTransport,
     types::NodeId,
 };
@@ -130,8 +127,10 @@ impl Server {
             rng: machine_rng(),
         };
         let (startup, peers) = (&options.startup, &certificates.peer);
-        let local = entry::enter(&mut config, startup, &disk, &dialer, peers).await?;
-        let initial = startup.initial_cluster.as_ref();
+        let (initial, forces) = (startup.initial_cluster.as_ref(), startup.force_new_cluster);
+        let ask =
+            |peer: &str, is_linearizable| ask_peer(peers.clone(), peer.to_owned(), is_linearizable);
+        let local = enter(&mut config, initial, forces, &disk, &dialer, ask).await?;
         let directory = NodeAssembly::directory(&config, &local, initial.is_some(), &clock);
         let transport = PeerTransport::start(&directory, &clock, certificates.peer.clone());
         let traffic = transport.traffic();
@@ -157,7 +156,7 @@ impl Server {
                 store,
                 observer: Arc::new(metrics.measure_backups(&schedule)),
             }),
-            orchestrator: stateful_set.map(|set| Arc::new(set) as Arc<dyn Orchestrator>),
+            orchestrator: stateful_set,
         };
         let mut running = sisyphus_env::task::boxed(assembly.start()).await?;
         metrics.collect_state(running.gateway.clone(), config.cluster.clone());
@@ -228,21 +227,6 @@ impl Server {
         {
             tracing::warn!("the data directory is still in use by an open connection");
         }
-    }
-}
-
-#[async_trait]
-impl Orchestrator for StatefulSet {
-    async fn maintain(&self, host: Node, gateway: Gateway) {
-        StatefulSet::maintain(self.clone(), host, gateway).await;
-    }
-
-    async fn await_turn(&self, host: &Node, gateway: &Gateway) {
-        StatefulSet::await_turn(self, host, gateway).await;
-    }
-
-    async fn leave(&self, node: NodeId, gateway: &Gateway) {
-        StatefulSet::leave(self, node, gateway).await;
     }
 }
 

@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 36] = [
+const PRODUCTION_ONLY: [&str; 35] = [
     "axum",
     "bcrypt",
     "clap",
@@ -18,7 +18,6 @@ const PRODUCTION_ONLY: [&str; 36] = [
     "hyper-util",
     "indicatif",
     "jsonwebtoken",
-    "lz4_flex",
     "mimalloc",
     "object_store",
     "prometheus-client",

@@ -1,24 +1,15 @@
 //! The migration of a directory: its kind, and the checks before anything is written.
 
-use std::{io::ErrorKind, path::Path, pin::Pin, sync::Arc};
-
-use sisyphus_env::{ReadOnlyDisk, resolve_path};
+use std::sync::Arc;
 
 use super::{
-    error::{MigrateError, Result, unwritable},
+    error::{MigrateError, Result},
     identity,
     node::{self, OldNode},
     store::{self, OldStore},
     target,
 };
-use crate::{
-    config::Limits,
-    env::{Disk, OsDisk},
-    types::Revision,
-};
-
-/// The size of the memtables during a migration, in bytes. It determines the memory that the tables need.
-const MEMTABLE_BYTES: usize = 16 << 20;
+use crate::{config::Limits, env::Disk, types::Revision};
 
 /// A receiver of the share of the work that is done, from 0 to 1.
 pub(crate) type ReportProgress<'a> = &'a (dyn Fn(f64) + Sync);
@@ -48,64 +39,11 @@ pub enum Migrated {
 }
 
 /// A source of which everything but the tables was read.
-pub(super) enum OldDirectory {
+pub enum OldDirectory {
     /// The data directory of a node.
     Node(Box<OldNode>),
     /// The directory of an embedded store.
     Store(OldStore),
-}
-
-/// Converts the directory `from`, which release 0.1 wrote, into the empty or new directory `to`.
-///
-/// `from` is the data directory of a node, or the directory of an embedded [`Store`](crate::store::Store), which contains
-/// `tables` and `log`. It is only read, and must not be in use. After an error or an interruption nothing opens the
-/// files in `to`, and the call can be repeated.
-///
-/// ```no_run
-/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// use std::{path::Path, sync::Arc};
-/// use sisyphus::{env::OsDisk, migration::migrate, store::{Store, StoreOptions}};
-///
-/// migrate(Path::new("data/db"), Path::new("new-data/db")).await?;
-/// let disk = Arc::new(OsDisk::open(Path::new("new-data"))?);
-/// let store = Store::open(disk, "db", StoreOptions::default()).await?;
-/// # Ok(())
-/// # }
-/// ```
-pub async fn migrate(from: &Path, to: &Path) -> std::result::Result<Migrated, MigrateError> {
-    migrate_with_progress(from, to, &|_| {}).await
-}
-
-/// Does the same as [`migrate`], and reports its progress. The future is boxed, so that it is compiled once.
-pub(crate) fn migrate_with_progress<'a>(
-    from: &'a Path,
-    to: &'a Path,
-    report: ReportProgress<'a>,
-) -> Pin<Box<dyn Future<Output = Result<Migrated>> + Send + 'a>> {
-    Box::pin(async move {
-        let from = resolve_path(from).map_err(MigrateError::Read)?;
-        let to = resolve_path(to).map_err(unwritable)?;
-        if to.starts_with(&from) {
-            return Err(MigrateError::TargetInSource(to));
-        }
-        let source = ReadOnlyDisk::locked(&from).map_err(|error| match error.kind {
-            ErrorKind::ResourceBusy => MigrateError::InUse(error.path),
-            _ => MigrateError::Read(error),
-        })?;
-        let old = OldDirectory::read(&source).await?;
-        // Opening the target creates its lock, which must not appear among foreign files.
-        match ReadOnlyDisk::unlocked(&to).list("").await {
-            Err(error) if error.kind == ErrorKind::NotFound => {}
-            names => target::check(&names.map_err(unwritable)?, old.names())?,
-        }
-        let target = Arc::new(OsDisk::open(&to).map_err(unwritable)?);
-        let limits = Limits {
-            memtable_bytes: MEMTABLE_BYTES,
-            cache_bytes: MEMTABLE_BYTES,
-            ..Limits::default()
-        };
-        old.convert(&source, target, &limits, report).await
-    })
 }
 
 impl OldDirectory {
@@ -136,11 +74,12 @@ impl OldDirectory {
         }
     }
 
-    /// The names that the conversion creates.
-    fn names(&self) -> &'static [&'static str] {
-        match self {
+    /// Checks that a target with these names is empty, or is an unfinished migration of this kind of source.
+    pub fn check_target(&self, names: &[String]) -> Result<()> {
+        let ours = match self {
             OldDirectory::Node(_) => node::NAMES,
             OldDirectory::Store(_) => store::NAMES,
-        }
+        };
+        target::check(names, ours)
     }
 }

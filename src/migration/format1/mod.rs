@@ -8,7 +8,7 @@
 //! | `source`, `manifest`, `table`, `wal` | the files of the storage engine and of a write-ahead log |
 //! | `identity`, `raft_log`, `command`, `metadata` | their meaning on a node |
 //! | `node`, `history`, `store` | the conversion of a node's directory, of its keys, and of an embedded store |
-//! | `target`, `directory` | the new directory; the choice and the checks of both |
+//! | `target`, `directory`, `on_machine` | the new directory; the kind of the old one; the paths and locks of both |
 //!
 //! # Each member alone
 //!
@@ -44,15 +44,22 @@ mod identity;
 mod manifest;
 mod metadata;
 mod node;
+#[cfg(not(feature = "simulated"))]
+mod on_machine;
 mod raft_log;
 mod source;
 mod store;
 mod table;
 mod target;
-#[cfg(test)]
+#[cfg(all(test, not(feature = "simulated")))]
 mod tests;
 mod wal;
 
-pub(crate) use directory::migrate_with_progress;
-pub use directory::{Migrated, migrate};
+pub use directory::Migrated;
+#[cfg(feature = "simulated")]
+pub use directory::OldDirectory;
 pub use error::MigrateError;
+#[cfg(not(feature = "simulated"))]
+pub use on_machine::migrate;
+#[cfg(not(feature = "simulated"))]
+pub(crate) use on_machine::migrate_with_progress;

@@ -51,7 +51,7 @@ const BATCH_BYTES: usize = 1 << 20;
 const SPACE_FACTOR: u64 = 2;
 
 /// A data directory of which everything but the tables was read.
-pub(super) struct OldNode {
+pub struct OldNode {
     identity: Identity,
     log: OldLog,
     catalog: OldCatalog,

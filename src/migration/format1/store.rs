@@ -39,7 +39,7 @@ const BATCH_BYTES: usize = 1 << 20;
 const SEGMENT_BYTES: usize = 1 << 20;
 
 /// A store of which everything but the tables was read.
-pub(super) struct OldStore {
+pub struct OldStore {
     catalog: OldCatalog,
     /// The number of the last flushed write.
     last: u64,

@@ -17,8 +17,9 @@ use super::{ImportError, ImportSummary, database::EtcdDatabase};
 use crate::{
     cluster::MEMBERS_MAX,
     config::{ADDRESS_BYTES_MAX, Limits, NAME_BYTES_MAX},
-    env::{Disk, DiskError, machine_rng},
+    env::{Disk, DiskError},
     node::NodeConfig,
+    rng::Rng,
     types::Endpoint,
 };
 
@@ -63,10 +64,11 @@ pub struct RestoredDirectory {
 }
 
 impl RestoredDirectory {
-    /// Reads and checks everything below `member/`, and writes nothing.
+    /// Reads and checks everything below `member/`, and writes nothing. `rng` must differ between two calls.
     pub async fn read(
         disk: &dyn Disk,
         limits: &Limits,
+        mut rng: Rng,
     ) -> Result<RestoredDirectory, RestoredError> {
         let names = disk.list(LOG_DIR).await?;
         if names
@@ -84,7 +86,7 @@ impl RestoredDirectory {
         let database = EtcdDatabase::open(file.clone(), file.length().await?).await?;
         let survey = database.survey(Some(limits)).await?;
         let cluster = match members.len() {
-            1 => machine_rng().between(1, u64::MAX),
+            1 => rng.between(1, u64::MAX),
             _ => log.cluster,
         };
         Ok(RestoredDirectory {

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use crate::{
     config::{Config, ConfigError},
+    service::entry::InitialCluster,
     types::{Endpoint, Scheme},
 };
 
@@ -37,17 +38,6 @@ pub(crate) struct StartupOptions {
     /// The way into the cluster, if etcd's settings describe the members.
     #[serde(skip)]
     pub initial_cluster: Option<InitialCluster>,
-}
-
-/// The part of etcd's settings for members that [`Config`] has no fields for.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct InitialCluster {
-    /// True if an empty data directory takes a prepared place instead of founding the cluster.
-    pub is_existing: bool,
-    /// The advertised URL for clients. It may be a plain one although another one is encrypted.
-    pub client_url: Endpoint,
-    /// A fault of the initial settings. It is an error only for an empty data directory, since others ignore them.
-    pub fault: Option<ConfigError>,
 }
 
 /// An address to listen on, with the kinds of connections that it accepts.

@@ -1,7 +1,6 @@
-//! The Kubernetes API, as a pod reaches it with its service account.
+//! A client of the Kubernetes API.
 
 use std::{
-    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -9,25 +8,11 @@ use std::{
     time::Duration,
 };
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use hyper::{
-    Method, Request,
-    header::{AUTHORIZATION, CONTENT_TYPE},
-};
 use serde_json::Value;
 
-use crate::{
-    config::{ConfigError, TlsFiles},
-    env::{Clock, read_file, task::timeout},
-    rpc::tls::TlsContext,
-    types::Endpoint,
-};
-
-/// The files that Kubernetes gives to a pod which may use its API.
-const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-
-/// The Kubernetes API, under the name that every cluster gives it.
-const API: &str = "https://kubernetes.default.svc:443";
+use crate::env::task::timeout;
 
 /// The timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -46,7 +31,7 @@ pub(super) const STATEFUL_SETS: ResourceKind = ResourceKind("apis/apps/v1", "sta
 
 /// A failed request.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum KubernetesError {
+pub enum KubernetesError {
     /// The service account lacks the permission, or does not exist any more.
     #[error("{0} is denied: permit it for the service account of this pod")]
     Denied(String),
@@ -55,26 +40,32 @@ pub(crate) enum KubernetesError {
     Failed(String),
 }
 
+/// The connection to the API server of a Kubernetes cluster.
+#[async_trait]
+pub trait KubernetesServer: Send + Sync {
+    /// Returns the namespace of this pod. Errors: the cause in words.
+    async fn namespace(&self) -> Result<String, String>;
+
+    /// Sends an HTTP request with a body in JSON. Returns the status code and the body. Errors: the cause in words. The
+    /// caller sets the timeout.
+    async fn exchange(&self, method: &str, path: &str, body: Bytes)
+    -> Result<(u16, Bytes), String>;
+}
+
 /// A client of the Kubernetes API.
 #[derive(Clone)]
 pub(super) struct KubernetesApi {
-    tls: TlsContext,
-    server: Endpoint,
+    server: Arc<dyn KubernetesServer>,
     has_answered: Arc<AtomicBool>,
 }
 
 impl KubernetesApi {
-    /// Creates the client. Errors: the certificate of the API cannot be read.
-    pub async fn load(clock: &Clock) -> Result<KubernetesApi, ConfigError> {
-        let files = TlsFiles {
-            trusted_ca_file: Some(Path::new(ACCOUNT_DIR).join("ca.crt")),
-            ..TlsFiles::default()
-        };
-        Ok(KubernetesApi {
-            tls: TlsContext::load("stateful_set", &files, Vec::new(), clock.clone()).await?,
-            server: API.parse().expect("a constant URL"),
+    /// Creates the client.
+    pub fn new(server: Arc<dyn KubernetesServer>) -> KubernetesApi {
+        KubernetesApi {
+            server,
             has_answered: Arc::default(),
-        })
+        }
     }
 
     /// Returns true if any request of this client or its clones has had an answer.
@@ -88,12 +79,12 @@ impl KubernetesApi {
         kind: ResourceKind,
         name: &str,
     ) -> Result<Option<Value>, KubernetesError> {
-        self.send(Method::GET, kind, name, Bytes::new()).await
+        self.send("GET", kind, name, Bytes::new()).await
     }
 
     /// Creates an object.
     pub async fn create(&self, kind: ResourceKind, object: &Value) -> Result<(), KubernetesError> {
-        let created = self.send(Method::POST, kind, "", object.to_string().into());
+        let created = self.send("POST", kind, "", object.to_string().into());
         created.await.map(drop)
     }
 
@@ -104,33 +95,25 @@ impl KubernetesApi {
         name: &str,
         patch: &Value,
     ) -> Result<bool, KubernetesError> {
-        let patched = self.send(Method::PATCH, kind, name, patch.to_string().into());
+        let patched = self.send("PATCH", kind, name, patch.to_string().into());
         Ok(patched.await?.is_some())
     }
 
     async fn send(
         &self,
-        method: Method,
+        method: &str,
         ResourceKind(group, plural): ResourceKind,
         name: &str,
         body: Bytes,
     ) -> Result<Option<Value>, KubernetesError> {
-        // Read again each time, because Kubernetes replaces the token every hour.
-        let (namespace, token) = (account("namespace").await?, account("token").await?);
+        let namespace = self.server.namespace().await;
+        let namespace = namespace.map_err(KubernetesError::Failed)?;
         let path = format!("/{group}/namespaces/{namespace}/{plural}/{name}");
         let path = path.trim_end_matches('/');
         let what = format!("{method} {path}");
         let failed = |reason: String| KubernetesError::Failed(format!("{what}: {reason}"));
-        let format = match method {
-            Method::PATCH => "application/merge-patch+json",
-            _ => "application/json",
-        };
-        let request = Request::builder().method(method).uri(path);
-        let request = request.header(AUTHORIZATION, format!("Bearer {token}"));
-        let request = request.header(CONTENT_TYPE, format).body(body);
-        let request = request.map_err(|error| failed(error.to_string()))?;
-        let answer = timeout(TIMEOUT, self.tls.exchange(&self.server, request)).await;
-        let answer = answer.map_err(|_| failed(format!("{} does not answer", self.server)))?;
+        let answer = timeout(TIMEOUT, self.server.exchange(method, path, body)).await;
+        let answer = answer.map_err(|_| failed("the Kubernetes API does not answer".to_owned()))?;
         let (status, body) = answer.map_err(failed)?;
         self.has_answered.store(true, Ordering::Relaxed);
         let object = serde_json::from_slice::<Value>(&body);
@@ -145,12 +128,4 @@ impl KubernetesApi {
             }
         }
     }
-}
-
-/// Reads a file of the service account.
-async fn account(file: &str) -> Result<String, KubernetesError> {
-    let bytes = read_file(&Path::new(ACCOUNT_DIR).join(file)).await;
-    let bytes =
-        bytes.map_err(|error| KubernetesError::Failed(format!("{ACCOUNT_DIR}/{file}: {error}")))?;
-    Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
 }

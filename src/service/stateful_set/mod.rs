@@ -24,30 +24,32 @@
 //! `helm --wait` would not work.
 
 mod api;
+#[cfg(not(feature = "simulated"))]
+mod pod_account;
 mod pods;
 mod prepare;
 mod rollout;
 mod turn;
 mod wait;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 
+pub use self::{
+    api::KubernetesServer,
+    prepare::{PlannedRollout, PrepareError},
+    rollout::PeerSecrets,
+};
 use self::{
     api::{CONFIG_MAPS, KubernetesApi, KubernetesError, STATEFUL_SETS},
     pods::{WantedPods, ordinal},
 };
-pub(crate) use self::{
-    prepare::{PlannedRollout, PrepareError},
-    rollout::PeerSecrets,
-};
 use super::Dialer;
 use crate::{
-    client::ClientSecurity,
     cluster::AdminCommand,
-    config::{Config, ConfigError},
-    env::{Clock, machine_rng, task::timeout},
+    config::ConfigError,
+    env::{Clock, rare, task::timeout},
     gateway::{Gateway, SHARD},
     machine::Caller,
     node::Node,
@@ -72,7 +74,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The StatefulSet that this node is a pod of.
 #[derive(Clone)]
-pub(super) struct StatefulSet {
+pub struct StatefulSet {
     name: String,
     ordinal: u32,
     api: KubernetesApi,
@@ -82,39 +84,32 @@ pub(super) struct StatefulSet {
 }
 
 impl StatefulSet {
-    /// Returns the configured StatefulSet, or `None` if the node is not in one. Errors: the node does not have the name of a pod,
-    /// or the certificate of the Kubernetes API cannot be read.
-    pub async fn load(
-        config: &Config,
-        security: ClientSecurity,
-        clock: &Clock,
-    ) -> Result<Option<StatefulSet>, ConfigError> {
-        let Some(name) = &config.stateful_set else {
-            return Ok(None);
-        };
-        let pod = config.member().name;
-        let ordinal = ordinal(name, &pod).ok_or_else(|| {
+    /// Returns the set `name`, as its pod with this ordinal sees it.
+    pub fn new(
+        name: &str,
+        ordinal: u32,
+        server: Arc<dyn KubernetesServer>,
+        mut dialer: Dialer,
+    ) -> StatefulSet {
+        // The list of members needs no user.
+        dialer.security.login = None;
+        StatefulSet {
+            name: name.to_owned(),
+            ordinal,
+            api: KubernetesApi::new(server),
+            clock: dialer.clock.clone(),
+            dialer,
+        }
+    }
+
+    /// Returns the ordinal of the node `pod` in the set `name`. Errors: it does not have the name of a pod.
+    pub fn ordinal_of(name: &str, pod: &str) -> Result<u32, ConfigError> {
+        ordinal(name, pod).ok_or_else(|| {
             let problem = format!("has no pod with the name of this node, {pod:?}");
             let remedy =
                 "set SISYPHUS_NAME to the name of the pod, which ends in a dash and a number";
             ConfigError::new("stateful_set", format!("{name:?}"), &problem, remedy)
-        })?;
-        let dialer = Dialer {
-            // The list of members needs no user.
-            security: ClientSecurity {
-                login: None,
-                ..security
-            },
-            clock: clock.clone(),
-            rng: machine_rng(),
-        };
-        Ok(Some(StatefulSet {
-            name: name.clone(),
-            ordinal,
-            api: KubernetesApi::load(clock).await?,
-            dialer,
-            clock: clock.clone(),
-        }))
+        })
     }
 
     /// Removes this node from the cluster if the set was scaled down and has no place for its pod any more.
@@ -160,7 +155,8 @@ impl StatefulSet {
                     tracing::warn!("cannot record yet that the cluster has formed: {reason}");
                 }
             }
-            self.clock.sleep(CHECK_INTERVAL).await;
+            let interval = rare::interval("check for members without a pod", CHECK_INTERVAL, PAUSE);
+            self.clock.sleep(interval).await;
             if host.leader(SHARD) != Some(host.id()) {
                 continue;
             }

@@ -2,22 +2,23 @@
 //!
 //! Templates cannot do this: they must render the same objects each time, and a GitOps tool renders them without a cluster.
 
+use std::sync::Arc;
+
 use base64::{Engine, prelude::BASE64_STANDARD};
-use ring::rand::{SystemRandom, generate};
 use serde_json::{Value, json};
 
 use super::{
-    api::{KubernetesApi, KubernetesError, REVISIONS, SECRETS, STATEFUL_SETS},
+    api::{KubernetesApi, KubernetesError, KubernetesServer, REVISIONS, SECRETS, STATEFUL_SETS},
     rollout::{NO_SECRET, PeerSecrets, RunningPods},
 };
-use crate::{config::ConfigError, env::Clock};
+use crate::config::ConfigError;
 
 /// The path of the generated secret in a pod.
 const SECRET_PATH: &str = "/etc/sisyphus-generated/secret";
 
 /// A rollout that is about to begin.
 #[derive(Debug)]
-pub(crate) struct PlannedRollout {
+pub struct PlannedRollout {
     /// The name of the StatefulSet.
     pub set: String,
     /// The name of the Secret to create unless it exists.
@@ -30,7 +31,7 @@ pub(crate) struct PlannedRollout {
 
 /// The reason why a rollout must not begin.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum PrepareError {
+pub enum PrepareError {
     /// It would stall, or cost the majority.
     #[error("{0}")]
     Refused(String),
@@ -43,9 +44,14 @@ pub(crate) enum PrepareError {
 }
 
 impl PlannedRollout {
-    /// Creates the cluster secret once, and checks that the new pods can replace the running ones. Returns what it did.
-    pub async fn prepare(&self, clock: &Clock) -> Result<Vec<String>, PrepareError> {
-        let api = KubernetesApi::load(clock).await?;
+    /// Creates the cluster secret once, from `random`, and checks that the new pods can replace the running ones. Returns what
+    /// it did.
+    pub async fn prepare_on(
+        &self,
+        server: Arc<dyn KubernetesServer>,
+        random: [u8; 32],
+    ) -> Result<Vec<String>, PrepareError> {
+        let api = KubernetesApi::new(server);
         let set = api.get(STATEFUL_SETS, &self.set).await?.unwrap_or_default();
         let revision = match set["status"]["currentRevision"].as_str() {
             Some(name) => api.get(REVISIONS, name).await?.unwrap_or_default(),
@@ -62,7 +68,8 @@ impl PlannedRollout {
                     let has_secret = running
                         .may_get_secret(name)
                         .map_err(PrepareError::Refused)?;
-                    api.create(SECRETS, &secret(name, has_secret)?).await?;
+                    api.create(SECRETS, &secret(name, has_secret.then_some(random)))
+                        .await?;
                     done.push(match has_secret {
                         true => format!("created Secret {name}"),
                         false => format!("created Secret {name} without a secret, because the running pods do not know one"),
@@ -89,21 +96,13 @@ impl PlannedRollout {
 
 /// Returns the generated Secret. Its entries `path` and `absent` become variables of the pods, so that one template
 /// serves with and without a secret.
-fn secret(name: &str, has_secret: bool) -> Result<Value, KubernetesError> {
-    let entries = match has_secret {
-        true => {
-            let random = generate::<[u8; 32]>(&SystemRandom::new());
-            let random = random.map_err(|_| {
-                KubernetesError::Failed("the system has no random numbers".to_owned())
-            })?;
-            json!({ "secret": BASE64_STANDARD.encode(random.expose()), "path": SECRET_PATH })
-        }
-        false => json!({ "absent": "true" }),
+fn secret(name: &str, random: Option<[u8; 32]>) -> Value {
+    let entries = match random {
+        Some(random) => json!({ "secret": BASE64_STANDARD.encode(random), "path": SECRET_PATH }),
+        None => json!({ "absent": "true" }),
     };
     let metadata = json!({ "name": name, "labels": { "app.kubernetes.io/name": "sisyphus" } });
-    Ok(
-        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true, "stringData": entries }),
-    )
+    json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true, "stringData": entries })
 }
 
 /// Returns the patch that removes the field managers who have scaled the set, or `None` if there are none. Helm 4 applies

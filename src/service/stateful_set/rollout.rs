@@ -10,7 +10,7 @@ pub(super) const NO_SECRET: &str = "-";
 
 /// The names of the Secrets that a pod accepts from its peers. It sends the first one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PeerSecrets(Vec<String>);
+pub struct PeerSecrets(Vec<String>);
 
 impl From<&str> for PeerSecrets {
     fn from(list: &str) -> PeerSecrets {
