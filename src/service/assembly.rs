@@ -186,7 +186,7 @@ impl AssembledNode {
         if let Some(orchestrator) = &self.orchestrator
             && host.failure().reason().is_none()
         {
-            orchestrator.leave(host.id(), gateway).await;
+            orchestrator.leave(host, gateway).await;
         }
         close_peers(clock).await;
         host.stop();

@@ -6,7 +6,8 @@
 //!
 //! * It leaves after its clients have been served and before it stops, so that it still votes until it is removed.
 //! * The cluster refuses a removal after which the remaining members would lack a majority. The node retries for a while, then stops
-//!   as a member.
+//!   as a member. It does the same if Kubernetes does not answer. In both cases it stays while the majority depends on it:
+//!   no pod would return in its place.
 //! * The leader removes members that could not leave, for example since their machine had failed.
 //! * A set with no replicas is paused. Nobody leaves, and the cluster continues when the pods return.
 //!
@@ -44,6 +45,8 @@ pub use self::{
 use self::{
     api::{CONFIG_MAPS, KubernetesApi, KubernetesError, STATEFUL_SETS},
     pods::{WantedPods, ordinal},
+    turn::{Reliance, Turn},
+    wait::CHECK_PAUSE,
 };
 use super::Dialer;
 use crate::{
@@ -112,17 +115,36 @@ impl StatefulSet {
         })
     }
 
-    /// Removes this node from the cluster if the set was scaled down and has no place for its pod any more.
-    pub async fn leave(&self, node: NodeId, gateway: &Gateway) {
+    /// Removes this node from the cluster if the set was scaled down and has no place for its pod any more. If that fails, the
+    /// node stays for as long as its end would be that of the majority. The grace period of the pod bounds the wait.
+    pub async fn leave(&self, host: &Node, gateway: &Gateway) {
+        let mut turn = Turn::new(self.ordinal);
+        while let Err(reason) = self.try_leaving(host.id(), gateway).await {
+            // Pods that stop together have closed their ports for clients by now, so none counts on another one.
+            let (reliance, _) = self.reliance(host, Reliance::of_loss).await;
+            if turn.has_come(reliance) || gateway.status().failure.is_some() {
+                tracing::warn!("this node stops as a member: {reason}");
+                return;
+            }
+            tracing::warn!("the majority may depend on this node, so it keeps voting: {reason}");
+            self.clock.sleep(CHECK_PAUSE).await;
+        }
+    }
+
+    /// Leaves the cluster if this pod is not wanted. Errors: the reason why it may end for good as a member.
+    async fn try_leaving(&self, node: NodeId, gateway: &Gateway) -> Result<(), String> {
         let name = &self.name;
+        let unknown = format!("cannot tell whether StatefulSet {name:?} was scaled down");
         let replicas = match self.wanted().await {
             Ok(Some(pods)) if pods.lack(self.ordinal) => pods.replicas,
-            Ok(_) => return,
+            Ok(_) => return Ok(()),
+            Err(KubernetesError::Failed(reason)) if self.api.has_answered() => {
+                return Err(format!("{unknown}: {reason}"));
+            }
+            // No later request would succeed.
             Err(reason) => {
-                tracing::warn!(
-                    "cannot tell whether StatefulSet {name:?} was scaled down, so this node stays a member: {reason}"
-                );
-                return;
+                tracing::warn!("{unknown}, so this node stays a member: {reason}");
+                return Ok(());
             }
         };
         tracing::info!("StatefulSet {name:?} was scaled down to {replicas}: leaving the cluster");
@@ -132,13 +154,13 @@ impl StatefulSet {
                 self.clock.sleep(PAUSE).await;
             }
         };
-        match timeout(LEAVE_TIMEOUT, leaving).await {
-            Ok(()) => tracing::info!("left the cluster"),
-            Err(_) => tracing::error!(
-                "still a member after {LEAVE_TIMEOUT:?}: run `sicli cluster remove {name}-{}` unless the leader does it",
-                self.ordinal
-            ),
-        }
+        let within = rare::interval("leaving at shutdown", LEAVE_TIMEOUT, PAUSE);
+        timeout(within, leaving).await.map_err(|_| {
+            let pod = self.pod();
+            format!("not removed within {within:?}: run `sicli cluster remove {pod}` unless the leader does it")
+        })?;
+        tracing::info!("left the cluster");
+        Ok(())
     }
 
     /// Records that the cluster has formed. Then removes members whose pods were scaled away, as long as this node leads.

@@ -64,8 +64,16 @@ pub(super) enum Reliance {
 impl Reliance {
     /// Judges one of `voters`, of which `ready` others serve linearizable reads.
     pub fn of(voters: usize, ready: usize) -> Reliance {
+        match voters < 3 {
+            true => Reliance::Spare,
+            false => Reliance::of_loss(voters, ready),
+        }
+    }
+
+    /// Does the same for a voter that may never return. Then the only other one needs it too.
+    pub fn of_loss(voters: usize, ready: usize) -> Reliance {
         match ready {
-            _ if voters < 3 || ready > voters / 2 => Reliance::Spare,
+            _ if ready > voters / 2 => Reliance::Spare,
             0 => Reliance::Down,
             _ => Reliance::Needed,
         }

@@ -18,7 +18,7 @@ use crate::{
 const READY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The pause between two checks.
-const CHECK_PAUSE: Duration = Duration::from_secs(2);
+pub(super) const CHECK_PAUSE: Duration = Duration::from_secs(2);
 
 impl StatefulSet {
     /// Waits while a rollout stops this pod and the majority depends on it. The grace period of the pod bounds the wait.
@@ -34,7 +34,7 @@ impl StatefulSet {
                 // An uninstallation also deletes the service account, so its requests are denied.
                 Ok(StopCause::Deletion | StopCause::Final) | Err(_) => return,
             }
-            let (reliance, unready) = self.reliance(host).await;
+            let (reliance, unready) = self.reliance(host, Reliance::of).await;
             if turn.has_come(reliance) {
                 return;
             }
@@ -50,7 +50,8 @@ impl StatefulSet {
         }
     }
 
-    fn pod(&self) -> String {
+    /// Returns the name of this pod.
+    pub(super) fn pod(&self) -> String {
         format!("{}-{}", self.name, self.ordinal)
     }
 
@@ -66,8 +67,13 @@ impl StatefulSet {
         })
     }
 
-    /// Asks the other voters for a linearizable read. Returns the importance of this node, and the names of those that failed.
-    async fn reliance(&self, host: &Node) -> (Reliance, Vec<String>) {
+    /// Asks the other voters for a linearizable read. Returns the importance of this node by the rule `judge`, and the names of
+    /// those that failed.
+    pub(super) async fn reliance(
+        &self,
+        host: &Node,
+        judge: fn(usize, usize) -> Reliance,
+    ) -> (Reliance, Vec<String>) {
         let roster = host.roster(SHARD).map(|roster| roster.borrow().clone());
         let roster = roster.unwrap_or_default();
         if !roster.membership.is_voter(host.id()) {
@@ -88,6 +94,6 @@ impl StatefulSet {
                 unready.push(name.clone());
             }
         }
-        (Reliance::of(others + 1, others - unready.len()), unready)
+        (judge(others + 1, others - unready.len()), unready)
     }
 }
