@@ -82,6 +82,10 @@ impl DirectoryOpening<'_> {
         // Before the lock, which is a file.
         let restored = self.read_restored().await?;
         let disk = self.access.lock()?;
+        if contains(&disk.list("").await?, MARK) {
+            // An earlier process may have ended between a step and its sync. The next step must not outlast that one.
+            disk.sync_dir("").await?;
+        }
         if let Some(restored) = restored {
             Box::pin(self.import(&disk, restored)).await?;
         }
