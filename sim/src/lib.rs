@@ -21,7 +21,7 @@
 //!
 //! Besides:
 //! * A [`seed`] also has [side runs](side_run) with plans of their own: [`engine`] runs the storage engine alone, on a
-//!   failing drive, through many restarts.
+//!   failing drive, through many restarts. [`sisyphus_sim_core::deployment`] runs the ways into and out of a cluster.
 //! * [`coverage`] counts the rare events that runs reach, and [`uncalled`] lists the functions that they never call.
 //! * [`mutants`] counts the planted bugs that the simulator finds.
 //!

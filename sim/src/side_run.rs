@@ -4,6 +4,7 @@
 //! that plan, and the plan of the cluster plays no part in it. A new kind is a variant of [`SideKind`] and [`SidePlan`].
 
 use serde::{Deserialize, Serialize};
+use sisyphus_sim_core::deployment::{self, DeploymentPlan};
 
 use crate::{
     draw::fingerprint,
@@ -21,6 +22,8 @@ const SHRINK_RUNS_MAX: usize = 1_000;
 pub enum SideKind {
     /// The storage engine alone, in every seed.
     Engine,
+    /// A deployment, in one seed of ten.
+    Deployment,
 }
 
 /// The plan of a side run. As JSON it is an object whose only field names the kind.
@@ -29,6 +32,8 @@ pub enum SideKind {
 pub enum SidePlan {
     /// The storage engine alone.
     Engine(EnginePlan),
+    /// A deployment.
+    Deployment(DeploymentPlan),
 }
 
 /// The outcome of a side run.
@@ -49,6 +54,7 @@ impl SideKind {
     pub fn name(self) -> &'static str {
         match self {
             SideKind::Engine => "engine",
+            SideKind::Deployment => "deployment",
         }
     }
 
@@ -56,6 +62,7 @@ impl SideKind {
     pub fn subject(self) -> &'static str {
         match self {
             SideKind::Engine => "the storage engine alone",
+            SideKind::Deployment => "a deployment",
         }
     }
 
@@ -63,6 +70,7 @@ impl SideKind {
     pub fn draw(self, seed: u64) -> SidePlan {
         match self {
             SideKind::Engine => SidePlan::Engine(EnginePlan::draw(seed)),
+            SideKind::Deployment => SidePlan::Deployment(DeploymentPlan::draw_always(seed)),
         }
     }
 }
@@ -70,13 +78,16 @@ impl SideKind {
 impl SidePlan {
     /// Generates the side runs of a seed.
     pub fn of_seed(seed: u64) -> Vec<SidePlan> {
-        vec![SideKind::Engine.draw(seed)]
+        let mut plans = vec![SideKind::Engine.draw(seed)];
+        plans.extend(DeploymentPlan::draw(seed).map(SidePlan::Deployment));
+        plans
     }
 
     /// The kind.
     pub fn kind(&self) -> SideKind {
         match self {
             SidePlan::Engine(_) => SideKind::Engine,
+            SidePlan::Deployment(_) => SideKind::Deployment,
         }
     }
 
@@ -84,6 +95,7 @@ impl SidePlan {
     pub fn seed(&self) -> u64 {
         match self {
             SidePlan::Engine(plan) => plan.seed,
+            SidePlan::Deployment(plan) => plan.seed,
         }
     }
 
@@ -94,6 +106,11 @@ impl SidePlan {
                 let plans = engine::shrink::simpler(plan).into_iter();
                 plans.map(SidePlan::Engine).collect()
             }
+            SidePlan::Deployment(plan) => plan
+                .smaller()
+                .into_iter()
+                .map(SidePlan::Deployment)
+                .collect(),
         }
     }
 
@@ -104,6 +121,15 @@ impl SidePlan {
                 SideOutcome {
                     hash: fingerprint(counters.as_bytes()),
                     lines: vec![counters],
+                    ..SideOutcome::default()
+                }
+            }
+            SidePlan::Deployment(plan) => {
+                let outcome = deployment::run_traced(plan);
+                SideOutcome {
+                    violation: outcome.violation,
+                    hash: outcome.hash,
+                    lines: outcome.lines,
                     ..SideOutcome::default()
                 }
             }

@@ -54,7 +54,7 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 12] = [
+const SIM_LAYERS: [(&str, u32); 13] = [
     ("draw", 0),
     ("rare", 0),
     ("runtime", 1),
@@ -64,6 +64,7 @@ const SIM_LAYERS: [(&str, u32); 12] = [
     ("net", 2),
     ("oracle", 3),
     ("coverage", 4),
+    ("deployment", 5),
     ("world", 5),
     ("client", 6),
     ("scenario", 7),

@@ -13,12 +13,15 @@
 //! * [`world`]: servers, the nemesis and operators.
 //! * `client`: the workload. It depends on `world`, never the other way round.
 //! * [`api`]: the clients that call every method of the API.
+//! * [`deployment`]: runs of their own, for the ways in which nodes enter and leave a cluster.
 //! * [`scenario`]: the phases of a run: safety under faults, healing, liveness, audits.
 
 pub mod api;
 #[cfg(madsim)]
 mod client;
 pub mod coverage;
+#[cfg(madsim)]
+pub mod deployment;
 pub mod disk;
 pub mod draw;
 pub mod net;

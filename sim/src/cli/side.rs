@@ -19,12 +19,16 @@ pub(super) struct SideArgs {
     /// Run only the storage engine, on a disk with crashes, power losses, errors and damage.
     #[arg(long)]
     engine: bool,
+    /// Run only deployments: StatefulSets, etcd's bootstrap rules, migrations and restored directories.
+    #[arg(long)]
+    deployment: bool,
 }
 
 impl SideArgs {
     /// The selected kind; `None` for all runs of a seed.
     pub fn kind(self) -> Option<SideKind> {
-        self.engine.then_some(SideKind::Engine)
+        let deployment = self.deployment.then_some(SideKind::Deployment);
+        self.engine.then_some(SideKind::Engine).or(deployment)
     }
 }
 

@@ -181,6 +181,11 @@ impl Drive {
         platter.damaged.clear();
     }
 
+    /// Removes an empty directory, which the interface of disks cannot. That is durable after a sync of its parent.
+    pub fn remove_empty_dir(&self, dir: &str) {
+        self.inner.platter.lock().tree.remove_dir(dir);
+    }
+
     /// Returns the paths of all files that were ever damaged.
     pub fn damaged(&self) -> BTreeSet<String> {
         self.inner.platter.lock().damaged()

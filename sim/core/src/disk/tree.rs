@@ -103,8 +103,11 @@ impl Tree {
         self.create(to, file)
     }
 
-    /// Gives the file `from` the name `to`.
+    /// Gives the file or directory `from` the name `to`.
     pub fn rename(&mut self, from: &str, to: &str) -> NameResult<()> {
+        if self.get(from)? == DirEntry::Dir {
+            return self.rename_dir(from, to);
+        }
         let file = DirEntry::File(self.file(from)?);
         self.check_dir(parent(to))?;
         if self.get(to) == Ok(DirEntry::Dir) {
@@ -120,6 +123,34 @@ impl Tree {
             self.change(parent(from), vec![(from, None)]);
         }
         Ok(())
+    }
+
+    /// Gives a directory, whose contents must be durable, an unused name beside its present one.
+    fn rename_dir(&mut self, from: &str, to: &str) -> NameResult<()> {
+        if parent(from) != parent(to) || self.get(to).is_ok() {
+            return Err(ErrorKind::IsADirectory);
+        }
+        let inside = self.live.iter().filter(|(path, _)| is_within(path, from));
+        let moved = |(path, entry): (&String, &DirEntry)| {
+            let new = format!("{to}{}", &path[from.len()..]);
+            [(path.clone(), None), (new, Some(*entry))]
+        };
+        let sets: Vec<_> = inside.flat_map(moved).collect();
+        let sets = sets.iter().map(|(path, entry)| (path.as_str(), *entry));
+        self.change(parent(to), sets.collect());
+        Ok(())
+    }
+
+    /// Removes an empty directory. Once that is durable, none of its former names returns, even in a new directory.
+    pub fn remove_dir(&mut self, dir: &str) {
+        let adds_inside = |change: &DirChange| {
+            is_within(&change.dir, dir) && change.sets.iter().any(|(_, entry)| entry.is_some())
+        };
+        self.journal.retain(|change| !adds_inside(change));
+        let inside = self.durable.keys().filter(|path| is_within(path, dir));
+        let paths: Vec<String> = inside.cloned().collect();
+        let paths = paths.iter().map(String::as_str).chain([dir]);
+        self.change(parent(dir), paths.map(|path| (path, None)).collect());
     }
 
     /// Removes the name of a file.
@@ -275,6 +306,12 @@ fn apply(tree: &mut BTreeMap<String, DirEntry>, change: &DirChange) {
             None => tree.remove(path),
         };
     }
+}
+
+/// Returns true if `path` is `dir`, or lies below it.
+fn is_within(path: &str, dir: &str) -> bool {
+    let rest = path.strip_prefix(dir);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Returns the directory of `path`; the root's path is empty.

@@ -1,0 +1,116 @@
+//! A run of a deployment as plain data.
+
+use serde::{Deserialize, Serialize};
+use sisyphus::rng::Rng;
+
+use super::{
+    initial_cluster::InitialClusterPlan,
+    stateful_set::StatefulSetPlan,
+    upgrade::{AdoptionPlan, MigrationPlan},
+};
+use crate::draw::{Stream, draw, log_uniform};
+
+/// The seeds that have a plan.
+const SHARE: Stream = Stream::new("deployment share");
+
+/// The contents of plans.
+const PLAN: Stream = Stream::new("deployment plan");
+
+/// One in so many seeds has a plan.
+const SEEDS_PER_PLAN: u64 = 10;
+
+/// Everything that a run of a deployment does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DeploymentPlan {
+    /// The seed of the draws during the run.
+    pub seed: u64,
+    /// True if the servers take unlikely paths, and have drawn capacities and intervals.
+    pub(super) is_unusual: bool,
+    /// The environment, and its steps.
+    pub(super) scenario: DeploymentScenario,
+}
+
+/// The kind of a deployment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum DeploymentScenario {
+    /// Pods in Kubernetes.
+    StatefulSet(StatefulSetPlan),
+    /// Machines with etcd's flags.
+    InitialCluster(InitialClusterPlan),
+    /// Directories of release 0.1.
+    Migration(MigrationPlan),
+    /// Directories of etcd's restore.
+    Adoption(AdoptionPlan),
+}
+
+/// A step with the pause before it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TimedStep<T> {
+    /// The time since the end of the previous step, in milliseconds.
+    pub after_ms: u64,
+    /// The step.
+    pub what: T,
+}
+
+impl DeploymentPlan {
+    /// Returns the plan of a seed; `None` for nine of ten seeds.
+    pub fn draw(seed: u64) -> Option<DeploymentPlan> {
+        let has_plan = draw(seed, SHARE, 0).below(SEEDS_PER_PLAN) == 0;
+        has_plan.then(|| DeploymentPlan::draw_always(seed))
+    }
+
+    /// Returns the plan of any seed.
+    pub fn draw_always(seed: u64) -> DeploymentPlan {
+        let rng = &mut draw(seed, PLAN, 0);
+        DeploymentPlan {
+            seed,
+            is_unusual: rng.chance(0.5),
+            scenario: match rng.below(20) {
+                0..8 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
+                8..14 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),
+                14..17 => DeploymentScenario::Migration(MigrationPlan::draw(rng)),
+                _ => DeploymentScenario::Adoption(AdoptionPlan::draw(rng)),
+            },
+        }
+    }
+
+    /// Returns the plans with one step less, and the one with the usual behaviour of servers.
+    pub fn smaller(&self) -> Vec<DeploymentPlan> {
+        let without = |at| {
+            let mut plan = self.clone();
+            let was_there = match &mut plan.scenario {
+                DeploymentScenario::StatefulSet(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::InitialCluster(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Migration(plan) => remove(&mut plan.attempts, at),
+                DeploymentScenario::Adoption(plan) => remove(&mut plan.attempts, at),
+            };
+            was_there.then_some(plan)
+        };
+        let usual = self.is_unusual.then(|| DeploymentPlan {
+            is_unusual: false,
+            ..self.clone()
+        });
+        (0..).map_while(without).chain(usual).collect()
+    }
+}
+
+impl<T> TimedStep<T> {
+    /// Returns a step that follows the previous one at once.
+    pub fn next(what: T) -> TimedStep<T> {
+        TimedStep { after_ms: 0, what }
+    }
+
+    /// Returns a step after a pause of up to some seconds.
+    pub fn later(rng: &mut Rng, what: T) -> TimedStep<T> {
+        let after_ms = log_uniform(rng, 100, 4_000) - 100;
+        TimedStep { after_ms, what }
+    }
+}
+
+/// Removes an item. Returns false if there is none at that place.
+fn remove<T>(items: &mut Vec<T>, at: usize) -> bool {
+    (at < items.len()).then(|| items.remove(at)).is_some()
+}
