@@ -63,8 +63,7 @@ pub(super) async fn open(
         }
     }
     let machines: Vec<String> = SHARDS.map(shard_dir).into();
-    let evidence = [&machines[..], &[LOG_DIR.to_owned()]].concat();
-    let is_quarantined = quarantine::keep_evidence(disk, &evidence).await?;
+    let is_quarantined = quarantine::keep_evidence(disk, &machines).await?;
     let segment_bytes = config.limits.segment_bytes;
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, segment_bytes).await?;
     if is_quarantined {

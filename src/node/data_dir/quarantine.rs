@@ -12,7 +12,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::files::{create_mark, files, is_absent, link, read_mark, remove_files};
+use super::{
+    LOG_DIR,
+    files::{create_mark, files, is_absent, link, read_mark, remove_files},
+};
 use crate::{
     env::{Disk, DiskResult},
     node::{LogStore, StartError},
@@ -39,20 +42,28 @@ pub(crate) async fn reason(disk: &Arc<dyn Disk>) -> DiskResult<Option<String>> {
     read_mark(disk, FILE).await
 }
 
-/// Links all files in `dirs` to the evidence if the data directory is quarantined. Returns true if it is.
-/// Errors: there is evidence of an earlier quarantine.
+/// Links all files of the log and of the state machines in `machines` to the evidence if the data directory is quarantined.
+/// Returns true if it is. Errors: there is evidence of an earlier quarantine.
 pub(crate) async fn keep_evidence(
     disk: &Arc<dyn Disk>,
-    dirs: &[String],
+    machines: &[String],
 ) -> Result<bool, StartError> {
     let Some(reason) = reason(disk).await? else {
         return Ok(false);
     };
     if is_there(disk, &format!("{EVIDENCE}/{FILE}")).await? {
-        return Err(StartError::Fenced(reason));
+        let mut has_state = false;
+        for dir in machines {
+            has_state |= !files(disk, dir).await?.is_empty();
+        }
+        // Without a state it is the evidence of this quarantine, whose last step a crash has interrupted.
+        return match has_state {
+            true => Err(StartError::Fenced(reason)),
+            false => Ok(true),
+        };
     }
     tracing::error!("{reason}: rebuilding the state; the old files are kept in {EVIDENCE}");
-    for dir in dirs {
+    for dir in machines.iter().map(String::as_str).chain([LOG_DIR]) {
         let kept = format!("{EVIDENCE}/{dir}");
         disk.create_dir(&kept).await?;
         for name in files(disk, dir).await? {
