@@ -101,7 +101,10 @@ pub use data_dir::{
     restore::{DataDirRestore, RestoredDataDir},
 };
 #[doc(hidden)]
-pub use data_dir::{SCRATCH_FILE, identity::write_identity, is_own_name, survivor::read_survivor};
+pub use data_dir::{
+    SCRATCH_FILE, force_new_cluster::is_force_unfinished, identity::write_identity, is_own_name,
+    survivor::read_survivor,
+};
 pub use disk_space::SpaceStatus;
 pub use error::{RequestError, StartError};
 pub use failure::Failure;

@@ -204,11 +204,12 @@ pub async fn remove_other_members(
         return Ok(());
     }
     let force = |confirmed| node::force_new_cluster(disk.clone(), &config.limits, clock, confirmed);
-    if force(false)
+    let is_alone = force(false)
         .await?
         .iter()
-        .all(|plan| plan.others.is_empty())
-    {
+        .all(|plan| plan.others.is_empty());
+    // With its old id it would take the backups of the lost cluster for its own.
+    if is_alone && !node::is_force_unfinished(disk).await? {
         return Ok(());
     }
     for recovery in force(true).await? {

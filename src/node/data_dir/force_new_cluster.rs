@@ -38,6 +38,9 @@ use crate::{
 /// The file in the data directory with a line for each forced cluster.
 pub(crate) const RECORD: &str = "RECOVERED";
 
+/// The length of the longest line of the record, in bytes.
+const LINE_BYTES_MAX: usize = 4 << 10;
+
 /// The effect on one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovery {
@@ -100,7 +103,7 @@ pub async fn force_new_cluster(
     if confirmed {
         // Before the change itself: a record of a change that was not made is harmless.
         for recovery in &recoveries {
-            record(&disk, &line(recovery, clock)).await?;
+            record(&disk, &line(recovery, identity.data_dir_id, clock)).await?;
         }
         store.commit().await?;
         // After it: the old cluster would reject the node with another id.
@@ -109,6 +112,26 @@ pub async fn force_new_cluster(
         write_identity(disk.as_ref(), &identity).await?;
     }
     Ok(recoveries)
+}
+
+/// Returns true if a crash has interrupted [`force_new_cluster`] on this data directory: it still has an id that the record
+/// names as a former one.
+pub async fn is_force_unfinished(disk: &Arc<dyn Disk>) -> Result<bool, StartError> {
+    let Some(owner) = look(disk.as_ref()).await? else {
+        return Ok(false);
+    };
+    let file = match disk.open(RECORD).await {
+        Err(error) if error.kind == ErrorKind::NotFound => return Ok(false),
+        opened => opened?,
+    };
+    let start = file.length().await?.saturating_sub(LINE_BYTES_MAX as u64);
+    let end = file.read_at(start, LINE_BYTES_MAX).await?;
+    Ok(String::from_utf8_lossy(&end).contains(&former_id(owner.data_dir_id)))
+}
+
+/// Returns the words of the record for the id that a data directory had before.
+fn former_id(data_dir_id: u64) -> String {
+    format!("former id of the data directory: {data_dir_id:016x}")
 }
 
 /// The state of a shard on the surviving node.
@@ -184,7 +207,7 @@ impl Survivor {
     }
 }
 
-fn line(recovery: &Recovery, clock: &Clock) -> String {
+fn line(recovery: &Recovery, data_dir_id: u64, clock: &Clock) -> String {
     let Recovery {
         shard,
         node,
@@ -192,9 +215,9 @@ fn line(recovery: &Recovery, clock: &Clock) -> String {
         applied,
         others,
     } = recovery;
-    let ms = clock.wall_ms();
+    let (ms, former) = (clock.wall_ms(), former_id(data_dir_id));
     format!(
-        "{ms} ms since 1970: {shard}: {node} made the only voter after entry {last}, of which {applied} were applied; no longer voting: {others:?}\n"
+        "{ms} ms since 1970: {shard}: {node} made the only voter after entry {last}, of which {applied} were applied; no longer voting: {others:?}; {former}\n"
     )
 }
 
