@@ -128,8 +128,15 @@ impl ClusterView {
 
     /// Returns true if the sender's data directory is not the one that the member has published. The pending
     /// list counts as well, because only the member itself publishes its directory.
+    ///
+    /// A list from before this node was added does not count. The node passes through such lists while it reads the log, and
+    /// the survivor of a forced cluster has had another directory in them.
     fn has_other_data_dir(&self, hello: &Hello) -> bool {
-        let listed = [&self.agreed, &self.pending].map(|members| members.get(hello.from));
+        let was_added = self.agreed.get(self.node).is_some() || self.agreed.was_removed(self.node);
+        let listed = [&self.agreed, &self.pending].map(|members| {
+            let knows_node = was_added || members.get(self.node).is_some();
+            members.get(hello.from).filter(|_| knows_node)
+        });
         let is_other =
             |member: &Member| member.data_dir_id != 0 && member.data_dir_id != hello.data_dir_id;
         listed.into_iter().flatten().any(is_other)
