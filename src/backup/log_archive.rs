@@ -50,9 +50,17 @@ impl BackupStore {
             let (segments, further) = self.segments_and_proofs(before).await?;
             for segment in segments {
                 let name = &segment.to_string()[..];
-                if segment.continues(mark.at) && self.copy((before, name), (backup, name)).await {
-                    mark.at = segment.end();
+                if !segment.continues(mark.at) {
+                    continue;
                 }
+                if !self.copy((before, name), (backup, name)).await {
+                    // The original may be pruned next, so a segment is only left out if it is gone.
+                    match self.get(before, name).await {
+                        Err(error) if error.is_absent() => continue,
+                        stored => self.put(backup, name, stored?).await?,
+                    }
+                }
+                mark.at = segment.end();
             }
             proofs.extend(further);
         }

@@ -57,12 +57,10 @@ impl BackupStore {
                 && backup.name == name_at(backup.manifest.time_ms())
         });
         let old = &earlier[..earlier.len().saturating_sub(keep.max(1) - 1)];
-        if let Some(before) = old.last().filter(|_| old.len() == earlier.len()) {
-            // Its log may reach beyond the only backup that remains.
-            self.take_over_log(verified, at, &before.name).await?;
-        }
         // The oldest first: the later ones connect its ids with those of today.
         for backup in old {
+            // Its log may reach beyond all backups that remain.
+            self.take_over_log(verified, at, &backup.name).await?;
             if self.owner(&backup.name).await?.is_empty() {
                 // It lets an interrupted deletion continue. A full disk must not prevent the deletion.
                 let _ = self.put_owner(&backup.name, backup.ids().clone()).await;
