@@ -24,7 +24,8 @@ const ZSTD_LEVEL: i32 = 1;
 pub struct BackupWriter<'a> {
     store: &'a BackupStore,
     name: String,
-    time: String,
+    /// The time of the backup in milliseconds since 1970.
+    time_ms: u64,
     /// The node whose data directory is read, if no cluster sends the snapshot.
     survivor: Option<NodeId>,
     /// True until the owner file is written. The backup of a survivor gets none, so that it is never deleted.
@@ -77,7 +78,7 @@ impl<'a> BackupWriter<'a> {
         Ok(BackupWriter {
             store,
             name: name_at(time_ms),
-            time: time_text(time_ms),
+            time_ms,
             survivor: None,
             lacks_owner: true,
             known: known.collect(),
@@ -86,6 +87,14 @@ impl<'a> BackupWriter<'a> {
             parts: Vec::new(),
             unchanged_bytes: 0,
         })
+    }
+
+    /// Dates the backup at the next millisecond that belongs to writer number `rank` of `writers`. Nodes whose reads were
+    /// confirmed together begin in the same millisecond, and would otherwise write into one folder.
+    pub(crate) fn dated_apart(mut self, rank: u64, writers: u64) -> Self {
+        self.time_ms += (writers + rank - self.time_ms % writers) % writers;
+        self.name = name_at(self.time_ms);
+        self
     }
 
     /// Labels the backup as that of a survivor.
@@ -127,7 +136,7 @@ impl<'a> BackupWriter<'a> {
         Ok(UnconfirmedBackup {
             store: self.store,
             name: self.name,
-            time: self.time,
+            time: time_text(self.time_ms),
             survivor: self.survivor,
             contents: self.audit.finish()?,
             parts: self.parts,

@@ -182,7 +182,11 @@ impl ScheduledBackups {
         // Before the time of the backup is determined: no later write is in it.
         let snapshot = self.gateway.snapshot().await;
         let mut snapshot = snapshot.map_err(|error| BackupError::Unavailable(error.to_string()))?;
-        let mut writer = BackupWriter::begin(&self.store, &self.clock, full).await?;
+        let (node, members) = (self.gateway.status().node, self.gateway.members());
+        let others = || members.iter().filter(|member| member.id != node);
+        let rank = others().filter(|member| member.id < node).count();
+        let writer = BackupWriter::begin(&self.store, &self.clock, full).await?;
+        let mut writer = writer.dated_apart(rank as u64, others().count() as u64 + 1);
         loop {
             // Reading must not delay others.
             let turn = self.gateway.scan_turn().await;
