@@ -106,7 +106,7 @@ mod restore;
 mod sent_snapshot;
 mod store;
 #[cfg(feature = "simulated")]
-mod store_error;
+mod store_error_simulated;
 mod survivor;
 #[cfg(all(test, not(feature = "simulated")))]
 mod tests;
@@ -133,7 +133,7 @@ pub use writer::{BackupWriter, UnconfirmedBackup};
 #[cfg(not(feature = "simulated"))]
 use self::explain::explain;
 #[cfg(feature = "simulated")]
-use self::store_error::explain;
+use self::store_error_simulated::explain;
 #[cfg(feature = "simulated")]
 pub use self::{
     catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
@@ -142,7 +142,7 @@ pub use self::{
     restore::{accept, restore_with},
     sent_snapshot::OWN_FORMAT,
     store::store_on,
-    store_error::StoreError,
+    store_error_simulated::StoreError,
     survivor::save_survivor,
 };
 #[cfg(not(feature = "simulated"))]

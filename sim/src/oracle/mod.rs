@@ -23,6 +23,10 @@
 //! | STALE | [`staleness`]: a read that may be stale is no older than reported | at every reply |
 //! | DUR | [`durability`]: every acknowledged write is present at the end, on every replica | at the end |
 //! | AUD | [`storage_audit`]: stores equal the applied commands, files equal their manifests, and nodes agree on the membership | at the end |
+//! | BAK | [`backups`]: a good backup is whole and current, and the archive is as complete as reported | at every report |
+//! | PRUN | [`pruning`] keeps the configured number, the last good backup, and all that is not the cluster's | at every change of the place |
+//! | REST | [`restores`] lead to the wanted state of the lost cluster, or fail | after every restore |
+//! | QUAR | [`quarantine`]: a replica with a false state is rebuilt | at every start; at the end |
 //! | VAL | [`value_integrity`]: no client reads a value that was never written; the only oracle of runs beyond the fault budget | at the end |
 //! | LIVE | liveness: the healed cluster serves and agrees within the plan's bound | at the end |
 //! | ENG | [the storage engine alone](crate::engine) keeps every acknowledged write, and its batches are atomic | after the run |
@@ -36,11 +40,14 @@
 //! The first violation is the verdict, because later ones are often consequences.
 
 mod api;
+mod backups;
 mod bounded_resources;
+mod disasters;
 mod durability;
 mod durable_log;
 mod election_rules;
 mod election_safety;
+mod entry_times;
 mod exactly_once;
 mod leader_completeness;
 mod lease_promises;
@@ -52,9 +59,12 @@ mod membership_in_use;
 mod monotonicity;
 mod observed_state;
 mod persist_before_reply;
+mod pruning;
+mod quarantine;
 mod quorum_durability;
 mod reference;
 mod replies;
+mod restores;
 mod snapshot_reads;
 mod staleness;
 mod state_machine_safety;
@@ -134,6 +144,7 @@ pub struct OracleSet {
     persist_before_reply: PersistBeforeReply,
     election_rules: ElectionRules,
     replies: ReplyOracles,
+    disasters: disasters::DisasterChecks,
     bounds: ResourceBounds,
 }
 
@@ -159,6 +170,7 @@ impl OracleSet {
             persist_before_reply: PersistBeforeReply::default(),
             election_rules: ElectionRules::default(),
             replies: ReplyOracles::default(),
+            disasters: disasters::DisasterChecks::new(plan),
             bounds,
         }
     }
@@ -173,6 +185,7 @@ impl Oracles for OracleSet {
         event: &Event<'_>,
     ) -> OracleResult {
         self.lease_promises.set_time(now_us);
+        self.disaster_event(now_us, node, shard, event)?;
         self.state.event(node, shard, event);
         let oracles: [&mut dyn EventOracle; 9] = [
             &mut self.election_safety,
@@ -213,6 +226,7 @@ impl Oracles for OracleSet {
 
     fn stamped(&mut self, at: LogPosition, log_time_ms: u64, now_us: u64) {
         self.log_time.stamped(at, log_time_ms, now_us);
+        self.disasters.times.stamped(at, now_us);
     }
 
     fn reply(&mut self, exchange: &Exchange<'_>) -> OracleResult {

@@ -22,6 +22,14 @@ pub struct QuorumDurability {
     checked: BTreeMap<ShardId, Index>,
 }
 
+impl QuorumDurability {
+    /// The oracle of a cluster whose founders each begin with the entries up to `base`.
+    pub fn after(shard: ShardId, base: Index) -> Self {
+        let checked = BTreeMap::from([(shard, base)]);
+        QuorumDurability { checked }
+    }
+}
+
 impl StateOracle for QuorumDurability {
     fn check(
         &mut self,

@@ -27,6 +27,14 @@ pub(super) struct ReplyOracles {
 }
 
 impl ReplyOracles {
+    /// The oracles of a cluster that begins with this store.
+    pub fn continuing(reference: ReferenceStore) -> Self {
+        ReplyOracles {
+            reference,
+            ..ReplyOracles::default()
+        }
+    }
+
     /// Updates the reference store and the progress of `node`.
     pub fn event(&mut self, node: NodeId, event: &Event<'_>) -> OracleResult {
         let progress = self.progress.entry(node).or_default();

@@ -20,6 +20,8 @@ use super::EventOracle;
 pub struct StateMachineSafety {
     chain: BTreeMap<(ShardId, Index), (Term, u64, NodeId)>,
     applied: BTreeMap<(ShardId, NodeId), Index>,
+    /// True once a fault has falsified a hash. QUAR checks the hashes from then on.
+    ignores_hashes: bool,
 }
 
 impl EventOracle for StateMachineSafety {
@@ -41,6 +43,11 @@ impl EventOracle for StateMachineSafety {
 }
 
 impl StateMachineSafety {
+    /// Compares only the terms of entries from now on.
+    pub fn ignore_hashes(&mut self) {
+        self.ignores_hashes = true;
+    }
+
     fn compare(
         &mut self,
         node: NodeId,
@@ -50,7 +57,7 @@ impl StateMachineSafety {
     ) -> OracleResult {
         let link = self.chain.entry((shard, at.index));
         let (term, first, other) = *link.or_insert((at.term, hash, node));
-        if (term, first) == (at.term, hash) {
+        if term == at.term && (first == hash || self.ignores_hashes) {
             return Ok(());
         }
         let what = format!(

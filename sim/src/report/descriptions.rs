@@ -164,11 +164,11 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "A run ends, and takes at most 5 s of CPU time.",
             "an invariant of the simulator",
         ),
-        _ => (
+        other => super::disasters::oracle(other).unwrap_or((
             "Violated property",
             "The property that this oracle checks.",
             "sim/src/oracle",
-        ),
+        )),
     };
     OracleDescription {
         title,
@@ -239,7 +239,8 @@ pub(super) fn fault(what: &Value) -> (String, String) {
             what["clients"], what["operations"]
         ),
         "clock" => clock(&who, what),
-        _ => plain_text(what).replacen("kind: ", "", 1),
+        _ => super::disasters::fault(what, &who, plain_text)
+            .unwrap_or_else(|| plain_text(what).replacen("kind: ", "", 1)),
     };
     (name.replace('-', " "), description)
 }

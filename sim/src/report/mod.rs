@@ -33,6 +33,7 @@
 
 mod data;
 mod descriptions;
+mod disasters;
 mod evidence;
 mod html;
 mod lanes;

@@ -48,7 +48,7 @@ pub(crate) async fn run_library_client(world: Arc<World>) {
     let mut rng = draw(world.plan.seed, LIBRARY, 0);
     let mut client = Client::new(connections, timeout, Clock::system(), rng.fork("session"));
     let mut registers = Registers::new(&world.plan.workload, false);
-    for operation in 0.. {
+    for operation in world.plan.operations_before().. {
         tokio::time::sleep(Duration::from_millis(rng.below(PAUSE_MS_MAX))).await;
         if world.now_us() / 1_000 >= world.plan.safety_ms || world.has_failed() {
             return;

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 49] = [
+pub const PROBES: [&str; 65] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -68,6 +68,22 @@ pub const PROBES: [&str; 49] = [
     "a lease expired",
     "a caller left a queue before its turn",
     "a forwarded write was found to be lost with its leader",
+    "a backup took over an unchanged part",
+    "a backup was restored",
+    "a cluster began again on empty disks",
+    "a cluster was restored",
+    "a diverged replica was quarantined",
+    "a new cluster was forced",
+    "a new cluster was forced again after a power loss",
+    "a node stopped gracefully",
+    "a restore was refused",
+    "a restore was repeated after a power loss",
+    "a snapshot file was restored",
+    "a snapshot in etcd's format was read",
+    "a token of a lost cluster was refused",
+    "an archived log was replayed",
+    "founders with different data were started",
+    "the verification of a backup failed",
 ];
 
 /// Rare events that may need more than 2,000 runs.

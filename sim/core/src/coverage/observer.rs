@@ -42,6 +42,12 @@ impl CoverageObserver {
         self.seen.insert(name);
     }
 
+    /// Takes over the events and states that another cluster of the run has reached.
+    pub fn continue_from(&mut self, earlier: &CoverageObserver) {
+        self.seen.extend(&earlier.seen);
+        self.states.extend(&earlier.states);
+    }
+
     /// Observes an event of a replica.
     pub fn event(&mut self, node: NodeId, event: &Event<'_>) {
         let mut replica = self.replicas.get(&node).copied().unwrap_or_default();

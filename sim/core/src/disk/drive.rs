@@ -131,6 +131,16 @@ impl Drive {
         Drive::of(seed, node, Arc::new(|_, _| {}), platter)
     }
 
+    /// Replaces the contents by those of a drive that has just lost power. The process must have ended.
+    pub fn load(&self, other: &Drive) {
+        let mut loaded = other.inner.platter.lock().clone();
+        let mut platter = self.inner.platter.lock();
+        (loaded.faults, loaded.stuck, loaded.model) =
+            (platter.faults, platter.stuck, platter.model);
+        (loaded.generation, loaded.operations) = (platter.generation + 1, platter.operations);
+        *platter = loaded;
+    }
+
     /// Changes the speed of the drive.
     pub fn set_model(&self, model: DiskModel) {
         self.inner.platter.lock().model = model;

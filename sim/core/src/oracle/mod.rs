@@ -5,12 +5,15 @@
 //!
 //! * [`exchange`]: requests and replies of clients, in the state machine's terms.
 //! * [`calls`]: the calls of the whole API.
+//! * [`backups`], [`place`]: backups, restores and disasters; the files at the place of backups.
 //! * [`ablation`]: ignoring some oracles, to measure what only they find.
 //! * [`testing`]: events for the tests of oracles.
 
 pub mod ablation;
+pub mod backups;
 pub mod calls;
 pub mod exchange;
+pub mod place;
 pub mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +58,7 @@ impl Violation {
 pub type OracleResult = Result<(), Violation>;
 
 /// All oracles of one run.
-pub trait Oracles: Send {
+pub trait Oracles: backups::DisasterOracles + Send {
     /// Checks an event of a replica, `now_us` microseconds after the start of the run.
     fn event(
         &mut self,

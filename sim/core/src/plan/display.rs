@@ -63,6 +63,9 @@ pub fn show(plan: &Plan) -> String {
     if let Some(ms) = plan.upgrade_ms {
         line("upgrade", format!("at {ms} ms"));
     }
+    if let Some(backups) = plan.backups {
+        line("backups", fields(&value(&backups)));
+    }
     line("disk", fields(&value(&plan.disk)));
     line("link", fields(&value(&plan.link)));
     line("workload", fields(&value(&plan.workload)));

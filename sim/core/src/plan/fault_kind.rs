@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use sisyphus::{config::Limits, types::NodeId};
 
-use super::{DiskModel, LinkModel};
+use super::{DisasterRemedy, DiskModel, LinkModel, RestorePlan, StoreFaults};
 
 /// The nodes that a fault strikes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,6 +173,39 @@ pub enum FaultKind {
         /// The number of operations of each.
         operations: u64,
     },
+    /// Processes are asked to stop, as by SIGTERM. At the end of the fault they are killed if they still run, and restarted.
+    Stop {
+        /// The nodes.
+        who: FaultTarget,
+    },
+    /// Requests to the object store of the backups fail or are slow.
+    ObjectStore {
+        /// The failures.
+        faults: StoreFaults,
+    },
+    /// An operator restores data on a machine beside the cluster. The fault has no effect if there is no such data.
+    Drill {
+        /// The restore.
+        restore: RestorePlan,
+        /// The number of attempts during which that machine may lose power.
+        power_losses: u64,
+        /// Removes a file of the backup first, or flips a bit of the snapshot.
+        damaged: bool,
+    },
+    /// The cluster loses its majority or all of its disks. All other faults end, an operator founds another cluster, and the
+    /// run continues with that.
+    Disaster {
+        /// The operator's way out.
+        remedy: DisasterRemedy,
+        /// The number of attempts during which the operator's machine may lose power.
+        power_losses: u64,
+    },
+    /// A node restarts with a state whose hash differs from that of the others, as soon as the fault budget allows it. The
+    /// fault has no effect if a node is impaired, or if this one has not flushed its state yet.
+    Diverge {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+    },
     /// Clocks are wrong.
     Clock {
         /// The nodes.
@@ -319,10 +352,16 @@ impl FaultKind {
             | FaultKind::Replace { who }
             | FaultKind::Shrink { who }
             | FaultKind::Lead { who }
+            | FaultKind::Stop { who }
+            | FaultKind::Diverge { who }
             | FaultKind::Reconfigure { who, .. }
             | FaultKind::Clock { who, .. } => Some(who),
             FaultKind::Partition { cut } => cut.side(),
-            FaultKind::Grow | FaultKind::Burst { .. } => None,
+            FaultKind::Grow
+            | FaultKind::Burst { .. }
+            | FaultKind::ObjectStore { .. }
+            | FaultKind::Drill { .. }
+            | FaultKind::Disaster { .. } => None,
         }
     }
 }

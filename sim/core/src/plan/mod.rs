@@ -8,6 +8,7 @@
 //!   lagging follower, two leaders, a membership change in progress.
 //! * [`model`]: the behaviour of disks, links and clients without faults.
 //! * [`api`]: the clients of the whole API.
+//! * [`backups`]: the schedule of backups, restores, and the remedies for disasters.
 //! * [`generate`]: the generation of a plan from a seed.
 //! * [`script`]: the operations that clients run, and their times, if they are not the whole workload. A shrunk
 //!   plan has one, so that the remaining operations keep their times.
@@ -21,6 +22,7 @@
 //! exactly.
 
 mod api;
+mod backups;
 mod difference;
 mod display;
 mod fault;
@@ -43,6 +45,7 @@ use sisyphus::{
 };
 
 pub use api::{ApiWorkload, ClientRole};
+pub use backups::{BackupPlan, DisasterRemedy, RestorePlan, RestoreSource, StoreFaults};
 pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
@@ -60,6 +63,9 @@ pub const CLIENTS_MAX: u64 = 100;
 
 /// The most nodes of a run: each has an address in one subnet.
 pub const NODES_MAX: u64 = 100;
+
+/// The range of numbers for the operations of a client with one cluster. After a disaster it continues in the next range.
+const OPERATIONS_PER_CLUSTER: u64 = 100_000;
 
 /// The complete description of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +101,12 @@ pub struct Plan {
     /// Starts the last founder with `join`, so that it takes its place when the others have formed the cluster.
     #[serde(default, skip_serializing_if = "is_false")]
     pub late_founder: bool,
+    /// The scheduled backups; `None` for a run without them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<BackupPlan>,
+    /// The number of clusters that the run has lost so far. It is 0 in every plan with which a run begins.
+    #[serde(skip)]
+    pub cluster: u64,
     /// The behaviour of disks.
     pub disk: DiskModel,
     /// The behaviour of links between peers.
@@ -197,10 +209,18 @@ impl Plan {
                 Some(_) => self.api.operations,
                 None => self.workload.operations,
             };
-            return (1..=operations).map(|n| (n, None)).collect();
+            return (1..=operations)
+                .map(|n| (self.operations_before() + n, None))
+                .collect();
         };
         let steps = script.of(client).iter();
+        let steps = steps.filter(|step| step.operation / OPERATIONS_PER_CLUSTER == self.cluster);
         steps.map(|step| (step.operation, Some(step.ms))).collect()
+    }
+
+    /// Returns the number before those of the operations with the present cluster.
+    pub fn operations_before(&self) -> u64 {
+        self.cluster * OPERATIONS_PER_CLUSTER
     }
 
     /// Returns the kinds and varieties of its faults, sorted, each once.

@@ -58,10 +58,18 @@ pub enum NodeEvent {
     ManifestRenamed,
     /// An obsolete table was removed.
     TableRemoved,
+    /// A step on the file that marks a quarantine, or on its copy in the evidence.
+    QuarantineMarked,
+    /// Another step in the directory of the evidence.
+    EvidenceKept,
+    /// The node has written a file at the place of backups.
+    ObjectWritten,
+    /// The node has deleted a file there.
+    ObjectDeleted,
 }
 
 impl NodeEvent {
-    /// All kinds.
+    /// All kinds that occur in runs without backups and without a quarantine.
     pub const ALL: [NodeEvent; 26] = [
         NodeEvent::Leader,
         NodeEvent::VoteSent,

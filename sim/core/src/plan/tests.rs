@@ -39,6 +39,11 @@ fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event
         "shrink",
         "reconfigure",
         "burst",
+        "stop",
+        "object-store",
+        "drill",
+        "disaster",
+        "diverge",
     ] {
         assert!(json.contains(&format!("\"kind\": \"{kind}\"")), "{kind}");
     }

@@ -9,6 +9,7 @@ use sisyphus::{
     node::{Node, Status},
     types::{NodeId, Revision, key_after},
 };
+use sisyphus_checker::history::History;
 
 use crate::{
     draw::{Stream, draw},
@@ -28,9 +29,9 @@ const LATE_MAX: u32 = 20;
 
 impl World {
     /// Checks the complete history of the clients; `last` is the result of the final reads.
-    pub(super) fn check_history(&self, last: &BTreeMap<Bytes, Option<Revision>>) -> OracleResult {
+    pub(crate) fn check_history(&self, last: &BTreeMap<Bytes, Option<Revision>>) -> OracleResult {
         counted(self.ask_oracles(|oracles| oracles.check_rejected()))?;
-        let history = self.recorder.history();
+        let history = History::pair(self.client_events());
         let history = history.map_err(|error| Violation::new("LIN", error.to_string()))?;
         self.ask_oracles(|oracles| oracles.check_history(&history, last))
     }

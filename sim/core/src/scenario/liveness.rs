@@ -36,6 +36,7 @@ impl World {
         let left_out = self.leave_out();
         self.end_buggify();
         self.heal();
+        let healed_us = self.now_us();
         if self.plan.beyond {
             return self.check_read_values().await;
         }
@@ -49,6 +50,8 @@ impl World {
         // A server may have found its drive damaged only when it was asked.
         self.await_settled_members(deadline).await?;
         counted(self.await_removed(deadline).await)?;
+        self.await_convergence().await?;
+        counted(self.await_backup(healed_us).await)?;
         self.finish_calls().await?;
         let deadline = self.deadline();
         self.await_agreement(deadline).await?;
@@ -61,7 +64,7 @@ impl World {
     }
 
     /// Returns the time by which the healed cluster must have done what is asked now, in microseconds.
-    pub(super) fn deadline(&self) -> u64 {
+    pub(crate) fn deadline(&self) -> u64 {
         self.now_us() + self.plan.liveness_ms * 1_000
     }
 

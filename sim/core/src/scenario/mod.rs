@@ -1,6 +1,7 @@
 //! The phases of a run.
 //!
-//! 1. **Safety**: clients work while faults strike. The oracles check every event and every reply.
+//! 1. **Safety**: clients work while faults strike. The oracles check every event and every reply. After a disaster
+//!    the phase continues with another cluster.
 //! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]).
@@ -35,16 +36,30 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
         plan.small_engine.then_some(plan.seed),
     );
     rare::draw_bounds(plan.small_bounds.then_some(plan.seed));
-    let world = World::new(plan.clone(), notes, oracles, |world, number, operations| {
+    let mut world = World::new(plan.clone(), notes, oracles, |world, number, operations| {
         Box::pin(SimClient::new(world, number).run_burst(operations))
     });
+    world.crowd_place().await;
     world.start();
     world.note_phase("safety");
-    world.run_clients().await;
-    world.note_phase("liveness");
-    let judge = world.client_machine(liveness::LAST_CLIENT);
-    let verdict = judge.spawn(world.clone().judge()).await;
-    if let Err(violation) = verdict.expect("no fault ends the judge")
+    let verdict = loop {
+        let disaster = tokio::select! {
+            biased;
+            disaster = world.await_disaster() => Some(disaster),
+            () = world.run_clients() => None,
+        };
+        let Some(disaster) = disaster else {
+            world.note_phase("liveness");
+            let judge = world.client_machine(liveness::LAST_CLIENT);
+            let verdict = judge.spawn(world.clone().judge()).await;
+            break verdict.expect("no fault ends the judge");
+        };
+        match Box::pin(world.recover(disaster)).await {
+            Ok(next) => world = next,
+            Err(violation) => break Err(violation),
+        }
+    };
+    if let Err(violation) = verdict
         && !world.has_failed()
     {
         world.report(violation);

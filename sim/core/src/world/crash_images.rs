@@ -38,8 +38,12 @@ impl World {
     pub(super) fn take_crash_images(&self, node: NodeId) {
         let drive = &self.drives[&node];
         let is_leaving = self.fleet.lock().leaving.contains(&node);
-        let is_determined = drive.damaged().is_empty() && !is_leaving;
+        let is_determined = drive.damaged().is_empty() && !is_leaving && self.diverged().is_none();
         if self.plan.images == 0 || self.plan.beyond || !is_determined {
+            return;
+        }
+        // A restored drive has contents that no event has reported before the first start.
+        if self.plan.cluster > 0 && self.progress(node).starts == 0 {
             return;
         }
         let monitor = self.monitor.lock();

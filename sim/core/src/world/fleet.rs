@@ -209,8 +209,17 @@ impl World {
 
     /// Returns the configuration that `node` starts with.
     pub(super) fn config(&self, node: NodeId) -> Config {
-        let (machine, LaunchSpec { name, join }) =
-            self.with_node(node, |state| (state.machine, state.launch.clone()));
+        let (machine, launch) = self.with_node(node, |state| (state.machine, state.launch.clone()));
+        self.config_on(machine, launch, self.limits(node))
+    }
+
+    /// Returns the configuration with which a founder starts for the first time.
+    pub(super) fn founder_config(&self, node: NodeId) -> Config {
+        self.config_on(node, LaunchSpec::founder(node), self.plan.limits.clone())
+    }
+
+    fn config_on(&self, machine: NodeId, launch: LaunchSpec, limits: Limits) -> Config {
+        let LaunchSpec { name, join } = launch;
         let is_founder = join.is_empty();
         let is_late = self.plan.is_late_founder(machine);
         let founders = self.plan.node_ids().filter(|_| is_founder || is_late);
@@ -233,9 +242,9 @@ impl World {
             stateful_set: None,
             join_user_file: None,
             members: founders.collect(),
-            backup: None,
+            backup: self.backup_schedule(),
             history: self.plan.history.unwrap_or_default(),
-            limits: self.limits(node),
+            limits,
         }
     }
 

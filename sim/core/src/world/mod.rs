@@ -21,12 +21,15 @@
 //! * [`membership`] adds, removes and replaces members; [`disk_loss`] empties a disk and waits for the node's return.
 //! * [`inspections`] check the resources and the disks of nodes while they run; [`crash_images`] recovers disk
 //!   images that a crash might have left.
+//! * [`backups`]: the object store, and restores; [`disasters`]: the loss of the cluster, and its successor.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
 //!
 //! Everything runs on one thread, on madsim's virtual time. No lock is held while the product is called, except the
 //! monitor's, and the monitor never calls the product.
 
+mod backups;
 mod crash_images;
+mod disasters;
 mod disk_loss;
 mod failure_policy;
 mod fleet;
@@ -104,6 +107,8 @@ pub(crate) struct World {
     burst_client: BurstClient,
     /// The state of the clients of the whole API.
     pub api: ApiState,
+    backups: Mutex<backups::Backups>,
+    disasters: disasters::Disasters,
     bursts: Mutex<Bursts>,
     /// Simulated machines other than servers: they never fail, and are stopped at the end.
     helpers: Mutex<Vec<SimNode>>,
@@ -126,6 +131,17 @@ impl World {
         oracles: Box<dyn Oracles>,
         burst_client: BurstClient,
     ) -> Arc<Self> {
+        World::after(None, plan, notes, oracles, burst_client)
+    }
+
+    /// Does the same for a world that may continue the time and the recorded history of another one.
+    fn after(
+        earlier: Option<&World>,
+        plan: Plan,
+        notes: Notes,
+        oracles: Box<dyn Oracles>,
+        burst_client: BurstClient,
+    ) -> Arc<Self> {
         let seed = Seed::from(plan.seed);
         let clock = TimeHandle::current();
         Arc::new_cyclic(|world| {
@@ -135,15 +151,17 @@ impl World {
             };
             World {
                 handle: Handle::current(),
-                started: clock.elapsed(),
+                started: earlier.map_or(clock.elapsed(), |world| world.started),
                 clock,
                 net: SimNet::new(seed.clone(), plan.link),
-                recorder: Recorder::in_memory(),
+                recorder: earlier.map_or_else(Recorder::in_memory, |world| world.recorder.clone()),
                 drives: (1..=plan.nodes + SPARES).map(NodeId).map(drive).collect(),
                 fleet: Mutex::new(Fleet::founders(plan.node_ids())),
                 monitor: Mutex::new(Monitor::new(&plan, notes.lines.clone(), oracles)),
                 nodes: Mutex::default(),
                 api: ApiState::default(),
+                backups: Mutex::default(),
+                disasters: disasters::Disasters::default(),
                 bursts: Mutex::default(),
                 burst_client,
                 helpers: Mutex::default(),
@@ -161,6 +179,10 @@ impl World {
     /// Starts the servers, and the tasks that deliver frames, inject faults and inspect nodes.
     pub(crate) fn start(self: &Arc<Self>) {
         server::start_founders(self);
+        self.start_background();
+    }
+
+    fn start_background(self: &Arc<Self>) {
         let background = self.helper("world", [10, 0, 2, 1]);
         background.spawn(self.net.clone().pump());
         background.spawn(self.clone().run_nemesis());

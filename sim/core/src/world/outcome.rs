@@ -143,10 +143,10 @@ impl World {
             strikes,
             simulated_ms: self.now_us() / 1_000,
             cpu_us: 0,
-            process_starts: self.process_starts(),
+            process_starts: self.process_starts() + self.earlier_process_starts(),
             warnings: 0,
             history: match monitor.journal.has_lines() {
-                true => self.recorder.events(),
+                true => self.client_events(),
                 false => Vec::new(),
             },
             lines: monitor.journal.take_lines(),

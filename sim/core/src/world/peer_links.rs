@@ -15,7 +15,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
-    cluster::{AcceptedStream, Directory, PeerRejected},
+    cluster::{AcceptedStream, Directory, PeerRejected, StatedOrigin},
     env::{Clock, Inbound, Lane, Transport},
     node::Node,
     types::{Endpoint, NodeId},
@@ -25,6 +25,9 @@ use super::World;
 
 /// The interval at which a node repeats its introduction to all peers, as production does by keeping its streams open.
 const INTRODUCTION_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The number of the process that has opened a stream, and the origin that it has stated.
+type StreamOpener = (u64, Option<StatedOrigin>);
 
 /// The outgoing side of one process.
 pub(super) struct PeerSender {
@@ -39,8 +42,8 @@ pub(super) struct PeerReceiver {
     pub node: NodeId,
     pub directory: Directory,
     pub server: Node,
-    /// The accepted streams by sender, with the numbers of their processes.
-    pub streams: Mutex<BTreeMap<NodeId, (u64, AcceptedStream)>>,
+    /// The accepted streams by sender.
+    pub streams: Mutex<BTreeMap<NodeId, (StreamOpener, AcceptedStream)>>,
 }
 
 /// Introduces a process to all peers, again and again. An empty frame is an introduction alone.
@@ -84,8 +87,9 @@ impl PeerReceiver {
     /// Checks the sender of a frame, which is process number `process` of `from`.
     fn accept(&self, from: NodeId, process: u64, sender: &Directory) -> Result<(), PeerRejected> {
         let mut streams = self.streams.lock();
-        if let Some((number, stream)) = streams.get(&from)
-            && *number == process
+        let origin = sender.origin().borrow().stated();
+        if let Some((opener, stream)) = streams.get(&from)
+            && *opener == (process, origin)
             && stream.check().is_ok()
         {
             return Ok(());
@@ -93,7 +97,12 @@ impl PeerReceiver {
         // The sender opens another stream, with its present knowledge.
         streams.remove(&from);
         let stream = self.directory.accept(sender.hello(self.node))?;
-        streams.insert(from, (process, stream));
+        let admitted = self.directory.admit_origin(from, origin);
+        admitted.map_err(|reason| PeerRejected {
+            reason,
+            is_permanent: false,
+        })?;
+        streams.insert(from, ((process, origin), stream));
         Ok(())
     }
 }

@@ -101,6 +101,13 @@ impl World {
         self.nodes.lock().insert(node, state);
     }
 
+    /// Registers a founder whose machine was lost in a disaster. Clients may still call it.
+    pub(super) fn register_lost(&self, node: NodeId, launch: LaunchSpec) {
+        let mut state = ManagedNode::new(node, launch);
+        state.holds = 1;
+        self.nodes.lock().insert(node, state);
+    }
+
     /// Returns the number of times that a process has started.
     pub(super) fn process_starts(&self) -> u64 {
         let nodes = self.nodes.lock();
@@ -159,6 +166,11 @@ impl World {
     /// Stops `node`, and keeps it down until as many calls of [`World::release`].
     pub(crate) fn hold_down(&self, node: NodeId) {
         self.stop(node);
+        self.hold(node);
+    }
+
+    /// Keeps `node` down once its process has ended, until as many calls of [`World::release`].
+    pub(super) fn hold(&self, node: NodeId) {
         self.with_node(node, |state| state.holds += 1);
     }
 

@@ -175,7 +175,7 @@ impl Process {
             dialer: self.dialer("presence"),
             listed_url: None,
             operations_max: None,
-            backups: None,
+            backups: Some(world.backup_target(node)),
             orchestrator: None,
         };
         let mut assembled = match assembly.start().await {
@@ -207,7 +207,7 @@ impl Process {
             let world = Arc::downgrade(world);
             tasks.spawn(send_test_commands(world, host.clone(), clock.clone()));
         }
-        let (_serves, stopping) = watch::channel(false);
+        let (closes, stopping) = watch::channel(false);
         let frontend = self.frontend(&config, gateway).await;
         let services = Arc::new(Services::new(
             gateway.clone(),
@@ -228,6 +228,13 @@ impl Process {
             biased;
             reason = failure.wait() => format!("has stopped serving: {reason}"),
             Err(error) = serving => format!("cannot serve: {error}"),
+            Ok(()) = world.stop_signal(node) => {
+                let close_clients = || {
+                    closes.send_replace(true);
+                    world.with_node(node, |state| state.service.take());
+                };
+                return world.stop_gracefully(node, assembled, close_clients).await;
+            }
         };
         world.with_node(node, |state| state.service.take());
         match failure.is_repairable() {

@@ -62,6 +62,7 @@ pub struct ReferenceStore {
 enum ReferenceStep {
     Entry(LogPosition, Bytes),
     Restore(Index, Option<u64>),
+    Import,
 }
 
 /// One version of a key.
@@ -210,17 +211,28 @@ impl ReferenceStore {
     /// Returns the store as it was after the entry at `index`.
     pub fn until(&self, index: Index) -> ReferenceStore {
         let mut store = ReferenceStore::default();
-        for step in &self.steps {
+        let is_restore = |step: &ReferenceStep| matches!(step, ReferenceStep::Restore(..));
+        // The entries of earlier clusters have indices of their own.
+        let inherited = self.steps.iter().rposition(is_restore).unwrap_or(0);
+        for (number, step) in self.steps.iter().enumerate() {
             match step {
+                ReferenceStep::Entry(at, _) if at.index > index && number >= inherited => break,
                 // Its errors were reported the first time.
-                ReferenceStep::Entry(at, data) if at.index <= index => drop(store.apply(*at, data)),
-                ReferenceStep::Restore(base, ahead) if *base <= index => {
-                    store = store.restored(*base, *ahead)
-                }
-                _ => break,
+                ReferenceStep::Entry(at, data) => drop(store.apply(*at, data)),
+                ReferenceStep::Restore(base, ahead) => store = store.restored(*base, *ahead),
+                ReferenceStep::Import => store = store.imported(),
             }
         }
         store
+    }
+
+    /// Returns the store without what etcd's format lacks: sessions, and the ages of logins and leases.
+    pub fn imported(mut self) -> ReferenceStore {
+        let state = self.states.last_mut().expect("there is a first state");
+        Arc::make_mut(&mut state.settings).forget_ages();
+        (self.sessions, self.requests) = Default::default();
+        self.steps.push(ReferenceStep::Import);
+        self
     }
 
     /// Returns the store of a cluster that was restored from this one, and whose log begins after `base`. It continues

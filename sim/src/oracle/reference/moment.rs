@@ -77,6 +77,18 @@ impl StateAfter {
 }
 
 impl ReferenceSettings {
+    /// Drops all references to the log and to earlier users.
+    pub fn forget_ages(&mut self) {
+        // The index identifies a lease, so each gets one that no log reaches.
+        for (lease, granted) in self.leases.values_mut().zip(Index::MAX / 2..) {
+            lease.granted = granted;
+        }
+        self.users
+            .users
+            .values_mut()
+            .for_each(|user| user.since = 0);
+    }
+
     /// Drops what belongs to the members of a lost cluster.
     pub fn forget_cluster(&mut self) {
         self.alarms.clear();

@@ -34,7 +34,7 @@ pub struct ReferenceUser {
     /// The names of the roles.
     pub roles: BTreeSet<String>,
     /// The revision of the users from which on logins are valid.
-    since: u64,
+    pub(super) since: u64,
 }
 
 fn require(holds: bool, error: AuthError) -> Result<(), AuthError> {

@@ -32,13 +32,17 @@ pub enum Feature {
     VariedRequests,
     /// A leader is lost when it has logged a membership change, and nobody else has.
     LostChanges,
+    /// Servers take backups, and an operator restores them.
+    Backups,
+    /// The cluster is lost, and an operator founds another one.
+    Disasters,
     /// Capacities and intervals of the servers are small.
     SmallBounds,
 }
 
 impl Feature {
     /// All features with their names.
-    const ALL: [(&'static str, Feature); 14] = [
+    const ALL: [(&'static str, Feature); 16] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -52,6 +56,8 @@ impl Feature {
         ("upgrades", Feature::Upgrades),
         ("varied-requests", Feature::VariedRequests),
         ("lost-changes", Feature::LostChanges),
+        ("backups", Feature::Backups),
+        ("disasters", Feature::Disasters),
         ("small-bounds", Feature::SmallBounds),
     ];
 

@@ -7,9 +7,11 @@
 //!
 //! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
 //!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
-//!   [`api`]: the clients of the whole API; [`features`]: switches for measurements.
+//!   [`api`]: the clients of the whole API; [`disasters`]: backups, restores and the loss of the cluster;
+//!   [`features`]: switches for measurements.
 
 mod api;
+mod disasters;
 mod effects;
 mod faults;
 mod features;
@@ -151,6 +153,8 @@ pub(super) fn plan(seed: u64) -> Plan {
         small_bounds: part(69).chance(SMALL_BOUNDS) && Feature::SmallBounds.is_enabled(),
         small_engine: part(65).chance(SMALL_ENGINE) && Feature::SmallEngine.is_enabled(),
         late_founder: false,
+        backups: None,
+        cluster: 0,
         disk: disk(&mut part(2)),
         link: link(&mut part(3)),
         workload: workload(&mut part(4), safety_ms),
@@ -204,6 +208,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     if !plan.faults.is_empty() && part(61).chance(0.3) && Feature::Upgrades.is_enabled() {
         upgrade(&mut plan, &mut part(62));
     }
+    disasters::add_disasters(&mut plan, part(90));
     let is_temporary = |fault: &Fault| is_temporary(&fault.what);
     plan.late_founder =
         nodes >= 3 && plan.faults.iter().all(is_temporary) && part(68).chance(LATE_FOUNDER);

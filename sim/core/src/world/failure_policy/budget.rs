@@ -33,8 +33,13 @@ impl World {
     pub(in crate::world) fn impaired(&self) -> BTreeSet<NodeId> {
         let mut nodes: BTreeSet<NodeId> = self.node_ids().into_iter().collect();
         let leaving = self.fleet.lock().leaving.clone();
-        nodes.retain(|node| leaving.contains(node) || !self.drives[node].damaged().is_empty());
+        nodes.retain(|node| leaving.contains(node) || !self.is_intact(*node));
         nodes
+    }
+
+    /// Returns whether no fault has changed the synced data of `node`.
+    fn is_intact(&self, node: NodeId) -> bool {
+        self.drives[&node].damaged().is_empty() && self.diverged() != Some(node)
     }
 
     /// Returns whether a fault may damage synced data of `node`.
@@ -132,7 +137,7 @@ impl World {
     /// Returns whether a minority of `nodes` may stay away while the cluster is judged: they and no others
     /// vote, and none will have to be replaced.
     pub(crate) fn may_leave_out_minority(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        let is_intact = |node: &NodeId| self.drives[node].damaged().is_empty();
+        let is_intact = |node: &NodeId| self.is_intact(*node);
         // A late founder votes only after a majority of the others has let it join.
         let has_joined =
             |node: &NodeId| !self.plan.is_late_founder(*node) || self.server(*node).is_some();

@@ -17,6 +17,8 @@ enum Excuse {
     Removed,
     /// It names damaged data: it is replaced.
     DamagedData,
+    /// Its state differs from a majority's, after one was falsified: it starts again.
+    Quarantine,
     /// Its drive fails or has failed: it starts again after the repair.
     FailingDrive,
     /// It runs on an emptied disk under its old id: the disk is emptied once more.
@@ -80,11 +82,19 @@ impl World {
         }
     }
 
+    fn excuse(&self, node: NodeId, reason: &str) -> Option<Excuse> {
+        match self.is_quarantine(reason) && self.is_present(node) {
+            true => Some(Excuse::Quarantine),
+            false => self.facts(node).excuse(reason),
+        }
+    }
+
     /// Handles a process that cannot continue: a violation, unless it has an excuse. Then its operator reacts.
     pub(in crate::world) fn process_failed(&self, node: NodeId, reason: &str) {
-        match self.facts(node).excuse(reason) {
+        match self.excuse(node, reason) {
             Some(Excuse::Removed) => {}
             Some(Excuse::DamagedData) => self.retire(node),
+            Some(Excuse::Quarantine) => self.start_later(node),
             Some(Excuse::FailingDrive) => self.await_drive(node),
             Some(Excuse::EmptiedDisk) => {
                 self.saw("messages of a node that lost its disk were ignored");
@@ -97,8 +107,9 @@ impl World {
     /// Handles a process that ends to have its damaged state replaced at the next start: a violation, unless it
     /// names a file that was damaged.
     pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &str) {
-        match self.facts(node).excuse(reason) {
+        match self.excuse(node, reason) {
             Some(Excuse::DamagedData) => self.start_later(node),
+            Some(Excuse::Quarantine) => self.restart_quarantined(node),
             _ => self.process_failed(node, reason),
         }
     }
@@ -108,7 +119,7 @@ impl World {
     pub(crate) fn unexcused_failure(&self, status: &Status) -> Option<Violation> {
         let reason = status.failure.as_ref()?;
         let node = status.node;
-        let is_excused = self.facts(node).excuse(reason).is_some();
+        let is_excused = self.excuse(node, reason).is_some();
         let violation = || Violation::new("PAN", format!("{node} has stopped serving: {reason}"));
         (!is_excused).then(violation)
     }

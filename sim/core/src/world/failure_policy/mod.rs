@@ -15,6 +15,7 @@
 //! * Its reason *names a file* that was damaged. It starts again if it says that this repairs it. Otherwise it is
 //!   replaced, as its operator would do. Damage that the
 //!   reason does not name is no excuse, and a wrong answer never has one.
+//! * It finds that its state differs from a majority's, after a fault has falsified one. It starts again.
 //! * Its drive fails, or has failed while it ran. It starts again after the repair.
 //! * It started on an emptied disk, and its reason asks to empty the disk once more. That is done.
 //!

@@ -59,12 +59,19 @@ impl World {
                     self.nemesis.replace(nodes[0], self.now_us());
                 }
             }
+            FaultKind::Stop { .. } => each(&|node| self.terminate(node)),
+            FaultKind::ObjectStore { faults } => {
+                self.backups.lock().faults.insert(index, *faults);
+            }
             // These need a task, which the agenda starts.
             FaultKind::Grow
             | FaultKind::Shrink { .. }
             | FaultKind::Lead { .. }
             | FaultKind::Reconfigure { .. }
             | FaultKind::Forgery { .. }
+            | FaultKind::Drill { .. }
+            | FaultKind::Disaster { .. }
+            | FaultKind::Diverge { .. }
             | FaultKind::Burst { .. } => self.nemesis.schedule(Task::Begin(index), self.now_us()),
             FaultKind::Clock {
                 offset_ms,
@@ -97,6 +104,15 @@ impl World {
                 drop(madsim::task::spawn(world.reconfigure(nodes, limits)));
             }
             FaultKind::Forgery { .. } => drop(madsim::task::spawn(world.forge(index, nodes))),
+            FaultKind::Drill { .. } => drop(madsim::task::spawn(Box::pin(world.drill(index)))),
+            FaultKind::Disaster { .. } => {
+                drop(madsim::task::spawn(Box::pin(world.prepare_disaster(index))));
+            }
+            FaultKind::Diverge { .. } => {
+                drop(madsim::task::spawn(Box::pin(
+                    world.diverge(index, nodes[0]),
+                )));
+            }
             FaultKind::Burst {
                 clients,
                 operations,
@@ -130,7 +146,15 @@ impl World {
                 each(&|node| self.drives[&node].unstick(*syncs_only));
             }
             FaultKind::Clock { .. } => each(&|node| self.bend_clock(node, 0, 0)),
+            FaultKind::Stop { .. } => each(&|node| {
+                self.stop(node);
+                self.release(node);
+            }),
+            FaultKind::ObjectStore { .. } => drop(self.backups.lock().faults.remove(&index)),
             FaultKind::Damage { .. }
+            | FaultKind::Drill { .. }
+            | FaultKind::Disaster { .. }
+            | FaultKind::Diverge { .. }
             | FaultKind::Resign { .. }
             | FaultKind::Replace { .. }
             | FaultKind::Grow

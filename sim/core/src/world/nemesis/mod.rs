@@ -297,6 +297,18 @@ impl World {
         self.net.release_held();
     }
 
+    /// Ends all faults in the trace without undoing them, because their cluster is lost.
+    pub(super) fn abandon_faults(&self) {
+        let active = {
+            let mut state = self.nemesis.state.lock();
+            state.is_healed = true;
+            std::mem::take(&mut state.active)
+        };
+        for (index, ActiveFault { nodes, .. }) in active {
+            self.note_fault("fault-ended", index, &self.plan.faults[index], &nodes);
+        }
+    }
+
     /// Changes the seed of all later draws, and the order of ready tasks.
     fn reseed(&self, salt: u64) {
         self.seed.change(salt);

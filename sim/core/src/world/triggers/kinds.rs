@@ -92,5 +92,10 @@ pub(in crate::world) fn events_of_disk(
         }
         DiskEvent::DirSynced => ("dir-synced", NodeEvent::DirSynced, None),
     };
+    let special = match path {
+        _ if path.ends_with("FENCED") => Some(NodeEvent::QuarantineMarked),
+        _ if path.starts_with("evidence") => Some(NodeEvent::EvidenceKept),
+        _ => special,
+    };
     (name, [Some(kind), special])
 }

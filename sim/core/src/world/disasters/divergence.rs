@@ -1,0 +1,128 @@
+//! A replica whose state differs from that of the others, as after an error of its memory.
+//!
+//! While the node is down, it applies a committed entry with a log time that is one millisecond off. That changes the hash of its
+//! state and no response, so all oracles of responses stay in force. The node has to notice the difference, set its
+//! state aside, and receive another one.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use serde_json::json;
+use sisyphus::{
+    config::Limits,
+    env::Disk,
+    gateway::SHARD,
+    machine::Machine,
+    raft::{Entry, Payload},
+    types::NodeId,
+};
+
+use super::PAUSE;
+use crate::{
+    oracle::OracleResult,
+    trace::EventSource,
+    world::{
+        World,
+        backups::{Workbench, read_log},
+        inspections::STORE_DIR,
+    },
+};
+
+/// The part of a failure's reason that names a quarantine because of the hash.
+const WRONG_HASH: &str = "that of a majority";
+
+impl World {
+    /// Falsifies the state of `node`, on behalf of the fault with this index, as soon as the cluster can do without it.
+    pub(in crate::world) async fn diverge(self: Arc<Self>, fault: usize, node: NodeId) {
+        let raft = loop {
+            if self.is_healed() || !self.is_present(node) || !self.impaired().is_empty() {
+                return;
+            }
+            let raft = self.server(node).and_then(|server| server.standing(SHARD));
+            match raft.filter(|_| self.may_damage(node) && self.is_sound(node)) {
+                Some(raft) => break raft,
+                None => tokio::time::sleep(PAUSE).await,
+            }
+        };
+        self.hold_down(node);
+        self.drives[&node].lose_power();
+        let (limits, drive) = (self.limits(node), &self.drives[&node]);
+        let log = Box::pin(read_log(&drive.image(0), &limits)).await;
+        let log = log.ok().filter(|log| log.applied > 0);
+        let mut tail = log.map(|log| log.tail).unwrap_or_default();
+        // An applied entry of the present term is committed, and so are all before it.
+        let is_committed = |entry: &Entry| {
+            let is_applied = entry.at.term == raft.term && entry.at.index <= raft.applied;
+            is_applied && entry.payload.membership().is_none()
+        };
+        tail.truncate(tail.iter().rposition(is_committed).map_or(0, |at| at + 1));
+        let bench = Workbench::new(node, &mut self.operator_rng(fault));
+        bench.drive.load(drive);
+        let falsified = bench.run(&self, |disk| falsify(disk, limits, tail)).await;
+        let is_untouched = self.is_sound(node) && self.impaired().is_empty();
+        if falsified.flatten().is_some() && is_untouched {
+            drive.load(&bench.drive);
+            *self.disasters.diverged.lock() = Some(node);
+            let detail = || json!({ "text": format!("the state of {node} is falsified") });
+            self.note(EventSource::World, "state-diverged", &[node.0], detail);
+            self.monitor.lock().oracles.diverged();
+        }
+        self.release(node);
+    }
+
+    /// Returns the node whose state was falsified.
+    pub(in crate::world) fn diverged(&self) -> Option<NodeId> {
+        *self.disasters.diverged.lock()
+    }
+
+    /// Returns true if a node may end its service for this reason because states differ. A snapshot may have spread the false
+    /// state to a majority, so any node may.
+    pub(in crate::world) fn is_quarantine(&self, reason: &str) -> bool {
+        self.diverged().is_some()
+            && reason.contains(WRONG_HASH)
+            && !reason.starts_with("refuses to start")
+    }
+
+    /// Restarts a node that has marked its data directory for a quarantine, or has tried to on a failing drive.
+    pub(in crate::world) fn restart_quarantined(&self, node: NodeId) {
+        self.saw("a diverged replica was quarantined");
+        if self.is_sound(node) {
+            self.monitor.lock().oracles.quarantined(node);
+        }
+        self.start_later(node);
+    }
+
+    /// Waits until all replicas have the same state again, if one was falsified.
+    pub(crate) async fn await_convergence(&self) -> OracleResult {
+        let deadline = self.deadline();
+        while self.diverged().is_some() && !self.has_failed() {
+            let nodes = self.node_ids();
+            match self.ask_oracles(|oracles| oracles.check_converged(&nodes)) {
+                Err(_) if self.now_us() <= deadline => tokio::time::sleep(PAUSE).await,
+                verdict => return verdict,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Applies the entries, the last one with a wrong log time, and flushes the state. `None` if there is none, or that fails.
+async fn falsify(disk: Arc<dyn Disk>, limits: Limits, entries: Vec<Entry>) -> Option<()> {
+    let (last, earlier) = entries.split_last()?;
+    let mut machine = Machine::open(disk, STORE_DIR, &limits).await.ok()?;
+    for entry in earlier {
+        drop(machine.apply_entry(entry).await.ok()?);
+        machine.settle().await.ok()?;
+    }
+    let (log_time_ms, data) = match &last.payload {
+        Payload::Command { log_time_ms, data } => (*log_time_ms, data.clone()),
+        _ => (0, Bytes::new()),
+    };
+    drop(machine.apply(last.at, log_time_ms + 1, &data).await.ok()?);
+    machine.checkpoint().await.ok()?;
+    while machine.durable() != last.at {
+        machine.settle().await.ok()?;
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    Some(())
+}

@@ -1,0 +1,191 @@
+//! Disasters: a cluster loses its majority or all of its disks, and an operator founds the next one.
+//!
+//! The world of the lost cluster ends, with its clients and faults. The operator's tools run ([`remedies`]), and another
+//! world continues the plan ([`succession`]). It has the same trace and the same place of backups. Its oracles are fresh,
+//! except that their reference store is the old one up to the restored entry.
+//!
+//! [`divergence`] is a smaller disaster: the state of one replica is wrong.
+
+mod divergence;
+mod remedies;
+mod succession;
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use sisyphus::{
+    gateway::Consistency,
+    machine::{Caller, KeyRange, Query, ROOT},
+    rpc::proto::etcdserverpb::{AuthUserListRequest, AuthenticateRequest, auth_server::Auth},
+    types::{NodeId, Revision},
+};
+use tokio::{sync::Notify, time::sleep};
+use tonic::Request;
+
+use super::{World, backups::RestoreInput};
+use crate::{
+    api::{ApiOperation, ApiRequest, ApiResponse, Credential, ROOT_PASSWORD},
+    draw::{Stream, draw},
+    oracle::Violation,
+    plan::{DisasterRemedy, FaultKind},
+};
+
+/// The travel times of the operator's logins.
+const LOGIN: Stream = Stream::new("operator login");
+
+/// The time that a node has for a request of the operator.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The pause between two such requests.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// The state of a world's disasters.
+#[derive(Default)]
+pub(super) struct Disasters {
+    /// The worlds of the lost clusters, the first one first.
+    ancestors: Mutex<Vec<Arc<World>>>,
+    /// The disaster that has struck, until the run handles it.
+    struck: Mutex<Option<Disaster>>,
+    /// Notified when one strikes.
+    strikes: Notify,
+    /// The node whose state was falsified.
+    diverged: Mutex<Option<NodeId>>,
+    /// The number of events that the clients of lost clusters have recorded.
+    pub earlier_events: Mutex<usize>,
+}
+
+/// A disaster that has struck.
+pub(crate) struct Disaster {
+    /// The index of the fault in the plan.
+    fault: usize,
+    remedy: DisasterRemedy,
+    power_losses: u64,
+    /// The data that the operator had fetched from the cluster.
+    download: Option<RestoreInput>,
+    /// A token that the cluster has issued for the root user.
+    token: Option<String>,
+}
+
+impl World {
+    /// Lets the operator fetch what the remedy of the fault with this index needs, and then the disaster strike.
+    pub(super) async fn prepare_disaster(self: Arc<Self>, fault: usize) {
+        let FaultKind::Disaster {
+            remedy,
+            power_losses,
+        } = self.plan.faults[fault].what
+        else {
+            return;
+        };
+        let (mut download, mut token) = (None, None);
+        if let DisasterRemedy::Restore { restore, .. } = remedy {
+            // The key of a JWT is part of the configuration, which the next cluster shares.
+            if self.plan.users && !self.plan.api.jwt {
+                token = self.log_in().await;
+            }
+            if restore.source.needs_cluster() {
+                let obtained = self.obtain(restore.source, &self.operator_rng(fault)).await;
+                download = obtained.unwrap_or_else(|violation| {
+                    self.report(violation);
+                    None
+                });
+            }
+        }
+        if !self.is_healed() && !self.has_failed() {
+            self.disasters.struck.lock().get_or_insert(Disaster {
+                fault,
+                remedy,
+                power_losses,
+                download,
+                token,
+            });
+            self.disasters.strikes.notify_one();
+        }
+    }
+
+    /// Waits until a disaster strikes.
+    pub(crate) async fn await_disaster(&self) -> Disaster {
+        loop {
+            if let Some(disaster) = self.disasters.struck.lock().take() {
+                return disaster;
+            }
+            self.disasters.strikes.notified().await;
+        }
+    }
+
+    /// Returns a token of the root user, if clients have to log in and the leader issues one.
+    async fn log_in(self: &Arc<Self>) -> Option<String> {
+        let leader = self.monitor.lock().leader()?;
+        let operation = ApiOperation {
+            credential: Credential::Missing,
+            request: ApiRequest::Authenticate(AuthenticateRequest {
+                name: ROOT.to_owned(),
+                password: ROOT_PASSWORD.to_owned(),
+            }),
+            further: Vec::new(),
+            requires_leader: false,
+            timeout_ms: None,
+            cancel_ms: Some(REQUEST_TIMEOUT.as_millis() as u64),
+        };
+        let way = draw(self.seed.get(), LOGIN, self.now_us());
+        match self.call(leader, &operation, way).await {
+            Ok(ApiResponse::Authenticate(response)) => Some(response.token),
+            _ => None,
+        }
+    }
+
+    /// Checks that a restored founder shows no revision below `least`, from its first response on.
+    async fn check_first_revision(self: Arc<Self>, node: NodeId, least: Revision) {
+        while self.is_present(node) {
+            let response = self.serve(node, true, |_, services| async move {
+                let (gateway, key) = (&services.gateway, Bytes::from_static(b"any"));
+                let context = gateway.context(REQUEST_TIMEOUT).for_caller(Caller::Cluster);
+                let query = Query::of(KeyRange::single(key));
+                gateway.read(query, Consistency::Stale(0), &context).await
+            });
+            if let Some(response) = response
+                && let Ok(Ok(reply)) = response.await
+            {
+                if reply.revision < least {
+                    let what = format!(
+                        "after a restore {node} shows revision {}, but clients may have seen {}",
+                        reply.revision,
+                        least - 1
+                    );
+                    self.report(Violation::new("REST", what));
+                }
+                return;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Checks that a token of the lost cluster is refused, once this one has issued its own.
+    async fn check_old_token(self: Arc<Self>, token: String) {
+        while self.log_in().await.is_none() {
+            if self.is_healed() {
+                return;
+            }
+            sleep(REQUEST_TIMEOUT).await;
+        }
+        for node in self.node_ids() {
+            let mut request = Request::new(AuthUserListRequest {});
+            let value = token.parse().expect("a token is text");
+            request.metadata_mut().insert("token", value);
+            let response = self.serve(node, true, |_, services| async move {
+                let settings = || services.gateway.settings();
+                let before = settings();
+                let is_accepted = services.auth.user_list(request).await.is_ok();
+                // Without authentication a token is not looked at.
+                is_accepted && before.auth.is_enabled() && before.auth == settings().auth
+            });
+            if let Some(response) = response
+                && response.await == Ok(true)
+            {
+                let what = format!("after a restore {node} accepts a token of the lost cluster");
+                return self.report(Violation::new("REST", what));
+            }
+        }
+        self.saw("a token of a lost cluster was refused");
+    }
+}

@@ -1,0 +1,143 @@
+//! The oracles of backups and disasters as parts of the set, and the set with which the next cluster begins.
+
+use sisyphus::{
+    gateway::SHARD,
+    machine::{KeyRange, KeyValue},
+    node::Event,
+    types::{Index, NodeId, Revision, ShardId},
+};
+use sisyphus_sim_core::{
+    oracle::{
+        OracleResult, Oracles, Violation,
+        ablation::counted,
+        backups::{BackupEvent, DisasterOracles, Inheritance, RestoredImage, WantedState},
+        place::PlaceContents,
+    },
+    plan::Plan,
+};
+
+use super::{
+    EventOracle, OracleSet,
+    backups::BackupPromises,
+    entry_times::EntryTimes,
+    pruning::Pruning,
+    quarantine::QuarantineRules,
+    quorum_durability::QuorumDurability,
+    reference::ReferenceStore,
+    replies::ReplyOracles,
+    restores::{check_image, with_tail},
+};
+
+/// The state of BAK, PRUN, REST and QUAR.
+pub(super) struct DisasterChecks {
+    pub times: EntryTimes,
+    backups: BackupPromises,
+    pruning: Pruning,
+    quarantine: QuarantineRules,
+    /// True once the state of a replica was falsified.
+    has_diverged: bool,
+}
+
+impl DisasterChecks {
+    /// The oracles of a run of `plan`.
+    pub fn new(plan: &Plan) -> Self {
+        DisasterChecks {
+            times: EntryTimes::new(plan),
+            backups: BackupPromises::new(plan),
+            pruning: Pruning::new(plan),
+            quarantine: QuarantineRules::default(),
+            has_diverged: false,
+        }
+    }
+}
+
+impl OracleSet {
+    /// Shows an event of a replica to these oracles, before all others.
+    pub(super) fn disaster_event(
+        &mut self,
+        now_us: u64,
+        node: NodeId,
+        shard: ShardId,
+        event: &Event<'_>,
+    ) -> OracleResult {
+        self.disasters.times.event(now_us, event);
+        if let Event::Restored { applied, .. } = event
+            && applied.index == 0
+            && self.disasters.has_diverged
+        {
+            // A quarantine discards the log with the state. Term and vote still bind the node.
+            self.drive_damaged(node);
+        }
+        counted(self.disasters.quarantine.event(node, shard, event))
+    }
+}
+
+impl DisasterOracles for OracleSet {
+    fn backup(
+        &mut self,
+        now_us: u64,
+        author: NodeId,
+        place: &PlaceContents,
+        event: BackupEvent<'_>,
+    ) -> OracleResult {
+        let checks = &mut self.disasters;
+        let promises = (checks.backups).check((now_us, &checks.times), author, place, event);
+        counted(promises).and(counted(checks.pruning.check(author, place, event)))
+    }
+
+    fn check_restored(
+        &self,
+        wanted: &WantedState,
+        image: &RestoredImage,
+    ) -> Result<Index, Violation> {
+        let truth = (self.replies.reference(), &self.disasters.times);
+        check_image(truth, wanted, image).map_err(|what| {
+            Violation::new("REST", format!("restoring {}: {what}", wanted.description))
+        })
+    }
+
+    fn acknowledged(&self) -> Index {
+        self.disasters.times.acknowledged()
+    }
+
+    fn revision_after(&self, index: Index) -> Revision {
+        self.replies.reference().at(index).revision()
+    }
+
+    fn latest_keys(&self) -> Vec<KeyValue> {
+        let reference = self.replies.reference();
+        let keys = reference.range(&KeyRange::all(), reference.latest());
+        keys.cloned().collect()
+    }
+
+    fn successor(&self, plan: &Plan, inheritance: Option<&Inheritance>) -> Box<dyn Oracles> {
+        let reference = inheritance.map_or_else(ReferenceStore::default, |inheritance| {
+            let (through, tail) = (inheritance.through, &inheritance.tail);
+            let store = with_tail(self.replies.reference(), through, tail);
+            match &inheritance.restored {
+                None => store,
+                Some((image, ahead)) if image.index.is_some() => store.restored(image.base, *ahead),
+                Some((image, ahead)) => store.imported().restored(image.base, *ahead),
+            }
+        });
+        let base = reference.at(0).index;
+        Box::new(OracleSet {
+            quorum_durability: QuorumDurability::after(SHARD, base),
+            replies: ReplyOracles::continuing(reference),
+            ..OracleSet::new(plan)
+        })
+    }
+
+    fn diverged(&mut self) {
+        self.disasters.has_diverged = true;
+        self.state_machine_safety.ignore_hashes();
+    }
+
+    fn quarantined(&mut self, node: NodeId) {
+        self.disasters.quarantine.quarantined.insert(node);
+    }
+
+    fn check_converged(&self, nodes: &[NodeId]) -> OracleResult {
+        counted(self.disasters.quarantine.check_converged(nodes))
+    }
+}
