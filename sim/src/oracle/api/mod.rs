@@ -66,7 +66,7 @@ pub(super) struct ApiOracles {
     logins: Logins,
     leases: LeaseExpiry,
     locks: Locks,
-    /// True if the plan has no faults.
+    /// True if nothing keeps a node from learning an outcome: the plan has neither faults nor small bounds.
     is_calm: bool,
     /// True if a disk may be full.
     may_be_full: bool,
@@ -119,7 +119,7 @@ impl ApiOracles {
             logins: Logins::new(plan),
             leases: LeaseExpiry::new(plan),
             locks: Locks::default(),
-            is_calm: plan.faults.is_empty(),
+            is_calm: plan.faults.is_empty() && !plan.small_bounds,
             may_be_full: plan
                 .faults
                 .iter()
