@@ -24,6 +24,11 @@ use crate::{
 /// The timeout of a request to the cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The timeout of a node's introduction: so many election timeouts, and at least this time. It is short, because a new cluster
+/// has no leases or users while a running member's introduction is lost.
+const PUBLISH_ELECTIONS: u32 = 3;
+const PUBLISH_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -196,7 +201,10 @@ impl MembershipSync {
 
     /// Requests the change of this node's entry, once.
     async fn publish(&self, own: &Member, source: PeerUrlSource) -> Result<(), RequestError> {
-        let (gateway, context) = (&self.gateway, self.context());
+        let (gateway, limits) = (&self.gateway, &self.config.limits);
+        let election = Duration::from_millis(limits.tick_ms) * limits.election_ticks;
+        let context = gateway.context((election * PUBLISH_ELECTIONS).max(PUBLISH_TIMEOUT_MIN));
+        let context = context.for_caller(machine::Caller::Cluster);
         let entry = match source {
             PeerUrlSource::Configuration => own.clone(),
             // The node's own list may lack an update that was made while it was down.
