@@ -91,8 +91,19 @@ impl<'a> BackupWriter<'a> {
 
     /// Dates the backup at the next millisecond that belongs to writer number `rank` of `writers`. Nodes whose reads were
     /// confirmed together begin in the same millisecond, and would otherwise write into one folder.
-    pub(crate) fn dated_apart(mut self, rank: u64, writers: u64) -> Self {
-        self.time_ms += (writers + rank - self.time_ms % writers) % writers;
+    pub(crate) fn dated_apart(self, rank: u64, writers: u64) -> Self {
+        self.dated_at_next(2 * rank + 1, 2 * writers)
+    }
+
+    /// Does the same for the backup of an operator. It gets an even millisecond, and those of nodes odd ones.
+    #[doc(hidden)]
+    pub fn dated_apart_from_nodes(self) -> Self {
+        self.dated_at_next(0, 2)
+    }
+
+    /// Dates the backup at the next millisecond that leaves this remainder.
+    fn dated_at_next(mut self, remainder: u64, divisor: u64) -> Self {
+        self.time_ms += (divisor + remainder - self.time_ms % divisor) % divisor;
         self.name = name_at(self.time_ms);
         self
     }
