@@ -12,13 +12,13 @@ use crate::{
 };
 
 /// The share of runs with backups.
-const BACKUPS: f64 = 0.0;
+const BACKUPS: f64 = 1.0 / 6.0;
 
 /// The share of runs with a disaster, among those with backups.
 const DISASTERS: f64 = 0.5;
 
 /// The share of runs with a replica whose state diverges.
-const DIVERGENCE: f64 = 0.0;
+const DIVERGENCE: f64 = 0.04;
 
 /// The sources of restores; the more varied ones twice.
 const SOURCES: [RestoreSource; 12] = [
