@@ -130,6 +130,14 @@ impl ApiOracles {
     /// Records the start of a node.
     pub fn started(&mut self, reference: &ReferenceStore, node: NodeId) {
         self.started.insert(node, reference.applied());
+        // Its last process may have ended before it had cleaned up after these calls.
+        let own = self
+            .calls
+            .values_mut()
+            .filter(|call| call.facts.node == node);
+        for call in own.filter(|call| call.progress == CallProgress::Failed) {
+            call.progress = CallProgress::Broken;
+        }
     }
 
     /// Checks a step of a call. `applied` returns the last entry that a node has applied.
