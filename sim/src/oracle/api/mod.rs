@@ -107,6 +107,8 @@ struct CausedEntry {
     request: Request,
     outcome: Outcome,
     has_effect: bool,
+    /// True if it only reads, for a write. Before cluster version 4 a node so checks that the ranges of the write fit.
+    is_preliminary: bool,
 }
 
 impl ApiOracles {
@@ -262,7 +264,9 @@ impl ApiOracles {
                 if call.facts.request.is_blocking() {
                     self.locks.applied(reference, &entry)?;
                 }
-                call.entries.push(entry);
+                if !entry.is_preliminary || entry.outcome.is_err() {
+                    call.entries.push(entry);
+                }
                 call.check_effects()
             });
             checked.map_err(|violation| call.explain(violation))?;
@@ -354,12 +358,18 @@ fn caused_entry(
         request: command.request.clone(),
         outcome,
         has_effect,
+        is_preliminary: false,
     };
     let has_steps = request.is_blocking() || matches!(request, ApiRequest::Authenticate(_));
     // Members of release 0.2 read the whole of a range that is sorted afterwards.
     let is_too_large = !has_tag && matches!(entry.outcome, Err(Refusal::ReplyTooLarge { .. }));
     match requests::command(window.facts, &command.request) {
         _ if has_steps || is_too_large => {}
+        Some(Request::Txn(meant))
+            if meant.writes() && matches!(&command.request, Request::Txn(txn) if !txn.writes()) =>
+        {
+            entry.is_preliminary = true;
+        }
         Some(meant) => {
             let (outcome, meant_effect) = before.execute(&command.caller, &meant);
             if meant_effect != effect {
