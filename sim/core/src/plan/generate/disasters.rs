@@ -82,8 +82,7 @@ impl DisasterGenerator<'_> {
         for _ in 0..self.rng.below(3) {
             self.stop();
         }
-        let is_possible = Feature::Disasters.is_enabled() && self.plan.api.roles.is_empty();
-        match self.rng.chance(DISASTERS) && is_possible {
+        match self.rng.chance(DISASTERS) && Feature::Disasters.is_enabled() {
             true => self.disasters(),
             false => (0..2).for_each(|_| self.drill()),
         }
