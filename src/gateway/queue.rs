@@ -86,7 +86,9 @@ impl Gateway {
     ) -> Result<QueuePlace, RequestError> {
         loop {
             let (queue, revision) = self.queue(name, context).await?;
-            if !queue.iter().any(|kv| kv.key == place.key) {
+            // Another call with this lease may have created the key again, at the end of the queue.
+            let is_own = |kv: &KeyValue| kv.key == place.key && kv.create_revision == place.created;
+            if !queue.iter().any(is_own) {
                 let reason = "the lease has ended, and with it the place in the queue";
                 return Err(RequestError::Invalid(reason.to_owned()));
             }
