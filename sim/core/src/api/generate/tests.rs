@@ -49,7 +49,7 @@ fn used(message: &DynamicMessage, names: &mut BTreeSet<String>) {
             match value {
                 Value::Message(inner) if is_set => used(inner, names),
                 Value::EnumNumber(number) => {
-                    drop(names.insert(format!("{} = {number}", field.full_name())))
+                    names.insert(format!("{} = {number}", field.full_name()));
                 }
                 _ => {}
             }
