@@ -54,20 +54,21 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 13] = [
+const SIM_LAYERS: [(&str, u32); 14] = [
     ("draw", 0),
-    ("rare", 0),
-    ("runtime", 1),
+    ("rare", 1),
     ("plan", 1),
     ("trace", 1),
-    ("disk", 2),
-    ("net", 2),
-    ("oracle", 3),
-    ("coverage", 4),
-    ("deployment", 5),
-    ("world", 5),
-    ("client", 6),
-    ("scenario", 7),
+    ("api", 2),
+    ("runtime", 3),
+    ("disk", 4),
+    ("net", 4),
+    ("oracle", 5),
+    ("coverage", 6),
+    ("deployment", 7),
+    ("world", 7),
+    ("client", 8),
+    ("scenario", 9),
 ];
 
 /// Returns the modules that `code` imports: the names that follow `crate::` (`sisyphus::` in a program).

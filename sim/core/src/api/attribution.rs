@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, future::poll_fn, pin::pin};
 
-use crate::oracle::calls::CallId;
+use super::CallId;
 
 thread_local! {
     static CURRENT: Cell<Option<CallId>> = const { Cell::new(None) };

@@ -6,21 +6,17 @@
 //!
 //! * [`schema`]: requests and responses; `generate`: the next operation of a client. A test compares what is generated
 //!   with the `.proto` files.
-//! * `client`: a client of the plan. It has a role, such as watcher or lease holder, and one operation at a time.
-//! * `handler`: the server's end of a call. The oracles see each response there, even if it is lost afterwards.
 //! * `attribution`: the call that a command in the log belongs to.
 //! * `services`: the handlers of a node.
+//!
+//! The clients themselves belong to the [`world`](crate::world).
 //!
 //! # Left out
 //! Valid changes of the membership are faults of the plan, which keep its budget. So only refused ones are generated here.
 
 #[cfg(madsim)]
 mod attribution;
-#[cfg(madsim)]
-mod client;
 mod generate;
-#[cfg(madsim)]
-mod handler;
 pub mod schema;
 #[cfg(madsim)]
 mod services;
@@ -30,13 +26,17 @@ use std::fmt;
 #[cfg(madsim)]
 pub(crate) use self::{
     attribution::{current_call, on_behalf_of},
-    client::{ApiClient, ApiState},
+    generate::{ClientMemory, OperationDraws},
     services::Services,
 };
 pub use self::{
     generate::{HASHED_PASSWORDS, KEY_PREFIX, ROOT_PASSWORD, SHORT_LEASE_S},
     schema::{ApiRequest, ApiResponse},
 };
+
+/// The number of a call within its run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallId(pub u64);
 
 /// The proof of a caller's identity.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,11 +4,8 @@ use bytes::Bytes;
 use sisyphus::{cluster::Roster, config::Limits, types::NodeId};
 use tonic::Status;
 
+pub use crate::api::CallId;
 use crate::api::{ApiRequest, ApiResponse, Credential};
-
-/// The number of a call within its run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CallId(pub u64);
 
 /// The circumstances of a call at the moment when its handler begins.
 #[derive(Clone, Debug)]

@@ -18,12 +18,11 @@ use crate::rare;
 use serde_json::json;
 
 use crate::{
-    api::ApiClient,
     client::{LIBRARY_CLIENT, SimClient, run_library_client},
     oracle::Oracles,
     plan::Plan,
     trace::EventSource,
-    world::{Notes, RunOutcome, World},
+    world::{ApiClient, Notes, RunOutcome, World},
 };
 
 /// The interval between two checks whether the run has failed, while no client works.

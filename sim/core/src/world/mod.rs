@@ -21,12 +21,16 @@
 //! * [`membership`] adds, removes and replaces members; [`disk_loss`] empties a disk and waits for the node's return.
 //! * [`inspections`] check the resources and the disks of nodes while they run; [`crash_images`] recovers disk
 //!   images that a crash might have left.
+//! * [`api_client`]: a client of the whole API, with a role and one operation at a time; [`api_handler`]: the server's end of
+//!   its call, where the oracles see each response, even one that is lost afterwards.
 //! * [`backups`]: the object store, and restores; [`disasters`]: the loss of the cluster, and its successor.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
 //!
 //! Everything runs on one thread, on madsim's virtual time. No lock is held while the product is called, except the
 //! monitor's, and the monitor never calls the product.
 
+mod api_client;
+mod api_handler;
 mod backups;
 mod crash_images;
 mod disasters;
@@ -57,6 +61,7 @@ use parking_lot::Mutex;
 use sisyphus::{env::Clock, node::Node, types::NodeId};
 use sisyphus_checker::history::Recorder;
 
+pub(crate) use self::api_client::{ApiClient, ApiState};
 use self::{
     fleet::{Fleet, SPARES},
     inspections::StoreImage,
@@ -66,7 +71,6 @@ use self::{
     triggers::StateTriggers,
 };
 use crate::{
-    api::ApiState,
     disk::Drive,
     draw::Seed,
     net::SimNet,

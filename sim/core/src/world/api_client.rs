@@ -8,27 +8,24 @@ use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use serde_json::json;
 use sisyphus::{
+    env::task::watch,
     rng::Rng,
     rpc::etcd::is_not_done,
     types::{Certainty, NodeId},
 };
 use tokio::{
-    sync::{oneshot, watch},
+    sync::oneshot,
     time::{sleep, timeout},
 };
 use tonic::{Code, Status};
 
-use super::{
-    ApiOperation, ApiResponse,
-    generate::{ClientMemory, OperationDraws},
-    handler::CallHandler,
-};
+use super::{World, api_handler::CallHandler};
 use crate::{
+    api::{ApiOperation, ApiResponse, ClientMemory, OperationDraws},
     draw::{Stream, draw, fingerprint},
     oracle::calls::{CallEvent, CallId},
     plan::ClientRole,
     trace::EventSource,
-    world::World,
 };
 
 /// The content of operations.

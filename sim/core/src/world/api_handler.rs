@@ -6,14 +6,14 @@ use sisyphus::{gateway::SHARD, rng::Rng, service::auth::CommonName, types::NodeI
 use tokio::{sync::mpsc, time::sleep};
 use tonic::{Request, Status, codegen::tokio_stream::StreamExt};
 
-use super::{ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of};
+use super::World;
 use crate::{
+    api::{ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of},
     oracle::{
         Violation,
         calls::{CallEvent, CallFacts, CallId},
     },
     plan::FaultKind,
-    world::World,
 };
 
 /// The interval at which a call that requires a leader is checked.
