@@ -19,7 +19,7 @@ use sisyphus_sim_core::{
 
 use super::{
     entry_times::EntryTimes,
-    reference::{Moment, ReferenceStore, ReferenceUsers},
+    reference::{ReferenceStore, ReferenceUsers, StoreMoment},
 };
 
 /// Returns the store after the entry at `through` and then a survivor's entries, which may never have been committed.
@@ -141,7 +141,7 @@ fn check_keys(
 }
 
 /// Checks everything but the keys.
-fn check_settings(moment: Moment<'_>, image: &RestoredImage) -> Result<(), String> {
+fn check_settings(moment: StoreMoment<'_>, image: &RestoredImage) -> Result<(), String> {
     let leases = moment.leases().iter().map(|(id, it)| (*id, it.ttl_s));
     let mut restored_leases = image.leases.clone();
     restored_leases.sort_unstable();

@@ -146,7 +146,10 @@ fn owner<'a>(lines: &[&'a str]) -> Option<&'a str> {
     if let Some((_, name)) = head.split_once("trait ") {
         return Some(identifier(name));
     }
-    let implemented = head.trim_start_matches("unsafe ").strip_prefix("impl")?;
+    let implemented = head
+        .trim_start_matches("unsafe")
+        .trim_start()
+        .strip_prefix("impl")?;
     let continued = before
         .get(at + 1)
         .and_then(|next| next.trim_start().strip_prefix("for "));

@@ -7,7 +7,7 @@ use sisyphus::{
 use sisyphus_sim_core::oracle::{OracleResult, Violation};
 
 use super::requests::key_range;
-use crate::oracle::reference::{Moment, ReferenceStore, ReferenceUsers};
+use crate::oracle::reference::{ReferenceStore, ReferenceUsers, StoreMoment};
 
 /// Checks what the readers of `node` see. It has applied the entry at `applied`, and may be installing a later snapshot.
 pub(in crate::oracle) fn check_settings(
@@ -30,7 +30,7 @@ pub(in crate::oracle) fn check_settings(
 }
 
 /// Returns the name of a part that differs.
-fn difference(moment: Moment<'_>, reader: &Reader) -> Option<&'static str> {
+fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<&'static str> {
     let (settings, users) = (reader.settings(), moment.users());
     let auth = &settings.auth;
     let has_user = |(name, user): (&String, &crate::oracle::reference::ReferenceUser)| {

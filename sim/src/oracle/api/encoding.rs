@@ -14,7 +14,7 @@ use sisyphus_sim_core::api::{ApiRequest, ApiResponse};
 use tonic::{Code, Status};
 
 /// A response or an error that a server may give.
-pub(super) type Expected = Result<ApiResponse, ExpectedError>;
+pub(super) type RightAnswer = Result<ApiResponse, ExpectedError>;
 
 /// An error: its code, and a part of its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -210,7 +210,7 @@ impl HeaderBase {
         command: &Request,
         before: Revision,
         reply: &Reply,
-    ) -> Option<Expected> {
+    ) -> Option<RightAnswer> {
         let (header, mut txn) = (self.at(reply.revision), self.txn(before, reply));
         macro_rules! responses {
             ($($method:ident => $response:ident,)*) => {

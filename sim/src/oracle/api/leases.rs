@@ -16,8 +16,8 @@ use sisyphus_sim_core::{
     plan::{FaultKind, Plan},
 };
 
-use super::{CallRecord, encoding::Expected, reads::ReadCheck, window::Window};
-use crate::oracle::reference::{Moment, ReferenceStore};
+use super::{CallRecord, encoding::RightAnswer, reads::ReadCheck, window::CallWindow};
+use crate::oracle::reference::{ReferenceStore, StoreMoment};
 
 /// The resolution of simulated timers, in microseconds.
 const TIMER_US: u64 = 2_000;
@@ -101,7 +101,7 @@ impl LeaseExpiry {
         &mut self,
         check: &ReadCheck<'_>,
         call: &mut CallRecord,
-    ) -> Result<Vec<Expected>, Violation> {
+    ) -> Result<Vec<RightAnswer>, Violation> {
         let window = check.window;
         match (&call.facts.request, check.response) {
             (ApiRequest::LeaseGrant(_), Some(ApiResponse::LeaseGrant(lease)))
@@ -128,7 +128,7 @@ impl LeaseExpiry {
     /// Returns the durations that the leader may report for a lease. `None` if it is gone, or has expired and is about to go.
     fn durations(
         &self,
-        window: &Window<'_>,
+        window: &CallWindow<'_>,
         id: i64,
         is_reported_gone: bool,
     ) -> Result<Vec<Option<u64>>, Violation> {
@@ -150,7 +150,11 @@ impl LeaseExpiry {
         Ok(durations)
     }
 
-    fn keep_alive(&mut self, check: &ReadCheck<'_>, id: i64) -> Result<Vec<Expected>, Violation> {
+    fn keep_alive(
+        &mut self,
+        check: &ReadCheck<'_>,
+        id: i64,
+    ) -> Result<Vec<RightAnswer>, Violation> {
         let (window, header) = (check.window, check.header.local());
         let found = match check.response {
             Some(ApiResponse::LeaseKeepAlive(found)) => Some(found.ttl),
@@ -186,7 +190,7 @@ impl LeaseExpiry {
         &self,
         check: &ReadCheck<'_>,
         request: &pb::LeaseTimeToLiveRequest,
-    ) -> Result<Vec<Expected>, Violation> {
+    ) -> Result<Vec<RightAnswer>, Violation> {
         let (window, header, id) = (check.window, check.header.local(), request.id);
         let found = match check.response {
             Some(ApiResponse::LeaseTimeToLive(found)) => found.ttl,
@@ -229,7 +233,7 @@ impl LeaseExpiry {
 }
 
 /// Separates the results of checks from their errors.
-fn partition<T>(checks: impl Iterator<Item = Result<T, AuthError>>) -> (Vec<T>, Vec<Expected>) {
+fn partition<T>(checks: impl Iterator<Item = Result<T, AuthError>>) -> (Vec<T>, Vec<RightAnswer>) {
     let mut parts = (Vec::new(), Vec::new());
     for check in checks {
         match check {
@@ -241,11 +245,11 @@ fn partition<T>(checks: impl Iterator<Item = Result<T, AuthError>>) -> (Vec<T>, 
 }
 
 /// Returns the lists of leases. A user sees those whose keys it may read, each in a state of its own.
-fn list(check: &ReadCheck<'_>) -> Vec<Expected> {
+fn list(check: &ReadCheck<'_>) -> Vec<RightAnswer> {
     let (window, start) = (check.window, check.window.start);
     let is_listed = |id| matches!(check.response, Some(ApiResponse::LeaseLeases(found)) if found.leases.iter().any(|it| it.id == id));
     let is_visible = |id: i64| {
-        let sees = |(moment, caller): (Moment<'_>, &Caller)| {
+        let sees = |(moment, caller): (StoreMoment<'_>, &Caller)| {
             moment.lease_keys(caller, id, Access::Read).is_ok()
         };
         let mut seen = window.cases(start.caught_up).map(sees);
@@ -262,7 +266,7 @@ fn list(check: &ReadCheck<'_>) -> Vec<Expected> {
     let mut lists: Vec<_> = window
         .reference
         .since(start.fresh)
-        .map(Moment::leases)
+        .map(StoreMoment::leases)
         .collect();
     lists.dedup();
     expected.extend(lists.into_iter().map(|leases| {

@@ -21,7 +21,7 @@ use tonic::Code;
 
 use super::{
     CallRecord, CausedEntry,
-    encoding::{Expected, ExpectedError, key_value},
+    encoding::{ExpectedError, RightAnswer, key_value},
     reads::ReadCheck,
 };
 use crate::oracle::reference::ReferenceStore;
@@ -94,7 +94,7 @@ impl Locks {
     }
 
     /// Returns the responses to a request about a queue.
-    pub fn expected(&mut self, check: &ReadCheck<'_>, call: &mut CallRecord) -> Vec<Expected> {
+    pub fn expected(&mut self, check: &ReadCheck<'_>, call: &mut CallRecord) -> Vec<RightAnswer> {
         let (name, lease, value) = match &call.facts.request {
             ApiRequest::Lock(lock) => (&lock.name, lock.lease, Bytes::new()),
             ApiRequest::Campaign(campaign) => {
@@ -168,7 +168,7 @@ fn granted(entry: &CausedEntry) -> Option<i64> {
 }
 
 /// Returns the errors that may end the wait of a caller with this lease, beside the refusals of its entries.
-fn interruptions(check: &ReadCheck<'_>, name: &Bytes, lease: i64) -> Vec<Expected> {
+fn interruptions(check: &ReadCheck<'_>, name: &Bytes, lease: i64) -> Vec<RightAnswer> {
     if check.response.is_some() {
         return Vec::new();
     }
@@ -220,7 +220,7 @@ fn interruptions(check: &ReadCheck<'_>, name: &Bytes, lease: i64) -> Vec<Expecte
 }
 
 /// Returns the errors of the reads of a queue.
-fn read_errors(check: &ReadCheck<'_>, name: &Bytes) -> Vec<Expected> {
+fn read_errors(check: &ReadCheck<'_>, name: &Bytes) -> Vec<RightAnswer> {
     let cases = check.window.cases(check.window.start.caught_up);
     let denials = cases.filter_map(|(moment, caller)| {
         moment
@@ -237,7 +237,7 @@ fn read_errors(check: &ReadCheck<'_>, name: &Bytes) -> Vec<Expected> {
 }
 
 /// Returns the leaders of an election, except for the one whose key was last changed at `told`.
-fn leaders(check: &ReadCheck<'_>, name: &Bytes, told: Option<Revision>) -> Vec<Expected> {
+fn leaders(check: &ReadCheck<'_>, name: &Bytes, told: Option<Revision>) -> Vec<RightAnswer> {
     let mut expected = read_errors(check, name);
     expected.extend(
         check.each_at_header(check.window.start.fresh, |moment, caller| {
@@ -260,7 +260,7 @@ fn leaders(check: &ReadCheck<'_>, name: &Bytes, told: Option<Revision>) -> Vec<E
 }
 
 impl ObserverState {
-    fn expected(&mut self, check: &ReadCheck<'_>, name: &Bytes) -> Vec<Expected> {
+    fn expected(&mut self, check: &ReadCheck<'_>, name: &Bytes) -> Vec<RightAnswer> {
         let expected = leaders(check, name, self.told);
         if let Some(ApiResponse::Observe(response)) = check.response {
             self.told = response.kv.as_ref().map(|kv| kv.mod_revision as Revision);

@@ -8,22 +8,22 @@ use sisyphus::{
 };
 use sisyphus_sim_core::api::ApiResponse;
 
-use super::{encoding::Expected, reads::ReadCheck, requests::natural};
-use crate::oracle::reference::Moment;
+use super::{encoding::RightAnswer, reads::ReadCheck, requests::natural};
+use crate::oracle::reference::StoreMoment;
 
 /// The size of the blocks of a snapshot, and of the checksum behind them, in bytes.
 const SNAPSHOT_BLOCK_BYTES: usize = 512;
 const SNAPSHOT_CHECKSUM_BYTES: usize = 32;
 
 impl ReadCheck<'_> {
-    pub(super) fn hash(&self, asked: Revision) -> Vec<Expected> {
+    pub(super) fn hash(&self, asked: Revision) -> Vec<RightAnswer> {
         let from = self.window.start.caught_up;
         // The compacted revision is read afterwards.
         let compactions: BTreeSet<Revision> = self
             .window
             .reference
             .since(from)
-            .map(Moment::compacted)
+            .map(StoreMoment::compacted)
             .collect();
         let found = match self.response {
             Some(ApiResponse::HashKv(response)) => natural(response.compact_revision).max(1),
@@ -45,7 +45,7 @@ impl ReadCheck<'_> {
     }
 
     /// The contents of snapshots are checked by restoring them. Here their length must be that of a complete one.
-    pub(super) fn snapshot(&self) -> Vec<Expected> {
+    pub(super) fn snapshot(&self) -> Vec<RightAnswer> {
         let is_whole = |response: &&ApiResponse| {
             let ApiResponse::Snapshot(parts) = response else {
                 return false;
@@ -61,7 +61,7 @@ impl ReadCheck<'_> {
     }
 
     /// A list that may be stale also has the members that the node has learned of otherwise.
-    pub(super) fn members(&self, is_linearizable: bool) -> Vec<Expected> {
+    pub(super) fn members(&self, is_linearizable: bool) -> Vec<RightAnswer> {
         let header = self.header.local();
         let members = match (self.roster.filter(|_| is_linearizable), self.response) {
             (Some(roster), _) => Vec::from_iter(roster.members.iter().map(|member| pb::Member {
@@ -82,7 +82,7 @@ impl ReadCheck<'_> {
     }
 
     /// A node that has lost the leader's reply reports success if the member is a voter, whoever has made it one.
-    pub(super) fn promoted(&self, id: u64) -> Vec<Expected> {
+    pub(super) fn promoted(&self, id: u64) -> Vec<RightAnswer> {
         let Some(response @ ApiResponse::MemberPromote(found)) = self.response else {
             return Vec::new();
         };
@@ -93,7 +93,7 @@ impl ReadCheck<'_> {
         Vec::from_iter(is_voter.then(|| Ok(response.clone())))
     }
 
-    pub(super) fn status(&self) -> Vec<Expected> {
+    pub(super) fn status(&self) -> Vec<RightAnswer> {
         let Some(ApiResponse::Status(found)) = self.response else {
             return Vec::new();
         };
@@ -130,7 +130,7 @@ impl ReadCheck<'_> {
     }
 
     /// Alarms of single members depend on their disks, and end when they are removed.
-    pub(super) fn alarms(&self, request: &pb::AlarmRequest) -> Vec<Expected> {
+    pub(super) fn alarms(&self, request: &pb::AlarmRequest) -> Vec<RightAnswer> {
         let Some(ApiResponse::Alarm(found)) = self.response else {
             return Vec::new();
         };
@@ -172,7 +172,7 @@ impl ReadCheck<'_> {
 }
 
 /// Returns the checksum of all keys at a revision. Backups record it, so its formula never changes.
-pub(super) fn key_hash(moment: Moment<'_>, revision: Revision) -> u32 {
+pub(super) fn key_hash(moment: StoreMoment<'_>, revision: Revision) -> u32 {
     moment
         .store
         .range(&KeyRange::all(), revision)

@@ -52,7 +52,7 @@ use self::{
     leases::LeaseExpiry,
     locks::{Locks, ObserverState},
     watches::WatchStream,
-    window::{Logins, Window, WindowStart},
+    window::{CallWindow, Logins, WindowStart},
 };
 use super::reference::ReferenceStore;
 
@@ -219,7 +219,7 @@ impl ApiOracles {
             .renewals
             .first()
             .map_or(call.start, |(_, start)| *start);
-        let window = Window::new(
+        let window = CallWindow::new(
             reference,
             &facts,
             start,
@@ -252,7 +252,7 @@ impl ApiOracles {
             let Some(call) = self.calls.get_mut(&id) else {
                 continue;
             };
-            let window = Window::new(
+            let window = CallWindow::new(
                 reference,
                 &call.facts,
                 call.start,
@@ -330,7 +330,7 @@ impl ApiOracles {
 
 /// Checks a command that a call has caused: it names the caller, and has the effect that the request asks for.
 fn caused_entry(
-    window: &Window<'_>,
+    window: &CallWindow<'_>,
     at: LogPosition,
     command: &Command,
     has_tag: bool,

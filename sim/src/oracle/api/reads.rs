@@ -14,16 +14,16 @@ use sisyphus_sim_core::api::{ApiRequest, ApiResponse};
 use tonic::Code;
 
 use super::{
-    encoding::{Expected, ExpectedError, HeaderBase},
+    encoding::{ExpectedError, HeaderBase, RightAnswer},
     maintenance::key_hash,
     requests::{Translation, natural},
-    window::Window,
+    window::CallWindow,
 };
-use crate::oracle::reference::{Moment, stored_bytes};
+use crate::oracle::reference::{StoreMoment, stored_bytes};
 
 /// A response under examination.
 pub(super) struct ReadCheck<'a> {
-    pub window: &'a Window<'a>,
+    pub window: &'a CallWindow<'a>,
     pub header: HeaderBase,
     /// `None` for an error.
     pub response: Option<&'a ApiResponse>,
@@ -38,8 +38,8 @@ impl ReadCheck<'_> {
     pub fn each(
         &self,
         from: Index,
-        answer: impl Fn(Moment<'_>, &Caller) -> Expected,
-    ) -> Vec<Expected> {
+        answer: impl Fn(StoreMoment<'_>, &Caller) -> RightAnswer,
+    ) -> Vec<RightAnswer> {
         self.window
             .cases(from)
             .map(|(moment, caller)| answer(moment, caller))
@@ -51,10 +51,10 @@ impl ReadCheck<'_> {
     pub fn each_at_header(
         &self,
         from: Index,
-        answer: impl Fn(Moment<'_>, &Caller) -> Expected,
-    ) -> Vec<Expected> {
+        answer: impl Fn(StoreMoment<'_>, &Caller) -> RightAnswer,
+    ) -> Vec<RightAnswer> {
         let cases = self.window.cases(from);
-        let fits = |moment: Moment<'_>| moment.revision() as i64 == self.header.0.revision;
+        let fits = |moment: StoreMoment<'_>| moment.revision() as i64 == self.header.0.revision;
         let is_known = cases.clone().any(|(moment, _)| fits(moment));
         let cases = cases.filter(|(moment, _)| !is_known || fits(*moment));
         cases
@@ -69,14 +69,14 @@ impl ReadCheck<'_> {
     }
 
     /// Returns the responses and errors of a read; none for other requests.
-    pub fn expected(&self) -> Vec<Expected> {
+    pub fn expected(&self) -> Vec<RightAnswer> {
         use ApiRequest::*;
         let (start, header) = (self.window.start, self.header.local());
         let refused = |code, text| Err(ExpectedError::new(code, text));
         // The leader checks the caller of an administrative command once more.
         let denied = || {
             let is_denied =
-                |(moment, caller): (Moment<'_>, _)| moment.users().check_root(caller).is_err();
+                |(moment, caller): (StoreMoment<'_>, _)| moment.users().check_root(caller).is_err();
             let may_be = self.window.cases(start.fresh).any(is_denied);
             Vec::from_iter(may_be.then(|| Err(AuthError::PermissionDenied.into())))
         };
@@ -120,7 +120,7 @@ impl ReadCheck<'_> {
             HashKv(request) => self.hash(natural(request.revision)),
             Snapshot(_) => self.snapshot(),
             Authenticate(login) => self.each(start.fresh, |moment, _| {
-                Window::login(moment, &login.name, &login.password)?;
+                CallWindow::login(moment, &login.name, &login.password)?;
                 let token = match self.response {
                     Some(ApiResponse::Authenticate(response)) if !response.token.is_empty() => {
                         response.token.clone()
@@ -140,7 +140,7 @@ impl ReadCheck<'_> {
         }
     }
 
-    fn range(&self, request: &pb::RangeRequest) -> Vec<Expected> {
+    fn range(&self, request: &pb::RangeRequest) -> Vec<RightAnswer> {
         let (window, start) = (self.window, self.window.start);
         let (query, selection) = Translation::new(window.facts).range(request);
         let from = if request.serializable {
@@ -161,7 +161,7 @@ impl ReadCheck<'_> {
         if self.response.is_none() && query.keys.end != RangeEnd::Single && self.has_compacted() {
             expected.insert(0, Err(ExpectedError::compacted()));
         }
-        let is_large = |moment: Moment<'_>| {
+        let is_large = |moment: StoreMoment<'_>| {
             let all = Query {
                 revision: query.revision,
                 ..Query::of(query.keys.clone())
@@ -200,7 +200,7 @@ impl ReadCheck<'_> {
     }
 
     /// A transaction that writes nothing needs no entry.
-    fn txn(&self, request: &pb::TxnRequest) -> Vec<Expected> {
+    fn txn(&self, request: &pb::TxnRequest) -> Vec<RightAnswer> {
         let txn = Translation::new(self.window.facts).whole_txn(request);
         if txn.writes() {
             return Vec::new();
@@ -213,7 +213,7 @@ impl ReadCheck<'_> {
     }
 
     /// Administrators read all users and roles, the others their own.
-    fn users(&self, moment: Moment<'_>, caller: &Caller) -> Result<ApiResponse, AuthError> {
+    fn users(&self, moment: StoreMoment<'_>, caller: &Caller) -> Result<ApiResponse, AuthError> {
         let (users, header, request) = (
             moment.users(),
             self.header.local(),

@@ -14,10 +14,10 @@ use tonic::{Code, Status};
 
 use super::{
     ApiOracles, CallRecord,
-    encoding::{Expected, ExpectedError, HeaderBase},
+    encoding::{ExpectedError, HeaderBase, RightAnswer},
     reads::ReadCheck,
     requests,
-    window::Window,
+    window::CallWindow,
 };
 
 /// The error of a call that requires a leader while there is none.
@@ -27,14 +27,14 @@ impl ApiOracles {
     /// Checks a response or an error.
     pub(super) fn check_answer(
         &mut self,
-        window: &Window<'_>,
+        window: &CallWindow<'_>,
         call: &mut CallRecord,
         result: &Result<ApiResponse, Status>,
         roster: Option<&Roster>,
     ) -> OracleResult {
         let (facts, defects) = (window.facts, requests::defects(window.facts));
         let lacks_leader = facts.requires_leader && facts.is_leader_absent;
-        let mut expected: Vec<Expected> = defects.iter().cloned().map(Err).collect();
+        let mut expected: Vec<RightAnswer> = defects.iter().cloned().map(Err).collect();
         if facts.requires_leader {
             expected.push(Err(ExpectedError::new(Code::Unavailable, NO_LEADER)));
         }
@@ -48,7 +48,7 @@ impl ApiOracles {
         let response = result.as_ref().ok();
         let header = check_header(window, response)?;
         if let Some(ApiResponse::Watch(response)) = response {
-            let opened = Window::new(
+            let opened = CallWindow::new(
                 window.reference,
                 facts,
                 call.start,
@@ -96,7 +96,7 @@ impl ApiOracles {
 
 /// Checks that a header names the node, and a revision that the store has reached. Returns it.
 fn check_header(
-    window: &Window<'_>,
+    window: &CallWindow<'_>,
     response: Option<&ApiResponse>,
 ) -> Result<HeaderBase, Violation> {
     let found = response.and_then(ApiResponse::header);
@@ -127,7 +127,7 @@ fn check_header(
 }
 
 /// Returns the responses that the entries of a call lead to.
-fn written(check: &ReadCheck<'_>, call: &CallRecord) -> Vec<Expected> {
+fn written(check: &ReadCheck<'_>, call: &CallRecord) -> Vec<RightAnswer> {
     let (request, reference) = (&call.facts.request, check.window.reference);
     let responses = call.entries.iter().filter_map(|entry| {
         let reply = match &entry.outcome {
@@ -155,8 +155,8 @@ fn written(check: &ReadCheck<'_>, call: &CallRecord) -> Vec<Expected> {
 }
 
 /// Errors: the result is none of the expected ones.
-fn compare(result: &Result<ApiResponse, Status>, expected: Vec<Expected>) -> OracleResult {
-    let is_match = |expected: &Expected| match (result, expected) {
+fn compare(result: &Result<ApiResponse, Status>, expected: Vec<RightAnswer>) -> OracleResult {
+    let is_match = |expected: &RightAnswer| match (result, expected) {
         (Ok(response), Ok(expected)) => response == expected,
         (Err(status), Err(expected)) => expected.matches(status) && is_not_done(status),
         _ => false,

@@ -23,7 +23,7 @@ use sisyphus_sim_core::{
 use super::{
     encoding::{HeaderBase, key_value},
     requests::{key_range, natural},
-    window::{Logins, Window, WindowStart},
+    window::{CallWindow, Logins, WindowStart},
 };
 use crate::oracle::reference::ReferenceStore;
 
@@ -71,7 +71,7 @@ fn denial(error: AuthError) -> String {
 
 /// Returns the results of the check of the caller for these keys, from an entry on.
 fn permissions<'a>(
-    opened: &'a Window<'_>,
+    opened: &'a CallWindow<'_>,
     keys: &'a KeyRange,
     from: Index,
 ) -> impl Iterator<Item = Result<(), AuthError>> + 'a {
@@ -94,7 +94,7 @@ impl WatchStream {
     /// Checks a response. `opened` has the callers that the server may have identified when the stream began.
     pub fn check(
         &mut self,
-        opened: &Window<'_>,
+        opened: &CallWindow<'_>,
         logins: &Logins,
         header: HeaderBase,
         found: &pb::WatchResponse,
@@ -148,7 +148,7 @@ impl WatchStream {
 
     fn created(
         &mut self,
-        opened: &Window<'_>,
+        opened: &CallWindow<'_>,
         logins: &Logins,
         found: &pb::WatchResponse,
         plain: pb::WatchResponse,
@@ -163,7 +163,7 @@ impl WatchStream {
             &first.unwrap_or(Bytes::from_static(&[0])),
             &request.range_end,
         );
-        let now = Window::new(
+        let now = CallWindow::new(
             opened.reference,
             opened.facts,
             start,
@@ -234,7 +234,7 @@ impl WatchStream {
 
     fn cancelled(
         &mut self,
-        opened: &Window<'_>,
+        opened: &CallWindow<'_>,
         found: &pb::WatchResponse,
         plain: pb::WatchResponse,
     ) -> Result<pb::WatchResponse, String> {
@@ -305,7 +305,7 @@ impl WatchStream {
 
     fn events(
         &mut self,
-        opened: &Window<'_>,
+        opened: &CallWindow<'_>,
         found: &pb::WatchResponse,
         plain: pb::WatchResponse,
     ) -> Result<pb::WatchResponse, String> {

@@ -14,7 +14,7 @@ use sisyphus_sim_core::{
 };
 use tonic::Status;
 
-use crate::oracle::reference::{Moment, ReferenceStore};
+use crate::oracle::reference::{ReferenceStore, StoreMoment};
 
 /// The precision of the time in a token, in microseconds.
 const TOKEN_PRECISION_US: u64 = 1_002_000;
@@ -33,7 +33,7 @@ pub(super) struct WindowStart {
 }
 
 /// The circumstances of a response.
-pub(super) struct Window<'a> {
+pub(super) struct CallWindow<'a> {
     pub reference: &'a ReferenceStore,
     pub facts: &'a CallFacts,
     pub start: WindowStart,
@@ -89,7 +89,7 @@ fn admitted(request: &ApiRequest) -> Admitted {
     }
 }
 
-impl<'a> Window<'a> {
+impl<'a> CallWindow<'a> {
     /// Creates the window of a response at this time. In a calm run, a node with a leader asks it before it refuses a caller.
     pub fn new(
         reference: &'a ReferenceStore,
@@ -101,7 +101,7 @@ impl<'a> Window<'a> {
         let has_time = facts
             .timeout_ms
             .is_some_and(|ms| now_us - start.began_us < ms * 1_000 / 4);
-        let mut window = Window {
+        let mut window = CallWindow {
             reference,
             facts,
             start,
@@ -119,7 +119,7 @@ impl<'a> Window<'a> {
     }
 
     fn identify(&mut self, logins: &Logins) {
-        let since = |index| self.reference.since(index).map(Moment::users);
+        let since = |index| self.reference.since(index).map(StoreMoment::users);
         // A node without a state knows no users.
         let is_empty = self.start.local < self.reference.at(0).index;
         let may_be_disabled = |index| is_empty || since(index).any(|users| !users.is_enabled);
@@ -159,7 +159,7 @@ impl<'a> Window<'a> {
     }
 
     /// Returns the states from an entry on, each with every caller.
-    pub fn cases(&self, from: Index) -> impl Iterator<Item = (Moment<'a>, &Caller)> + Clone {
+    pub fn cases(&self, from: Index) -> impl Iterator<Item = (StoreMoment<'a>, &Caller)> + Clone {
         let moments = self.reference.since(from);
         moments.flat_map(|moment| self.callers.iter().map(move |caller| (moment, caller)))
     }
@@ -197,7 +197,7 @@ impl<'a> Window<'a> {
     }
 
     /// Returns the result of a login in a state.
-    pub fn login(moment: Moment<'_>, name: &str, password: &str) -> Result<(), AuthError> {
+    pub fn login(moment: StoreMoment<'_>, name: &str, password: &str) -> Result<(), AuthError> {
         let users = Some(moment.users())
             .filter(|users| users.is_enabled)
             .ok_or(AuthError::NotEnabled)?;
@@ -249,7 +249,7 @@ impl Logins {
     }
 
     /// Records the token in a response, if it has one.
-    pub fn record(&mut self, window: &Window<'_>, result: &Result<ApiResponse, Status>) {
+    pub fn record(&mut self, window: &CallWindow<'_>, result: &Result<ApiResponse, Status>) {
         let (ApiRequest::Authenticate(login), Ok(ApiResponse::Authenticate(response))) =
             (&window.facts.request, result)
         else {
@@ -258,7 +258,7 @@ impl Logins {
         let moments = window.reference.since(window.start.fresh);
         let valid = moments
             .clone()
-            .filter(|moment| Window::login(*moment, &login.name, &login.password).is_ok());
+            .filter(|moment| CallWindow::login(*moment, &login.name, &login.password).is_ok());
         let revisions: BTreeSet<u64> = valid.map(|moment| moment.users().revision()).collect();
         let user = |as_of| AuthenticatedUser {
             name: login.name.clone(),

@@ -22,12 +22,12 @@ use sisyphus::{
 };
 use sisyphus_sim_core::{api::KEY_PREFIX, trace::request_name};
 
+use self::{moment::StateAfter, sessions::ReferenceSessions};
 pub use self::{
-    moment::Moment,
+    moment::StoreMoment,
     txn::{Changes, is_written_twice, stored_bytes},
     users::{ReferenceUser, ReferenceUsers},
 };
-use self::{moment::StateAfter, sessions::ReferenceSessions};
 
 /// The revision of an empty store.
 const FIRST: Revision = 1;
@@ -253,14 +253,14 @@ impl ReferenceStore {
     }
 
     /// Returns the latest state.
-    pub fn now(&self) -> Moment<'_> {
+    pub fn now(&self) -> StoreMoment<'_> {
         self.at(self.applied())
     }
 
     /// Returns the state after the entry at `index`; the first or the last state if there is no such entry.
-    pub fn at(&self, index: Index) -> Moment<'_> {
+    pub fn at(&self, index: Index) -> StoreMoment<'_> {
         let index = index.clamp(self.base, self.applied());
-        Moment {
+        StoreMoment {
             store: self,
             index,
             state: &self.states[(index - self.base) as usize],
@@ -268,7 +268,7 @@ impl ReferenceStore {
     }
 
     /// Returns the state after the entry at `index`, and after each later one that changed it.
-    pub fn since(&self, index: Index) -> impl Iterator<Item = Moment<'_>> + Clone {
+    pub fn since(&self, index: Index) -> impl Iterator<Item = StoreMoment<'_>> + Clone {
         let first = self.at(index);
         let later = (first.index + 1..=self.applied()).map(|index| self.at(index));
         let changed = later.filter(|moment| !moment.state.is_same(self.at(moment.index - 1).state));

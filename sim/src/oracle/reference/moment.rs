@@ -16,7 +16,7 @@ use super::{Changes, ReferenceStore, ReferenceUsers};
 
 /// The state of the store after one entry.
 #[derive(Clone, Copy)]
-pub struct Moment<'a> {
+pub struct StoreMoment<'a> {
     /// The whole history.
     pub store: &'a ReferenceStore,
     /// The index of the entry.
@@ -97,7 +97,7 @@ impl ReferenceSettings {
     }
 }
 
-impl<'a> Moment<'a> {
+impl<'a> StoreMoment<'a> {
     /// The latest revision.
     pub fn revision(self) -> Revision {
         self.state.revision

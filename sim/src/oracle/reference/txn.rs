@@ -11,7 +11,7 @@ use sisyphus::{
     },
 };
 
-use super::Moment;
+use super::StoreMoment;
 
 /// The changes of a transaction in the order of its operations: keys with their new versions, `None` for a deleted one.
 pub type Changes = Vec<(Bytes, Option<KeyValue>)>;
@@ -21,7 +21,7 @@ const NUMBERS_BYTES: usize = 40;
 
 /// A transaction in progress.
 struct Evaluator<'a> {
-    moment: Moment<'a>,
+    moment: StoreMoment<'a>,
     changes: Changes,
     /// The number of stored keys that ranges have read, and the most that they may.
     reads: (u64, u64),
@@ -29,7 +29,7 @@ struct Evaluator<'a> {
     bytes: (usize, usize),
 }
 
-impl Moment<'_> {
+impl StoreMoment<'_> {
     /// Returns the changes and the reply of `txn`, which may read so many stored keys.
     pub fn evaluate(self, txn: &Txn, reads_max: u64) -> Result<(Changes, Reply), Refusal> {
         if is_written_twice(txn) {
