@@ -25,7 +25,12 @@ impl Replica {
                 RequestStep::Busy("the leader has just been elected")
             }
             _ if self.reader.settings().auth.check_root(caller).is_err() => {
-                rejected(AdminErrorKind::Denied, "permission denied")
+                let raft = self.raft.brief();
+                match raft.applied < raft.commit {
+                    // Another node may have applied the permission already.
+                    true => RequestStep::Busy("the leader has not applied the latest users"),
+                    false => rejected(AdminErrorKind::Denied, "permission denied"),
+                }
             }
             AdminCommand::Lead(to) => self.transfer_leadership(to),
             command => self.change_membership(command),
