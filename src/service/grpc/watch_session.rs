@@ -268,7 +268,7 @@ impl WatchSession {
     async fn deliver_to(&mut self, id: i64, through: Revision) -> Step {
         while let Some(watch) = self.watches.get(&id).filter(|watch| watch.next <= through) {
             let keys = &watch.range.keys;
-            let page = match self.reader.events(keys, watch.next, page_bytes()).await {
+            let mut page = match self.reader.events(keys, watch.next, page_bytes()).await {
                 Ok(page) => page,
                 Err(QueryError::Refused(Refusal::BadRevision { compacted, .. })) => {
                     self.watches.remove(&id);
@@ -281,6 +281,9 @@ impl WatchSession {
                 }
                 Err(error) => return self.fail(error).await,
             };
+            // The store may have advanced. A watch that ran ahead of the others would hold up a report of progress.
+            page.events.retain(|event| event.revision <= through);
+            page.through = page.through.min(through);
             let events =
                 match encode(&self.reader, &watch.range, watch.has_previous, page.events).await {
                     Ok(events) => events,
