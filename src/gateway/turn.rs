@@ -14,7 +14,7 @@ use super::{Gateway, QueuePlace, RequestContext};
 use crate::{
     env::{
         rare,
-        task::{oneshot, select, spawn},
+        task::{oneshot, select, spawn, timeout},
     },
     machine::{Caller, Compare, KeyRange, Op, Refusal, Relation, Target, Txn},
     node::RequestError,
@@ -61,13 +61,12 @@ impl Gateway {
                 self.clone()
                     .attend(name.clone(), lease, value.clone(), caller.clone(), entered),
             );
-            let stopping = |_| RequestError::Unknown("this node is stopping".to_owned());
             let QueuedCall {
                 place,
                 lease,
                 created,
                 keep,
-            } = waiting.await.map_err(stopping)??;
+            } = self.await_entry(waiting).await?;
             let reached = select! {
                 biased;
                 reached = self.reach_head(name, place, caller) => reached,
@@ -89,6 +88,29 @@ impl Gateway {
                 return Ok((place, lease));
             }
         }
+    }
+
+    /// Waits until a call is in its queue. Errors: there is a leader, but the outcome stays unknown for the time of a request.
+    async fn await_entry(
+        &self,
+        mut entered: oneshot::Receiver<Result<QueuedCall, RequestError>>,
+    ) -> Result<QueuedCall, RequestError> {
+        let reason = loop {
+            let had_leader = self.has_leader();
+            match timeout(self.request_timeout(), &mut entered).await {
+                Ok(Ok(entry)) => return entry,
+                Ok(Err(_)) => break "this node is stopping",
+                Err(_) if had_leader && self.has_leader() => {
+                    break "no response within the deadline";
+                }
+                Err(_) => {}
+            }
+        };
+        Err(RequestError::Unknown(reason.to_owned()))
+    }
+
+    fn request_timeout(&self) -> Duration {
+        Duration::from_millis(self.limits.request_timeout_ms)
     }
 
     /// Enters a queue for a call, and leaves it unless the call keeps its place. As a task of its own it learns what it has
@@ -154,7 +176,10 @@ impl Gateway {
             want_previous: false,
         };
         let txn = only_if(&place, Target::CreateRevision(place.created), put);
-        let reply = self.write(txn, &self.step(caller)).await?.reply;
+        let context = self
+            .context(self.request_timeout())
+            .for_caller(caller.clone());
+        let reply = self.write(txn, &context).await?.reply;
         let revision = reply.revision;
         Ok(reply.succeeded.then_some(QueuePlace { revision, ..place }))
     }
