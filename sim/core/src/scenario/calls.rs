@@ -40,6 +40,18 @@ impl World {
             self.insist_on_call(*slot, ApiRequest::Range(range.clone()))
                 .await?;
         }
+        // A member that has joined may be of an older release. Until it names its version, a new cluster has no leases.
+        let has_joined = |slot: &NodeId| {
+            let node = self.node_in_slot(*slot);
+            node.0 > self.plan.nodes || self.plan.is_late_founder(node)
+        };
+        if self
+            .slots()
+            .iter()
+            .any(|slot| !slots.contains(slot) && has_joined(slot))
+        {
+            return Ok(());
+        }
         let slot = *draw(self.seed.get(), LAST_WAY, 0).pick(slots);
         let grant = pb::LeaseGrantRequest { ttl: 1_000, id: 0 };
         self.insist_on_call(slot, ApiRequest::LeaseGrant(grant))
