@@ -27,6 +27,9 @@ use crate::{
     types::NodeId,
 };
 
+/// The number of consecutive node ids whose backups never have the same name.
+const NAME_SLOTS: u64 = 16;
+
 /// The place of the backups is looked at this many times between two of them, at least every five minutes.
 const CHECKS_PER_BACKUP: usize = 20;
 
@@ -182,11 +185,10 @@ impl ScheduledBackups {
         // Before the time of the backup is determined: no later write is in it.
         let snapshot = self.gateway.snapshot().await;
         let mut snapshot = snapshot.map_err(|error| BackupError::Unavailable(error.to_string()))?;
-        let (node, members) = (self.gateway.status().node, self.gateway.members());
-        let others = || members.iter().filter(|member| member.id != node);
-        let rank = others().filter(|member| member.id < node).count();
+        // By the id, because two nodes may have different lists of members.
+        let rank = self.gateway.status().node.0 % NAME_SLOTS;
         let writer = BackupWriter::begin(&self.store, &self.clock, full).await?;
-        let mut writer = writer.dated_apart(rank as u64, others().count() as u64 + 1);
+        let mut writer = writer.dated_apart(rank, NAME_SLOTS);
         loop {
             // Reading must not delay others.
             let turn = self.gateway.scan_turn().await;
