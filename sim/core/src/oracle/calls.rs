@@ -28,6 +28,8 @@ pub struct CallFacts {
     pub has_leader: bool,
     /// True if the node has known no leader for longer than an election takes.
     pub is_leader_absent: bool,
+    /// True if the node knows that all members can sort the ranges of a transaction.
+    pub has_whole_ranges: bool,
 }
 
 /// A step of a call, at the server's end of the connection.

@@ -69,6 +69,7 @@ impl CallHandler {
             requires_leader: operation.requires_leader,
             has_leader: gateway.has_leader(),
             is_leader_absent: gateway.is_leader_absent(),
+            has_whole_ranges: gateway.has_whole_ranges(),
         }));
     }
 

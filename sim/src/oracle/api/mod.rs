@@ -19,6 +19,7 @@
 
 mod derived;
 mod encoding;
+mod entries;
 mod leases;
 mod locks;
 mod maintenance;
@@ -32,7 +33,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use sisyphus::{
-    machine::{AuthChange, Caller, Command, Outcome, Refusal, Request, tag_of_command},
+    machine::{Command, tag_of_command},
     rpc::etcd::is_not_done,
     types::{Index, LogPosition, NodeId, Revision},
 };
@@ -43,12 +44,12 @@ use sisyphus_sim_core::{
         calls::{CallEvent, CallFacts, CallId, LiveLease},
     },
     plan::{FaultKind, Plan},
-    trace::describe_difference,
 };
 use tonic::Status;
 
 pub(super) use self::{derived::check_settings, leases::drift_ppm_max};
 use self::{
+    entries::{CausedEntry, caused_entry, may_be_upkeep},
     leases::LeaseExpiry,
     locks::{Locks, ObserverState},
     watches::WatchStream,
@@ -78,7 +79,7 @@ struct CallRecord {
     start: WindowStart,
     /// The entries that it has caused.
     entries: Vec<CausedEntry>,
-    /// True if its commands cannot be told from those of another call.
+    /// True if its commands cannot be told from those of another call, or of the leader itself.
     is_ambiguous: bool,
     /// The error, if it has told the client that the call has no effect.
     refusal: Option<String>,
@@ -98,17 +99,6 @@ enum CallProgress {
     Failed,
     /// Its process has ended.
     Broken,
-}
-
-/// An entry that a call has caused.
-struct CausedEntry {
-    at: LogPosition,
-    /// The command, as the request means it.
-    request: Request,
-    outcome: Outcome,
-    has_effect: bool,
-    /// True if it only reads, for a write. Before cluster version 4 a node so checks that the ranges of the write fit.
-    is_preliminary: bool,
 }
 
 impl ApiOracles {
@@ -192,7 +182,8 @@ impl ApiOracles {
         if !senders.contains(&id) {
             senders.push(id);
         }
-        for sender in senders.iter().filter(|_| senders.len() > 1) {
+        let is_ambiguous = senders.len() > 1 || may_be_upkeep(command);
+        for sender in senders.iter().filter(|_| is_ambiguous) {
             self.calls
                 .entry(*sender)
                 .and_modify(|call| call.is_ambiguous = true);
@@ -326,67 +317,6 @@ impl ApiOracles {
             });
         leases.collect()
     }
-}
-
-/// Checks a command that a call has caused: it names the caller, and has the effect that the request asks for.
-fn caused_entry(
-    window: &CallWindow<'_>,
-    at: LogPosition,
-    command: &Command,
-    has_tag: bool,
-) -> Result<CausedEntry, Violation> {
-    let (before, request) = (window.reference.at(at.index - 1), &window.facts.request);
-    let (outcome, effect) = before.execute(&command.caller, &command.request);
-    let has_effect = before.is_changed_by(&effect);
-    let is_permitted = match (&command.caller, &command.request) {
-        (Caller::Cluster, Request::Auth(AuthChange::Enable { .. })) => {
-            matches!(request, ApiRequest::Authenticate(_))
-                && (!has_effect || before.users().secret.is_empty())
-        }
-        (Caller::Cluster, _) => request.is_blocking(),
-        // A node that does not know the cluster version yet names no caller.
-        (caller, _) => window.callers.contains(caller) || !has_tag && *caller == Caller::Anonymous,
-    };
-    if !is_permitted {
-        return Err(Violation::new(
-            "PERM",
-            format!("entry {at} is executed for {:?}", command.caller),
-        ));
-    }
-    let mut entry = CausedEntry {
-        at,
-        request: command.request.clone(),
-        outcome,
-        has_effect,
-        is_preliminary: false,
-    };
-    let has_steps = request.is_blocking() || matches!(request, ApiRequest::Authenticate(_));
-    // Members of release 0.2 read the whole of a range that is sorted afterwards.
-    let is_too_large = !has_tag && matches!(entry.outcome, Err(Refusal::ReplyTooLarge { .. }));
-    match requests::command(window.facts, &command.request) {
-        _ if has_steps || is_too_large => {}
-        Some(Request::Txn(meant))
-            if meant.writes() && matches!(&command.request, Request::Txn(txn) if !txn.writes()) =>
-        {
-            entry.is_preliminary = true;
-        }
-        Some(meant) => {
-            let (outcome, meant_effect) = before.execute(&command.caller, &meant);
-            if meant_effect != effect {
-                let difference = describe_difference(&effect, &meant_effect);
-                return Err(Violation::new(
-                    "API",
-                    format!("entry {at} does something else: {difference}"),
-                ));
-            }
-            (entry.request, entry.outcome) = (meant, outcome);
-        }
-        None if has_effect => {
-            return Err(Violation::new("API", format!("entry {at} has an effect")));
-        }
-        None => {}
-    }
-    Ok(entry)
 }
 
 impl CallRecord {

@@ -1,0 +1,95 @@
+//! The entries of the log that calls have caused.
+
+use bytes::Bytes;
+use sisyphus::{
+    machine::{AuthChange, Caller, Command, Outcome, Refusal, Request, tag_of_command},
+    types::LogPosition,
+};
+use sisyphus_sim_core::{api::ApiRequest, oracle::Violation, trace::describe_difference};
+
+use super::{requests, window::CallWindow};
+
+/// An entry that a call has caused.
+pub(super) struct CausedEntry {
+    pub at: LogPosition,
+    /// The command, as the request means it.
+    pub request: Request,
+    pub outcome: Outcome,
+    pub has_effect: bool,
+    /// True if it only reads, for a write. Before cluster version 4 a node so checks that the ranges of the write fit.
+    pub is_preliminary: bool,
+}
+
+/// Returns true if a leader may propose the same command by itself, to compact the history or to end a lease.
+pub(super) fn may_be_upkeep(command: &Bytes) -> bool {
+    let is_upkeep = |command: Command| {
+        command.caller == Caller::Anonymous
+            && matches!(
+                command.request,
+                Request::Compact(_) | Request::LeaseRevoke(_)
+            )
+    };
+    tag_of_command(command).is_none() && Command::decode(command.clone()).is_ok_and(is_upkeep)
+}
+
+/// Checks a command that a call has caused: it names the caller, and has the effect that the request asks for.
+pub(super) fn caused_entry(
+    window: &CallWindow<'_>,
+    at: LogPosition,
+    command: &Command,
+    has_tag: bool,
+) -> Result<CausedEntry, Violation> {
+    let (before, request) = (window.reference.at(at.index - 1), &window.facts.request);
+    let (outcome, effect) = before.execute(&command.caller, &command.request);
+    let has_effect = before.is_changed_by(&effect);
+    let is_permitted = match (&command.caller, &command.request) {
+        (Caller::Cluster, Request::Auth(AuthChange::Enable { .. })) => {
+            matches!(request, ApiRequest::Authenticate(_))
+                && (!has_effect || before.users().secret.is_empty())
+        }
+        (Caller::Cluster, _) => request.is_blocking(),
+        // A node that does not know the cluster version yet names no caller.
+        (caller, _) => window.callers.contains(caller) || !has_tag && *caller == Caller::Anonymous,
+    };
+    if !is_permitted {
+        return Err(Violation::new(
+            "PERM",
+            format!("entry {at} is executed for {:?}", command.caller),
+        ));
+    }
+    let mut entry = CausedEntry {
+        at,
+        request: command.request.clone(),
+        outcome,
+        has_effect,
+        is_preliminary: false,
+    };
+    let has_steps = request.is_blocking() || matches!(request, ApiRequest::Authenticate(_));
+    // Members of release 0.2 read the whole of a range that is sorted afterwards.
+    let is_for_older = !has_tag || !window.facts.has_whole_ranges;
+    let is_too_large = is_for_older && matches!(entry.outcome, Err(Refusal::ReplyTooLarge { .. }));
+    match requests::command(window.facts, &command.request) {
+        _ if has_steps || is_too_large => {}
+        Some(Request::Txn(meant))
+            if meant.writes() && matches!(&command.request, Request::Txn(txn) if !txn.writes()) =>
+        {
+            entry.is_preliminary = true;
+        }
+        Some(meant) => {
+            let (outcome, meant_effect) = before.execute(&command.caller, &meant);
+            if meant_effect != effect {
+                let difference = describe_difference(&effect, &meant_effect);
+                return Err(Violation::new(
+                    "API",
+                    format!("entry {at} does something else: {difference}"),
+                ));
+            }
+            (entry.request, entry.outcome) = (meant, outcome);
+        }
+        None if has_effect => {
+            return Err(Violation::new("API", format!("entry {at} has an effect")));
+        }
+        None => {}
+    }
+    Ok(entry)
+}
