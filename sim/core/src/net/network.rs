@@ -153,6 +153,19 @@ impl SimNet {
             .any(|(from, to)| state.link(*from, *to).cuts > 0)
     }
 
+    /// Draws the delay that the faults of a link add to a message of a client; `None` if they lose it.
+    pub fn client_delay(&self, from: NodeId, to: NodeId, rng: &mut Rng) -> Option<Duration> {
+        let mut state = self.inner.state.lock();
+        let link = state.link(from, to);
+        let delay_us = match link.models.last() {
+            _ if link.cuts > 0 => return None,
+            Some((_, model)) if happens(rng, model.loss_ppm) => return None,
+            Some((_, model)) => draw_delay_us(model, rng),
+            None => 0,
+        };
+        Some(Duration::from_micros(delay_us))
+    }
+
     /// Sets the model of a link on behalf of the fault `owner`, until [`SimNet::restore`].
     pub fn degrade(&self, from: NodeId, to: NodeId, owner: u64, model: LinkModel) {
         let mut state = self.inner.state.lock();
@@ -302,7 +315,7 @@ impl NetworkState {
         let link = self.link(from, to);
         let hold = link.models.last()?.1.hold?;
         let mut rng = draw(seed, HELD.of(from).of(to), link.frames);
-        let is_held = rng.below(1_000_000) < u64::from(hold.held_ppm);
+        let is_held = happens(&mut rng, hold.held_ppm);
         is_held.then(|| (hold, rng.between(0, hold.spread_us_max)))
     }
 
@@ -320,16 +333,12 @@ impl NetworkState {
         link.frames += 1;
         let mut rng = draw(seed, FRAME.of(from).of(to), link.frames);
         let model = link.models.last().map_or(base, |(_, model)| *model);
-        let happens = |rng: &mut Rng, ppm: u32| rng.below(1_000_000) < u64::from(ppm);
         // Each frame has its own randomness, so a cut does not shift the draws of later frames.
         let lost = happens(&mut rng, model.loss_ppm);
         let copies = 1 + usize::from(happens(&mut rng, model.duplicate_ppm));
         let mut arrivals = [0; 2];
         for (copy, due) in arrivals[..copies].iter_mut().enumerate() {
-            let mut delay = rng.between(model.delay_us_min, model.delay_us_max);
-            if happens(&mut rng, model.detour_ppm) {
-                delay += rng.between(0, model.detour_us_max);
-            }
+            let mut delay = draw_delay_us(&model, &mut rng);
             if copy > 0 && model.late_us_max > 0 {
                 delay += rng.between(0, model.late_us_max);
             }
@@ -343,6 +352,20 @@ impl NetworkState {
             let noise = happens(&mut rng, model.corrupt_ppm).then(|| rng.fork("noise"));
             (due, noise)
         })
+    }
+}
+
+/// Returns true with a probability in millionths.
+fn happens(rng: &mut Rng, ppm: u32) -> bool {
+    rng.below(1_000_000) < u64::from(ppm)
+}
+
+/// Draws the travel time on a link, in microseconds.
+fn draw_delay_us(model: &LinkModel, rng: &mut Rng) -> u64 {
+    let delay_us = rng.between(model.delay_us_min, model.delay_us_max);
+    match happens(rng, model.detour_ppm) {
+        true => delay_us + rng.between(0, model.detour_us_max),
+        false => delay_us,
     }
 }
 

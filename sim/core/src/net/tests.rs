@@ -303,3 +303,19 @@ fn a_link_flips_bits_only_if_its_model_says_so() {
         }
     });
 }
+
+#[test]
+fn the_faults_of_a_link_lose_and_delay_the_messages_of_clients() {
+    run(async {
+        let (net, mut rng) = (SimNet::new(1, GOOD), sisyphus::rng::Rng::new(1));
+        assert_eq!(net.client_delay(A, B, &mut rng), Some(Duration::ZERO));
+        net.degrade(A, B, 1, GOOD);
+        assert!(net.client_delay(A, B, &mut rng) >= Some(Duration::from_micros(500)));
+        let loss_ppm = 1_000_000;
+        net.degrade(A, B, 2, LinkModel { loss_ppm, ..GOOD });
+        assert_eq!(net.client_delay(A, B, &mut rng), None);
+        assert_eq!(net.client_delay(B, A, &mut rng), Some(Duration::ZERO));
+        net.cut(B, A);
+        assert_eq!(net.client_delay(B, A, &mut rng), None);
+    });
+}

@@ -1,7 +1,7 @@
 //! A client of the whole API, and the way of its calls to a server and back.
 //!
-//! A request or a response may be lost, and so may the cancellation of a call. A client beside a node is cut off with it.
-//! Some calls go to the node that has started last.
+//! A request or a response may be lost, and so may the cancellation of a call. A client beside a node shares that
+//! node's links to the others, with their partitions, losses and delays. Some calls go to the node that has started last.
 
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
@@ -39,6 +39,9 @@ const HOME: Stream = Stream::new("api home");
 
 /// The longest travel time of a message, in microseconds.
 const TRAVEL_US_MAX: u64 = 4_000;
+
+/// The longest time for which a client waits for a message on a slow link.
+const LINK_DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// The share of calls to the node that has started last.
 const TO_NEWEST: f64 = 0.2;
@@ -130,7 +133,7 @@ impl ApiClient {
             let text = format!("{operation} at {node}");
             json!({ "op": null, "operation": number, "writes": false, "may_be_old": false, "text": text })
         });
-        let result = world.call(node, &operation, way).await;
+        let result = self.call(node, &operation, way).await;
         world.api.memory.lock().learn(&operation, &result);
         let (kind, end) = match &result {
             Ok(_) => ("done", Certainty::Done),
@@ -146,17 +149,57 @@ impl ApiClient {
         });
     }
 
+    /// Executes an operation on `node`, over the links of the client's home.
+    async fn call(
+        &self,
+        node: NodeId,
+        operation: &ApiOperation,
+        way: Rng,
+    ) -> Result<ApiResponse, Status> {
+        let Some(home) = self.home().filter(|home| *home != node) else {
+            return self.world.call(node, operation, way).await;
+        };
+        let mut links = way.fork("links");
+        self.cross(home, node, &mut links).await?;
+        // The checks after the faults do not expect further calls.
+        if self.world.is_healed() {
+            return Err(no_response());
+        }
+        let result = self.world.call(node, operation, way).await;
+        self.cross(node, home, &mut links).await?;
+        result
+    }
+
+    /// Waits until a message has crossed a link. Errors: it is lost.
+    async fn cross(&self, from: NodeId, to: NodeId, rng: &mut Rng) -> Result<(), Status> {
+        let delay = self.world.net.client_delay(from, to, rng);
+        let delay = delay.filter(|delay| *delay <= LINK_DELAY_MAX);
+        let delay = delay.ok_or_else(no_response)?;
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the node that the client is beside, if any.
+    fn home(&self) -> Option<NodeId> {
+        let mut habits = draw(self.world.seed.get(), HOME, self.number);
+        Some(self.any_node(&mut habits)).filter(|_| habits.chance(0.5))
+    }
+
+    fn any_node(&self, rng: &mut Rng) -> NodeId {
+        let slot = NodeId(rng.between(1, self.world.plan.nodes));
+        self.world.node_in_slot(slot)
+    }
+
     fn target(&self, way: &mut Rng) -> NodeId {
-        let world = &self.world;
-        let node = |rng: &mut Rng| world.node_in_slot(NodeId(rng.between(1, world.plan.nodes)));
-        let mut habits = draw(world.seed.get(), HOME, self.number);
-        let home = Some(node(&mut habits)).filter(|_| habits.chance(0.5));
+        let (world, home) = (&self.world, self.home());
         let newest = world
             .api
             .newest
             .lock()
             .filter(|node| world.is_present(*node));
-        let any = node(way);
+        let any = self.any_node(way);
         let wanted = newest.filter(|_| way.chance(TO_NEWEST));
         let wanted = wanted.or(home.filter(|_| way.chance(0.7))).unwrap_or(any);
         home.filter(|home| world.net.is_cut(*home, wanted))
@@ -183,8 +226,8 @@ impl World {
             false => self.serve_call(node, operation, way).await,
         };
         sleep(back).await;
-        let lost = || Err(Status::new(Code::Cancelled, "no response has arrived"));
-        result.filter(|_| !is_response_lost).unwrap_or_else(lost)
+        let result = result.filter(|_| !is_response_lost);
+        result.unwrap_or_else(|| Err(no_response()))
     }
 
     async fn serve_call(
@@ -260,4 +303,9 @@ impl World {
                 .await;
         }
     }
+}
+
+/// Returns the error of a call whose request or response is lost.
+fn no_response() -> Status {
+    Status::new(Code::Cancelled, "no response has arrived")
 }
