@@ -52,7 +52,7 @@ pub enum FaultKind {
         who: FaultTarget,
     },
     /// Foreign clients open streams to nodes, in the name of members, of former members and of new ones, and send
-    /// forged frames.
+    /// forged frames. Members send such frames too.
     Forgery {
         /// The receivers.
         who: FaultTarget,

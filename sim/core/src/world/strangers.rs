@@ -1,5 +1,5 @@
-//! Strangers on the network: something that answers at the address of a dead member, and foreign clients that imitate
-//! peers.
+//! Strangers on the network: something that answers at the address of a dead member, foreign clients that imitate
+//! peers, and members that send nonsense.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,6 +25,9 @@ const PAUSE: Duration = Duration::from_millis(15);
 
 /// The terms of forged messages are higher than this. No election reaches them.
 const ABSURD_TERM: u64 = 1 << 40;
+
+/// The share of forged frames that come from a member, as after an error in its memory.
+const FROM_MEMBER: f64 = 0.5;
 
 /// The most streams that foreign clients keep open.
 const STREAMS_MAX: usize = 200;
@@ -76,12 +79,18 @@ impl World {
         }
     }
 
-    /// Opens a stream to `node` with a forged introduction, and sends a frame if it is accepted.
+    /// Opens a stream to `node` with a forged introduction, and sends a frame if it is accepted. Some frames take the
+    /// stream of a member instead.
     fn forge_one(&self, node: NodeId, mut rng: Rng) -> Option<AcceptedStream> {
         let server = self.server(node)?;
         let directory = self.with_node(node, |state| state.directory.clone())?;
         let hello = forged_hello(&directory, node, &mut rng);
         let cluster = hello.cluster;
+        let member = *rng.pick(&self.node_ids());
+        if member != node && rng.chance(FROM_MEMBER) {
+            server.deliver(member, forged_frame(cluster, member, node, &mut rng));
+            return None;
+        }
         // Members that have published their data directory cannot be imitated.
         let stream = directory.accept(hello).ok()?;
         let from = stream.from();
