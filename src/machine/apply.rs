@@ -34,6 +34,9 @@ const MEMTABLES_PER_LEVEL: usize = 4;
 /// A table that is cut where the limits say has at least about so many blocks.
 const BLOCKS_MIN: usize = 8;
 
+/// The seconds in which the scrub verifies a table of full size: by default a mebibyte per second.
+const SCRUB_S_PER_TABLE: usize = 64;
+
 /// Applies the log of one shard. There is one for a shard, and it has one owner; any number of
 /// [`Reader`]s read what it has applied.
 pub struct Machine {
@@ -437,7 +440,7 @@ fn options(limits: &Limits) -> Options {
         cache_bytes: limits.cache_bytes,
         scrub_bytes_per_second: match rare::buggify("scrub the tables") {
             true => limits.table_bytes as u64,
-            false => usual.scrub_bytes_per_second,
+            false => limits.table_bytes.div_ceil(SCRUB_S_PER_TABLE) as u64,
         },
         expiring_prefix: Some(mvcc::REVISION_INDEX),
         ..usual

@@ -8,7 +8,7 @@ use std::{
 
 use super::state::DbState;
 use crate::{
-    env::RateLimiter,
+    env::{RateLimiter, task::select},
     lsm::{
         table::{Finding, VerifyReport},
         version::LiveTable,
@@ -29,7 +29,12 @@ pub(super) async fn run(db: Arc<DbState>, bytes_per_second: u64) {
         match next(&db, last_id) {
             Some(table) => {
                 last_id = table.info().id;
-                scrub(&db, &table, &rate).await;
+                // A removed table keeps its space for as long as it is checked.
+                select! {
+                    biased;
+                    () = scrub(&db, &table, &rate) => {}
+                    _ = changes.wait_for(|()| !is_live(&db, last_id)) => {}
+                }
             }
             None if last_id > 0 => {
                 last_id = 0;
@@ -49,6 +54,11 @@ fn next(db: &DbState, last_id: u64) -> Option<Arc<LiveTable>> {
         .filter(|table| table.info().id > last_id)
         .min_by_key(|table| table.info().id)
         .cloned()
+}
+
+fn is_live(db: &DbState, id: u64) -> bool {
+    let current = db.versions.load();
+    current.version.tables().any(|table| table.info().id == id)
 }
 
 async fn scrub(db: &DbState, table: &LiveTable, rate: &RateLimiter) {
