@@ -8,7 +8,9 @@ use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 use super::{Gateway, RequestContext, SHARD, WriteReply, validate};
 use crate::{
     env::{rare, task::timeout},
-    machine::{Caller, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Request, Txn},
+    machine::{
+        Caller, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal, Request, Txn,
+    },
     node::{Behind, RequestError},
     raft::RoleName,
     types::{Revision, Term},
@@ -181,6 +183,14 @@ impl Gateway {
             },
             // A read has no effect.
             Err(RequestError::Unknown(reason)) => Err(unavailable(reason)),
+            // These limits are those of a transaction. Other nodes read the range in pages.
+            Err(RequestError::Refused(
+                Refusal::ReplyTooLarge { .. } | Refusal::TooManyReads { .. },
+            )) => {
+                let reason =
+                    "the disk of this node has stalled, and the range is large: ask another node";
+                Err(unavailable(reason.to_owned()))
+            }
             Err(error) => Err(error),
         }
     }
