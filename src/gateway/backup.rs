@@ -16,7 +16,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 impl Gateway {
     /// Returns the state of this node, with every write that was acknowledged before. Errors: no quorum confirms that.
     pub async fn snapshot(&self) -> Result<Snapshot, RequestError> {
-        let context = self.context(Duration::from_millis(self.limits.request_timeout_ms));
+        let context = self.context(self.request_timeout());
         let fresh = match self.await_leader(&context).await {
             true => self.linearizable_reader(&context).await.map(drop),
             false => Err(RequestError::Unavailable("there is no leader".to_owned())),

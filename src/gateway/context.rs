@@ -52,6 +52,11 @@ impl Gateway {
         }
     }
 
+    /// The longest time for a request of the node itself.
+    pub(super) fn request_timeout(&self) -> Duration {
+        Duration::from_millis(self.limits.request_timeout_ms)
+    }
+
     /// Time until the deadline; zero if it has passed.
     pub fn remaining(&self, context: &RequestContext) -> Duration {
         Duration::from_micros(context.deadline_us.saturating_sub(self.clock.now_us()))

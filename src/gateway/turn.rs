@@ -109,10 +109,6 @@ impl Gateway {
         Err(RequestError::Unknown(reason.to_owned()))
     }
 
-    fn request_timeout(&self) -> Duration {
-        Duration::from_millis(self.limits.request_timeout_ms)
-    }
-
     /// Enters a queue for a call, and leaves it unless the call keeps its place. As a task of its own it learns what it has
     /// created, even if the call is dropped meanwhile.
     async fn attend(
