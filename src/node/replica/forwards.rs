@@ -193,7 +193,8 @@ impl Forwards {
             _ => 0,
         };
         let held = HeldResult {
-            until_us: now_us + HELD_US_MAX,
+            until_us: now_us
+                + rare::bound("the wait for a written entry", HELD_US_MAX as usize, 100) as u64,
             waiter,
             result,
         };
