@@ -26,7 +26,7 @@ struct PlantingArgs {
     /// Maximum number of seeds per hunt.
     #[arg(long, value_name = "N", default_value_t = 500)]
     seeds: u64,
-    /// First seed of the first hunt. Default: derived from the current time.
+    /// The seed from which those of all hunts are derived. Default: derived from the current time.
     #[arg(long, value_name = "SEED")]
     first_seed: Option<u64>,
     /// Number of parallel hunts.

@@ -10,9 +10,13 @@ use super::{
     hunt::{Disabled, Hunt, HuntResult, HuntTask, SeedResult},
     planting::COMBINED_PROGRAM,
 };
+use crate::draw::fingerprint;
 
 /// The distance between the first seeds of two hunts.
-const HUNT_GAP: u64 = 1_000_000;
+const HUNT_GAP: u64 = 1_000_000_000;
+
+/// The distance between the first seeds of two mutants.
+const MUTANT_GAP: u64 = 10_000;
 
 /// The length of a hunt with a mutant of the simulator, as a multiple of the seeds needed without it.
 const HIDING_FACTOR: u64 = 8;
@@ -80,13 +84,19 @@ impl Evaluation<'_> {
         Ok(())
     }
 
+    /// Each mutant has its own seeds. The results are then independent, and a score also tests the correct server widely.
+    fn first_seed(&self) -> u64 {
+        let place = fingerprint(self.mutant.id.as_bytes()) % (HUNT_GAP / MUTANT_GAP);
+        self.options.first_seed + place * MUTANT_GAP
+    }
+
     /// Returns the hunt with this number, counted from 0.
     pub(super) fn hunt(&self, program: &Path, number: u64) -> Hunt {
         Hunt {
             program: program.to_owned(),
             mutants: self.mutant.id.clone(),
             task: HuntTask::Seeds {
-                first: self.options.first_seed + number * HUNT_GAP,
+                first: self.first_seed() + number * HUNT_GAP,
                 count: self.options.seeds,
             },
             twice: self.mutant.oracles.iter().any(|oracle| oracle == "DET"),
@@ -105,7 +115,7 @@ impl Evaluation<'_> {
             ));
         }
         hunt.mutants = format!("{},{hidden}", self.mutant.id);
-        let first = self.options.first_seed;
+        let first = self.first_seed();
         hunt.task = HuntTask::Seeds {
             first,
             count: (without.seeds * HIDING_FACTOR).max(HIDING_SEEDS_MIN),
@@ -136,7 +146,7 @@ impl Evaluation<'_> {
         }
         let is_missed = |disabled: Disabled| -> Result<bool, String> {
             let mut hunt = self.hunt(program, 0);
-            let first = self.options.first_seed;
+            let first = self.first_seed();
             hunt.task = HuntTask::Seeds { first, count };
             hunt.disabled = disabled;
             Ok(run_hunt(hunt)?.failure.is_none())
