@@ -10,10 +10,7 @@
 //! no longer keeps that entry. The leader would search for a common entry below its whole log, and never find
 //! one.
 
-use std::{
-    cmp::Ordering,
-    collections::{BTreeMap, BTreeSet},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     node::Event,
@@ -28,9 +25,19 @@ use super::{observed_state::ObservedState, state_oracle::StateOracle};
 /// The oracle with the appends that followers must not reject.
 #[derive(Debug, Default)]
 pub struct LeaderCompleteness {
-    /// For each follower and leader: the term, and the indices of previous entries in appends that the follower
-    /// received when it knew them to be committed.
-    must_match: BTreeMap<(ShardId, NodeId, NodeId), (Term, BTreeSet<Index>)>,
+    /// By follower and leader.
+    appends: BTreeMap<(ShardId, NodeId, NodeId), ReceivedAppends>,
+}
+
+/// The appends that a follower has received from one node, each as the index of its previous entry.
+#[derive(Debug, Default)]
+struct ReceivedAppends {
+    /// The latest term among them.
+    term: Term,
+    /// Those of that term whose previous entry the follower knew to be committed.
+    must_match: BTreeSet<Index>,
+    /// Those of earlier terms. Each may be rejected once because its term is over, whether or not the logs match.
+    late: Vec<Index>,
 }
 
 impl StateOracle for LeaderCompleteness {
@@ -52,7 +59,7 @@ impl StateOracle for LeaderCompleteness {
             Event::Restored { .. } => {
                 // The commit index is volatile, so the restarted process may not know it.
                 let is_its = |of: &(ShardId, NodeId, NodeId)| (of.0, of.1) == (shard, node);
-                self.must_match.retain(|of, _| !is_its(of));
+                self.appends.retain(|of, _| !is_its(of));
                 Ok(())
             }
             _ => Ok(()),
@@ -72,28 +79,32 @@ impl LeaderCompleteness {
         let Body::Append { prev, .. } = message.body else {
             return;
         };
-        let replica = state.replica(node, shard);
-        if replica.is_none_or(|replica| replica.commit < prev.index) {
-            return;
+        let appends = self.appends.entry((shard, node, message.from)).or_default();
+        if message.term > appends.term {
+            appends.term = message.term;
+            appends.late.extend(std::mem::take(&mut appends.must_match));
         }
-        let asked = self.must_match.entry((shard, node, message.from));
-        let (term, positions) = asked.or_default();
-        match message.term.cmp(term) {
-            Ordering::Greater => (*term, *positions) = (message.term, BTreeSet::from([prev.index])),
-            Ordering::Equal => drop(positions.insert(prev.index)),
-            // The append is late, and is rejected because its term is over, whether or not the logs match.
-            Ordering::Less => drop(positions.remove(&prev.index)),
+        let replica = state.replica(node, shard);
+        if message.term < appends.term {
+            appends.late.push(prev.index);
+        } else if replica.is_some_and(|replica| replica.commit >= prev.index) {
+            appends.must_match.insert(prev.index);
         }
     }
 
     /// Checks that `node` does not reject an append at an index that it had committed.
-    fn check_rejection(&self, node: NodeId, shard: ShardId, message: &Message) -> OracleResult {
+    fn check_rejection(&mut self, node: NodeId, shard: ShardId, message: &Message) -> OracleResult {
         let Body::AppendRejected { prev, .. } = message.body else {
             return Ok(());
         };
-        let asked = self.must_match.get(&(shard, node, message.to));
-        let asked = asked.filter(|(term, _)| *term == message.term);
-        if asked.is_none_or(|(_, positions)| !positions.contains(&prev)) {
+        let Some(appends) = self.appends.get_mut(&(shard, node, message.to)) else {
+            return Ok(());
+        };
+        if let Some(at) = appends.late.iter().position(|late| *late == prev) {
+            appends.late.swap_remove(at);
+            return Ok(());
+        }
+        if appends.term != message.term || !appends.must_match.contains(&prev) {
             return Ok(());
         }
         let what = format!(
@@ -180,15 +191,16 @@ mod tests {
     }
 
     #[test]
-    fn rejecting_a_late_append_is_allowed() {
-        let mut lc = WithState::<LeaderCompleteness>::default();
-        show(&mut lc, 2, Event::Committed { index: 2 }).unwrap();
-        let (question, late) = (append(2, 3), append(2, 1));
-        show(&mut lc, 2, Event::Received { message: &question }).unwrap();
-        show(&mut lc, 2, Event::Received { message: &late }).unwrap();
-        assert_eq!(show(&mut lc, 2, sent(&rejection(2, 3))), Ok(()));
-        show(&mut lc, 2, Event::Received { message: &question }).unwrap();
-        assert!(show(&mut lc, 2, sent(&rejection(2, 3))).is_err());
+    fn a_late_append_may_be_rejected_once() {
+        for terms in [[3, 1, 3], [1, 3, 3], [3, 3, 1]] {
+            let mut lc = WithState::<LeaderCompleteness>::default();
+            show(&mut lc, 2, Event::Committed { index: 2 }).unwrap();
+            for message in &terms.map(|term| append(2, term)) {
+                show(&mut lc, 2, Event::Received { message }).unwrap();
+            }
+            assert_eq!(show(&mut lc, 2, sent(&rejection(2, 3))), Ok(()));
+            assert!(show(&mut lc, 2, sent(&rejection(2, 3))).is_err());
+        }
     }
 
     #[test]
