@@ -11,8 +11,9 @@
 //! ```
 //! * A mutant is a file of text replacements ([`Mutant`]). The server does not refer to it.
 //! * Most mutants replace an expression or a few statements. These are compiled into one *combined program*, which
-//!   selects the active mutant at its start: one build instead of seventy. The others are built separately, while
-//!   earlier ones are being hunted. Both ways give the same behaviour ([`planting`]).
+//!   selects the active mutant at its start: one build instead of hundreds. Those that overlap go into a further one, and
+//!   the others are built separately, while earlier ones are being hunted.
+//!   Both ways give the same behaviour ([`planting`]).
 //! * A *hunt* runs seeds until one fails. It is a separate process with limits on memory and silence, because a mutant
 //!   may do anything. A process that dies or hangs counts as a find.
 //! * The first failing plan is shrunk and stored beside the mutants as long as it detects the mutant ([`witness`]). For

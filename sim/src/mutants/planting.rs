@@ -69,7 +69,7 @@ pub(super) fn plant_one(root: &Path, mutant: &Mutant) -> Result<ChangedFiles, St
 }
 
 /// Returns the sources of a program with all switchable mutants. A mutant whose changes overlap those of an earlier one
-/// is left out and must be built separately.
+/// is left out.
 pub(super) fn plant_combined(root: &Path, mutants: &[Mutant]) -> Result<Combined, String> {
     let mut combined = Combined::default();
     let mut points: BTreeMap<PathBuf, Vec<SwitchPoint>> = BTreeMap::new();

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::mpsc::{self, SyncSender},
     thread,
 };
@@ -173,7 +173,8 @@ impl ScoreOptions {
         })
     }
 
-    /// Builds the combined program, then one program for each of the other mutants.
+    /// Builds combined programs, then one program for each of the other mutants. The first one has all mutants that fit,
+    /// so that it shows whether they compile. Further ones have the selected mutants that overlap those.
     fn build(
         &self,
         all: &[Mutant],
@@ -181,13 +182,23 @@ impl ScoreOptions {
         sender: &SyncSender<EvaluationJob>,
     ) -> Result<(), String> {
         let mut tree = ScratchTree::create(&self.root, &self.work_dir, &self.build)?;
-        let (program, ids) = self.build_combined(&mut tree, all, &selected)?;
-        let is_combined = |mutant: &Mutant| ids.contains(&mutant.id);
-        let (combined, others): (Vec<_>, Vec<_>) = selected.into_iter().partition(is_combined);
-        for mutant in combined {
-            let program = Ok(program.clone());
-            // If all workers have ended, one of them returned the error.
-            let _ = sender.send(EvaluationJob { mutant, program });
+        let (mut candidates, mut others) = (all.to_vec(), selected);
+        candidates.sort_by_key(|mutant| !others.iter().any(|other| other.id == mutant.id));
+        let mut folder = self.work_dir.join("bin");
+        while self.skips_build || others.len() > 1 || others.iter().any(|it| !it.blinds.is_empty())
+        {
+            let program = folder.join(COMBINED_PROGRAM);
+            let ids = self.build_combined(&mut tree, &candidates, &program)?;
+            if ids.is_empty() {
+                break;
+            }
+            for mutant in others.extract_if(.., |mutant| ids.contains(&mutant.id)) {
+                let program = Ok(program.clone());
+                // If all workers have ended, one of them returned the error.
+                let _ = sender.send(EvaluationJob { mutant, program });
+            }
+            candidates.clone_from(&others);
+            folder.push("more");
         }
         for mutant in others {
             let program = self.build_separately(&mut tree, &mutant);
@@ -196,30 +207,29 @@ impl ScoreOptions {
         tree.plant(&planting::ChangedFiles::new())
     }
 
-    /// Builds the combined program. Returns it with the ids of its mutants.
+    /// Builds a combined program of the candidates that fit together. Returns their ids.
     fn build_combined(
         &self,
         tree: &mut ScratchTree,
-        all: &[Mutant],
-        selected: &[Mutant],
-    ) -> Result<(PathBuf, BTreeSet<String>), String> {
-        let program = self.work_dir.join("bin").join(COMBINED_PROGRAM);
+        candidates: &[Mutant],
+        program: &Path,
+    ) -> Result<BTreeSet<String>, String> {
         let list = program.with_extension("json");
         if self.skips_build {
             let ids = files::bytes(&list).unwrap_or_default();
-            return Ok((program, serde_json::from_slice(&ids).unwrap_or_default()));
+            return Ok(serde_json::from_slice(&ids).unwrap_or_default());
         }
-        if selected.len() == 1 && selected[0].blinds.is_empty() {
-            return Ok((program, BTreeSet::new()));
+        let Combined { changed_files, ids } = planting::plant_combined(&self.root, candidates)?;
+        if ids.is_empty() {
+            return Ok(ids);
         }
-        let Combined { changed_files, ids } = planting::plant_combined(&self.root, all)?;
         tree.plant(&changed_files)?;
-        tree.build(&program).map_err(|error| {
+        tree.build(program).map_err(|error| {
             format!("{error}\nCorrect the mutant that these lines name, or remove its `part`.")
         })?;
         let json = serde_json::to_vec(&ids).map_err(|error| error.to_string())?;
         files::write(&list, &json)?;
-        Ok((program, ids))
+        Ok(ids)
     }
 
     fn build_separately(&self, tree: &mut ScratchTree, mutant: &Mutant) -> Result<PathBuf, String> {
