@@ -48,6 +48,10 @@ pub enum CallEvent<'a> {
         /// The members as the node knows them, for requests about members.
         roster: Option<&'a Roster>,
     },
+    /// The client has read all responses of its stream, and waits for the next.
+    Waits,
+    /// It has since waited for longer than any response takes, and no fault can explain that.
+    Silent,
     /// The call is over: it is complete, or its client has gone.
     Ended,
     /// The process has ended during the call.

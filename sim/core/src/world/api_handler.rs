@@ -3,8 +3,14 @@
 use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
 use sisyphus::{gateway::SHARD, rng::Rng, service::auth::CommonName, types::NodeId};
-use tokio::{sync::mpsc, time::sleep};
-use tonic::{Request, Status, codegen::tokio_stream::StreamExt};
+use tokio::{
+    sync::mpsc,
+    time::{sleep, timeout},
+};
+use tonic::{
+    Request, Status,
+    codegen::{BoxStream, tokio_stream::StreamExt},
+};
 
 use super::World;
 use crate::{
@@ -24,6 +30,12 @@ const LEADERLESS_CHECKS: u32 = 5;
 
 /// The longest time for which a client does not read a stream, in milliseconds.
 const UNREAD_MS_MAX: u64 = 100;
+
+/// The time within which a watch receives an event that its node has applied, without faults.
+const WATCH_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// The same for an observer of an election, whose node asks a quorum.
+const OBSERVER_DELAY_MAX: Duration = Duration::from_millis(200);
 
 /// A call at its server.
 pub(super) struct CallHandler {
@@ -153,7 +165,7 @@ impl CallHandler {
             pending().await
         });
         let read = pin!(async {
-            while let Some(response) = responses.next().await {
+            while let Some(response) = self.next_response(&mut responses).await {
                 self.answer(Ok(response?), last);
                 if rng.chance(0.1) && !self.world.is_healed() {
                     sleep(Duration::from_millis(rng.below(UNREAD_MS_MAX))).await;
@@ -167,6 +179,35 @@ impl CallHandler {
             () = send => Ok(()),
             ended = read => ended,
         }
+    }
+
+    /// Waits for the next response of a stream, and reports each long silence. A check at the end of the run would miss a
+    /// response that only a later write sets off.
+    async fn next_response(
+        &self,
+        responses: &mut BoxStream<ApiResponse>,
+    ) -> Option<Result<ApiResponse, Status>> {
+        let (world, gateway) = (&self.world, &self.services.gateway);
+        let delay_max = match self.operation.request {
+            _ if !world.plan.faults.is_empty() => None,
+            ApiRequest::Watch(_) => Some(WATCH_DELAY_MAX),
+            // `buggify` turns reads away.
+            ApiRequest::Observe(_) if !world.plan.buggify => Some(OBSERVER_DELAY_MAX),
+            _ => None,
+        };
+        // Healing may stop or cut off a node.
+        while let Some(delay_max) = delay_max.filter(|_| !world.is_healed()) {
+            let leader_term = || gateway.has_leader().then(|| gateway.term());
+            let term = leader_term();
+            self.tell(CallEvent::Waits);
+            if let Ok(response) = timeout(delay_max, responses.next()).await {
+                return response;
+            }
+            if term.is_some() && term == leader_term() && !world.is_healed() {
+                self.tell(CallEvent::Silent);
+            }
+        }
+        responses.next().await
     }
 
     /// Reports a call that requires a leader and continues without one. It may be held up by the check of its caller,

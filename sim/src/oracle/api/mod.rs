@@ -12,7 +12,7 @@
 //! | LOCK | [`locks`]: a lock has one holder, who keeps it; a caller that has given up leaves the queue |
 //! | LEAS | [`leases`]: no lease ends early |
 //! | AUD | [`derived`]: the settings in a node's memory are those of the log |
-//! | LIVE | after the faults, every stream receives what it is owed |
+//! | LIVE | after the faults, every stream receives what it is owed; without faults it does so at once |
 //!
 //! [`reads`] and [`maintenance`] have the responses of requests that write nothing. [`requests`] and [`encoding`] translate
 //! between etcd's messages and the reference store. They share no code with the server.
@@ -86,6 +86,8 @@ struct CallRecord {
     progress: CallProgress,
     /// The keep-alives that wait for their responses.
     renewals: Vec<(i64, WindowStart)>,
+    /// The revision of its node when the client began to wait for a response; `None` if it has sent a message since.
+    awaited: Option<Revision>,
     watches: WatchStream,
     observer: ObserverState,
 }
@@ -156,8 +158,11 @@ impl ApiOracles {
         };
         match event {
             CallEvent::Received(ApiRequest::Watch(message)) => {
+                call.awaited = None;
                 call.watches.received(message, start(call.facts.node))
             }
+            CallEvent::Waits => call.awaited = reference.revision_after(applied(call.facts.node)),
+            CallEvent::Silent => return call.check_silence(reference),
             CallEvent::Received(ApiRequest::LeaseKeepAlive(message)) => {
                 call.renewals.push((message.id, start(call.facts.node)));
             }
@@ -272,17 +277,7 @@ impl ApiOracles {
             .values()
             .filter(|call| call.progress == CallProgress::Running);
         for call in open {
-            let owed = match &call.facts.request {
-                ApiRequest::Watch(_) => call.watches.owed(reference, revision),
-                ApiRequest::Observe(request) => {
-                    call.observer.owed(reference, &request.name, revision)
-                }
-                _ => call
-                    .renewals
-                    .first()
-                    .map(|(id, _)| format!("the renewal of lease {id}")),
-            };
-            if let Some(owed) = owed {
+            if let Some(owed) = call.owed(reference, revision) {
                 return Err(call.explain(Violation::new(
                     "LIVE",
                     format!("after all faults ended, it lacks {owed}"),
@@ -329,9 +324,29 @@ impl CallRecord {
             refusal: None,
             progress: CallProgress::Running,
             renewals: Vec::new(),
+            awaited: None,
             watches: WatchStream::default(),
             observer: ObserverState::default(),
         }
+    }
+
+    /// Describes a response that a stream is owed up to a revision.
+    fn owed(&self, reference: &ReferenceStore, revision: Revision) -> Option<String> {
+        match &self.facts.request {
+            ApiRequest::Watch(_) => self.watches.owed(reference, revision),
+            ApiRequest::Observe(request) => self.observer.owed(reference, &request.name, revision),
+            _ => (self.renewals.first()).map(|(id, _)| format!("the renewal of lease {id}")),
+        }
+    }
+
+    /// Checks that a silent stream is owed nothing that its node had when the silence began.
+    fn check_silence(&self, reference: &ReferenceStore) -> OracleResult {
+        let awaited = self.awaited.filter(|_| !self.watches.has_pending_request());
+        let Some(owed) = awaited.and_then(|revision| self.owed(reference, revision)) else {
+            return Ok(());
+        };
+        let what = format!("it is silent without any fault, and lacks {owed}");
+        Err(self.explain(Violation::new("LIVE", what)))
     }
 
     /// Checks that a request of one step has one effect at most, and none if it was refused.

@@ -348,6 +348,11 @@ impl WatchStream {
         })
     }
 
+    /// Returns true if a request has no response yet. It may hold up the events.
+    pub fn has_pending_request(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// Describes the first thing that the stream lacks, up to a revision.
     pub fn owed(&self, reference: &ReferenceStore, revision: Revision) -> Option<String> {
         let request = self
