@@ -1,6 +1,6 @@
 //! BAK, backups:
 //! * A backup that is reported as good is whole, and has every write that was acknowledged before it began.
-//! * A node that reports the archive as complete until a time has archived every write that was acknowledged before.
+//! * A node that reports or marks the archive as complete until a time has archived every write that was acknowledged before.
 //! * A node that stops gracefully archives all that it has applied, if its log reaches back and the store works.
 //!
 //! [`restores`](super::restores) checks the contents.

@@ -64,7 +64,7 @@ pub enum BackupEvent<'a> {
     Verified(&'a str),
     /// It reports that the backups before this one are pruned.
     Pruned(&'a str),
-    /// It reports that the archive has all writes before this time, in microseconds of the run.
+    /// It reports, or writes into a mark, that the archive has all writes before this time, in microseconds of the run.
     ArchivedUntil(u64),
     /// It is about to write a file.
     Writes(BackupFile<'a>, &'a StoredFile),

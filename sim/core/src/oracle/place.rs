@@ -11,6 +11,9 @@ use sisyphus::{
 /// The name of the file that completes a backup.
 pub const MANIFEST: &str = "manifest.json";
 
+/// The name of the file that says how far the log of a backup is complete.
+pub const LOG_MARK: &str = "archived-until";
+
 /// The folder of a backup that the present cluster began and abandoned long ago.
 pub const ABANDONED: &str = "2002-02-02T000000.000Z";
 
@@ -43,6 +46,11 @@ impl StoredFile {
             bytes,
             cluster,
         }
+    }
+
+    /// Returns its fields, if it is the mark of a log.
+    pub fn mark(&self) -> Option<serde_json::Value> {
+        serde_json::from_slice(self.bytes.split(|byte| *byte == b'\n').next()?).ok()
     }
 }
 
@@ -124,11 +132,7 @@ impl PlaceContents {
 
     /// Returns the last entry that the mark of a backup's log names; 0 if it has none.
     pub fn marked(&self, backup: &str) -> Index {
-        let index = || {
-            let bytes = &self.get((backup, "archived-until"))?.bytes;
-            let json = bytes.split(|byte| *byte == b'\n').next()?;
-            serde_json::from_slice::<serde_json::Value>(json).ok()?["at"]["index"].as_u64()
-        };
+        let index = || self.get((backup, LOG_MARK))?.mark()?["at"]["index"].as_u64();
         index().unwrap_or(0)
     }
 }

@@ -21,7 +21,7 @@ use crate::{
     draw::{Stream, draw, fingerprint},
     oracle::{
         backups::{BackupEvent, OPERATOR},
-        place::{PlaceContents, StoredFile, is_part},
+        place::{LOG_MARK, PlaceContents, StoredFile, is_part},
     },
     plan::{NodeEvent, StoreFaults},
     trace::EventSource,
@@ -147,6 +147,10 @@ impl ObjectStoreClient {
         world.backup_event(self.author, event);
         match new {
             Some(new) => {
+                let mark = (file.1 == LOG_MARK).then(|| new.mark()).flatten();
+                if let Some(time_ms) = mark.and_then(|mark| mark["time_ms"].as_u64()) {
+                    world.archived_until(self.author, time_ms);
+                }
                 world.add_neighbours(file, &new);
                 world.backups.lock().place.insert(file, new);
             }

@@ -34,6 +34,12 @@ impl World {
         }
     }
 
+    /// Shows the oracles that `author` declares the archive complete until a time, in milliseconds since 1970.
+    pub(super) fn archived_until(&self, author: NodeId, time_ms: u64) {
+        let time_us = time_ms.saturating_sub(self.epoch_ms()) * 1_000;
+        self.backup_event(author, BackupEvent::ArchivedUntil(time_us));
+    }
+
     /// Shows a step of `author` to the oracles.
     pub(super) fn backup_event(&self, author: NodeId, event: BackupEvent<'_>) {
         let now = self.now_us();
@@ -60,9 +66,7 @@ impl BackupObserver for BackupReports {
     fn found_latest(&self, _: u64) {}
 
     fn archived_until(&self, time_ms: u64) {
-        let world = self.world();
-        let time_us = time_ms.saturating_sub(world.epoch_ms()) * 1_000;
-        world.backup_event(self.node, BackupEvent::ArchivedUntil(time_us));
+        self.world().archived_until(self.node, time_ms);
     }
 
     fn failed(&self, error: &BackupError) {
