@@ -67,6 +67,7 @@
 //! # Invariants
 //!
 //! * A backup without a manifest is incomplete, and never read.
+//! * A folder has one writer ([`claim`]).
 //! * No byte of a backup is trusted. Damage is an error that names the file.
 //! * A backup is deleted manifest first, and only after a later one of the same cluster was verified.
 //! * Only files with our [`names`] are deleted, and only if a manifest or an owner file names this cluster.
@@ -82,6 +83,7 @@
 #[cfg(not(feature = "simulated"))]
 mod bucket;
 mod catalog;
+mod claim;
 mod contain;
 mod cut;
 #[cfg(not(feature = "simulated"))]

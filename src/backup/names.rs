@@ -13,6 +13,9 @@ pub(super) const MANIFEST: &str = "manifest.json";
 /// The ids of the cluster that writes a backup, which are written first and deleted last.
 pub(super) const OWNER: &str = "owner.json";
 
+/// The beginning of the name of a claim, which a random number follows.
+const CLAIM: &str = "claim-";
+
 /// The mark of the archived log.
 pub(super) const LOG_MARK: &str = "archived-until";
 
@@ -46,6 +49,11 @@ pub(super) fn part_name(number: usize) -> String {
     format!("part-{number:05}")
 }
 
+/// Returns the name of a claim.
+pub(super) fn claim_name(number: u64) -> String {
+    format!("{CLAIM}{number}")
+}
+
 /// Returns true if a file in the folder of a backup has a name that is written there.
 pub(super) fn is_own_file(name: &str) -> bool {
     let name = match name.split_once(STAGED) {
@@ -53,7 +61,9 @@ pub(super) fn is_own_file(name: &str) -> bool {
         _ => name,
     };
     let part = name.strip_prefix("part-").and_then(|at| at.parse().ok());
+    let claim = name.strip_prefix(CLAIM).and_then(|at| at.parse().ok());
     [MANIFEST, OWNER, LOG_MARK].contains(&name)
+        || claim.is_some_and(|number| claim_name(number) == name)
         || part.is_some_and(|number| part_name(number) == name)
         || SegmentName::parse(name).is_some_and(|segment| segment.to_string() == name)
 }

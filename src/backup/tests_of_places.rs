@@ -163,3 +163,18 @@ fn only_the_manifest_of_a_survivor_has_a_new_format() {
         assert_eq!((manifest.format, manifest.survivor()), (2, Some(NodeId(2))));
     });
 }
+
+#[test]
+fn writers_of_one_millisecond_get_a_folder_each() {
+    block_on(async {
+        let (_, store) = store();
+        let mut times = std::collections::BTreeSet::new();
+        for _ in 0..5 {
+            let (time_ms, claim) = store.claim(1_000).await.unwrap();
+            let files = store.files(&names::name_at(time_ms)).await.unwrap();
+            assert_eq!(files, [claim]);
+            assert!(times.insert(time_ms));
+        }
+        assert_eq!(times.first(), Some(&1_000));
+    });
+}

@@ -28,14 +28,23 @@ pub struct BackupWriter<'a> {
     time_ms: u64,
     /// The node whose data directory is read, if no cluster sends the snapshot.
     survivor: Option<NodeId>,
-    /// True until the owner file is written. The backup of a survivor gets none, so that it is never deleted.
-    lacks_owner: bool,
+    folder: FolderState,
     /// The parts of the latest backup, by their checksums: its name, and the number and size of the part.
     known: BTreeMap<String, (String, usize, u64)>,
     audit: SnapshotAudit,
     cutter: Cutter,
     parts: Vec<BackupPart>,
     unchanged_bytes: u64,
+}
+
+/// The right of a writer to its folder.
+enum FolderState {
+    /// The folder may be that of another writer.
+    Unclaimed,
+    /// It has the claim with this name, and no owner file yet.
+    Claimed(String),
+    /// It has the owner file. The backup of a survivor gets none, so that it is never deleted.
+    Owned,
 }
 
 /// A backup whose parts are written. It is not complete before [`Self::commit`].
@@ -80,7 +89,7 @@ impl<'a> BackupWriter<'a> {
             name: name_at(time_ms),
             time_ms,
             survivor: None,
-            lacks_owner: true,
+            folder: FolderState::Unclaimed,
             known: known.collect(),
             audit: SnapshotAudit::default(),
             cutter: Cutter::new(sizes),
@@ -89,52 +98,48 @@ impl<'a> BackupWriter<'a> {
         })
     }
 
-    /// Dates the backup at the next millisecond that belongs to writer number `rank` of `writers`. Nodes whose reads were
-    /// confirmed together begin in the same millisecond, and would otherwise write into one folder.
-    pub(crate) fn dated_apart(self, rank: u64, writers: u64) -> Self {
-        self.dated_at_next(2 * rank + 1, 2 * writers)
-    }
-
-    /// Does the same for the backup of an operator. It gets an even millisecond, and those of nodes odd ones.
-    #[doc(hidden)]
-    pub fn dated_apart_from_nodes(self) -> Self {
-        self.dated_at_next(0, 2)
-    }
-
-    /// Dates the backup at the next millisecond that leaves this remainder.
-    fn dated_at_next(mut self, remainder: u64, divisor: u64) -> Self {
-        self.time_ms += (divisor + remainder - self.time_ms % divisor) % divisor;
-        self.name = name_at(self.time_ms);
-        self
-    }
-
     /// Labels the backup as that of a survivor.
     pub(super) fn of_survivor(mut self, node: NodeId) -> Self {
         self.name.push_str(SURVIVOR);
-        (self.survivor, self.lacks_owner) = (Some(node), false);
+        (self.survivor, self.folder) = (Some(node), FolderState::Owned);
         self
     }
 
     /// Deletes what was written.
     #[doc(hidden)]
     pub async fn abandon(self) -> Result<(), BackupError> {
-        self.store.remove(&self.name).await
+        match self.folder {
+            FolderState::Unclaimed => Ok(()),
+            _ => self.store.remove(&self.name).await,
+        }
     }
 
     /// Checks and writes the next piece of a snapshot's stream.
     pub async fn add_piece(&mut self, mut piece: Bytes) -> Result<(), BackupError> {
         self.audit.add_piece(&piece).await?;
-        if self.lacks_owner
-            && let Some(ids) = self.audit.data_dir_ids()
-        {
-            self.store.put_owner(&self.name, ids).await?;
-            self.lacks_owner = false;
-        }
+        self.take_folder().await?;
         while let Some(part) = self.cutter.next(&mut piece) {
             self.write(part).await?;
         }
         // Checking a piece takes a millisecond, in which nothing else runs on this thread.
         yield_now().await;
+        Ok(())
+    }
+
+    /// Claims a folder, and writes its owner file as soon as the ids of the cluster have arrived.
+    async fn take_folder(&mut self) -> Result<(), BackupError> {
+        if let FolderState::Unclaimed = self.folder {
+            let (time_ms, claim) = self.store.claim(self.time_ms).await?;
+            (self.time_ms, self.name) = (time_ms, name_at(time_ms));
+            self.folder = FolderState::Claimed(claim);
+        }
+        if let FolderState::Claimed(claim) = &self.folder
+            && let Some(ids) = self.audit.data_dir_ids()
+        {
+            self.store.put_owner(&self.name, ids).await?;
+            self.store.release(&self.name, claim).await;
+            self.folder = FolderState::Owned;
+        }
         Ok(())
     }
 

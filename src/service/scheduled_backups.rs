@@ -27,9 +27,6 @@ use crate::{
     types::NodeId,
 };
 
-/// The number of consecutive node ids whose backups never have the same name.
-const NAME_SLOTS: u64 = 16;
-
 /// The place of the backups is looked at this many times between two of them, at least every five minutes.
 const CHECKS_PER_BACKUP: usize = 20;
 
@@ -185,10 +182,7 @@ impl ScheduledBackups {
         // Before the time of the backup is determined: no later write is in it.
         let snapshot = self.gateway.snapshot().await;
         let mut snapshot = snapshot.map_err(|error| BackupError::Unavailable(error.to_string()))?;
-        // By the id, because two nodes may have different lists of members.
-        let rank = self.gateway.status().node.0 % NAME_SLOTS;
-        let writer = BackupWriter::begin(&self.store, &self.clock, full).await?;
-        let mut writer = writer.dated_apart(rank, NAME_SLOTS);
+        let mut writer = BackupWriter::begin(&self.store, &self.clock, full).await?;
         loop {
             // Reading must not delay others.
             let turn = self.gateway.scan_turn().await;

@@ -52,6 +52,12 @@ impl Pruning {
         event: BackupEvent<'_>,
     ) -> OracleResult {
         let checked = match event {
+            // Writers claim a folder before they know whose it is.
+            BackupEvent::Writes((_, name), _) | BackupEvent::Deletes((_, name))
+                if name.starts_with("claim-") =>
+            {
+                Ok(())
+            }
             BackupEvent::Writes(file, new) => {
                 self.authors.entry(file.0.to_owned()).or_insert(author);
                 let at = new.manifest.as_ref().map(|it| it.contents.at);

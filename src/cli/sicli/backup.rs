@@ -190,8 +190,7 @@ async fn transfer<'a>(
     let mut responses = request_snapshot(endpoints).await?;
     let clock = Clock::system();
     let mut read_us = clock.now_us();
-    let writer = BackupWriter::begin(store, &clock, full).await?;
-    let mut writer = writer.dated_apart_from_nodes();
+    let mut writer = BackupWriter::begin(store, &clock, full).await?;
     let (mut snapshot, mut cluster) = (SentSnapshot::default(), 0);
     let bar = progress(None);
     let failure = loop {

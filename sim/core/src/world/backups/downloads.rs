@@ -154,9 +154,7 @@ impl World {
     ) -> Result<RestoreData, BackupError> {
         let store = self.object_store(OPERATOR);
         let writer = BackupWriter::begin(&store, &Clock::system(), rng.chance(0.3)).await?;
-        let (name, manifest) = self
-            .transfer(download, writer.dated_apart_from_nodes())
-            .await?;
+        let (name, manifest) = self.transfer(download, writer).await?;
         store.verify_or_remove(&name, &manifest, |_| ()).await?;
         self.backup_event(OPERATOR, BackupEvent::Verified(&name));
         let place = self.backups.lock().place.clone();
