@@ -44,7 +44,9 @@ pub(super) async fn users(store: &BboltFile) -> Result<ImportedUsers, ImportErro
         let wrong = |what: String| ImportError::record("authUsers", &record.key, what);
         let user = authpb::User::decode(record.value.clone());
         let user = user.map_err(|error| wrong(error.to_string()))?;
-        let password = Some(user.password).filter(|password| !password.is_empty());
+        // A user with an empty hash is locked out, but can be given a password.
+        let has_none = user.options.is_some_and(|options| options.no_password);
+        let password = Some(user.password).filter(|_| !has_none);
         let roles = user.roles.into_iter().collect();
         let name = name(&record.key, &user.name).map_err(wrong)?;
         found.users.insert(name, (password, roles));
