@@ -121,7 +121,7 @@ impl<'a> CallWindow<'a> {
     fn identify(&mut self, logins: &Logins) {
         let since = |index| self.reference.since(index).map(StoreMoment::users);
         // A node without a state knows no users.
-        let is_empty = self.start.local < self.reference.at(0).index;
+        let is_empty = self.began_empty();
         let may_be_disabled = |index| is_empty || since(index).any(|users| !users.is_enabled);
         let (users, may_be_anonymous) = match &self.facts.credential {
             _ if admitted(&self.facts.request) == Admitted::Everybody => (Vec::new(), true),
@@ -188,6 +188,11 @@ impl<'a> CallWindow<'a> {
             Admitted::Users | Admitted::Administrators => self.start.caught_up,
         };
         self.admissions(from).any(|admission| admission.is_ok())
+    }
+
+    /// Returns true if the node lacked even the first state of a restored cluster, after the loss of its disk.
+    pub fn began_empty(&self) -> bool {
+        self.start.local < self.reference.at(0).index
     }
 
     /// Returns the errors with which the caller may have been turned away.
