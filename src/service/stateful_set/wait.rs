@@ -84,14 +84,16 @@ impl StatefulSet {
         let reads = roster.members.iter().filter(is_other).map(|member| {
             let addresses = Vec::from_iter(member.client.iter().map(ToString::to_string));
             let client = self.dialer.client(&addresses, READY_TIMEOUT);
-            let read = async move { client.ok()?.members().await.ok() };
-            (&member.name, spawn(read))
+            let read = async move { client.ok()?.members().await.ok()?.header };
+            (member, spawn(read))
         });
         let reads: Vec<_> = reads.collect();
         let (others, mut unready) = (reads.len(), Vec::new());
-        for (name, read) in reads {
-            if !matches!(read.await, Ok(Some(_))) {
-                unready.push(name.clone());
+        for (member, read) in reads {
+            // The replacement of a lost member answers at its address before it votes.
+            let header = read.await.ok().flatten();
+            if header.is_none_or(|header| header.member_id != member.id.0) {
+                unready.push(member.name.clone());
             }
         }
         (judge(others + 1, others - unready.len()), unready)
