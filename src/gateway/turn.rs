@@ -29,6 +29,9 @@ const DEFAULT_TTL_S: usize = 60;
 /// The number of renewals of such a lease within its duration, while the client waits.
 const RENEWALS_PER_TTL: u32 = 3;
 
+/// The number of checks for a leader within the time of a request, while a call enters its queue.
+const LEADER_CHECKS: u32 = 10;
+
 /// What a call has created.
 #[derive(Clone, Default)]
 struct Created {
@@ -95,15 +98,14 @@ impl Gateway {
         &self,
         mut entered: oneshot::Receiver<Result<QueuedCall, RequestError>>,
     ) -> Result<QueuedCall, RequestError> {
+        let mut checks = 0;
         let reason = loop {
-            let had_leader = self.has_leader();
-            match timeout(self.request_timeout(), &mut entered).await {
+            match timeout(self.request_timeout() / LEADER_CHECKS, &mut entered).await {
                 Ok(Ok(entry)) => return entry,
                 Ok(Err(_)) => break "this node is stopping",
-                Err(_) if had_leader && self.has_leader() => {
-                    break "no response within the deadline";
-                }
-                Err(_) => {}
+                Err(_) if !self.has_leader() => checks = 0,
+                Err(_) if checks == LEADER_CHECKS => break "no response within the deadline",
+                Err(_) => checks += 1,
             }
         };
         Err(RequestError::Unknown(reason.to_owned()))
