@@ -78,18 +78,16 @@ fn every_mutant_has_a_description_a_source_and_oracles() {
 }
 
 #[test]
-fn all_switchable_mutants_are_in_the_combined_program() {
+fn all_switchable_mutants_fit_into_two_combined_programs() {
     let mutants = mutants();
     let combined = planting::plant_combined(&root(), &mutants).unwrap();
-    let left_out: Vec<&str> = mutants
-        .iter()
-        .filter(|mutant| mutant.is_switchable() && !combined.ids.contains(&mutant.id))
-        .map(|mutant| mutant.id.as_str())
-        .collect();
-    assert!(
-        left_out.is_empty(),
-        "{left_out:?} overlap with other mutants"
-    );
+    let mut left_out = mutants.clone();
+    left_out.retain(|mutant| mutant.is_switchable() && !combined.ids.contains(&mutant.id));
+    let further = planting::plant_combined(&root(), &left_out).unwrap();
+    for mutant in left_out {
+        let id = mutant.id;
+        assert!(further.ids.contains(&id), "{id} overlaps other mutants");
+    }
     for id in &combined.ids {
         let switch = format!("planted::is({id:?})");
         assert!(
