@@ -1,6 +1,10 @@
 //! Adding to the archived log of a backup, by which every later moment can be restored.
 //!
 //! Its segments lie beside the parts of the backup. Two nodes may archive the same entries, so segments can overlap.
+//! Segments without a mark are taken for those of release 0.2, so a mark is written before the first one and deleted after
+//! the last.
+
+use std::mem;
 
 use super::{
     BackupError, BackupStore, LogMark,
@@ -41,17 +45,22 @@ impl BackupStore {
         at: LogPosition,
         before: Option<&str>,
     ) -> Result<LogMark, BackupError> {
-        let (segments, mut proofs) = self.segments_and_proofs(backup).await?;
+        // A new mark rests on stored ones only. Segments may lack theirs because the backup is being deleted.
+        let mut proofs = Vec::from_iter(self.valid_mark(backup).await?);
+        let mut is_marked = !proofs.is_empty();
         let mut mark = LogMark {
-            at: end(&segments, at),
+            at: end(&self.segments(backup).await?, at),
             ..LogMark::default()
         };
         if let Some(before) = before {
-            let (segments, further) = self.segments_and_proofs(before).await?;
-            for segment in segments {
+            let further = self.valid_mark(before).await?;
+            for segment in self.segments(before).await? {
                 let name = &segment.to_string()[..];
                 if !segment.continues(mark.at) {
                     continue;
+                }
+                if !mem::replace(&mut is_marked, true) {
+                    self.advance_mark(backup, mark).await?;
                 }
                 if !self.copy((before, name), (backup, name)).await {
                     // The original may be pruned next, so a segment is only left out if it is gone.
@@ -96,39 +105,39 @@ impl BackupStore {
         self.remove_empty_folder(backup).await
     }
 
-    /// Returns the segments of a backup's log, and the marks that it has reached.
+    /// Returns the segments of a backup's log, and the marks that it has reached. The `stored` mark must have been read
+    /// before, because it is written after the segments that it covers.
     pub(super) async fn segments_and_proofs(
         &self,
         backup: &str,
+        stored: Option<LogMark>,
     ) -> Result<(Vec<SegmentName>, Vec<LogMark>), BackupError> {
-        // The mark first: it is written after its segments.
-        let mark = self.valid_mark(backup).await?;
-        let segments = self.segments(backup).await?;
-        let proofs = proofs(mark, &segments);
+        let files = self.files(backup).await?;
+        let segments = segments_among(&files);
+        // Release 0.2 writes no mark. Its log counts as complete until each of its segments.
+        let implied = |segment: &SegmentName| LogMark {
+            at: segment.end(),
+            time_ms: segment.time_ms,
+            clocks: None,
+        };
+        let proofs = match stored.is_some() || files.iter().any(|file| file == LOG_MARK) {
+            true => Vec::from_iter(stored),
+            false => segments.iter().map(implied).collect(),
+        };
         Ok((segments, proofs))
     }
 
     /// Returns the segments of a backup's log, in order.
     pub(super) async fn segments(&self, backup: &str) -> Result<Vec<SegmentName>, BackupError> {
-        let files = self.files(backup).await?;
-        let names = files.iter().filter_map(|name| SegmentName::parse(name));
-        let mut segments: Vec<SegmentName> = names.collect();
-        segments.sort_unstable();
-        Ok(segments)
+        Ok(segments_among(&self.files(backup).await?))
     }
 }
 
-/// Returns the marks that a log has reached. One without a stored mark counts as complete until each of its segments.
-pub(super) fn proofs(stored: Option<LogMark>, segments: &[SegmentName]) -> Vec<LogMark> {
-    let implied = |segment: &SegmentName| LogMark {
-        at: segment.end(),
-        time_ms: segment.time_ms,
-        clocks: None,
-    };
-    match stored {
-        Some(mark) => vec![mark],
-        None => segments.iter().map(implied).collect(),
-    }
+fn segments_among(files: &[String]) -> Vec<SegmentName> {
+    let names = files.iter().filter_map(|name| SegmentName::parse(name));
+    let mut segments: Vec<SegmentName> = names.collect();
+    segments.sort_unstable();
+    segments
 }
 
 /// Returns the position up to which segments continue a log without a hole.

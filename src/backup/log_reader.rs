@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use super::{
     BackupCatalog, BackupError, BackupManifest, BackupStore, LogMark,
     contain::blocking,
-    log_archive::{end, proofs},
+    log_archive::end,
     log_segment::{LogSegment, SegmentName},
     names::time_text,
 };
@@ -60,13 +60,12 @@ impl BackupStore {
         backup: &'a str,
         at: LogPosition,
     ) -> Result<ArchivedLog<'a>, BackupError> {
-        // The mark first: it is written after its segments.
         let mark = self.mark(backup).await?;
-        let segments = self.segments(backup).await?;
+        let (segments, proofs) = self.segments_and_proofs(backup, mark).await?;
         Ok(ArchivedLog {
             store: self,
             backup,
-            proofs: proofs(mark, &segments),
+            proofs,
             segments: segments.iter().map(|it| (backup.to_owned(), *it)).collect(),
             last: at,
             archived: mark.map_or(at, |mark| mark.at),
@@ -188,7 +187,8 @@ impl ArchivedLog<'_> {
 
     /// Appends the segments of an earlier backup that continue this log.
     async fn extend_by(&mut self, lender: &str) -> Result<(), BackupError> {
-        let (segments, proofs) = self.store.segments_and_proofs(lender).await?;
+        let mark = self.store.valid_mark(lender).await?;
+        let (segments, proofs) = self.store.segments_and_proofs(lender, mark).await?;
         let mut end = self.end();
         for segment in segments {
             if segment.continues(end) {

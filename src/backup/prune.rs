@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore,
-    names::{MANIFEST, OWNER, is_own_file, name_at},
+    names::{LOG_MARK, MANIFEST, OWNER, is_own_file, name_at},
 };
 
 /// An interrupted backup is deleted after this time. Until then it may be in progress.
@@ -99,7 +99,9 @@ impl BackupStore {
     /// others have put into its folder stay.
     pub async fn remove(&self, name: &str) -> Result<(), BackupError> {
         self.delete(name, MANIFEST).await?;
-        for file in self.files(name).await? {
+        let mut files = self.files(name).await?;
+        files.sort_by_key(|file| file == LOG_MARK);
+        for file in files {
             if file != OWNER && is_own_file(&file) {
                 self.delete(name, &file).await?;
             }

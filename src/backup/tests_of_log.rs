@@ -324,6 +324,21 @@ fn the_log_that_an_earlier_backup_has_beyond_a_later_one_is_not_lost() {
 }
 
 #[test]
+fn copied_segments_prove_no_later_time_than_their_entries() {
+    block_on(async {
+        let (mut source, (_, store)) = (machine(0).await, store());
+        let (earlier, _) = save(&source, &store).await;
+        let (later, manifest) = save(&source, &store).await;
+        let segment = write(&mut source, &store, &earlier, manifest.time_ms()).await;
+        let at = manifest.contents.at;
+        let mark = store.resume_log(&later, at, Some(&earlier)).await.unwrap();
+        assert_eq!((mark.at, mark.time_ms), (segment.last(), 0));
+        // The node has stopped before it could write that mark.
+        assert_eq!(store.log_time_ms(&later).await.unwrap(), None);
+    });
+}
+
+#[test]
 fn writes_before_an_outage_keep_their_time() {
     block_on(async {
         let (mut source, (_, store)) = (machine(0).await, store());
