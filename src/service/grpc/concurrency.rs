@@ -231,12 +231,10 @@ impl Election for ConcurrencyService {
     ) -> Result<Response<Self::ObserveStream>, Status> {
         let context = self.frontend.admit("Election/Observe", &request).await?;
         // A call that cannot read the election fails before its stream begins.
-        let head = self
-            .frontend
-            .gateway
-            .queue_head(&request.get_ref().name, &context)
-            .await;
-        head.map_err(errors::of_request)?;
+        let head = (self.frontend.gateway).queue_head(&request.get_ref().name, &context);
+        (self.frontend)
+            .begin_stream(request.metadata(), self.stopping.clone(), head)
+            .await?;
         let caller = context.caller;
         let interruption = self
             .frontend

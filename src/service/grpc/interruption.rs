@@ -3,7 +3,10 @@
 use tonic::{Status, metadata::MetadataMap};
 
 use super::{Frontend, errors, frontend::requires_leader, watch_session::stopped};
-use crate::env::task::{select, watch};
+use crate::{
+    env::task::{select, watch},
+    node::RequestError,
+};
 
 impl Frontend {
     /// Waits until the server stops, or until there is no leader although the client requires one. Returns the status
@@ -19,6 +22,26 @@ impl Frontend {
                 biased;
                 () = stopped(&mut stopping) => errors::stopping(),
                 () = gateway.leader_absent(), if requires_leader => errors::no_leader(),
+            }
+        }
+    }
+
+    /// Waits for the step with which a stream begins. Errors: it fails, or the call is [interrupted](Self::interruption).
+    pub(super) fn begin_stream<T, F>(
+        &self,
+        metadata: &MetadataMap,
+        stopping: watch::Receiver<bool>,
+        step: F,
+    ) -> impl Future<Output = Result<T, Status>> + use<T, F>
+    where
+        F: Future<Output = Result<T, RequestError>>,
+    {
+        let interruption = self.interruption(metadata, stopping);
+        async move {
+            select! {
+                biased;
+                result = step => result.map_err(errors::of_request),
+                status = interruption => Err(status),
             }
         }
     }

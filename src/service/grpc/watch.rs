@@ -5,7 +5,7 @@ use tonic::{
 };
 
 use super::{
-    Frontend, WatchSession, WatchStreams, errors,
+    Frontend, WatchSession, WatchStreams,
     frontend::{credentials, requires_leader},
 };
 use crate::{
@@ -50,8 +50,10 @@ impl Watch for WatchService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let requires_leader = requires_leader(request.metadata());
         let context = self.frontend.admit("Watch/Watch", &request).await?;
-        let ready = self.frontend.gateway.await_local_state(&context).await;
-        ready.map_err(errors::of_request)?;
+        let ready = self.frontend.gateway.await_local_state(&context);
+        (self.frontend)
+            .begin_stream(request.metadata(), self.stopping.clone(), ready)
+            .await?;
         let (responses, stream) = channel(rare::bound("responses of a stream", RESPONSES_AHEAD, 1));
         let session = WatchSession::new(
             self.frontend.clone(),
