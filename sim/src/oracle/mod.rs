@@ -226,6 +226,7 @@ impl Oracles for OracleSet {
 
     fn stamped(&mut self, at: LogPosition, log_time_ms: u64, now_us: u64) {
         self.log_time.stamped(at, log_time_ms, now_us);
+        self.api.stamped(at, now_us);
         self.disasters.times.stamped(at, now_us);
     }
 

@@ -6,7 +6,7 @@
 //!
 //! | code | property |
 //! |---|---|
-//! | API | [`responses`]: a response or an error is the right one; a command does what its request says; a refused request has no effect, and no request has two |
+//! | API | [`responses`]: a response or an error is the right one; a command does what its request says; a refused request has no effect, and no request has two; [`retention`]: the leader keeps as much history as it should |
 //! | PERM | the same, if the difference is a permission ([`window`]) |
 //! | WAT | [`watches`]: a watch receives every change of its range once, in order, and wholly |
 //! | LOCK | [`locks`]: a lock has one holder, who keeps it; a caller that has given up leaves the queue |
@@ -26,6 +26,7 @@ mod maintenance;
 mod reads;
 mod requests;
 mod responses;
+mod retention;
 mod watches;
 mod window;
 
@@ -52,6 +53,7 @@ use self::{
     entries::{CausedEntry, caused_entry, may_be_upkeep},
     leases::LeaseExpiry,
     locks::{Locks, ObserverState},
+    retention::Retention,
     watches::WatchStream,
     window::{CallWindow, Logins, WindowStart},
 };
@@ -67,6 +69,7 @@ pub(super) struct ApiOracles {
     logins: Logins,
     leases: LeaseExpiry,
     locks: Locks,
+    retention: Retention,
     /// True if nothing keeps a node from learning an outcome: the plan has neither faults nor small bounds.
     is_calm: bool,
     /// True if a disk may be full.
@@ -113,6 +116,7 @@ impl ApiOracles {
             logins: Logins::new(plan),
             leases: LeaseExpiry::new(plan),
             locks: Locks::default(),
+            retention: Retention::new(plan),
             is_calm: plan.faults.is_empty() && !plan.small_bounds,
             may_be_full: plan
                 .faults
@@ -132,6 +136,11 @@ impl ApiOracles {
         for call in own.filter(|call| call.progress == CallProgress::Failed) {
             call.progress = CallProgress::Broken;
         }
+    }
+
+    /// Records a proposal.
+    pub fn stamped(&mut self, at: LogPosition, now_us: u64) {
+        self.retention.stamped(at, now_us);
     }
 
     /// Checks a step of a call. `applied` returns the last entry that a node has applied.
@@ -239,6 +248,7 @@ impl ApiOracles {
         let senders = self.commands.get(data).cloned().unwrap_or_default();
         self.leases
             .applied(reference, !senders.is_empty(), now_us)?;
+        (self.retention).applied(reference, (at, data), !senders.is_empty())?;
         if senders.is_empty() {
             return Ok(());
         }
