@@ -16,7 +16,7 @@ use sisyphus_sim_core::{
     oracle::{
         OracleResult, Violation,
         backups::BackupEvent,
-        place::{ABANDONED, MANIFEST, PlaceContents, is_part},
+        place::{ABANDONED, CLAIM, MANIFEST, PlaceContents, is_part},
     },
     plan::Plan,
 };
@@ -54,7 +54,7 @@ impl Pruning {
         let checked = match event {
             // Writers claim a folder before they know whose it is.
             BackupEvent::Writes((_, name), _) | BackupEvent::Deletes((_, name))
-                if name.starts_with("claim-") =>
+                if name.starts_with(CLAIM) =>
             {
                 Ok(())
             }

@@ -14,6 +14,9 @@ pub const MANIFEST: &str = "manifest.json";
 /// The name of the file that says how far the log of a backup is complete.
 pub const LOG_MARK: &str = "archived-until";
 
+/// The start of the names of files by which writers claim a folder.
+pub const CLAIM: &str = "claim-";
+
 /// The folder of a backup that the present cluster began and abandoned long ago.
 pub const ABANDONED: &str = "2002-02-02T000000.000Z";
 
