@@ -98,6 +98,11 @@ pub fn log_uniform(rng: &mut Rng, low: u64, high: u64) -> u64 {
     drawn.clamp(low, high)
 }
 
+/// Returns true with a probability in millionths.
+pub fn happens(rng: &mut Rng, ppm: u32) -> bool {
+    rng.below(1_000_000) < u64::from(ppm)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

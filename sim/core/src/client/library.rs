@@ -3,8 +3,9 @@
 //! The library chooses endpoints, retries and numbers its writes itself. The linearizability checker judges the results.
 //! Some requests are refused on purpose: the next one must not suffer from it.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
+use madsim::net::NetSim;
 use sisyphus::{
     client::{Client, ClientError, Connections},
     env::Clock,
@@ -19,8 +20,11 @@ use super::generators::{Generator, OpContext, Registers};
 use crate::{
     draw::{Stream, draw},
     oracle::{Violation, exchange::Freshness},
-    plan::CLIENTS_MAX,
-    world::World,
+    plan::{CLIENTS_MAX, Fault, FaultKind},
+    world::{
+        World,
+        client_link::{Direction, RETRANSMISSION},
+    },
 };
 
 /// The number of the client in the history.
@@ -28,6 +32,9 @@ pub(crate) const NUMBER: u64 = CLIENTS_MAX + 2;
 
 /// The decisions of the client.
 const LIBRARY: Stream = Stream::new("client library");
+
+/// The losses of its links.
+const LINKS: Stream = Stream::new("links of the client library");
 
 /// The longest pause between two operations, in milliseconds.
 const PAUSE_MS_MAX: u64 = 150;
@@ -40,6 +47,42 @@ const NO_LEASE: i64 = 1;
 
 /// Runs operations on registers until the fault phase is over.
 pub(crate) async fn run_library_client(world: Arc<World>) {
+    tokio::select! {
+        biased;
+        () = follow_links(&world) => {}
+        () = run_operations(&world) => {}
+    }
+}
+
+/// Holds up the connections of this machine while its links lose messages. Runs forever.
+async fn follow_links(world: &World) {
+    let is_lossy = |fault: &Fault| matches!(fault.what, FaultKind::Links { .. });
+    if !world.plan.faults.iter().any(is_lossy) {
+        return pending().await;
+    }
+    let (net, own) = (NetSim::current(), madsim::plugin::node());
+    for step in 0.. {
+        tokio::time::sleep(RETRANSMISSION).await;
+        for node in world.node_ids() {
+            let Some(server) = world.sim_node(node) else {
+                continue;
+            };
+            let rng = draw(world.plan.seed, LINKS.of(node), step);
+            let mut link = world.client_link(None, node, rng);
+            for (direction, from, to) in [
+                (Direction::ToServer, own, server),
+                (Direction::ToClient, server, own),
+            ] {
+                match link.delay(direction) {
+                    None => net.clog_link(from, to),
+                    Some(_) => net.unclog_link(from, to),
+                }
+            }
+        }
+    }
+}
+
+async fn run_operations(world: &World) {
     let nodes = world.node_ids().into_iter();
     let addresses: Vec<String> = nodes.map(|node| world.address(node).to_string()).collect();
     let connections =

@@ -46,7 +46,7 @@ use crate::{
     draw::{Stream, draw},
     oracle::exchange::{ClientReply, ClientRequest, Exchange},
     trace::EventSource,
-    world::World,
+    world::{World, client_link::Direction},
 };
 
 /// The pause before an operation is sent again, in milliseconds.
@@ -207,11 +207,17 @@ impl SimClient {
         trip: Rng,
     ) -> Result<ClientReply, CallError> {
         let (world, progress) = (&self.world, self.world.progress(node));
-        let sent = self.sender.send(world, node, request, identity, trip);
-        let reply = sent.await?;
-        if is_lost {
-            return Err(CallError::Unknown("the answer was lost".to_owned()));
+        let lost = |what: &str| Err(CallError::Unknown(format!("the {what} was lost")));
+        let home = self.decisions.home().map(|slot| world.node_in_slot(slot));
+        let mut link = world.client_link(home, node, trip.fork("link"));
+        if !link.cross(Direction::ToServer).await {
+            return lost("request");
         }
+        let result = self.sender.send(world, node, request, identity, trip).await;
+        if !link.cross(Direction::ToClient).await || is_lost && result.is_ok() {
+            return lost("answer");
+        }
+        let reply = result?;
         self.world.replied(&Exchange {
             request,
             id: identity.map(|identity| identity.id),

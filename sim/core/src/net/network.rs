@@ -14,7 +14,7 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::held::{HeldFrame, HeldFrames, HoldCounter};
 use crate::{
-    draw::{Seed, Stream, draw},
+    draw::{Seed, Stream, draw, happens},
     plan::{Hold, LinkModel},
 };
 
@@ -153,12 +153,11 @@ impl SimNet {
             .any(|(from, to)| state.link(*from, *to).cuts > 0)
     }
 
-    /// Draws the delay that the faults of a link add to a message of a client; `None` if they lose it.
+    /// Draws the delay that a degraded link adds to a message of a client; `None` if it loses it.
     pub fn client_delay(&self, from: NodeId, to: NodeId, rng: &mut Rng) -> Option<Duration> {
         let mut state = self.inner.state.lock();
         let link = state.link(from, to);
         let delay_us = match link.models.last() {
-            _ if link.cuts > 0 => return None,
             Some((_, model)) if happens(rng, model.loss_ppm) => return None,
             Some((_, model)) => draw_delay_us(model, rng),
             None => 0,
@@ -353,11 +352,6 @@ impl NetworkState {
             (due, noise)
         })
     }
-}
-
-/// Returns true with a probability in millionths.
-fn happens(rng: &mut Rng, ppm: u32) -> bool {
-    rng.below(1_000_000) < u64::from(ppm)
 }
 
 /// Draws the travel time on a link, in microseconds.

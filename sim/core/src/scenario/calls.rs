@@ -151,6 +151,7 @@ impl World {
         self.call(
             node,
             &operation,
+            None,
             draw(self.seed.get(), LAST_WAY, self.now_us()),
         )
         .await

@@ -1,9 +1,13 @@
 //! A client of the whole API, and the way of its calls to a server and back.
 //!
-//! A request or a response may be lost, and so may the cancellation of a call. A client beside a node shares that
-//! node's links to the others, with their partitions, losses and delays. Some calls go to the node that has started last.
+//! A request or a response may be lost, and so may the cancellation of a call. Some calls go to the node that has started last.
 
-use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use serde_json::json;
@@ -19,7 +23,11 @@ use tokio::{
 };
 use tonic::{Code, Status};
 
-use super::{World, api_handler::CallHandler};
+use super::{
+    World,
+    api_handler::CallHandler,
+    client_link::{ClientLink, Direction},
+};
 use crate::{
     api::{ApiOperation, ApiResponse, ClientMemory, OperationDraws},
     draw::{Stream, draw, fingerprint},
@@ -39,9 +47,6 @@ const HOME: Stream = Stream::new("api home");
 
 /// The longest travel time of a message, in microseconds.
 const TRAVEL_US_MAX: u64 = 4_000;
-
-/// The longest time for which a client waits for a message on a slow link.
-const LINK_DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// The share of calls to the node that has started last.
 const TO_NEWEST: f64 = 0.2;
@@ -149,36 +154,24 @@ impl ApiClient {
         });
     }
 
-    /// Executes an operation on `node`, over the links of the client's home.
+    /// Executes an operation on `node`, over the client's link.
     async fn call(
         &self,
         node: NodeId,
         operation: &ApiOperation,
         way: Rng,
     ) -> Result<ApiResponse, Status> {
-        let Some(home) = self.home().filter(|home| *home != node) else {
-            return self.world.call(node, operation, way).await;
-        };
-        let mut links = way.fork("links");
-        self.cross(home, node, &mut links).await?;
+        let world = &self.world;
+        let mut link = world.client_link(self.home(), node, way.fork("links"));
         // The checks after the faults do not expect further calls.
-        if self.world.is_healed() {
+        if !link.cross(Direction::ToServer).await || world.is_healed() {
             return Err(no_response());
         }
-        let result = self.world.call(node, operation, way).await;
-        self.cross(node, home, &mut links).await?;
-        result
-    }
-
-    /// Waits until a message has crossed a link. Errors: it is lost.
-    async fn cross(&self, from: NodeId, to: NodeId, rng: &mut Rng) -> Result<(), Status> {
-        let delay = self.world.net.client_delay(from, to, rng);
-        let delay = delay.filter(|delay| *delay <= LINK_DELAY_MAX);
-        let delay = delay.ok_or_else(no_response)?;
-        if !delay.is_zero() {
-            sleep(delay).await;
+        let result = world.call(node, operation, Some(link.clone()), way).await;
+        match link.cross(Direction::ToClient).await {
+            true => result,
+            false => Err(no_response()),
         }
-        Ok(())
     }
 
     /// Returns the node that the client is beside, if any.
@@ -208,11 +201,12 @@ impl ApiClient {
 }
 
 impl World {
-    /// Executes an operation on `node`. Returns its last response.
+    /// Executes an operation on `node`. The messages of a stream cross `link`. Returns the last response.
     pub(crate) async fn call(
         self: &Arc<Self>,
         node: NodeId,
         operation: &ApiOperation,
+        link: Option<ClientLink>,
         mut way: Rng,
     ) -> Result<ApiResponse, Status> {
         let loss = f64::from(self.plan.workload.lost_answer_ppm) / 1e6;
@@ -223,7 +217,7 @@ impl World {
         sleep(there).await;
         let result = match is_request_lost {
             true => None,
-            false => self.serve_call(node, operation, way).await,
+            false => self.serve_call(node, operation, link, way).await,
         };
         sleep(back).await;
         let result = result.filter(|_| !is_response_lost);
@@ -234,6 +228,7 @@ impl World {
         self: &Arc<Self>,
         node: NodeId,
         operation: &ApiOperation,
+        link: Option<ClientLink>,
         mut way: Rng,
     ) -> Option<Result<ApiResponse, Status>> {
         let id = {
@@ -253,6 +248,8 @@ impl World {
                 id,
                 node,
                 operation: operation.clone(),
+                link,
+                has_stalled: AtomicBool::new(false),
                 rng: way,
             };
             handler.run(async move {

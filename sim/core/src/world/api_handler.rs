@@ -1,6 +1,14 @@
 //! The server's end of a call. It runs in a task of the server's process, and reports each step to the oracles.
 
-use std::{future::pending, pin::pin, sync::Arc, time::Duration};
+use std::{
+    future::pending,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use sisyphus::{gateway::SHARD, rng::Rng, service::auth::CommonName, types::NodeId};
 use tokio::{
@@ -12,7 +20,10 @@ use tonic::{
     codegen::{BoxStream, tokio_stream::StreamExt},
 };
 
-use super::World;
+use super::{
+    World,
+    client_link::{ClientLink, Direction, RETRANSMISSION},
+};
 use crate::{
     api::{ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of},
     oracle::{
@@ -44,6 +55,10 @@ pub(super) struct CallHandler {
     pub id: CallId,
     pub node: NodeId,
     pub operation: ApiOperation,
+    /// The link that the messages of a stream cross; `None` for one without faults.
+    pub link: Option<ClientLink>,
+    /// True if the link has held up a message since the last check of the leader.
+    pub has_stalled: AtomicBool,
     pub rng: Rng,
 }
 
@@ -149,24 +164,31 @@ impl CallHandler {
         // Some clients close their half of the stream after the last message.
         let closes = matches!(operation.request, ApiRequest::Watch(_)) && rng.chance(0.2);
         let send = pin!(async move {
-            let first = [(0, operation.request.clone())];
-            for (pause_ms, message) in first.iter().chain(&operation.further) {
-                if *pause_ms > 0 {
-                    sleep(Duration::from_millis(*pause_ms)).await;
-                }
-                if self.world.is_healed() && *pause_ms > 0 {
-                    break;
-                }
+            let deliver = |message: &ApiRequest| {
                 if sender.try_send(message.clone()).is_ok() {
                     self.tell(CallEvent::Received(message));
                 }
+            };
+            deliver(&operation.request);
+            let mut link = self.link.clone();
+            for (pause_ms, message) in &operation.further {
+                if *pause_ms > 0 {
+                    sleep(Duration::from_millis(*pause_ms)).await;
+                }
+                self.carry(&mut link, Direction::ToServer).await;
+                if self.world.is_healed() {
+                    break;
+                }
+                deliver(message);
             }
             let _open = (!closes).then_some(sender);
             pending().await
         });
         let read = pin!(async {
+            let mut link = self.link.clone();
             while let Some(response) = self.next_response(&mut responses).await {
                 self.answer(Ok(response?), last);
+                self.carry(&mut link, Direction::ToClient).await;
                 if rng.chance(0.1) && !self.world.is_healed() {
                     sleep(Duration::from_millis(rng.below(UNREAD_MS_MAX))).await;
                 }
@@ -178,6 +200,21 @@ impl CallHandler {
             biased;
             () = send => Ok(()),
             ended = read => ended,
+        }
+    }
+
+    /// Waits until a message of a stream has crossed its link. A lost one is sent again and holds up those behind it, as over
+    /// TCP.
+    async fn carry(&self, link: &mut Option<ClientLink>, direction: Direction) {
+        while let Some(link) = link.as_mut().filter(|_| !self.world.is_healed()) {
+            let delay = link.delay(direction);
+            if delay != Some(Duration::ZERO) {
+                self.has_stalled.store(true, Ordering::Relaxed);
+                sleep(delay.unwrap_or(RETRANSMISSION)).await;
+            }
+            if delay.is_some() {
+                return;
+            }
         }
     }
 
@@ -226,7 +263,8 @@ impl CallHandler {
         let mut checks = 0;
         while checks < LEADERLESS_CHECKS {
             sleep(LEADER_INTERVAL).await;
-            checks = match self.services.gateway.is_leader_absent() {
+            let has_stalled = self.has_stalled.swap(false, Ordering::Relaxed);
+            checks = match self.services.gateway.is_leader_absent() && !has_stalled {
                 true => checks + 1,
                 false => 0,
             };

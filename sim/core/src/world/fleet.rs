@@ -127,6 +127,11 @@ impl World {
         address_of(self.with_node(node, |state| state.machine))
     }
 
+    /// Returns the machine of `node` in madsim, once it has started.
+    pub(crate) fn sim_node(&self, node: NodeId) -> Option<madsim::task::NodeId> {
+        self.with_node(node, |state| state.sim_node)
+    }
+
     /// Returns the present address of a machine for peers. `name` is that of its first node.
     fn peer_address(&self, machine: NodeId, name: &str) -> String {
         let moves = self.fleet.lock().moves.get(&machine).copied();

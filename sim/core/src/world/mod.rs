@@ -23,6 +23,7 @@
 //!   images that a crash might have left.
 //! * [`api_client`]: a client of the whole API, with a role and one operation at a time; [`api_handler`]: the server's end of
 //!   its call, where the oracles see each response, even one that is lost afterwards.
+//! * [`client_link`]: the faults of the network between all clients and their servers.
 //! * [`backups`]: the object store, and restores; [`disasters`]: the loss of the cluster, and its successor.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
 //!
@@ -32,6 +33,7 @@
 mod api_client;
 mod api_handler;
 mod backups;
+pub(crate) mod client_link;
 mod crash_images;
 mod disasters;
 mod disk_loss;

@@ -18,7 +18,7 @@ use sisyphus::{
 
 use super::PLACE;
 use crate::{
-    draw::{Stream, draw, fingerprint},
+    draw::{Stream, draw, fingerprint, happens},
     oracle::{
         backups::{BackupEvent, OPERATOR},
         place::{LOG_MARK, PlaceContents, StoredFile, is_part},
@@ -81,13 +81,9 @@ fn file_names(place: &PlaceContents, folder: &str) -> Vec<String> {
 }
 
 impl ArrivedRequest {
-    fn happens(&mut self, ppm: u32) -> bool {
-        self.rng.below(1_000_000) < u64::from(ppm)
-    }
-
     /// Returns the response, unless it gets lost.
     fn respond<T>(mut self, response: T) -> Result<T, MediumError> {
-        match self.happens(self.faults.unanswered_ppm) {
+        match happens(&mut self.rng, self.faults.unanswered_ppm) {
             true => Err(failure("the response was lost")),
             false => Ok(response),
         }
@@ -115,7 +111,7 @@ impl ObjectStoreClient {
             ms => tokio::time::sleep(Duration::from_millis(ms)).await,
         }
         let mut request = ArrivedRequest { world, faults, rng };
-        match request.happens(faults.refused_ppm) {
+        match happens(&mut request.rng, faults.refused_ppm) {
             true => Err(failure("the store is unavailable")),
             false => Ok(request),
         }
@@ -196,7 +192,7 @@ impl BackupMedium for ObjectStoreClient {
 
     async fn put(&self, file: BackupFile<'_>, mut bytes: Bytes) -> Result<(), MediumError> {
         let mut request = self.send().await?;
-        if is_part(file.1) && request.happens(request.faults.truncated_ppm) {
+        if is_part(file.1) && happens(&mut request.rng, request.faults.truncated_ppm) {
             bytes.truncate(bytes.len() / 2);
         }
         self.change(&request.world, file, Some(bytes)).await;

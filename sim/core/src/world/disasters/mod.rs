@@ -128,7 +128,7 @@ impl World {
             cancel_ms: Some(REQUEST_TIMEOUT.as_millis() as u64),
         };
         let way = draw(self.seed.get(), LOGIN, self.now_us());
-        match self.call(leader, &operation, way).await {
+        match self.call(leader, &operation, None, way).await {
             Ok(ApiResponse::Authenticate(response)) => Some(response.token),
             _ => None,
         }
