@@ -82,7 +82,7 @@ impl ScoreOptions {
         let all = Mutant::load_all(&self.mutants)?;
         let mut selected = self.selected(&all)?;
 
-        let commit = commit(&self.root);
+        let commit = self.hunted_commit()?;
         let path = self.results_path();
         if self.resume {
             let known = Results::load(&path).0;
@@ -116,6 +116,20 @@ impl ScoreOptions {
         let mut results = results.into_inner();
         results.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(results)
+    }
+
+    /// Returns the commit of the programs that are hunted. Errors: there is no earlier build to use.
+    fn hunted_commit(&self) -> Result<String, String> {
+        match self.skips_build {
+            true => files::bytes(&self.built_commit_path())
+                .map(|commit| String::from_utf8_lossy(&commit).into_owned())
+                .ok_or("no program was built: run the command without --no-build".to_owned()),
+            false => Ok(commit(&self.root)),
+        }
+    }
+
+    fn built_commit_path(&self) -> PathBuf {
+        self.work_dir.join("bin/commit")
     }
 
     /// The file with the results. Those of another directory of mutants have a file of their own.
@@ -184,7 +198,10 @@ impl ScoreOptions {
         let mut tree = ScratchTree::create(&self.root, &self.work_dir, &self.build)?;
         let (mut candidates, mut others) = (all.to_vec(), selected);
         candidates.sort_by_key(|mutant| !others.iter().any(|other| other.id == mutant.id));
-        let mut folder = self.work_dir.join("bin");
+        if !self.skips_build {
+            files::write(&self.built_commit_path(), commit(&self.root).as_bytes())?;
+        }
+        let (mut folder, mut number) = (self.work_dir.join("bin"), 1);
         while self.skips_build || others.len() > 1 || others.iter().any(|it| !it.blinds.is_empty())
         {
             let program = folder.join(COMBINED_PROGRAM);
@@ -198,7 +215,8 @@ impl ScoreOptions {
                 let _ = sender.send(EvaluationJob { mutant, program });
             }
             candidates.clone_from(&others);
-            folder.push("more");
+            number += 1;
+            folder = self.work_dir.join(format!("bin/{number}"));
         }
         for mutant in others {
             let program = self.build_separately(&mut tree, &mutant);
