@@ -18,11 +18,8 @@ use crate::{oracle::Violation, plan::Plan, world::RunOutcome};
 /// once.
 const PROCESS_WARNINGS_MAX: u64 = 25;
 
-/// The most warnings that a run with few processes may have.
-const WARNINGS_MIN: u64 = 400;
-
 /// The modules that log what strangers send.
-const MODULES: [&str; 2] = ["cluster::directory", "node::node"];
+const MODULES: [&str; 2] = ["cluster::directory", "node::host"];
 
 /// The module that logs an error if replicas differ.
 const CONSISTENCY_MODULE: &str = "replica::consistency_check";
@@ -40,7 +37,7 @@ impl WarningCounter {
     /// Adds the number to an outcome. Too many warnings are a violation, if there is no other.
     pub fn check(&self, plan: &Plan, mut outcome: RunOutcome) -> RunOutcome {
         outcome.warnings = self.count.load(Ordering::Relaxed);
-        let most = WARNINGS_MIN.max(PROCESS_WARNINGS_MAX * outcome.process_starts);
+        let most = PROCESS_WARNINGS_MAX * outcome.process_starts;
         if outcome.warnings > most && !plan.beyond {
             let what = format!(
                 "the servers logged {} warnings about strangers, but at most {most} are allowed for {} processes",
