@@ -22,7 +22,7 @@ const SHRINK_RUNS_MAX: usize = 1_000;
 pub enum SideKind {
     /// The storage engine alone, in every seed.
     Engine,
-    /// A deployment, in one seed of ten.
+    /// A deployment, in one seed of three.
     Deployment,
 }
 

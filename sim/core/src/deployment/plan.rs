@@ -17,7 +17,7 @@ const SHARE: Stream = Stream::new("deployment share");
 const PLAN: Stream = Stream::new("deployment plan");
 
 /// One in so many seeds has a plan.
-const SEEDS_PER_PLAN: u64 = 10;
+const SEEDS_PER_PLAN: u64 = 3;
 
 /// Everything that a run of a deployment does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ pub(super) struct TimedStep<T> {
 }
 
 impl DeploymentPlan {
-    /// Returns the plan of a seed; `None` for nine of ten seeds.
+    /// Returns the plan of a seed; `None` for two of three seeds.
     pub fn draw(seed: u64) -> Option<DeploymentPlan> {
         let has_plan = draw(seed, SHARE, 0).below(SEEDS_PER_PLAN) == 0;
         has_plan.then(|| DeploymentPlan::draw_always(seed))
