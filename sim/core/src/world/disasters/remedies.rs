@@ -3,9 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use sisyphus::{
+    config::Config,
     env::Clock,
     gateway::SHARD,
-    node::{StartError, force_new_cluster},
+    node::{StartError, force_new_cluster, look},
     rng::Rng,
     service::remove_other_members,
     types::{NodeId, Revision},
@@ -116,6 +117,10 @@ impl World {
                 Some(Err(error)) => return Err(wrong(error.to_string())),
                 None => self.saw("a new cluster was forced again after a power loss"),
             }
+        }
+        if by_flag {
+            let unchanged = Box::pin(check_repeated_flag(&config, &bench.drive.image(0))).await;
+            unchanged.map_err(wrong)?;
         }
         let log = Box::pin(read_log(&bench.drive.image(0), &config.limits)).await;
         let log = log.map_err(wrong)?;
@@ -272,5 +277,19 @@ impl World {
         mixed.vacate().await;
         mixed.pass_record_to(self);
         violation.map_or(Ok(()), Err)
+    }
+}
+
+/// Checks that `--force-new-cluster` changes nothing at the next start, as when it is left in a manifest.
+async fn check_repeated_flag(config: &Config, drive: &Drive) -> Result<(), String> {
+    let disk = drive.boot();
+    let is_same = async {
+        let owner = look(&*disk).await?;
+        Box::pin(remove_other_members(config, &disk, &Clock::system())).await?;
+        Ok::<_, StartError>(look(&*disk).await? == owner)
+    };
+    match is_same.await.map_err(|error| error.to_string())? {
+        true => Ok(()),
+        false => Err("the flag forces a new cluster at each start".to_owned()),
     }
 }
