@@ -23,6 +23,8 @@ mod services;
 
 use std::fmt;
 
+use sisyphus::types::WriteIdentity;
+
 #[cfg(madsim)]
 pub(crate) use self::{
     attribution::{current_call, on_behalf_of},
@@ -33,6 +35,7 @@ pub use self::{
     generate::{HASHED_PASSWORDS, KEY_PREFIX, ROOT_PASSWORD, SHORT_LEASE_S},
     schema::{ApiRequest, ApiResponse},
 };
+use crate::trace::request_name;
 
 /// The number of a call within its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +60,8 @@ pub(crate) struct ApiOperation {
     /// The further messages of a stream, each after a pause in milliseconds.
     pub further: Vec<(u64, ApiRequest)>,
     pub requires_leader: bool,
+    /// The identity of a write, which another caller may have used before.
+    pub identity: Option<WriteIdentity>,
     /// The deadline that the server is told, in milliseconds.
     pub timeout_ms: Option<u64>,
     /// The time after which the client cancels the call, in milliseconds; `None` if it waits for ever.
@@ -78,6 +83,9 @@ impl fmt::Display for ApiOperation {
         write!(f, "{}{}", self.request, self.credential)?;
         if self.requires_leader {
             write!(f, ", requiring a leader")?;
+        }
+        if let Some(identity) = self.identity {
+            write!(f, ", as request {}", request_name(identity.id))?;
         }
         let mut further = self.further.iter();
         further.try_for_each(|(ms, message)| write!(f, "; after {ms} ms {message}"))

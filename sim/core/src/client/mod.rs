@@ -35,7 +35,7 @@ use sisyphus_checker::history::OpId;
 pub(crate) use call::{outcome_of, request_of};
 pub(crate) use generators::key;
 pub(crate) use library::{NUMBER as LIBRARY_CLIENT, run_library_client};
-pub(crate) use sender::{CallError, RequestSender};
+pub(crate) use sender::{CallError, RequestSender, with_identity};
 
 use self::{
     decisions::Decisions,

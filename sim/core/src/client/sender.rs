@@ -177,7 +177,10 @@ impl RequestSender {
 }
 
 /// Adds an identity. Start 0 is sent as no start, which must mean the same.
-fn with_identity<T>(mut request: Request<T>, identity: Option<WriteIdentity>) -> Request<T> {
+pub(crate) fn with_identity<T>(
+    mut request: Request<T>,
+    identity: Option<WriteIdentity>,
+) -> Request<T> {
     if let Some(WriteIdentity { id, session_start }) = identity {
         let metadata = request.metadata_mut();
         metadata.insert(CLIENT_ID, id.client.into());

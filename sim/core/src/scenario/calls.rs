@@ -145,6 +145,7 @@ impl World {
             request,
             further: Vec::new(),
             requires_leader: false,
+            identity: None,
             timeout_ms: Some(TIMEOUT_MS),
             cancel_ms: Some(2 * TIMEOUT_MS),
         };

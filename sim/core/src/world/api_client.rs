@@ -15,7 +15,7 @@ use sisyphus::{
     env::task::watch,
     rng::Rng,
     rpc::etcd::is_not_done,
-    types::{Certainty, NodeId},
+    types::{Certainty, NodeId, RequestId, WriteIdentity},
 };
 use tokio::{
     sync::oneshot,
@@ -29,7 +29,7 @@ use super::{
     client_link::{ClientLink, Direction},
 };
 use crate::{
-    api::{ApiOperation, ApiResponse, ClientMemory, OperationDraws},
+    api::{ApiOperation, ApiRequest, ApiResponse, ClientMemory, OperationDraws},
     draw::{Stream, draw, fingerprint},
     oracle::calls::{CallEvent, CallId},
     plan::ClientRole,
@@ -54,11 +54,19 @@ const TO_NEWEST: f64 = 0.2;
 /// The share of cancellations that do not reach the server.
 const UNNOTICED: f64 = 0.2;
 
+/// The share of puts with an identity, among those that return a key.
+const WITH_IDENTITY: f64 = 0.7;
+
+/// The share of those that use the last identity again.
+const REUSED: f64 = 0.6;
+
 /// The state that the clients of a run share.
 pub(crate) struct ApiState {
     memory: Mutex<ClientMemory>,
     /// The number of calls so far, and the descriptions of the blocking ones that have not ended.
     calls: Mutex<(u64, BTreeMap<CallId, String>)>,
+    /// The identity that was used last.
+    identity: Mutex<Option<WriteIdentity>>,
     /// The node whose process has begun to serve last.
     newest: Mutex<Option<NodeId>>,
     /// True once the streams that were open at the end of the faults may be closed.
@@ -77,6 +85,7 @@ impl Default for ApiState {
         ApiState {
             memory: Mutex::default(),
             calls: Mutex::default(),
+            identity: Mutex::default(),
             newest: Mutex::default(),
             closes_streams: watch::Sender::new(false),
         }
@@ -124,7 +133,7 @@ impl ApiClient {
     async fn operation(&self, number: u64, mut way: Rng) {
         let world = &self.world;
         world.begin(self.number, number);
-        let operation = OperationDraws {
+        let mut operation = OperationDraws {
             rng: draw(world.seed.get(), OPERATION.at(self.number), number),
             tag: format!("{}.{number}", self.number),
             plan: &world.plan,
@@ -132,6 +141,7 @@ impl ApiClient {
         }
         .operation(self.role);
         let node = self.target(&mut way);
+        operation.identity = self.identity(&operation.request, node, way.fork("identity"));
         let method = fingerprint(operation.request.method().as_bytes());
         let source = EventSource::Client(self.number);
         world.note(source, "invoked", &[method], || {
@@ -172,6 +182,24 @@ impl ApiClient {
             true => result,
             false => Err(no_response()),
         }
+    }
+
+    /// Draws the identity of a put that returns a key. All callers share it, as users do who copy a client id.
+    fn identity(&self, request: &ApiRequest, node: NodeId, mut rng: Rng) -> Option<WriteIdentity> {
+        let returns_key = matches!(request, ApiRequest::Put(put) if put.prev_kv);
+        if !returns_key || !self.world.plan.users || !rng.chance(WITH_IDENTITY) {
+            return None;
+        }
+        let new = WriteIdentity {
+            id: RequestId {
+                client: rng.next_u64(),
+                sequence: 1,
+            },
+            session_start: self.world.progress(node).commit,
+        };
+        let mut last = self.world.api.identity.lock();
+        *last = last.filter(|_| rng.chance(REUSED)).or(Some(new));
+        *last
     }
 
     /// Returns the node that the client is beside, if any.

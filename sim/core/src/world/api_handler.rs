@@ -26,11 +26,12 @@ use super::{
 };
 use crate::{
     api::{ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of},
+    client::with_identity,
     oracle::{
         Violation,
         calls::{CallEvent, CallFacts, CallId},
     },
-    plan::FaultKind,
+    plan::{Fault, FaultKind},
 };
 
 /// The interval at which a call that requires a leader is checked.
@@ -42,7 +43,7 @@ const LEADERLESS_CHECKS: u32 = 5;
 /// The longest time for which a client does not read a stream, in milliseconds.
 const UNREAD_MS_MAX: u64 = 100;
 
-/// The time within which a watch receives an event that its node has applied, without faults.
+/// The time within which a watch receives an event that its node has applied, unless a fault slows that node.
 const WATCH_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// The same for an observer of an election, whose node asks a quorum.
@@ -94,6 +95,7 @@ impl CallHandler {
             credential: operation.credential.clone(),
             timeout_ms: operation.timeout_ms,
             requires_leader: operation.requires_leader,
+            has_identity: operation.identity.is_some(),
             has_leader: gateway.has_leader(),
             is_leader_absent: gateway.is_leader_absent(),
             has_whole_ranges: gateway.has_whole_ranges(),
@@ -123,7 +125,7 @@ impl CallHandler {
                 drop(request.metadata_mut().insert("token", text(token)))
             }
         }
-        request
+        with_identity(request, operation.identity)
     }
 
     async fn execute(&self, last: &mut Option<Result<ApiResponse, Status>>) {
@@ -224,12 +226,13 @@ impl CallHandler {
         &self,
         responses: &mut BoxStream<ApiResponse>,
     ) -> Option<Result<ApiResponse, Status>> {
-        let (world, gateway) = (&self.world, &self.services.gateway);
+        let (world, plan, gateway) = (&self.world, &self.world.plan, &self.services.gateway);
         let delay_max = match self.operation.request {
-            _ if !world.plan.faults.is_empty() => None,
-            ApiRequest::Watch(_) => Some(WATCH_DELAY_MAX),
+            ApiRequest::Watch(_) if !plan.faults.iter().any(slows_nodes) => Some(WATCH_DELAY_MAX),
             // `buggify` turns reads away.
-            ApiRequest::Observe(_) if !world.plan.buggify => Some(OBSERVER_DELAY_MAX),
+            ApiRequest::Observe(_) if plan.faults.is_empty() && !plan.buggify => {
+                Some(OBSERVER_DELAY_MAX)
+            }
             _ => None,
         };
         // Healing may stop or cut off a node.
@@ -278,4 +281,13 @@ impl CallHandler {
             self.world.report(Violation::new(oracle, what));
         }
     }
+}
+
+/// Returns true if a fault can keep a running node from sending what it has applied.
+fn slows_nodes(fault: &Fault) -> bool {
+    use FaultKind::*;
+    matches!(
+        fault.what,
+        Pause { .. } | Disks { .. } | Failing { .. } | Stuck { .. } | Damage { .. } | Clock { .. }
+    )
 }

@@ -12,7 +12,7 @@
 //! | LOCK | [`locks`]: a lock has one holder, who keeps it; a caller that has given up leaves the queue |
 //! | LEAS | [`leases`]: no lease ends early |
 //! | AUD | [`derived`]: the settings in a node's memory are those of the log |
-//! | LIVE | after the faults, every stream receives what it is owed; without faults it does so at once |
+//! | LIVE | after the faults, every stream receives what it is owed; it does so at once unless a fault holds it up |
 //!
 //! [`reads`] and [`maintenance`] have the responses of requests that write nothing. [`requests`] and [`encoding`] translate
 //! between etcd's messages and the reference store. They share no code with the server.
@@ -255,7 +255,9 @@ impl ApiOracles {
         let command = Command::decode(data.clone())
             .map_err(|error| Violation::new("API", error.to_string()))?;
         for id in senders {
-            let Some(call) = self.calls.get_mut(&id) else {
+            // The entry of a reused identity has no effect, whatever its request says.
+            let call = self.calls.get_mut(&id);
+            let Some(call) = call.filter(|call| !call.facts.has_identity) else {
                 continue;
             };
             let window = CallWindow::new(
@@ -355,7 +357,7 @@ impl CallRecord {
         let Some(owed) = awaited.and_then(|revision| self.owed(reference, revision)) else {
             return Ok(());
         };
-        let what = format!("it is silent without any fault, and lacks {owed}");
+        let what = format!("no fault explains its silence, and it lacks {owed}");
         Err(self.explain(Violation::new("LIVE", what)))
     }
 

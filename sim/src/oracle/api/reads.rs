@@ -83,12 +83,6 @@ impl ReadCheck<'_> {
         match &self.window.facts.request {
             Range(range) | RangeStream(range) => self.range(range),
             Txn(txn) => self.txn(txn),
-            // Any other error than a denial would show that the command has reached the leader.
-            MemberAdd(_) | MemberRemove(_) | MemberUpdate(_) | MemberPromote(_) | MoveLeader(_)
-                if !self.window.may_admit() =>
-            {
-                denied()
-            }
             MemberAdd(_) | MemberRemove(_) | MemberUpdate(_) => {
                 [denied(), vec![Err(ExpectedError::no_member())]].concat()
             }

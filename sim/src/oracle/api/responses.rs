@@ -2,7 +2,7 @@
 
 use sisyphus::{
     cluster::Roster,
-    machine::Request,
+    machine::{Access, KeyRange, Request},
     rpc::{etcd::is_not_done, proto::etcdserverpb as pb},
 };
 use sisyphus_sim_core::{
@@ -41,6 +41,9 @@ impl ApiOracles {
         if lacks_leader {
             return compare(result, expected);
         }
+        if facts.has_identity {
+            return check_private(window, result);
+        }
         if result.as_ref().is_err_and(|status| self.is_excused(status)) {
             return Ok(());
         }
@@ -68,10 +71,15 @@ impl ApiOracles {
             // The state machine finds some defects itself, after it has checked the caller.
             expected.extend(written(&check, call).into_iter().filter(Result::is_err));
         } else if window.may_admit() || response.is_none() {
-            expected.extend(written(&check, call));
-            expected.extend(check.expected());
-            expected.extend(self.leases.expected(&check, call)?);
-            expected.extend(self.locks.expected(&check, call));
+            let mut served = written(&check, call);
+            served.extend(check.expected());
+            served.extend(self.leases.expected(&check, call)?);
+            served.extend(self.locks.expected(&check, call));
+            if !window.may_admit() {
+                // Any other error would show that a stranger's request was executed.
+                served.retain(|answer| answer.as_ref().is_err_and(ExpectedError::is_denial));
+            }
+            expected.extend(served);
         }
         compare(result, expected)
     }
@@ -92,6 +100,26 @@ impl ApiOracles {
             _ => false,
         }
     }
+}
+
+/// Checks that a put with an identity, which may get the reply to another caller, returns only a key that its own may read.
+fn check_private(window: &CallWindow<'_>, result: &Result<ApiResponse, Status>) -> OracleResult {
+    let Ok(ApiResponse::Put(pb::PutResponse {
+        prev_kv: Some(kv), ..
+    })) = result
+    else {
+        return Ok(());
+    };
+    let keys = KeyRange::single(kv.key.clone());
+    let mut cases = window.cases(window.start.fresh);
+    if !window.facts.has_whole_ranges
+        || cases.any(|(moment, caller)| moment.users().check(caller, Access::Read, &keys).is_ok())
+    {
+        return Ok(());
+    }
+    let key = kv.key.escape_ascii();
+    let what = format!("the response has the key \"{key}\", which the caller may not read");
+    Err(Violation::new("PERM", what))
 }
 
 /// Checks that a header names the node, and a revision that the store has reached. Returns it.

@@ -83,6 +83,7 @@ impl OperationDraws<'_> {
         };
         ApiOperation {
             requires_leader: self.rng.chance(REQUIRE_LEADER),
+            identity: None,
             credential,
             request,
             further,

@@ -124,6 +124,7 @@ impl World {
             }),
             further: Vec::new(),
             requires_leader: false,
+            identity: None,
             timeout_ms: None,
             cancel_ms: Some(REQUEST_TIMEOUT.as_millis() as u64),
         };
