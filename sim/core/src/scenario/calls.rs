@@ -3,8 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use sisyphus::{
+    gateway::SHARD,
     machine::ROOT,
-    rpc::{etcd::is_not_done, proto::etcdserverpb as pb},
+    rpc::{
+        etcd::is_not_done,
+        proto::etcdserverpb::{self as pb, watch_request::RequestUnion},
+    },
     types::NodeId,
 };
 use tonic::{Code, Status};
@@ -22,6 +26,9 @@ const LAST_WAY: Stream = Stream::new("last way");
 
 /// The deadline of a final call, in milliseconds.
 const TIMEOUT_MS: u64 = 500;
+
+/// The time within which a final watch has reached its node.
+const WATCH_START: Duration = Duration::from_millis(10);
 
 impl World {
     /// Checks that the nodes in `slots` read their own states, and that one of them serves leases.
@@ -62,6 +69,7 @@ impl World {
 
     /// Waits until the streams have caught up, all leases have ended, and with them the calls that wait in queues.
     pub(super) async fn finish_calls(self: &Arc<Self>) -> OracleResult {
+        self.watch_histories().await;
         let (deadline, revision) = (
             self.deadline(),
             self.ask_oracles(|oracles| oracles.revision_applied()),
@@ -95,6 +103,31 @@ impl World {
             )
             .await?;
         }
+    }
+
+    /// Watches all keys on each node that has compacted its history, from the first revision that it still has.
+    async fn watch_histories(self: &Arc<Self>) {
+        for node in self.node_ids() {
+            let reader = self
+                .server(node)
+                .and_then(|server| server.stale(SHARD).ok());
+            let Some(first) = reader.map(|it| it.compacted()).filter(|first| *first > 1) else {
+                continue;
+            };
+            let create = pb::WatchCreateRequest {
+                range_end: "\0".into(),
+                start_revision: first as i64,
+                ..Default::default()
+            };
+            let request = ApiRequest::Watch(pb::WatchRequest {
+                request_union: Some(RequestUnion::CreateRequest(create)),
+            });
+            let (world, watch) = (self.clone(), last_operation(request));
+            let way = draw(self.seed.get(), LAST_WAY.of(node), 0);
+            // The oracles judge the responses.
+            madsim::task::spawn(async move { drop(world.call(node, &watch, None, way).await) });
+        }
+        tokio::time::sleep(WATCH_START).await;
     }
 
     /// Tries once to end the alarm that an operator has raised.
@@ -140,22 +173,8 @@ impl World {
         node: NodeId,
         request: ApiRequest,
     ) -> Result<ApiResponse, Status> {
-        let operation = ApiOperation {
-            credential: Credential::Certificate(ROOT.to_owned()),
-            request,
-            further: Vec::new(),
-            requires_leader: false,
-            identity: None,
-            timeout_ms: Some(TIMEOUT_MS),
-            cancel_ms: Some(2 * TIMEOUT_MS),
-        };
-        self.call(
-            node,
-            &operation,
-            None,
-            draw(self.seed.get(), LAST_WAY, self.now_us()),
-        )
-        .await
+        let way = draw(self.seed.get(), LAST_WAY, self.now_us());
+        self.call(node, &last_operation(request), None, way).await
     }
 
     /// Waits for the next poll. Errors: a server has failed, or `violation` after the deadline.
@@ -166,5 +185,22 @@ impl World {
         }
         tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
         Ok(())
+    }
+}
+
+/// Returns a final call of the administrator. A stream stays open until it is checked.
+fn last_operation(request: ApiRequest) -> ApiOperation {
+    let (timeout_ms, cancel_ms) = match request.is_stream() {
+        true => (None, 0),
+        false => (Some(TIMEOUT_MS), 2 * TIMEOUT_MS),
+    };
+    ApiOperation {
+        credential: Credential::Certificate(ROOT.to_owned()),
+        request,
+        further: Vec::new(),
+        requires_leader: false,
+        identity: None,
+        timeout_ms,
+        cancel_ms: Some(cancel_ms),
     }
 }
