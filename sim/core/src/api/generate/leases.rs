@@ -21,6 +21,9 @@ const MISSING_LEASE: i64 = 7;
 /// The longest pause between two keep-alives, in milliseconds. Some are too late.
 const RENEWAL_MS_MAX: u64 = 1_200;
 
+/// The time after a lease of one second in which its end is proposed and applied, in milliseconds.
+const EXPIRY_MS_MAX: u64 = 40;
+
 impl OperationDraws<'_> {
     /// Returns a lease that may exist: mostly the latest one.
     pub(super) fn lease(&mut self) -> i64 {
@@ -73,9 +76,10 @@ impl OperationDraws<'_> {
     fn renewals(&mut self) -> Messages {
         let renewal = |id| ApiRequest::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id });
         let own = self.lease();
-        let further = (0..self.rng.below(5)).map(|_| match self.rng.chance(0.3) {
-            true => (0, renewal(self.lease())),
-            false => (log_uniform(&mut self.rng, 20, RENEWAL_MS_MAX), renewal(own)),
+        let further = (0..self.rng.below(5)).map(|_| match self.rng.below(10) {
+            0..3 => (0, renewal(self.lease())),
+            3..5 => (1_000 + self.rng.below(EXPIRY_MS_MAX), renewal(own)),
+            _ => (log_uniform(&mut self.rng, 20, RENEWAL_MS_MAX), renewal(own)),
         });
         (renewal(own), further.collect())
     }
