@@ -206,8 +206,10 @@ impl EngineRun {
         tokio::time::sleep(Duration::from_millis(opening.work_ms)).await;
         tasks.abort().await;
         self.count(&store);
+        // A flush waits for as long as the disk is full.
+        let flushes = opening.number % 2 == 1 && !self.is_failing;
         if opening.end == OpeningEnd::Closed
-            && let Err(error) = self.close(store).await
+            && let Err(error) = self.close(store, flushes).await
         {
             // A working disk may still be too slow for a short stall limit.
             let is_slow = matches!(error, StoreError::Stalled { .. });
@@ -223,10 +225,18 @@ impl EngineRun {
         opened.expect("opening the store does not hang")
     }
 
-    /// Closes the store. This must not hang, even on a full disk.
-    async fn close(&self, store: Store) -> Result<(), StoreError> {
+    /// Closes the store, after a flush if it `flushes`. This must not hang, even on a full disk.
+    async fn close(&self, store: Store, flushes: bool) -> Result<(), StoreError> {
         let limit = Duration::from_millis(CLOSING_MS_MAX);
-        let closed = tokio::time::timeout(limit, store.close()).await;
+        let close = async {
+            if flushes {
+                store.flush().await?;
+                let frozen = store.stats().engine.frozen;
+                assert_eq!(frozen, 0, "memtables remain after a flush");
+            }
+            store.close().await
+        };
+        let closed = tokio::time::timeout(limit, close).await;
         closed.expect("closing the store does not hang")
     }
 
