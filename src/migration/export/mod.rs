@@ -42,7 +42,7 @@ fn shape() -> BboltShape {
     let page_bytes = rare::bound("export page", 4 << 10, 1 << 10).next_power_of_two();
     BboltShape {
         page_bytes,
-        node_bytes: rare::limit("export node", 4 * page_bytes, 512),
+        node_bytes: rare::bound("export node", 4 * page_bytes, 512),
     }
 }
 
