@@ -9,6 +9,7 @@
 //! * A node that received `TimeoutNow` from its leader needs no pre-votes. A leader sends this only to a node
 //!   that has acknowledged the leader's whole log (thesis §3.10). Otherwise the successor cannot win, and the
 //!   group has lost its leader in vain.
+//! * A node enters no term that only a forged message has named: terms would run out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +26,9 @@ use super::{observed_state::ObservedState, state_oracle::StateOracle};
 /// The nodes that supported each candidate in each term, as far as the candidate has received their replies.
 type Ballot = BTreeMap<(ShardId, NodeId, Term), BTreeSet<NodeId>>;
 
+/// The most terms that a node may pass through without a message, as a single voter does.
+const SILENT_TERMS_MAX: Term = 1_000;
+
 /// The oracle with the pre-votes, the votes, and the acknowledged log of each follower.
 #[derive(Debug, Default)]
 pub struct ElectionRules {
@@ -32,6 +36,8 @@ pub struct ElectionRules {
     votes: Ballot,
     /// For each follower and leader: the term, and the last index that the follower acknowledged in it.
     matched: BTreeMap<(ShardId, NodeId, NodeId), (Term, Index)>,
+    /// The highest term that a node has sent or found on its disk.
+    known_term: Term,
 }
 
 impl StateOracle for ElectionRules {
@@ -54,8 +60,20 @@ impl StateOracle for ElectionRules {
                     format!("{node} leads term {term}, but has received votes only from")
                 });
             }
+            Event::Restored {
+                hard_state, base, ..
+            } => {
+                self.known_term = self.known_term.max(hard_state.term).max(base.term);
+                return Ok(());
+            }
             _ => return Ok(()),
         };
+        if message.term > self.known_term + SILENT_TERMS_MAX {
+            let (term, known) = (message.term, self.known_term);
+            let what = format!("{node} is in term {term}, but elections have only reached {known}");
+            return Err(Violation::new("PRE", what));
+        }
+        self.known_term = self.known_term.max(message.term);
         match message.body {
             Body::Vote {
                 transfer: false, ..
@@ -171,6 +189,14 @@ mod tests {
             "of another"
         );
         assert!(passes(&answer, &[], sent(&vote(true))), "its leader called");
+    }
+
+    #[test]
+    fn a_term_far_beyond_all_elections_is_a_violation() {
+        let answer = Body::VoteReply { granted: false };
+        let reply = |term| message(1, 2, term, answer.clone());
+        assert!(passes(&answer, &[], sent(&reply(5))));
+        assert!(!passes(&answer, &[], sent(&reply(1 << 40))));
     }
 
     #[test]
