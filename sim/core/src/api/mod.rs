@@ -7,6 +7,7 @@
 //! * [`schema`]: requests and responses; `generate`: the next operation of a client. A test compares what is generated
 //!   with the `.proto` files.
 //! * `attribution`: the call that a command in the log belongs to.
+//! * `identity`: the metadata of a write that takes effect once.
 //! * `services`: the handlers of a node.
 //!
 //! The clients themselves belong to the [`world`](crate::world).
@@ -17,6 +18,8 @@
 #[cfg(madsim)]
 mod attribution;
 mod generate;
+#[cfg(madsim)]
+mod identity;
 pub mod schema;
 #[cfg(madsim)]
 mod services;
@@ -29,6 +32,7 @@ use sisyphus::types::WriteIdentity;
 pub(crate) use self::{
     attribution::{current_call, on_behalf_of},
     generate::{ClientMemory, OperationDraws},
+    identity::with_identity,
     services::Services,
 };
 pub use self::{

@@ -23,7 +23,7 @@ use crate::{
     plan::{CLIENTS_MAX, Fault, FaultKind},
     world::{
         World,
-        client_link::{Direction, RETRANSMISSION},
+        client_link::{CallDirection, RETRANSMISSION},
     },
 };
 
@@ -70,8 +70,8 @@ async fn follow_links(world: &World) {
             let rng = draw(world.plan.seed, LINKS.of(node), step);
             let mut link = world.client_link(None, node, rng);
             for (direction, from, to) in [
-                (Direction::ToServer, own, server),
-                (Direction::ToClient, server, own),
+                (CallDirection::ToServer, own, server),
+                (CallDirection::ToClient, server, own),
             ] {
                 match link.delay(direction) {
                     None => net.clog_link(from, to),

@@ -35,7 +35,7 @@ use sisyphus_checker::history::OpId;
 pub(crate) use call::{outcome_of, request_of};
 pub(crate) use generators::key;
 pub(crate) use library::{NUMBER as LIBRARY_CLIENT, run_library_client};
-pub(crate) use sender::{CallError, RequestSender, with_identity};
+pub(crate) use sender::{CallError, RequestSender};
 
 use self::{
     decisions::Decisions,
@@ -46,7 +46,7 @@ use crate::{
     draw::{Stream, draw},
     oracle::exchange::{ClientReply, ClientRequest, Exchange},
     trace::EventSource,
-    world::{World, client_link::Direction},
+    world::{World, client_link::CallDirection},
 };
 
 /// The pause before an operation is sent again, in milliseconds.
@@ -210,11 +210,11 @@ impl SimClient {
         let lost = |what: &str| Err(CallError::Unknown(format!("the {what} was lost")));
         let home = self.decisions.home().map(|slot| world.node_in_slot(slot));
         let mut link = world.client_link(home, node, trip.fork("link"));
-        if !link.cross(Direction::ToServer).await {
+        if !link.cross(CallDirection::ToServer).await {
             return lost("request");
         }
         let result = self.sender.send(world, node, request, identity, trip).await;
-        if !link.cross(Direction::ToClient).await || is_lost && result.is_ok() {
+        if !link.cross(CallDirection::ToClient).await || is_lost && result.is_ok() {
             return lost("answer");
         }
         let reply = result?;

@@ -6,10 +6,7 @@ use sisyphus::{
     machine::{Op, OpResult, ROOT, Reply, Txn},
     rng::Rng,
     rpc::{
-        etcd::{
-            BEHIND_ENTRIES, CLIENT_ID, LEADER_HEARD_MS, MIN_REVISION, SEQUENCE, SESSION_START,
-            is_not_done,
-        },
+        etcd::{BEHIND_ENTRIES, LEADER_HEARD_MS, MIN_REVISION, is_not_done},
         proto::etcdserverpb::RangeRequest,
     },
     service::auth::CommonName,
@@ -19,6 +16,7 @@ use tonic::{Code, Request, Status, metadata::MetadataMap};
 
 use super::{connection::ClientConnection, messages};
 use crate::{
+    api::with_identity,
     oracle::exchange::{ClientReply, ClientRequest, Freshness, ReportedAge, key_value},
     plan::Plan,
     world::World,
@@ -174,22 +172,6 @@ impl RequestSender {
         }
         request
     }
-}
-
-/// Adds an identity. Start 0 is sent as no start, which must mean the same.
-pub(crate) fn with_identity<T>(
-    mut request: Request<T>,
-    identity: Option<WriteIdentity>,
-) -> Request<T> {
-    if let Some(WriteIdentity { id, session_start }) = identity {
-        let metadata = request.metadata_mut();
-        metadata.insert(CLIENT_ID, id.client.into());
-        metadata.insert(SEQUENCE, id.sequence.into());
-        if session_start > 0 {
-            metadata.insert(SESSION_START, session_start.into());
-        }
-    }
-    request
 }
 
 /// Returns the staleness that a response reports, or `None` if it reports none.

@@ -26,7 +26,7 @@ use tonic::{Code, Status};
 use super::{
     World,
     api_handler::CallHandler,
-    client_link::{ClientLink, Direction},
+    client_link::{CallDirection, ClientLink},
 };
 use crate::{
     api::{ApiOperation, ApiRequest, ApiResponse, ClientMemory, OperationDraws},
@@ -174,11 +174,11 @@ impl ApiClient {
         let world = &self.world;
         let mut link = world.client_link(self.home(), node, way.fork("links"));
         // The checks after the faults do not expect further calls.
-        if !link.cross(Direction::ToServer).await || world.is_healed() {
+        if !link.cross(CallDirection::ToServer).await || world.is_healed() {
             return Err(no_response());
         }
         let result = world.call(node, operation, Some(link.clone()), way).await;
-        match link.cross(Direction::ToClient).await {
+        match link.cross(CallDirection::ToClient).await {
             true => result,
             false => Err(no_response()),
         }

@@ -22,11 +22,12 @@ use tonic::{
 
 use super::{
     World,
-    client_link::{ClientLink, Direction, RETRANSMISSION},
+    client_link::{CallDirection, ClientLink, RETRANSMISSION},
 };
 use crate::{
-    api::{ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of},
-    client::with_identity,
+    api::{
+        ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of, with_identity,
+    },
     oracle::{
         Violation,
         calls::{CallEvent, CallFacts, CallId},
@@ -177,7 +178,7 @@ impl CallHandler {
                 if *pause_ms > 0 {
                     sleep(Duration::from_millis(*pause_ms)).await;
                 }
-                self.carry(&mut link, Direction::ToServer).await;
+                self.carry(&mut link, CallDirection::ToServer).await;
                 if self.world.is_healed() {
                     break;
                 }
@@ -190,7 +191,7 @@ impl CallHandler {
             let mut link = self.link.clone();
             while let Some(response) = self.next_response(&mut responses).await {
                 self.answer(Ok(response?), last);
-                self.carry(&mut link, Direction::ToClient).await;
+                self.carry(&mut link, CallDirection::ToClient).await;
                 if rng.chance(0.1) && !self.world.is_healed() {
                     sleep(Duration::from_millis(rng.below(UNREAD_MS_MAX))).await;
                 }
@@ -207,7 +208,7 @@ impl CallHandler {
 
     /// Waits until a message of a stream has crossed its link. A lost one is sent again and holds up those behind it, as over
     /// TCP.
-    async fn carry(&self, link: &mut Option<ClientLink>, direction: Direction) {
+    async fn carry(&self, link: &mut Option<ClientLink>, direction: CallDirection) {
         while let Some(link) = link.as_mut().filter(|_| !self.world.is_healed()) {
             let delay = link.delay(direction);
             if delay != Some(Duration::ZERO) {

@@ -30,7 +30,7 @@ pub(crate) struct ClientLink {
 
 /// The direction of a message.
 #[derive(Clone, Copy)]
-pub(crate) enum Direction {
+pub(crate) enum CallDirection {
     ToServer,
     ToClient,
 }
@@ -56,11 +56,11 @@ impl World {
 
 impl ClientLink {
     /// Draws the delay that faults add to a message; `None` if they lose it.
-    pub fn delay(&mut self, direction: Direction) -> Option<Duration> {
+    pub fn delay(&mut self, direction: CallDirection) -> Option<Duration> {
         let (from, to) = match direction {
             _ if self.near == self.server => return Some(Duration::ZERO),
-            Direction::ToServer => (self.near, self.server),
-            Direction::ToClient => (self.server, self.near),
+            CallDirection::ToServer => (self.near, self.server),
+            CallDirection::ToClient => (self.server, self.near),
         };
         if self.has_partitions && self.net.is_cut(from, to) {
             return None;
@@ -70,7 +70,7 @@ impl ClientLink {
     }
 
     /// Waits until a message has crossed the link. Returns false if it is lost.
-    pub async fn cross(&mut self, direction: Direction) -> bool {
+    pub async fn cross(&mut self, direction: CallDirection) -> bool {
         let delay = self.delay(direction);
         if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
             sleep(delay).await;

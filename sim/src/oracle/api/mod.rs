@@ -53,7 +53,7 @@ use self::{
     entries::{CausedEntry, caused_entry, may_be_upkeep},
     leases::LeaseExpiry,
     locks::{Locks, ObserverState},
-    retention::Retention,
+    retention::RetainedHistory,
     watches::WatchStream,
     window::{CallWindow, Logins, WindowStart},
 };
@@ -69,7 +69,7 @@ pub(super) struct ApiOracles {
     logins: Logins,
     leases: LeaseExpiry,
     locks: Locks,
-    retention: Retention,
+    retention: RetainedHistory,
     /// True if nothing keeps a node from learning an outcome: the plan has neither faults nor small bounds.
     is_calm: bool,
     /// True if a disk may be full.
@@ -116,7 +116,7 @@ impl ApiOracles {
             logins: Logins::new(plan),
             leases: LeaseExpiry::new(plan),
             locks: Locks::default(),
-            retention: Retention::new(plan),
+            retention: RetainedHistory::new(plan),
             is_calm: plan.faults.is_empty() && !plan.small_bounds,
             may_be_full: plan
                 .faults

@@ -20,7 +20,7 @@ use crate::oracle::reference::ReferenceStore;
 const ROUNDING_US: u64 = 10_000;
 
 /// The oracle with the ages of all revisions.
-pub(super) struct Retention {
+pub(super) struct RetainedHistory {
     limit: HistoryLimit,
     /// The largest error of a clock's rate in millionths; `None` if a clock leaps.
     drift_ppm_max: Option<u64>,
@@ -30,10 +30,10 @@ pub(super) struct Retention {
     written_us: BTreeMap<Revision, u64>,
 }
 
-impl Retention {
+impl RetainedHistory {
     /// The oracle of a run of `plan`.
     pub fn new(plan: &Plan) -> Self {
-        Retention {
+        RetainedHistory {
             limit: plan.history.unwrap_or_default(),
             drift_ppm_max: drift_ppm_max(plan),
             proposed_us: BTreeMap::new(),
