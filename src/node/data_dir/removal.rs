@@ -66,6 +66,8 @@ pub async fn discard(disk: &Arc<dyn Disk>) -> DiskResult<()> {
         "only a marked directory is emptied"
     );
     tracing::warn!("discarding the data of a former member");
+    // The process that created the mark may have ended before its sync.
+    disk.sync_dir("").await?;
     let mut dirs = vec![String::new()];
     while let Some(dir) = dirs.pop() {
         for name in disk.list(&dir).await? {
