@@ -8,7 +8,9 @@
 //! * The cluster refuses a removal after which the remaining members would lack a majority. The node retries for a while, then stops
 //!   as a member. It does the same if Kubernetes does not answer. In both cases it stays while the majority depends on it:
 //!   no pod would return in its place.
-//! * The leader removes members that could not leave, for example since their machine had failed.
+//! * The leader removes members that could not leave, for example since their machine had failed. It waits until they are
+//!   unreachable: the removal of one that still votes could make the majority depend on another one that has just ended.
+//! * For the same reason, of two nodes that leave a third one, each first removes the other if that has stopped serving clients.
 //! * A set with no replicas is paused. Nobody leaves, and the cluster continues when the pods return.
 //!
 //! A pod that returns later joins as a new member, and discards the data on its old volume (`node/data_dir/removal`).
@@ -50,7 +52,7 @@ use self::{
 };
 use super::Dialer;
 use crate::{
-    cluster::AdminCommand,
+    cluster::{AdminCommand, Member},
     config::ConfigError,
     env::{Clock, rare, task::timeout},
     gateway::{Gateway, SHARD},
@@ -119,7 +121,7 @@ impl StatefulSet {
     /// node stays for as long as its end would be that of the majority. The grace period of the pod bounds the wait.
     pub async fn leave(&self, host: &Node, gateway: &Gateway) {
         let mut turn = Turn::new(self.ordinal);
-        while let Err(reason) = self.try_leaving(host.id(), gateway).await {
+        while let Err(reason) = self.try_leaving(host, gateway).await {
             // Pods that stop together have closed their ports for clients by now, so none counts on another one.
             let (reliance, _) = self.reliance(host, Reliance::of_loss).await;
             if turn.has_come(reliance) || gateway.status().failure.is_some() {
@@ -132,11 +134,11 @@ impl StatefulSet {
     }
 
     /// Leaves the cluster if this pod is not wanted. Errors: the reason why it may end for good as a member.
-    async fn try_leaving(&self, node: NodeId, gateway: &Gateway) -> Result<(), String> {
+    async fn try_leaving(&self, host: &Node, gateway: &Gateway) -> Result<(), String> {
         let name = &self.name;
         let unknown = format!("cannot tell whether StatefulSet {name:?} was scaled down");
-        let replicas = match self.wanted().await {
-            Ok(Some(pods)) if pods.lack(self.ordinal) => pods.replicas,
+        let pods = match self.wanted().await {
+            Ok(Some(pods)) if pods.lack(self.ordinal) => pods,
             Ok(_) => return Ok(()),
             Err(KubernetesError::Failed(reason)) if self.api.has_answered() => {
                 return Err(format!("{unknown}: {reason}"));
@@ -147,11 +149,19 @@ impl StatefulSet {
                 return Ok(());
             }
         };
+        let (node, replicas) = (host.id(), pods.replicas);
         tracing::info!("StatefulSet {name:?} was scaled down to {replicas}: leaving the cluster");
         let leaving = async {
-            while let Err(reason) = remove(node, gateway).await {
-                tracing::warn!("not removed yet: {reason}");
-                self.clock.sleep(PAUSE).await;
+            while !gateway.members().was_removed(node) {
+                let next = self.earlier_leaver(host, &pods).await.unwrap_or(node);
+                match remove(next, gateway).await {
+                    Ok(()) if next == node => break,
+                    Ok(()) => tracing::info!("removed {next}, which was scaled away too"),
+                    Err(reason) => {
+                        tracing::warn!("{next} is not removed yet: {reason}");
+                        self.clock.sleep(PAUSE).await;
+                    }
+                }
             }
         };
         let within = rare::interval("leaving at shutdown", LEAVE_TIMEOUT, PAUSE);
@@ -193,7 +203,7 @@ impl StatefulSet {
                 }
             };
             for member in members.iter() {
-                if ordinal(&self.name, &member.name).is_some_and(|ordinal| pods.lack(ordinal)) {
+                if self.is_scaled_away(member, &pods) && is_unreachable(&gateway, member.id) {
                     tracing::info!(
                         "removing {}: StatefulSet {:?} was scaled down to {}",
                         member.name,
@@ -206,6 +216,11 @@ impl StatefulSet {
                 }
             }
         }
+    }
+
+    /// Returns true if a member is a pod of this set, which has no place for it.
+    fn is_scaled_away(&self, member: &Member, pods: &WantedPods) -> bool {
+        ordinal(&self.name, &member.name).is_some_and(|ordinal| pods.lack(ordinal))
     }
 
     /// Makes pods that start from now on join this cluster, if the set names a ConfigMap for that.
@@ -233,6 +248,13 @@ impl StatefulSet {
             None => Ok(None),
         }
     }
+}
+
+/// Returns true if this node leads, and has not heard from a member for several election timeouts.
+fn is_unreachable(gateway: &Gateway, member: NodeId) -> bool {
+    let status = gateway.status();
+    let follower = (status.shards.first()).and_then(|shard| shard.followers.get(&member));
+    follower.is_some_and(|follower| !follower.is_reachable)
 }
 
 /// Removes a member. Errors: the reason why it is still one.

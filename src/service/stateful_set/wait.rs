@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{
     StatefulSet,
     api::{KubernetesError, NAMESPACE, PODS, STATEFUL_SETS},
+    pods::WantedPods,
     turn::{Reliance, StopCause, Turn},
 };
 use crate::{
@@ -12,6 +13,7 @@ use crate::{
     env::task::spawn,
     gateway::{Gateway, SHARD},
     node::Node,
+    types::NodeId,
 };
 
 /// The time that another voter has for a linearizable read. It is longer than an election.
@@ -74,28 +76,51 @@ impl StatefulSet {
         host: &Node,
         judge: fn(usize, usize) -> Reliance,
     ) -> (Reliance, Vec<String>) {
-        let roster = host.roster(SHARD).map(|roster| roster.borrow().clone());
-        let roster = roster.unwrap_or_default();
-        if !roster.membership.is_voter(host.id()) {
+        let Some(others) = other_voters(host) else {
             return (Reliance::Spare, Vec::new());
+        };
+        let unready = self.unready(&others).await;
+        let names = unready.iter().map(|member| member.name.clone()).collect();
+        (judge(others.len() + 1, others.len() - unready.len()), names)
+    }
+
+    /// Returns a voter that has to leave before this node: its pod is scaled away and serves no more, and the wanted pods would be
+    /// no majority with it. It may have ended as a member, in the belief that this node stays.
+    pub(super) async fn earlier_leaver(&self, host: &Node, pods: &WantedPods) -> Option<NodeId> {
+        let mut voters = other_voters(host)?;
+        let count = voters.len();
+        voters.retain(|member| self.is_scaled_away(member, pods));
+        if 2 * voters.len() < count {
+            return None;
         }
-        let is_other =
-            |member: &&Member| member.id != host.id() && roster.membership.is_voter(member.id);
-        let reads = roster.members.iter().filter(is_other).map(|member| {
+        self.unready(&voters).await.first().map(|member| member.id)
+    }
+
+    /// Returns the members that serve no linearizable read.
+    async fn unready<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
+        let reads = members.iter().map(|member| {
             let addresses = Vec::from_iter(member.client.iter().map(ToString::to_string));
             let client = self.dialer.client(&addresses, READY_TIMEOUT);
             let read = async move { client.ok()?.members().await.ok()?.header };
             (member, spawn(read))
         });
-        let reads: Vec<_> = reads.collect();
-        let (others, mut unready) = (reads.len(), Vec::new());
-        for (member, read) in reads {
+        let mut unready = Vec::new();
+        for (member, read) in Vec::from_iter(reads) {
             // The replacement of a lost member answers at its address before it votes.
             let header = read.await.ok().flatten();
             if header.is_none_or(|header| header.member_id != member.id.0) {
-                unready.push(member.name.clone());
+                unready.push(member);
             }
         }
-        (judge(others + 1, others - unready.len()), unready)
+        unready
     }
+}
+
+/// Returns the voters beside `host`; `None` if it is no voter.
+fn other_voters(host: &Node) -> Option<Vec<Member>> {
+    let roster = host.roster(SHARD).ok()?.borrow().clone();
+    let is_other =
+        |member: &&Member| member.id != host.id() && roster.membership.is_voter(member.id);
+    let others = roster.members.iter().filter(is_other).cloned();
+    (roster.membership.is_voter(host.id())).then(|| others.collect())
 }
