@@ -10,7 +10,7 @@ const REASON_BYTES_MAX: usize = 1 << 10;
 /// Creates a file that contains `reason`, durably. An existing one is kept.
 pub(super) async fn create_mark(disk: &Arc<dyn Disk>, name: &str, reason: &str) -> DiskResult<()> {
     let file = match disk.create(name).await {
-        Err(error) if error.kind == ErrorKind::AlreadyExists => return Ok(()),
+        Err(error) if error.kind == ErrorKind::AlreadyExists => return disk.sync_dir("").await,
         created => created?,
     };
     file.append(reason.as_bytes()).await?;
