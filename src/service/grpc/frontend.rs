@@ -12,7 +12,7 @@ use tonic::{
 use super::errors;
 use crate::{
     config::Limits,
-    env::rare,
+    env::{rare, task::select},
     gateway::{Gateway, RequestContext},
     machine::{AuthError, Caller},
     node::Behind,
@@ -118,14 +118,20 @@ impl Frontend {
     ) -> impl Future<Output = Result<RequestContext, Status>> + Send + use<'s, T> {
         let credentials = credentials(request);
         let context = self.gateway.context(self.timeout(request.metadata()));
-        let lacks_leader = requires_leader(request.metadata()) && !self.gateway.has_leader();
+        let requires_leader = requires_leader(request.metadata());
+        let lacks_leader = requires_leader && !self.gateway.has_leader();
         async move {
             if lacks_leader && !self.gateway.await_leader(&context).await {
                 return Err(errors::no_leader());
             }
             let need = Need::of(method).map_err(errors::of_request)?;
             let admitted = need.admit((&self.gateway, &self.auth), &credentials, context);
-            admitted.await.map_err(errors::of_request)
+            // The check of a caller may wait for a leader.
+            select! {
+                biased;
+                admitted = admitted => admitted.map_err(errors::of_request),
+                () = self.gateway.leader_absent(), if requires_leader => Err(errors::no_leader()),
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use super::generators::{
     Registers,
 };
 use crate::{
-    draw::{Seed, Stream, draw},
+    draw::{Seed, Stream, draw, happens},
     oracle::{
         OracleResult,
         exchange::{ClientReply, Freshness},
@@ -144,7 +144,7 @@ impl Decisions {
         let stream = ATTEMPT.at(self.client).at(operation);
         let mut rng = draw(self.seed.get(), stream, attempt);
         let mut node = NodeId(rng.between(1, self.nodes));
-        let lost = rng.below(1_000_000) < u64::from(self.workload.lost_answer_ppm);
+        let lost = happens(&mut rng, self.workload.lost_answer_ppm);
         if let Some(home) = self.home()
             && attempt == 0
             && rng.chance(0.8)

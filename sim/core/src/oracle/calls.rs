@@ -24,8 +24,6 @@ pub struct CallFacts {
     pub timeout_ms: Option<u64>,
     /// True if the client requires a leader.
     pub requires_leader: bool,
-    /// True if the write has an identity, so that it may get the reply to an earlier one.
-    pub has_identity: bool,
     /// True if the node knows a leader.
     pub has_leader: bool,
     /// True if the node has known no leader for longer than an election takes.

@@ -177,7 +177,9 @@ impl ApiClient {
         if !link.cross(CallDirection::ToServer).await || world.is_healed() {
             return Err(no_response());
         }
-        let result = world.call(node, operation, Some(link.clone()), way).await;
+        let result = world
+            .call(node, operation, Some(link.fork("stream")), way)
+            .await;
         match link.cross(CallDirection::ToClient).await {
             true => result,
             false => Err(no_response()),

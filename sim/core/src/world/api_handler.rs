@@ -96,7 +96,6 @@ impl CallHandler {
             credential: operation.credential.clone(),
             timeout_ms: operation.timeout_ms,
             requires_leader: operation.requires_leader,
-            has_identity: operation.identity.is_some(),
             has_leader: gateway.has_leader(),
             is_leader_absent: gateway.is_leader_absent(),
             has_whole_ranges: gateway.has_whole_ranges(),
@@ -173,7 +172,7 @@ impl CallHandler {
                 }
             };
             deliver(&operation.request);
-            let mut link = self.link.clone();
+            let mut link = self.link.as_ref().map(|link| link.fork("requests"));
             for (pause_ms, message) in &operation.further {
                 if *pause_ms > 0 {
                     sleep(Duration::from_millis(*pause_ms)).await;
@@ -188,7 +187,7 @@ impl CallHandler {
             pending().await
         });
         let read = pin!(async {
-            let mut link = self.link.clone();
+            let mut link = self.link.as_ref().map(|link| link.fork("responses"));
             while let Some(response) = self.next_response(&mut responses).await {
                 self.answer(Ok(response?), last);
                 self.carry(&mut link, CallDirection::ToClient).await;
@@ -251,15 +250,13 @@ impl CallHandler {
         responses.next().await
     }
 
-    /// Reports a call that requires a leader and continues without one. It may be held up by the check of its caller,
-    /// or a watch by its disk.
+    /// Reports a call that requires a leader and continues without one. A watch may be held up by its disk.
     async fn check_leader(&self) {
         let (plan, operation) = (&self.world.plan, &self.operation);
         let delays_reads =
             |fault: &FaultKind| matches!(fault, FaultKind::Disks { .. } | FaultKind::Stuck { .. });
-        let may_be_held = plan.users
-            || matches!(operation.request, ApiRequest::Watch(_))
-                && plan.faults.iter().any(|fault| delays_reads(&fault.what));
+        let may_be_held = matches!(operation.request, ApiRequest::Watch(_))
+            && plan.faults.iter().any(|fault| delays_reads(&fault.what));
         let lasts = operation.request.is_stream() || operation.request.is_blocking();
         if !operation.requires_leader || !lasts || may_be_held {
             return pending().await;

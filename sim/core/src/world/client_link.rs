@@ -18,7 +18,6 @@ const DELAY_MAX: Duration = Duration::from_millis(500);
 pub(crate) const RETRANSMISSION: Duration = Duration::from_millis(40);
 
 /// The link of one call.
-#[derive(Clone)]
 pub(crate) struct ClientLink {
     net: SimNet,
     /// The node whose links the client uses.
@@ -55,6 +54,15 @@ impl World {
 }
 
 impl ClientLink {
+    /// Returns the same link with draws of its own.
+    pub fn fork(&self, name: &str) -> ClientLink {
+        ClientLink {
+            net: self.net.clone(),
+            rng: self.rng.fork(name),
+            ..*self
+        }
+    }
+
     /// Draws the delay that faults add to a message; `None` if they lose it.
     pub fn delay(&mut self, direction: CallDirection) -> Option<Duration> {
         let (from, to) = match direction {
@@ -76,5 +84,33 @@ impl ClientLink {
             sleep(delay).await;
         }
         delay.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CallDirection::*, *};
+    use crate::plan::Plan;
+
+    #[test]
+    fn only_a_client_beside_a_node_is_cut_off_with_it() {
+        crate::runtime::new(1, madsim::Config::default()).block_on(async {
+            let net = SimNet::new(1, Plan::draw(1).link);
+            net.cut(NodeId(1), NodeId(2));
+            let arrives = |server, has_partitions| {
+                let mut link = ClientLink {
+                    net: net.clone(),
+                    near: NodeId(1),
+                    server: NodeId(server),
+                    has_partitions,
+                    rng: Rng::new(1),
+                };
+                [ToServer, ToClient].map(|direction| link.delay(direction).is_some())
+            };
+            assert_eq!(arrives(2, true), [false, false]);
+            assert_eq!(arrives(2, false), [true, true]);
+            assert_eq!(arrives(1, true), [true, true]);
+            assert_eq!(arrives(3, true), [true, true]);
+        });
     }
 }

@@ -84,6 +84,8 @@ struct CallRecord {
     entries: Vec<CausedEntry>,
     /// True if its commands cannot be told from those of another call, or of the leader itself.
     is_ambiguous: bool,
+    /// True if an entry of it was answered from its session, perhaps with the reply to another call.
+    is_repeated: bool,
     /// The error, if it has told the client that the call has no effect.
     refusal: Option<String>,
     progress: CallProgress,
@@ -255,11 +257,13 @@ impl ApiOracles {
         let command = Command::decode(data.clone())
             .map_err(|error| Violation::new("API", error.to_string()))?;
         for id in senders {
-            // The entry of a reused identity has no effect, whatever its request says.
-            let call = self.calls.get_mut(&id);
-            let Some(call) = call.filter(|call| !call.facts.has_identity) else {
+            let Some(call) = self.calls.get_mut(&id) else {
                 continue;
             };
+            if reference.is_repetition() {
+                call.is_repeated = true;
+                continue;
+            }
             let window = CallWindow::new(
                 reference,
                 &call.facts,
@@ -333,6 +337,7 @@ impl CallRecord {
             start,
             entries: Vec::new(),
             is_ambiguous: false,
+            is_repeated: false,
             refusal: None,
             progress: CallProgress::Running,
             renewals: Vec::new(),

@@ -41,7 +41,7 @@ impl ApiOracles {
         if lacks_leader {
             return compare(result, expected);
         }
-        if facts.has_identity {
+        if call.is_repeated {
             return check_private(window, result);
         }
         if result.as_ref().is_err_and(|status| self.is_excused(status)) {
@@ -102,7 +102,7 @@ impl ApiOracles {
     }
 }
 
-/// Checks that a put with an identity, which may get the reply to another caller, returns only a key that its own may read.
+/// Checks that a put with a used identity, which may get the reply to another caller, returns only a key that its own may read.
 fn check_private(window: &CallWindow<'_>, result: &Result<ApiResponse, Status>) -> OracleResult {
     let Ok(ApiResponse::Put(pb::PutResponse {
         prev_kv: Some(kv), ..

@@ -73,11 +73,14 @@ impl RetainedHistory {
             HistoryLimit::Revisions(count) => first + count <= latest,
             HistoryLimit::Duration { ms } => self.may_be_older(first, ms, proposed_us),
         };
+        if is_kept {
+            return Ok(());
+        }
         let what = format!(
             "entry {at} discards the history before revision {first} of {latest}, but the limit is {}",
             self.limit
         );
-        is_kept.then_some(()).ok_or(Violation::new("API", what))
+        Err(Violation::new("API", what))
     }
 
     /// Returns true if a revision may have reached an age, by the fastest clock.

@@ -51,6 +51,8 @@ pub struct ReferenceStore {
     changes: BTreeMap<Revision, AppliedTxn>,
     /// The first result of each request with an identity; `None` if it was rejected.
     requests: BTreeMap<RequestId, Option<Reply>>,
+    /// True if the last entry was not executed, because its identity was used before or its session has ended.
+    is_repetition: bool,
     /// The clients whose requests are recognised.
     sessions: ReferenceSessions,
     /// The revision of the first write of each value.
@@ -108,6 +110,7 @@ impl Default for ReferenceStore {
             keys: BTreeMap::new(),
             changes: BTreeMap::new(),
             requests: BTreeMap::new(),
+            is_repetition: false,
             sessions: ReferenceSessions::default(),
             values: BTreeMap::new(),
         }
@@ -127,6 +130,7 @@ impl ReferenceStore {
             ));
         }
         self.steps.push(ReferenceStep::Entry(at, data.clone()));
+        self.is_repetition = false;
         let mut state = self.now().state.clone();
         let done = match Command::decode(data.clone()) {
             Ok(command) => self.command(at.index, command, &mut state),
@@ -148,6 +152,7 @@ impl ReferenceStore {
                 .is_first(request, command.session_start, index)
             {
                 self.requests.entry(request).or_insert(None);
+                self.is_repetition = true;
                 return Ok(());
             }
             // The rules of sessions rely on their starts, which clients and servers have to pass on correctly.
@@ -250,6 +255,11 @@ impl ReferenceStore {
     /// Returns the index of the last entry.
     pub fn applied(&self) -> Index {
         self.base + self.states.len() as Index - 1
+    }
+
+    /// Returns true if the identity of the last entry has kept it from being executed.
+    pub fn is_repetition(&self) -> bool {
+        self.is_repetition
     }
 
     /// Returns the latest state.
