@@ -6,9 +6,13 @@
 //!   …                                    ┘
 //! ```
 //! A worker writes the file of its range after every few seeds, and replaces it as a whole. So a worker that dies loses
-//! little, and any worker can take any range. The directory may be a shared volume, or be copied together.
+//! little and continues there, and any worker can take any range. The directory may be a shared volume, or be copied together.
 
-use std::{collections::BTreeMap, ops::Range, path::Path};
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    path::{Path, PathBuf},
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +42,9 @@ pub struct RangeFindings {
     pub first: u64,
     /// The seed after the last one that has run.
     pub end: u64,
+    /// The number of seeds from `end` on that still have to run.
+    #[serde(default)]
+    pub left: u64,
     /// The seeds that failed.
     pub failed: Vec<Finding>,
 }
@@ -60,23 +67,70 @@ impl Finding {
 }
 
 impl RangeFindings {
-    /// Writes the file of `range` in `dir`, which replaces an earlier one. Errors name the file.
-    pub fn save(&self, dir: &Path, range: &Range<u64>) -> Result<(), String> {
-        let name = format!("seeds-{}-{}.json", range.start, range.end);
-        let json = serde_json::to_vec_pretty(self).expect("findings are plain data");
-        files::replace(&dir.join(name), &json)
+    /// Returns the results that `dir` has for a range, or empty ones. Errors: they are those of another commit.
+    pub fn resume(dir: &Path, commit: String, range: &Range<u64>) -> Result<RangeFindings, String> {
+        let empty = RangeFindings {
+            commit,
+            first: range.start,
+            end: range.start,
+            left: range.end - range.start,
+            failed: Vec::new(),
+        };
+        let path = empty.path(dir);
+        if files::bytes(&path).is_none() {
+            return Ok(empty);
+        }
+        let saved = RangeFindings::load(&path)?;
+        if saved.commit != empty.commit || !(range.start..=range.end).contains(&saved.end) {
+            let (path, commit) = (path.display(), saved.commit);
+            return Err(format!(
+                "{path} has results of commit {commit:?}: delete it, or use another directory"
+            ));
+        }
+        Ok(RangeFindings {
+            left: range.end - saved.end,
+            ..saved
+        })
     }
 
-    /// Loads all files of a directory, ordered by their first seed. Errors name the file.
+    /// Returns the seeds that still have to run.
+    pub fn rest(&self) -> Range<u64> {
+        self.end..self.end.saturating_add(self.left)
+    }
+
+    /// Writes the file of the range in `dir`, which replaces an earlier one. Errors name the file.
+    pub fn save(&self, dir: &Path) -> Result<(), String> {
+        let json = serde_json::to_vec_pretty(self).expect("findings are plain data");
+        files::replace(&self.path(dir), &json)
+    }
+
+    fn path(&self, dir: &Path) -> PathBuf {
+        dir.join(format!("seeds-{}-{}.json", self.first, self.rest().end))
+    }
+
+    fn load(path: &Path) -> Result<RangeFindings, String> {
+        let findings = serde_json::from_str(&files::read(path)?);
+        findings.map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    /// Leaves out the seeds before `first`.
+    fn skip_to(&mut self, first: u64) {
+        self.first = first.max(self.first).min(self.end);
+        self.failed.retain(|finding| finding.seed >= first);
+    }
+
+    /// Loads all files of a directory, ordered by commit and first seed. Each seed counts once for a commit. Errors name the file.
     pub fn load_all(dir: &Path) -> Result<Vec<RangeFindings>, String> {
-        let mut all = Vec::new();
-        for path in files::with_extension(dir, "json")? {
-            let findings = serde_json::from_str(&files::read(&path)?);
-            let findings: RangeFindings =
-                findings.map_err(|error| format!("{}: {error}", path.display()))?;
-            all.push(findings);
+        let paths = files::with_extension(dir, "json")?;
+        let all = paths.iter().map(|path| RangeFindings::load(path));
+        let mut all = all.collect::<Result<Vec<_>, _>>()?;
+        all.sort_by_key(|findings| (findings.commit.clone(), findings.first));
+        let mut counted: BTreeMap<String, u64> = BTreeMap::new();
+        for findings in &mut all {
+            let end = counted.entry(findings.commit.clone()).or_default();
+            findings.skip_to(*end);
+            *end = findings.end.max(*end);
         }
-        all.sort_by_key(|findings| findings.first);
         Ok(all)
     }
 }
@@ -101,6 +155,7 @@ mod tests {
             commit: "abc".to_owned(),
             first,
             end: first + 10,
+            left: 0,
             failed,
         };
         let all = [
@@ -115,5 +170,28 @@ mod tests {
             .map(|(first, count)| (first.seed, *count))
             .collect();
         assert_eq!(causes, [(3, 2), (4, 1)]);
+    }
+
+    #[test]
+    fn a_worker_continues_its_range_and_a_seed_counts_once() {
+        let dir = std::env::temp_dir().join(format!("sim-findings-{}", std::process::id()));
+        let resume = |commit: &str, range| RangeFindings::resume(&dir, commit.to_owned(), &range);
+        for (range, end) in [(0..10, 6), (2..8, 8)] {
+            let mut findings = resume("abc", range.clone()).unwrap();
+            assert_eq!(findings.rest(), range);
+            (findings.end, findings.left) = (end, range.end - end);
+            findings
+                .failed
+                .push(Finding::of(3, &Violation::new("LIN", "")));
+            findings.save(&dir).unwrap();
+            assert_eq!(resume("abc", range), Ok(findings));
+        }
+        assert!(resume("def", 0..10).is_err_and(|error| error.contains("commit \"abc\"")));
+        let all = RangeFindings::load_all(&dir).unwrap();
+        let counted = all
+            .iter()
+            .map(|range| (range.first..range.end, range.failed.len()));
+        assert_eq!(Vec::from_iter(counted), [(0..6, 1), (6..8, 0)]);
+        files::remove_all(&dir);
     }
 }

@@ -66,19 +66,21 @@ pub mod findings;
 pub mod mutants;
 pub mod oracle;
 #[cfg(madsim)]
+mod output;
+#[cfg(madsim)]
 pub mod report;
 #[cfg(madsim)]
 pub mod run;
 #[cfg(madsim)]
 pub mod seed;
 #[cfg(madsim)]
+mod server_log;
+#[cfg(madsim)]
 pub mod shrink;
 #[cfg(madsim)]
 pub mod side_run;
 #[cfg(madsim)]
 pub mod uncalled;
-#[cfg(madsim)]
-mod warnings;
 
 #[cfg(madsim)]
 pub use sisyphus_sim_core::world;

@@ -23,8 +23,8 @@ use sisyphus_sim_core::scenario;
 use crate::{
     oracle::{OracleSet, Violation},
     plan::Plan,
+    server_log::ServerLog,
     trace,
-    warnings::WarningCounter,
     world::{Notes, RunOutcome},
 };
 
@@ -158,9 +158,8 @@ fn first_difference(plan: &Plan) -> String {
 }
 
 fn run_on_this_thread(plan: &Plan, notes: Notes) -> RunOutcome {
-    let warnings = WarningCounter::default();
-    let outcome = tracing::subscriber::with_default(warnings.clone(), || simulate(plan, notes));
-    let outcome = warnings.check(plan, outcome);
+    let log = ServerLog::default();
+    let outcome = log.check(plan, log.during(|| simulate(plan, notes)));
     // The thread has done nothing besides this run.
     timed(outcome, thread_cpu_time())
 }

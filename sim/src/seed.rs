@@ -106,12 +106,15 @@ impl AnyPlan {
     /// Reads a saved plan of any kind. Errors: the path, and the defect.
     pub fn load(path: &Path) -> Result<AnyPlan, String> {
         let text = files::read(path)?;
+        let named = |error: String| format!("{}: {error}", path.display());
         let fields = serde_json::from_str::<Map<String, Value>>(&text);
-        if !fields.is_ok_and(|fields| fields.len() == 1) {
+        if fields.map_err(|error| named(error.to_string()))?.len() != 1 {
             return Ok(AnyPlan::Cluster(Box::new(Plan::load(path)?)));
         }
-        let side = serde_json::from_str(&text).map(AnyPlan::Side);
-        side.map_err(|error| format!("{}: {error}", path.display()))
+        let side: SidePlan =
+            serde_json::from_str(&text).map_err(|error| named(error.to_string()))?;
+        side.check().map_err(named)?;
+        Ok(side.into())
     }
 
     /// Runs the plan once or twice, and returns its violation.

@@ -10,7 +10,9 @@ use crate::{
     draw::fingerprint,
     engine::{self, plan::EnginePlan},
     oracle::Violation,
+    plan::{CLIENTS_MAX, check_ranges},
     run::{isolated, thread_cpu_time},
+    server_log::ServerLog,
     shrink::Cause,
 };
 
@@ -99,6 +101,14 @@ impl SidePlan {
         }
     }
 
+    /// Checks that the plan can run. Errors: the field and its range.
+    pub fn check(&self) -> Result<(), String> {
+        match self {
+            SidePlan::Engine(plan) => check_ranges(plan, &[("writers", 1..=CLIENTS_MAX)]),
+            SidePlan::Deployment(plan) => plan.check(),
+        }
+    }
+
     /// Returns the plans that are one step simpler.
     fn simpler(&self) -> Vec<SidePlan> {
         match self {
@@ -125,7 +135,7 @@ impl SidePlan {
                 }
             }
             SidePlan::Deployment(plan) => {
-                let outcome = deployment::run_traced(plan);
+                let outcome = ServerLog::default().during(|| deployment::run_traced(plan));
                 SideOutcome {
                     violation: outcome.violation,
                     hash: outcome.hash,

@@ -7,6 +7,7 @@ use crate::{
     campaign::campaign,
     commit,
     findings::{Finding, RangeFindings},
+    output::outln,
     plan::Plan,
     seed::{Repetition, run_seed},
 };
@@ -34,39 +35,37 @@ pub(super) struct CampaignArgs {
     jobs: Option<usize>,
 }
 
-/// Runs this worker's seeds and writes the findings. A failure is a result, so the exit code is 0.
+/// Runs those of this worker's seeds that have not run yet, and writes the findings. A failure is a result, so the exit code is 0.
 pub(super) fn execute(args: &CampaignArgs) -> Result<ExitCode, String> {
     let seeds = part(&args.seeds, args.workers, args.worker)?;
-    let mut findings = RangeFindings {
-        commit: commit::built(),
-        first: seeds.start,
-        end: seeds.start,
-        failed: Vec::new(),
-    };
-    findings.save(&args.dir, &seeds)?;
-    let bar = super::progress_bar(seeds.end - seeds.start, "seeds");
+    let mut findings = RangeFindings::resume(&args.dir, commit::built(), &seeds)?;
+    findings.save(&args.dir)?;
+    let bar = super::progress_bar(findings.left, "seeds");
     let mut saved = Ok(());
     let jobs = jobs_or_cpus(args.jobs);
     campaign(
-        seeds.clone(),
+        findings.rest(),
         jobs,
         Plan::draw,
         |plan| run_seed(plan, Repetition::Sampled),
         |plan, outcome| {
             bar.inc(1);
-            findings.end = plan.seed + 1;
+            (findings.end, findings.left) = (plan.seed + 1, findings.left - 1);
             if let Some(violation) = outcome.violation() {
                 findings.failed.push(Finding::of(plan.seed, violation));
             }
-            if findings.end == seeds.end || findings.end.is_multiple_of(SAVED_EVERY) {
-                saved = findings.save(&args.dir, &seeds);
+            if findings.left == 0
+                || outcome.violation().is_some()
+                || findings.end.is_multiple_of(SAVED_EVERY)
+            {
+                saved = findings.save(&args.dir);
             }
             saved.is_ok()
         },
     );
     bar.finish_and_clear();
     saved?;
-    println!(
+    outln!(
         "seeds {}..{}: {} failed",
         seeds.start,
         seeds.end,
@@ -82,9 +81,12 @@ fn part(seeds: &Range<u64>, workers: u64, worker: u64) -> Result<Range<u64>, Str
             "--worker {worker} does not exist: there are {workers}, from 0 on (--workers)"
         ));
     }
-    let each = (seeds.end - seeds.start).div_ceil(workers);
-    let start = (seeds.start + worker * each).min(seeds.end);
-    match start..(start + each).min(seeds.end) {
+    let (each, more) = (
+        (seeds.end - seeds.start) / workers,
+        (seeds.end - seeds.start) % workers,
+    );
+    let start = |worker: u64| seeds.start + worker * each + worker.min(more);
+    match start(worker)..start(worker + 1) {
         part if part.is_empty() => Err(format!("--seeds has none for worker {worker}")),
         part => Ok(part),
     }
@@ -97,7 +99,8 @@ mod tests {
     #[test]
     fn workers_share_all_seeds() {
         let parts: Vec<_> = (0..3).map(|worker| part(&(5..15), 3, worker)).collect();
-        assert_eq!(parts, [Ok(5..9), Ok(9..13), Ok(13..15)]);
+        assert_eq!(parts, [Ok(5..9), Ok(9..12), Ok(12..15)]);
+        assert_eq!(part(&(0..5), 4, 3), Ok(4..5));
         assert!(part(&(5..15), 3, 3).is_err());
         assert!(part(&(0..2), 3, 2).is_err());
     }

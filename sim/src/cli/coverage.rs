@@ -6,6 +6,7 @@ use super::{jobs_or_cpus, run::range};
 use crate::{
     campaign::campaign,
     coverage::{Coverage, PROBES},
+    output::outln,
     plan::Plan,
     run::run,
 };
@@ -37,18 +38,18 @@ pub(super) fn execute(args: CoverageArgs) -> ExitCode {
             true
         },
     );
-    println!("{:>8}  event", "runs");
+    outln!("{:>8}  event", "runs");
     for name in PROBES {
-        println!("{:>8}  {name}", all.runs(name));
+        outln!("{:>8}  {name}", all.runs(name));
     }
     for name in all.unlisted() {
-        println!(
+        outln!(
             "{:>8}  {name} (missing from the list PROBES)",
             all.runs(name)
         );
     }
     let missing = all.missing();
-    println!(
+    outln!(
         "{total} runs, {failed} failed: {} of {} rare events reached, {} distinct abstract states",
         PROBES.len() - missing.len(),
         PROBES.len(),

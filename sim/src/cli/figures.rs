@@ -11,6 +11,7 @@ use super::{jobs_or_cpus, run::range, totals::Totals};
 use crate::{
     campaign::campaign,
     commit,
+    output::out,
     plan::Plan,
     seed::{Repetition, run_seed},
 };
@@ -45,7 +46,7 @@ pub(super) fn execute(args: FiguresArgs) -> ExitCode {
     let jobs = jobs_or_cpus(args.jobs);
     let once = measure(args.seeds, jobs, "", Repetition::Once);
     let twice = measure(args.twice, jobs, " --twice", Repetition::Twice);
-    print!("{}", table(&once, &twice, jobs));
+    out!("{}", table(&once, &twice, jobs));
     let failed = once.totals.failed.keys();
     super::exit_code(failed.chain(twice.totals.failed.keys()).copied())
 }

@@ -11,6 +11,7 @@
 //! | 4 | a server panicked or stopped serving (`PAN`) |
 //! | 5 | non-determinism: two runs of one plan differ (`DET`) |
 //! | 6 | timeout: a run took too much CPU time or never ended (`TIME`) |
+//! | 130 | `run` was interrupted before any failure |
 //!
 //! If several kinds occurred, the first in the order 1, 4, 3, 5, 6 is returned.
 
@@ -19,6 +20,8 @@ mod coverage;
 
 mod figures;
 mod gather;
+mod interrupt;
+mod plan_choice;
 mod plans;
 mod replay;
 mod report;
@@ -38,11 +41,7 @@ use std::{
 use clap::{Parser, Subcommand, ValueEnum};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::{
-    mutants::{HuntArgs, MutantArgs, WitnessArgs},
-    plan::Plan,
-    seed::AnyPlan,
-};
+use crate::mutants::{HuntArgs, MutantArgs, WitnessArgs};
 
 pub(crate) use run::range;
 
@@ -56,6 +55,7 @@ Exit codes:
   4  a server panicked or stopped serving (PAN)
   5  non-determinism: two runs of one plan differ (DET)
   6  timeout: a run took too much CPU time or never ended (TIME)
+130  `run` was interrupted before any failure
 If several kinds occurred, the first in the order 1, 4, 3, 5, 6 is returned.";
 
 /// Deterministic simulation testing of SisyphusDB: runs the server's own code on a simulated disk, network
@@ -150,40 +150,16 @@ fn exit_code<'a>(oracles: impl IntoIterator<Item = &'a str>) -> ExitCode {
     ExitCode::from(most_severe.unwrap_or(0))
 }
 
-/// Returns the plans of a seed in the order of their runs, or the plan in a file.
-fn load_plans(seed_or_path: &str) -> Result<Vec<AnyPlan>, String> {
-    if let Ok(seed) = seed_or_path.parse() {
-        return Ok(AnyPlan::of_seed(seed));
-    }
-    match AnyPlan::load(Path::new(seed_or_path)) {
-        Ok(plan) => Ok(vec![plan]),
-        Err(error) if seed_or_path.ends_with(".json") => Err(error),
-        Err(error) => Err(format!(
-            "{error}\nexpected a seed or the path of a plan, such as target/sim/7/plan.json"
-        )),
-    }
-}
-
-/// Loads the plan of a cluster, given as a seed or as the path of a file.
-fn load_plan(seed_or_path: &str) -> Result<Plan, String> {
-    match load_plans(seed_or_path)?.swap_remove(0) {
-        AnyPlan::Cluster(plan) => Ok(*plan),
-        AnyPlan::Side(plan) => Err(format!(
-            "{seed_or_path} is a plan of {}, not of a cluster: use `replay`, `shrink` or `show`",
-            plan.kind().subject()
-        )),
-    }
-}
-
 /// The repository from which this program was built.
 pub(crate) fn repository() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     root.canonicalize().unwrap_or(root)
 }
 
-/// The number of parallel runs: the given one, or the number of CPUs.
+/// The number of parallel runs: the given one, or for none or 0 the number of CPUs.
 fn jobs_or_cpus(jobs: Option<usize>) -> usize {
-    jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from))
+    jobs.filter(|jobs| *jobs > 0)
+        .unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from))
 }
 
 /// Returns a progress bar on a terminal, and a hidden one in a pipe. A total of 0 means unknown.
@@ -218,12 +194,5 @@ mod tests {
         is(&["TIME", "DET"], 5);
         is(&["LIVE", "PAN", "DET"], 4);
         is(&["LIVE", "LIN"], 1);
-    }
-
-    #[test]
-    fn a_plan_is_loaded_by_seed_and_a_missing_file_is_explained() {
-        assert_eq!(load_plan("7"), Ok(Plan::draw(7)));
-        let error = load_plan("no/such/plan").unwrap_err();
-        assert!(error.contains("path of a plan"), "{error}");
     }
 }

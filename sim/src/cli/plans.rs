@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
-use crate::{plan, report::show_side, seed::AnyPlan};
+use super::plan_choice::{PlanChoice, load_plan};
+use crate::{output::out, plan, report::show_side, seed::AnyPlan};
 
 /// The arguments of `cargo sim show`.
 #[derive(Debug, clap::Args)]
 pub(super) struct ShowArgs {
-    /// Seed, or path of a saved plan.
-    plan: String,
+    #[command(flatten)]
+    plan: PlanChoice,
     /// Print the plan as JSON, which can be edited and run.
     #[arg(long)]
     json: bool,
@@ -25,19 +26,19 @@ pub(super) struct DiffArgs {
 
 /// Prints one plan.
 pub(super) fn show(args: &ShowArgs) -> Result<ExitCode, String> {
-    let text = match (&super::load_plans(&args.plan)?[0], args.json) {
+    let text = match (&args.plan.load()?[0], args.json) {
         (AnyPlan::Cluster(plan), true) => plan.to_json(),
         (AnyPlan::Cluster(plan), false) => plan::show(plan),
         (AnyPlan::Side(plan), true) => plan.to_json(),
         (AnyPlan::Side(plan), false) => show_side(plan),
     };
-    print!("{text}");
+    out!("{text}");
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prints the differences between two plans.
 pub(super) fn diff(args: &DiffArgs) -> Result<ExitCode, String> {
-    let (old, new) = (super::load_plan(&args.old)?, super::load_plan(&args.new)?);
-    print!("{}", plan::difference(&old, &new));
+    let (old, new) = (load_plan(&args.old)?, load_plan(&args.new)?);
+    out!("{}", plan::difference(&old, &new));
     Ok(ExitCode::SUCCESS)
 }

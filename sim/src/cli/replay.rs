@@ -1,14 +1,16 @@
 //! `cargo sim replay`: runs one seed or plan again.
 
-use std::{io::Write, process::ExitCode};
+use std::process::ExitCode;
 
-use super::side::SideArgs;
+use super::plan_choice::PlanChoice;
 use crate::{
     oracle::Violation,
+    output::{out, outln},
     plan::Plan,
     report::{operations_text, side_summary, summary},
     run::run,
     seed::AnyPlan,
+    server_log,
     side_run::SidePlan,
     world::OperationCounts,
 };
@@ -16,13 +18,14 @@ use crate::{
 /// The arguments of `cargo sim replay`.
 #[derive(Debug, clap::Args)]
 pub(super) struct ReplayArgs {
-    /// Seed, or path of a saved plan of any kind.
-    plan: String,
+    #[command(flatten)]
+    plan: PlanChoice,
     /// Print every event as one line: those of the cluster, or of a side run that fails or is selected.
     #[arg(long)]
     trace: bool,
-    #[command(flatten)]
-    side: SideArgs,
+    /// Print what the servers log, with the simulated time and the machine.
+    #[arg(long)]
+    log: bool,
 }
 
 /// The result of one run.
@@ -34,21 +37,19 @@ struct Replayed {
 
 /// Runs the plans until one fails, and prints their results.
 pub(super) fn execute(args: &ReplayArgs) -> Result<ExitCode, String> {
-    let plans = match (args.side.kind(), args.plan.parse()) {
-        (Some(kind), Ok(seed)) => vec![kind.draw(seed).into()],
-        _ => super::load_plans(&args.plan)?,
-    };
-    let mut out = std::io::stdout().lock();
+    let plans = args.plan.load()?;
+    if args.log {
+        server_log::print();
+    }
     for (number, plan) in plans.iter().enumerate() {
         let replayed = match plan {
             AnyPlan::Cluster(plan) => replay_cluster(plan, args.trace),
             AnyPlan::Side(plan) => replay_side(plan),
         };
-        // The reader may close the pipe early; the exit code still reports the result.
         if args.trace && (number == 0 || replayed.violation.is_some()) {
-            let _ = (replayed.lines.iter()).try_for_each(|line| writeln!(out, "{line}"));
+            replayed.lines.iter().for_each(|line| outln!("{line}"));
         }
-        let _ = write!(out, "{}", replayed.text);
+        out!("{}", replayed.text);
         if let Some(violation) = replayed.violation {
             return Ok(super::exit_code([violation.oracle]));
         }
@@ -66,7 +67,12 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
     } = outcome.operations;
     let result = match &outcome.violation {
         Some(_) => summary(plan, &outcome) + &operations_text(plan, &outcome),
-        None => format!("seed {} passed in the cluster\n", plan.seed),
+        None => format!(
+            "seed {} passed in the cluster, {} of {} faults injected\n",
+            plan.seed,
+            outcome.strikes.len(),
+            plan.faults.len()
+        ),
     };
     let text = format!(
         "{result}client operations: {done} done, {failed} not done, {unknown} unknown\n\
@@ -84,7 +90,7 @@ fn replay_side(plan: &SidePlan) -> Replayed {
     let outcome = plan.run();
     let (seed, subject, hash) = (plan.seed(), plan.kind().subject(), outcome.hash);
     let text = match &outcome.violation {
-        Some(violation) => side_summary(plan, violation),
+        Some(violation) => side_summary(plan, violation) + &format!("hash {hash:016x}\n"),
         None => format!("seed {seed} passed in the run of {subject}, hash {hash:016x}\n"),
     };
     Replayed {

@@ -2,16 +2,18 @@
 
 use std::process::ExitCode;
 
+use super::plan_choice::PlanChoice;
 use crate::{
-    report::{create_report, operations_text, side_report, summary},
-    side_run::SidePlan,
+    output::{out, outln},
+    report::{create_report, operations_text, save_side_report, summary},
+    seed::AnyPlan,
 };
 
 /// The arguments of `cargo sim report`.
 #[derive(Debug, clap::Args)]
 pub(super) struct ReportArgs {
-    /// Seed, or path of a saved plan.
-    plan: String,
+    #[command(flatten)]
+    plan: PlanChoice,
     /// Also estimate when the failure became inevitable. This takes about 160 further runs.
     #[arg(long)]
     likelihood: bool,
@@ -20,30 +22,38 @@ pub(super) struct ReportArgs {
     jobs: Option<usize>,
 }
 
-/// Runs the plan, writes the report and prints its path.
+/// Runs the plans until one fails. Writes the report of the cluster and prints its path; that of a side run is printed.
 pub(super) fn execute(args: &ReportArgs) -> Result<ExitCode, String> {
-    let plan = super::load_plan(&args.plan)?;
+    let unsaved = |error| format!("the report cannot be saved: {error}");
     let jobs = args.likelihood.then(|| super::jobs_or_cpus(args.jobs));
-    let (path, outcome) = create_report(&plan, &args.plan, jobs)
-        .map_err(|error| format!("the report cannot be saved: {error}"))?;
-    print!(
-        "{}{}",
-        summary(&plan, &outcome),
-        operations_text(&plan, &outcome)
-    );
-    println!("report: {}", path.display());
-    if outcome.violation.is_none() && args.plan.parse::<u64>().is_ok() {
-        for side in SidePlan::of_seed(plan.seed) {
-            if let Some(violation) = side.run().violation {
-                print!(
-                    "The cluster passed.\n{}",
-                    side_report(&side, &violation, "plan")
+    for plan in args.plan.load()? {
+        let violation = match &plan {
+            AnyPlan::Cluster(plan) => {
+                let (path, outcome) =
+                    create_report(plan, &args.plan.name, jobs).map_err(unsaved)?;
+                out!(
+                    "{}{}",
+                    summary(plan, &outcome),
+                    operations_text(plan, &outcome)
                 );
-                return Ok(super::exit_code([violation.oracle]));
+                outln!("report of the cluster: {}", path.display());
+                outcome.violation
             }
+            AnyPlan::Side(plan) => {
+                let violation = plan.run().violation;
+                match &violation {
+                    Some(violation) => out!(
+                        "{}",
+                        save_side_report(plan, violation, "plan").map_err(unsaved)?
+                    ),
+                    None => outln!("the run of {} passed", plan.kind().subject()),
+                }
+                violation
+            }
+        };
+        if let Some(violation) = violation {
+            return Ok(super::exit_code([violation.oracle]));
         }
     }
-    Ok(super::exit_code(
-        outcome.violation.iter().map(|violation| violation.oracle),
-    ))
+    Ok(ExitCode::SUCCESS)
 }

@@ -9,11 +9,18 @@ use std::{
 
 use indicatif::ProgressBar;
 
-use super::{OutputFormat, side::SideArgs, totals::Totals};
+use super::{
+    OutputFormat,
+    interrupt::Interrupt,
+    plan_choice::PlanChoice,
+    side::{SideArgs, run_seeds, shrink_and_save},
+    totals::Totals,
+};
 use crate::{
     campaign::campaign,
     commit,
     findings::Finding,
+    output::{out, outln},
     plan::Plan,
     report::{seed_report, seed_summary},
     seed::{Repetition, SeedOutcome, run_seed},
@@ -87,20 +94,23 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
     let is_text = args.output == OutputFormat::Text;
     let limit = args
         .minutes
-        .map(|minutes| Duration::from_secs(minutes * 60));
+        .map(|minutes| Duration::from_secs(minutes.saturating_mul(60)));
     let started = Instant::now();
-    let goes_on = || limit.is_none_or(|limit| started.elapsed() < limit);
+    let (interrupt, first) = (Interrupt::catch()?, seeds.start);
+    let goes_on = || !interrupt.is_raised() && limit.is_none_or(|limit| started.elapsed() < limit);
     if let Some(kind) = args.side.kind() {
-        return Ok(super::side::run_seeds(
-            kind,
-            seeds,
-            jobs,
-            !args.no_shrink,
-            goes_on,
-        ));
+        let run = run_seeds(kind, seeds, jobs, goes_on);
+        let interrupted = interrupt.release(first + run.seeds);
+        let Some((plan, violation)) = &run.first_failure else {
+            return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));
+        };
+        if !args.no_shrink && interrupted.is_none() {
+            out!("\n{}", shrink_and_save(plan, violation)?);
+        }
+        return Ok(super::exit_code(run.oracles));
     }
     if is_text {
-        println!("first seed: {}", seeds.start);
+        outln!("first seed: {}", seeds.start);
     }
     let mut run = Campaign {
         totals: Totals::default(),
@@ -121,13 +131,17 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
     });
     run.bar.finish_and_clear();
     match is_text {
-        true => println!("{}", run.totals.summary(run.started.elapsed(), jobs)),
-        false => println!("{}", run.totals.json()),
+        true => outln!("{}", run.totals.summary(run.started.elapsed(), jobs)),
+        false => outln!("{}", run.totals.json()),
     }
-    if let Some(seed) = run.first_failure.filter(|_| !args.no_shrink) {
-        let shrunk = super::shrink::shrink_failure(&seed.to_string(), jobs)?;
+    let interrupted = interrupt.release(first + run.totals.seeds);
+    let Some(seed) = run.first_failure else {
+        return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));
+    };
+    if !args.no_shrink && interrupted.is_none() {
+        let shrunk = super::shrink::shrink_failure(&PlanChoice::of_seed(seed), jobs)?;
         if is_text {
-            println!("\n{shrunk}");
+            outln!("\n{shrunk}");
         }
     }
     Ok(super::exit_code(run.totals.failed.keys().copied()))
@@ -145,7 +159,7 @@ impl Campaign {
                 true => seed_report(plan, outcome),
                 false => seed_summary(plan, outcome),
             };
-            self.bar.suspend(|| println!("{text}"));
+            self.bar.suspend(|| outln!("{text}"));
         }
         self.bar.inc(1);
         let elapsed = self.started.elapsed();

@@ -2,7 +2,9 @@
 
 use std::{fmt::Write, process::ExitCode, time::Instant};
 
+use super::plan_choice::PlanChoice;
 use crate::{
+    output::out,
     plan::Plan,
     report::{operations_text, save_shrunk, summary},
     run::{run, run_for},
@@ -14,8 +16,8 @@ use crate::{
 /// The arguments of `cargo sim shrink`.
 #[derive(Debug, clap::Args)]
 pub(super) struct ShrinkArgs {
-    /// Seed that fails, or path of a saved plan that fails.
-    plan: String,
+    #[command(flatten)]
+    plan: PlanChoice,
     /// Number of parallel runs. Default: the number of CPUs.
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
@@ -24,14 +26,14 @@ pub(super) struct ShrinkArgs {
 /// Shrinks the plan and prints the result.
 pub(super) fn execute(args: &ShrinkArgs) -> Result<ExitCode, String> {
     let jobs = super::jobs_or_cpus(args.jobs);
-    print!("{}", shrink_failure(&args.plan, jobs)?);
+    out!("{}", shrink_failure(&args.plan, jobs)?);
     Ok(ExitCode::SUCCESS)
 }
 
 /// Shrinks the first plan of a seed or file that fails in one run or in two, saves the result and returns a description of it.
 /// Errors: no plan fails, or the result cannot be saved.
-pub(super) fn shrink_failure(seed_or_path: &str, jobs: usize) -> Result<String, String> {
-    let plans = super::load_plans(seed_or_path)?;
+pub(super) fn shrink_failure(choice: &PlanChoice, jobs: usize) -> Result<String, String> {
+    let (plans, seed_or_path) = (choice.load()?, &choice.name);
     let mut runs = [false, true]
         .into_iter()
         .flat_map(|is_twice| plans.iter().map(move |plan| (plan, is_twice)));
@@ -40,9 +42,7 @@ pub(super) fn shrink_failure(seed_or_path: &str, jobs: usize) -> Result<String, 
         Some((AnyPlan::Cluster(plan), violation)) => {
             shrink_and_save(plan, violation.oracle, seed_or_path, jobs)
         }
-        Some((AnyPlan::Side(plan), violation)) => {
-            Ok(super::side::shrink_and_save(plan, &violation))
-        }
+        Some((AnyPlan::Side(plan), violation)) => super::side::shrink_and_save(plan, &violation),
         None => Err(format!("{seed_or_path}: the plan does not fail")),
     }
 }

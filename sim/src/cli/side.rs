@@ -1,25 +1,26 @@
 //! Side runs without the cluster: the flags that select a kind, and `cargo sim run` with one of them.
 
-use std::{ops::Range, process::ExitCode};
+use std::ops::Range;
 
 use crate::{
     campaign::campaign,
     oracle::Violation,
-    report::{side_report, side_summary},
+    output::outln,
+    report::{save_side_report, side_report},
     side_run::{SideKind, SidePlan},
 };
 
-/// The number of failures that are printed.
+/// The number of failures that are printed and saved.
 const PRINTED_MAX: usize = 5;
 
 /// The flags that select one kind of side run.
-#[derive(Clone, Copy, Debug, clap::Args)]
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
 #[group(id = "side", multiple = false)]
 pub(super) struct SideArgs {
-    /// Run only the storage engine, on a disk with crashes, power losses, errors and damage.
+    /// Only the storage engine, on a disk with crashes, power losses, errors and damage.
     #[arg(long)]
     engine: bool,
-    /// Run only deployments: StatefulSets, etcd's bootstrap rules, migrations and restored directories.
+    /// Only deployments: StatefulSets, etcd's bootstrap rules, migrations and restored directories.
     #[arg(long)]
     deployment: bool,
 }
@@ -32,45 +33,53 @@ impl SideArgs {
     }
 }
 
-/// Runs a side run for each seed while `goes_on` returns true, and shrinks the first failure if `shrinks`.
+/// The results of the side runs of many seeds.
+#[derive(Default)]
+pub(super) struct SideTotals {
+    pub seeds: u64,
+    /// The oracle of each failure.
+    pub oracles: Vec<&'static str>,
+    pub first_failure: Option<(SidePlan, Violation)>,
+}
+
+/// Runs a side run for each seed while `goes_on` returns true, and prints failures and totals.
 pub(super) fn run_seeds(
     kind: SideKind,
     seeds: Range<u64>,
     jobs: usize,
-    shrinks: bool,
     goes_on: impl Fn() -> bool,
-) -> ExitCode {
+) -> SideTotals {
     let bar = super::progress_bar(super::run::length(&seeds), "seeds");
-    let (mut count, mut cpu_us, mut oracles, mut first) = (0_u64, 0, Vec::new(), None);
+    let (mut totals, mut cpu_us) = (SideTotals::default(), 0);
     let draw = |seed| kind.draw(seed);
     campaign(seeds, jobs, draw, SidePlan::run, |plan, outcome| {
         bar.inc(1);
-        count += 1;
+        totals.seeds += 1;
         cpu_us += outcome.cpu_us;
         if let Some(violation) = outcome.violation {
-            oracles.push(violation.oracle);
-            if oracles.len() <= PRINTED_MAX {
-                bar.suspend(|| println!("{}", side_summary(plan, &violation)));
+            totals.oracles.push(violation.oracle);
+            if totals.oracles.len() <= PRINTED_MAX {
+                bar.suspend(|| outln!("{}", side_report(plan, &violation, "plan")));
             }
-            first.get_or_insert_with(|| (plan.clone(), violation));
+            (totals.first_failure).get_or_insert_with(|| (plan.clone(), violation));
         }
         goes_on()
     });
     bar.finish_and_clear();
-    println!(
-        "{count} seeds of {}, {} failed, {} ms CPU per seed",
+    outln!(
+        "{} seeds of {}, {} failed, {} ms CPU per seed",
+        totals.seeds,
         kind.subject(),
-        oracles.len(),
-        cpu_us / count.max(1) / 1_000
+        totals.oracles.len(),
+        cpu_us / totals.seeds.max(1) / 1_000
     );
-    if let Some((plan, violation)) = first.filter(|_| shrinks) {
-        print!("\n{}", shrink_and_save(&plan, &violation));
-    }
-    super::exit_code(oracles)
+    totals
 }
 
-/// Shrinks a plan that fails with this violation, saves the result and returns a description of it.
-pub(super) fn shrink_and_save(plan: &SidePlan, violation: &Violation) -> String {
+/// Shrinks a plan that fails with this violation, saves the result and returns a description of it. Errors: it cannot be saved.
+pub(super) fn shrink_and_save(plan: &SidePlan, violation: &Violation) -> Result<String, String> {
     let (small, violation) = plan.shrink(violation);
-    format!("shrunk: {}", side_report(&small, &violation, "min"))
+    let report = save_side_report(&small, &violation, "min");
+    let report = report.map_err(|error| format!("the shrunk plan cannot be saved: {error}"))?;
+    Ok(format!("shrunk: {report}"))
 }

@@ -14,6 +14,7 @@ use clap::Args;
 use super::{Build, Disabled, HuntWorker, MutantResult, ScoreOptions, WitnessMode, WitnessState};
 use crate::{
     cli::{OutputFormat, repository},
+    output::outln,
     seed::AnyPlan,
 };
 
@@ -167,7 +168,7 @@ impl WitnessArgs {
                 .count()
         };
         let stale = count(WitnessState::Stale);
-        println!(
+        outln!(
             "{} witnesses: {} detect their mutant, {stale} stale, {} regenerated, {} deleted",
             results.len(),
             count(WitnessState::Detects),
@@ -175,7 +176,7 @@ impl WitnessArgs {
             count(WitnessState::Deleted)
         );
         if stale > 0 {
-            println!("`cargo sim witnesses --repair` replaces the stale ones");
+            outln!("`cargo sim witnesses --repair` replaces the stale ones");
         }
         Ok(match results.iter().any(|(_, state)| state.is_err()) {
             true => 2.into(),

@@ -226,7 +226,9 @@ pub(super) fn fault(what: &Value) -> (String, String) {
         "resign" => format!("{who}: an operator asks the node to transfer its leadership"),
         "replace" => format!("{who}: machine and disk are lost, a new node replaces it"),
         "wipe" => match what["directory"].as_str() {
-            None | Some("") => format!("{who}: restarts with an empty disk"),
+            None | Some("") => {
+                format!("{who}: restarts with an empty disk, if the cluster can replace it")
+            }
             Some(directory) => format!("{who}: restarts without its directory {directory}"),
         },
         "damage" => {

@@ -54,10 +54,10 @@ use std::{io, path::PathBuf};
 
 pub use likelihood::{Likelihood, LikelihoodPoint, likelihood};
 pub use script::operations_text;
-pub use side::{show_side, side_report, side_summary};
+pub use side::{save_side_report, show_side, side_report, side_summary};
 pub use terminal::{report, seed_report, seed_summary, summary};
 
-use crate::{plan::Plan, run::run, world::RunOutcome};
+use crate::{files, plan::Plan, run::run, world::RunOutcome};
 use data::{FinishedRun, ReportData};
 
 /// The report of a run. After shrinking it is that of the small plan, and [`ORIGINAL_PAGE`] that of the original one.
@@ -151,13 +151,11 @@ fn save(plan: &Plan, files: &[(&str, &str)]) -> io::Result<PathBuf> {
 }
 
 /// Writes a file into a subdirectory for failures. Returns its path, relative to the repository.
-#[expect(clippy::disallowed_methods, reason = "reports go to the real disk")]
 fn save_file(name: &str, file: &str, text: &str) -> io::Result<PathBuf> {
     let dir = PathBuf::from(DIR).join(name);
     let here = std::env::current_dir()?;
     let repository = here.ancestors().find(|above| above.join(MARK).exists());
     let path = repository.unwrap_or(&here).join(&dir);
-    std::fs::create_dir_all(&path)?;
-    std::fs::write(path.join(file), text)?;
+    files::write(&path.join(file), text.as_bytes()).map_err(io::Error::other)?;
     Ok(dir.join(file))
 }

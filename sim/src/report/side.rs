@@ -1,6 +1,6 @@
 //! The report of a failed side run. It is text only: such a run has no timeline of nodes and clients.
 
-use std::fmt::Write;
+use std::{fmt::Write, io};
 
 use serde_json::Value;
 
@@ -22,8 +22,15 @@ pub fn side_summary(plan: &SidePlan, violation: &Violation) -> String {
 }
 
 /// Saves the plan in the directory of its seed under this name, and returns a description of the failure with the plan, the
-/// last events and the command that reproduces it.
+/// last events and the command that reproduces it. If the plan cannot be saved, the description says that instead.
 pub fn side_report(plan: &SidePlan, violation: &Violation, name: &str) -> String {
+    save_side_report(plan, violation, name).unwrap_or_else(|error| {
+        side_summary(plan, violation) + &format!("  The plan could not be saved: {error}\n")
+    })
+}
+
+/// Does the same. Errors: the plan cannot be saved.
+pub fn save_side_report(plan: &SidePlan, violation: &Violation, name: &str) -> io::Result<String> {
     let mut text = side_summary(plan, violation);
     for line in show_side(plan).lines() {
         let _ = writeln!(text, "    {line}");
@@ -36,11 +43,8 @@ pub fn side_report(plan: &SidePlan, violation: &Violation, name: &str) -> String
         let _ = writeln!(text, "    {line}");
     }
     let file = format!("{}-{name}.json", plan.kind().name());
-    let _ = match save_file(&plan.seed().to_string(), &file, &plan.to_json()) {
-        Ok(path) => writeln!(text, "  Reproduce: cargo sim replay {}", path.display()),
-        Err(error) => writeln!(text, "  The plan could not be saved: {error}"),
-    };
-    text
+    let path = save_file(&plan.seed().to_string(), &file, &plan.to_json())?;
+    Ok(text + &format!("  Reproduce: cargo sim replay {}\n", path.display()))
 }
 
 /// Returns the plan as text: one line for each field, and for each element of a list.

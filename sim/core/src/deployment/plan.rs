@@ -5,10 +5,14 @@ use sisyphus::rng::Rng;
 
 use super::{
     initial_cluster::InitialClusterPlan,
-    stateful_set::StatefulSetPlan,
+    site::MACHINES,
+    stateful_set::{REPLICAS_MAX, StatefulSetPlan},
     upgrade::{AdoptionPlan, MigrationPlan},
 };
-use crate::draw::{Stream, draw, log_uniform};
+use crate::{
+    draw::{Stream, draw, log_uniform},
+    plan::check_ranges,
+};
 
 /// The seeds that have a plan.
 const SHARE: Stream = Stream::new("deployment share");
@@ -74,6 +78,26 @@ impl DeploymentPlan {
                 14..17 => DeploymentScenario::Migration(MigrationPlan::draw(rng)),
                 _ => DeploymentScenario::Adoption(AdoptionPlan::draw(rng)),
             },
+        }
+    }
+
+    /// Checks that the plan names only machines that exist. Errors: the field and its range.
+    pub fn check(&self) -> Result<(), String> {
+        let (machines, pods) = (0..=MACHINES as u64 - 1, 1..=REPLICAS_MAX as u64);
+        let ranges = [
+            ("machine", machines.clone()),
+            ("ordinal", machines),
+            ("founders", pods.clone()),
+            ("replicas", pods),
+        ];
+        check_ranges(self, &ranges)?;
+        match &self.scenario {
+            DeploymentScenario::InitialCluster(plan)
+                if !(1..=MACHINES).contains(&plan.founders.len()) =>
+            {
+                Err(format!("`founders` must have 1 to {MACHINES} entries"))
+            }
+            _ => Ok(()),
         }
     }
 

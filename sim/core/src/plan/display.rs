@@ -207,6 +207,7 @@ fn field(name: &str, value: &Value) -> Option<String> {
         |of: &str, unit: &str| format!("{} {} {unit}", words.replacen(of, "", 1), plain(value));
     Some(match (name, value) {
         (_, Value::Null | Value::Bool(false)) => return None,
+        (_, Value::String(text)) if text.is_empty() => return None,
         (_, Value::Bool(true)) => words.clone(),
         (_, Value::Number(n)) if n.as_f64() == Some(0.0) => return None,
         ("who" | "side" | "shape", value) => plain(value),

@@ -126,7 +126,8 @@ pub enum FaultKind {
     },
     /// A machine restarts with an empty disk, or without one directory. The product must detect that: with an
     /// empty disk it is no longer the member that made promises, and without its log or its store it must not
-    /// start. The fault has no effect during a membership change, or if it exceeds the fault budget.
+    /// start. The fault has no effect during a membership change, or if it exceeds the fault budget. A plan
+    /// that [exceeds it](super::Plan::beyond) empties no whole disk.
     Wipe {
         /// The node; the first one if there are several.
         who: FaultTarget,

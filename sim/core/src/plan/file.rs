@@ -2,10 +2,19 @@
 
 use std::path::Path;
 
-use super::{CLIENTS_MAX, Fault, FaultKind, NODES_MAX, Plan, Trigger, VERSION, api::ROLES_MAX};
+use super::{
+    CLIENTS_MAX, Fault, FaultKind, NODES_MAX, Plan, SPARES, Trigger, VERSION, api::ROLES_MAX,
+    check_ranges,
+};
 
 /// The largest accepted file, in bytes.
 const FILE_BYTES_MAX: usize = 16 << 20;
+
+/// The longest phase of a run, in milliseconds. A longer one would exceed its CPU time.
+const PHASE_MS_MAX: u64 = 3_600_000;
+
+/// The directories that a node may lose; the empty path stands for its disk.
+const DIRECTORIES: [&str; 3] = ["", "log", "shard-0"];
 
 impl Plan {
     /// Reads a plan from JSON. Errors: the field and its defect.
@@ -78,6 +87,17 @@ impl Plan {
             ));
         }
         self.workload.check()?;
+        self.limits.check().map_err(|error| error.to_string())?;
+        let (slots, phase) = (1..=self.nodes + SPARES, 0..=PHASE_MS_MAX);
+        check_ranges(
+            self,
+            &[
+                ("nodes", slots.clone()),
+                ("node", slots),
+                ("safety_ms", phase.clone()),
+                ("liveness_ms", phase),
+            ],
+        )?;
         let (limits, drift_ppm) = (&self.limits, self.drift_ppm_max());
         if limits.lease_reads && drift_ppm > u64::from(limits.clock_drift_ppm_max) {
             return Err(format!(
@@ -94,14 +114,20 @@ impl Plan {
         self.check_faults()
     }
 
-    /// Checks that the triggers of all faults can fire.
+    /// Checks that all faults can strike.
     fn check_faults(&self) -> Result<(), String> {
-        let never = |when: &Trigger| matches!(when, Trigger::Event { nth: 0, .. });
-        match self.faults.iter().position(|fault| never(&fault.when)) {
-            Some(place) => Err(format!(
-                "`faults[{place}].when.nth` is 0: events are counted from 1"
-            )),
-            None => Ok(()),
+        for (place, fault) in self.faults.iter().enumerate() {
+            let defect = match (&fault.when, &fault.what) {
+                (Trigger::Event { nth: 0, .. }, _) => {
+                    "when.nth` is 0: events are counted from 1".to_owned()
+                }
+                (_, FaultKind::Wipe { directory, .. }) if !DIRECTORIES.contains(&&**directory) => {
+                    format!("what.directory` is {directory:?}: it must be one of {DIRECTORIES:?}")
+                }
+                _ => continue,
+            };
+            return Err(format!("`faults[{place}].{defect}"));
         }
+        Ok(())
     }
 }

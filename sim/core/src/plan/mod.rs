@@ -31,6 +31,7 @@ mod file;
 mod generate;
 mod model;
 mod node_event;
+mod ranges;
 mod script;
 
 #[cfg(test)]
@@ -53,6 +54,7 @@ pub use fault_kind::{Corruption, Cut, Direction, FaultKind, FaultTarget, FileKin
 pub use generate::disable_features;
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
 pub use node_event::NodeEvent;
+pub use ranges::{FieldRange, check_ranges};
 pub use script::{ScheduledOp, Script};
 
 /// The version of the format. Other versions are rejected.
@@ -63,6 +65,9 @@ pub const CLIENTS_MAX: u64 = 100;
 
 /// The most nodes of a run: each has an address in one subnet.
 pub const NODES_MAX: u64 = 100;
+
+/// New machines that a run may take into use.
+pub(crate) const SPARES: u64 = 8;
 
 /// The range of numbers for the operations of a client with one cluster. After a disaster it continues in the next range.
 const OPERATIONS_PER_CLUSTER: u64 = 100_000;

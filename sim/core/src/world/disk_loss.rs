@@ -23,7 +23,8 @@ impl World {
     /// Empties the disk of `node`, which is down, if the fault budget allows it.
     pub(super) fn empty(&self, node: NodeId) {
         if !self.may_empty(node) || !self.try_lose(node) {
-            return;
+            let detail = || json!({ "text": format!("{node} keeps its disk: the cluster could not replace it now") });
+            return self.note(EventSource::World, "disk-kept", &[node.0], detail);
         }
         let machine = self.with_node(node, |state| state.machine);
         self.fleet.lock().returning = Some(machine);

@@ -24,9 +24,6 @@ use sisyphus::{
 use super::World;
 use crate::{api::ROOT_PASSWORD, oracle::Violation, trace::EventSource};
 
-/// New machines that a run may take into use.
-pub(super) const SPARES: u64 = 8;
-
 /// The name of every simulated cluster.
 const CLUSTER: &str = "simulated";
 

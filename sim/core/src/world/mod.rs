@@ -65,19 +65,15 @@ use sisyphus_checker::history::Recorder;
 
 pub(crate) use self::api_client::{ApiClient, ApiState};
 use self::{
-    fleet::{Fleet, SPARES},
-    inspections::StoreImage,
-    monitor::Monitor,
-    nemesis::Nemesis,
-    processes::ManagedNode,
-    triggers::StateTriggers,
+    fleet::Fleet, inspections::StoreImage, monitor::Monitor, nemesis::Nemesis,
+    processes::ManagedNode, triggers::StateTriggers,
 };
 use crate::{
     disk::Drive,
     draw::Seed,
     net::SimNet,
     oracle::{Oracles, Violation},
-    plan::Plan,
+    plan::{Plan, SPARES},
     trace::EventSource,
 };
 

@@ -13,7 +13,7 @@ use crate::deployment::{
 #[serde(deny_unknown_fields)]
 pub(in crate::deployment) struct InitialClusterPlan {
     /// The first starts of the founders, by machine.
-    pub(super) founders: Vec<TimedStep<FirstStart>>,
+    pub founders: Vec<TimedStep<FirstStart>>,
     /// The later steps.
     pub steps: Vec<TimedStep<OperatorStep>>,
 }

@@ -143,11 +143,18 @@ impl Site {
     pub fn new(seed: u64) -> Arc<Site> {
         let (handle, clock) = (Handle::current(), TimeHandle::current());
         let net = SimNet::new(seed, LINK);
-        let background = handle.create_node().ip([10, 0, 1, 1].into()).build();
+        let background = handle
+            .create_node()
+            .name("network")
+            .ip([10, 0, 1, 1].into())
+            .build();
         background.spawn(net.clone().pump());
         Arc::new_cyclic(|site: &Weak<Site>| {
             let machine = |machine| SiteMachine {
-                sim_node: (handle.create_node().ip(address_of(machine).ip()).build()).id(),
+                sim_node: (handle.create_node().name(format!("machine {machine}")))
+                    .ip(address_of(machine).ip())
+                    .build()
+                    .id(),
                 drive: Drive::new(
                     seed,
                     station(machine),

@@ -17,7 +17,7 @@ mod turns;
 
 use std::sync::Arc;
 
-pub(super) use self::plan::StatefulSetPlan;
+pub(super) use self::plan::{REPLICAS_MAX, StatefulSetPlan};
 use self::{
     controller::SetController,
     plan::{ApiOutage, GENERATED, NO_SECRET, PodTemplate, SetStep},

@@ -21,7 +21,7 @@ pub(super) const NO_SECRET: &str = "-";
 const SECRETS: [&str; 3] = [GENERATED, "first", "second"];
 
 /// The most pods.
-const REPLICAS_MAX: usize = 5;
+pub(in crate::deployment) const REPLICAS_MAX: usize = 5;
 
 /// A StatefulSet from its installation on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

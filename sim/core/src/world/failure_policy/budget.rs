@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sisyphus::{gateway::SHARD, types::NodeId};
 
-use crate::world::{World, fleet::SPARES};
+use crate::{plan::SPARES, world::World};
 
 /// A smaller cluster has no majority without one of its nodes.
 const NODES_MIN: usize = 3;
