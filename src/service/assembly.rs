@@ -102,6 +102,7 @@ impl NodeAssembly {
             gateway = gateway.with_operations_max(most.get());
         }
         let backups = self.backups.zip(config.backup.clone());
+        let data_dir_id = self.local.data_dir_id;
         let membership_sync = MembershipSync {
             host: host.clone(),
             gateway: gateway.clone(),
@@ -118,8 +119,9 @@ impl NodeAssembly {
         if let Some(orchestrator) = self.orchestrator.clone() {
             tasks.spawn(orchestrator.maintain(host.clone(), gateway.clone()));
         }
-        let archiver = backups
-            .and_then(|(target, schedule)| target.begin(schedule, &gateway, clock, &mut tasks));
+        let archiver = backups.and_then(|(target, schedule)| {
+            target.begin(schedule, &gateway, data_dir_id, clock, &mut tasks)
+        });
         Ok(AssembledNode {
             host,
             gateway,
@@ -136,6 +138,7 @@ impl BackupTarget {
         self,
         schedule: BackupSchedule,
         gateway: &Gateway,
+        data_dir_id: u64,
         clock: Clock,
         tasks: &mut Tasks,
     ) -> Option<LogArchiver> {
@@ -149,8 +152,8 @@ impl BackupTarget {
             schedule,
         };
         let archiver = backups.schedule.archive_log.then(|| {
-            tasks.spawn(backups.log_archiver().run());
-            backups.log_archiver()
+            tasks.spawn(backups.log_archiver(data_dir_id).run());
+            backups.log_archiver(data_dir_id)
         });
         tasks.spawn(backups.run());
         archiver

@@ -11,6 +11,7 @@
 //! the store could not be reached, the archive ends, and the leader takes a new backup early.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -51,6 +52,8 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(4);
 /// The task that archives the log while this node leads.
 pub(super) struct LogArchiver {
     pub gateway: Gateway,
+    /// The id of this node's data directory.
+    pub data_dir_id: u64,
     pub store: BackupStore,
     pub manifests: ManifestCache,
     /// The time between two backups.
@@ -110,7 +113,12 @@ impl LogArchiver {
     async fn step(&self, open: &mut Option<OpenLog>) -> Result<(), BackupError> {
         let catalog = BackupCatalog::read_cached(&self.store, &self.manifests).await?;
         let end = self.step_end().await;
-        let mut series = catalog.series(&self.gateway.members().data_dir_ids().collect());
+        let ids: BTreeSet<u64> = self.gateway.members().data_dir_ids().collect();
+        // At first the survivor of a forced cluster knows the ids of the lost one, whose log it does not continue.
+        if !ids.contains(&self.data_dir_id) {
+            return Ok(());
+        }
+        let mut series = catalog.series(&ids);
         series.retain(|backup| backup.at().index <= end.index);
         let Some((latest, earlier)) = series.split_last() else {
             return Ok(());

@@ -74,8 +74,9 @@ fn turn_ms(
 
 impl ScheduledBackups {
     /// Returns the task that archives the changes between the backups.
-    pub fn log_archiver(&self) -> LogArchiver {
+    pub fn log_archiver(&self, data_dir_id: u64) -> LogArchiver {
         LogArchiver {
+            data_dir_id,
             gateway: self.gateway.clone(),
             store: self.store.clone(),
             manifests: self.manifests.clone(),

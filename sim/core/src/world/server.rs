@@ -147,6 +147,7 @@ impl Process {
 
     async fn serve(self, config: Config, local: LocalMember) {
         let (world, node) = (&self.world, self.node);
+        let data_dir_id = local.data_dir_id;
         let directory = NodeAssembly::directory(&config, &local, false, &self.clock);
         let peer_url = cluster_view(&config, &local).peer_url;
         world.with_node(node, |state| {
@@ -233,7 +234,7 @@ impl Process {
                     closes.send_replace(true);
                     world.with_node(node, |state| state.service.take());
                 };
-                return world.stop_gracefully(node, assembled, close_clients).await;
+                return world.stop_gracefully((node, data_dir_id), assembled, close_clients).await;
             }
         };
         world.with_node(node, |state| state.service.take());

@@ -34,7 +34,7 @@ impl World {
     /// Stops the calling process of `node` in the product's order. `close_clients` ends its service.
     pub(in crate::world) async fn stop_gracefully(
         &self,
-        node: NodeId,
+        (node, data_dir_id): (NodeId, u64),
         running: AssembledNode,
         close_clients: impl FnOnce(),
     ) {
@@ -52,7 +52,9 @@ impl World {
             let Some((drained_us, applied, ids, failed)) = drained.lock().take() else {
                 return;
             };
-            let was_hindered = failures() != failed
+            // A node that the members do not list cannot tell whose backups it sees.
+            let was_hindered = !ids.contains(&data_dir_id)
+                || failures() != failed
                 || host.failure().reason().is_some()
                 || self.now_us() > drained_us + ARCHIVE_US;
             if let Some(raft) = host.standing(SHARD).filter(|_| !was_hindered) {
