@@ -8,6 +8,7 @@
 //! | an entry of that term with the tag | that of the entry |
 //! | an entry of a later term first | not done: the write can be sent again |
 //! | a snapshot first, or nothing because its disk has stalled | unknown |
+//! | nothing, and the leader still leads and says twice that it does not know | unknown |
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -73,6 +74,8 @@ struct SentRequest {
     request: LeaderRequest,
     /// The tag of a write that is traced.
     tag: Option<CommandTag>,
+    /// True if the leader has answered that it does not know the outcome.
+    is_in_doubt: bool,
     waiter: oneshot::Sender<LeaderResult>,
     /// The time at which the request is repeated, and the interval until the next time, in microseconds.
     repeat_us: u64,
@@ -136,6 +139,7 @@ impl Forwards {
             term,
             request,
             tag,
+            is_in_doubt: false,
             waiter,
             repeat_us: now_us + repeat_us(),
             interval_us: 2 * repeat_us(),
@@ -168,22 +172,33 @@ impl Forwards {
         messages
     }
 
-    /// Completes a forwarded request, as soon as this node has applied its entry. `applied` is the last one so far.
-    /// Duplicate replies and replies to an earlier process are ignored.
-    pub(crate) fn replied(&mut self, reply: ForwardReply, applied: Index, now_us: u64) {
+    /// Completes a forwarded request, as soon as this node has applied its entry. `applied` is the last one so far, `leader`
+    /// the present one. Duplicate replies and replies to an earlier process are ignored.
+    pub(crate) fn replied(
+        &mut self,
+        reply: ForwardReply,
+        leader: Option<NodeId>,
+        applied: Index,
+        now_us: u64,
+    ) {
         let ForwardReply {
             number,
             origin,
             result,
         } = reply;
-        let is_traced = || {
-            self.sent
-                .get(&number)
-                .is_some_and(|sent| sent.tag.is_some())
-        };
-        // The log will tell more than a leader that does not know.
-        if origin != self.incarnation || matches!(result, LeaderResult::Unknown(_)) && is_traced() {
+        let Some(sent) = self
+            .sent
+            .get_mut(&number)
+            .filter(|_| origin == self.incarnation)
+        else {
             return;
+        };
+        if matches!(result, LeaderResult::Unknown(_)) && sent.tag.is_some() {
+            // The log will tell more than a leader that does not know, unless that one has refused the write and leads on.
+            let was_in_doubt = std::mem::replace(&mut sent.is_in_doubt, true);
+            if !was_in_doubt || leader != Some(sent.leader) {
+                return;
+            }
         }
         let Some(waiter) = self.remove(number) else {
             return;
@@ -305,6 +320,12 @@ impl Forwards {
             self.ignorant_up_to = now;
         }
         self.taken.entry((from, origin)).or_default().insert(number)
+    }
+
+    /// Returns true if a request counts as received only because many later ones were.
+    pub(crate) fn is_old(&self, from: NodeId, origin: u64, number: u64) -> bool {
+        let window = self.taken.get(&(from, origin));
+        window.is_some_and(|window| number <= window.floor)
     }
 
     /// Removes the requests whose callers have stopped waiting. Returns the waiters of queued requests that have

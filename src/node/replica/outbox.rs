@@ -8,7 +8,10 @@ use crate::{
     env::{Lane, Transport, rare},
     node::{
         Event, Observer,
-        replica::{sent_answers::SentAnswers, waiter::Waiter},
+        replica::{
+            sent_answers::{RequestKey, SentAnswers},
+            waiter::Waiter,
+        },
     },
     raft::Message,
     rpc::{Envelope, ForwardReply, LeaderResult, PeerBody, encode},
@@ -78,11 +81,17 @@ impl Outbox {
         }
     }
 
-    /// Sends the answer to a repeated request again, if it was sent already.
-    pub(super) fn repeat_answer(&self, to: NodeId, origin: u64, number: u64) {
-        if let Some(frame) = self.answers.get((to, origin, number)) {
+    /// Sends the answer to a repeated request again, if it was sent already. If it may never come, because it was dropped or the
+    /// request `is_old`, the outcome is unknown: the other node must not wait for it.
+    pub(super) fn repeat_answer(&self, request: RequestKey, is_old: bool) {
+        let (to, origin, number) = request;
+        if let Some(frame) = self.answers.get(request) {
             rare::probe("an answer to another node was repeated");
             self.transport.send(to, Lane::Bulk, frame);
+        } else if is_old || self.answers.may_have_dropped(request) {
+            let reason = "the answer of the leader was lost, and it has not kept it";
+            let waiter = Waiter::Remote { to, origin, number };
+            self.answer(waiter, LeaderResult::Unknown(reason.into()));
         }
     }
 

@@ -206,7 +206,8 @@ impl Replica {
         }
         let now = self.raft.term();
         if !self.forwards.is_first(from, origin, number, now) {
-            return self.outbox.repeat_answer(from, origin, number);
+            let is_old = self.forwards.is_old(from, origin, number);
+            return self.outbox.repeat_answer((from, origin, number), is_old);
         }
         // Proposed in the term that the sender named, or not at all. Otherwise the request could be in the log
         // twice, once from this leader and once from the next.
@@ -239,7 +240,8 @@ impl Replica {
             self.raft.learn_commit(at);
         }
         let (applied, now_us) = (self.applied(), self.clock.now_us());
-        self.forwards.replied(reply, applied, now_us);
+        self.forwards
+            .replied(reply, self.raft.leader(), applied, now_us);
     }
 
     /// Ends the requests that have waited too long for a leader, and repeats those that it has not answered.

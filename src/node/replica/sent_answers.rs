@@ -1,7 +1,10 @@
 //! The last answers to other nodes. An answer can be lost with its connection. The other node then repeats its request,
-//! and receives the same answer again.
+//! and receives the same answer again, or learns that it is not kept any more.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -14,6 +17,9 @@ const ANSWERS_MAX: usize = 4_096;
 /// Their size in bytes.
 const ANSWERS_BYTES_MAX: usize = 4 << 20;
 
+/// The number of processes of which it is known that answers to them were dropped.
+const ORIGINS_MAX: usize = 256;
+
 /// A request of another node: the node, the incarnation of its process, and the number of the request.
 pub(super) type RequestKey = (NodeId, u64, u64);
 
@@ -25,6 +31,8 @@ pub(crate) struct SentAnswers(Arc<Mutex<Answers>>);
 struct Answers {
     frames: VecDeque<(RequestKey, Bytes)>,
     bytes: usize,
+    /// The highest number with a dropped answer, for each process of each node.
+    dropped: BTreeMap<(NodeId, u64), u64>,
 }
 
 impl SentAnswers {
@@ -36,11 +44,22 @@ impl SentAnswers {
         while answers.frames.len() > rare::bound("kept answers", ANSWERS_MAX, 1)
             || answers.bytes > rare::bound("the size of kept answers", ANSWERS_BYTES_MAX, 64)
         {
-            let Some((_, oldest)) = answers.frames.pop_front() else {
+            let Some(((node, origin, number), oldest)) = answers.frames.pop_front() else {
                 return;
             };
             answers.bytes -= oldest.len();
+            let highest = answers.dropped.entry((node, origin)).or_default();
+            *highest = number.max(*highest);
+            if answers.dropped.len() > ORIGINS_MAX {
+                answers.dropped.clear();
+            }
         }
+    }
+
+    /// Returns true if the answer to a request, or to a later one of its process, was dropped.
+    pub(super) fn may_have_dropped(&self, (node, origin, number): RequestKey) -> bool {
+        let highest = self.0.lock().dropped.get(&(node, origin)).copied();
+        highest >= Some(number)
     }
 
     /// Returns the answer to a request, if it was sent not long ago.
@@ -65,6 +84,7 @@ mod tests {
         }
         assert_eq!(answers.get(key(0)), None);
         assert_eq!(answers.get(key(1)), Some("1".into()));
+        assert!(answers.may_have_dropped(key(0)) && !answers.may_have_dropped(key(1)));
         answers.add(key(9), vec![0; ANSWERS_BYTES_MAX + 1].into());
         assert_eq!(answers.get(key(1)), None, "a large one displaces all");
         assert_eq!(answers.0.lock().bytes, 0);

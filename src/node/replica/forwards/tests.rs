@@ -58,7 +58,7 @@ fn a_result_waits_until_its_entry_is_applied_but_not_for_long() {
             origin,
             result: result_of,
         };
-        forwards.replied(reply, 5, 0);
+        forwards.replied(reply, None, 5, 0);
         result
     };
     let [mut old, mut new, mut late] = [5, 6, 7].map(|index| ask(&mut forwards, index));
@@ -116,6 +116,7 @@ fn the_log_decides_about_a_write_whose_leader_was_deposed() {
             origin: 9,
             result: unknown,
         },
+        Some(NodeId(2)),
         0,
         0,
     );
@@ -132,4 +133,21 @@ fn a_write_whose_entry_may_be_in_a_snapshot_stays_unknown() {
     forwards.stop_tracing();
     assert!(forwards.overtaken(2).is_empty());
     assert_eq!(forwards.orphans(2).len(), 1);
+}
+
+#[test]
+fn a_write_that_the_present_leader_repeatedly_does_not_know_is_unknown() {
+    let mut forwards = Forwards::new(9, 0);
+    let (_entry, mut result) = forward_tagged(&mut forwards, 1, 1);
+    let present = Some(NodeId(2));
+    for (leader, is_settled) in [(present, false), (None, false), (present, true)] {
+        let reply = ForwardReply {
+            number: 1,
+            origin: 9,
+            result: LeaderResult::Unknown("not kept".into()),
+        };
+        forwards.replied(reply, leader, 0, 0);
+        assert_eq!(result.try_recv().is_ok(), is_settled);
+    }
+    assert_eq!(forwards.waiting(), 0);
 }
