@@ -151,16 +151,14 @@ impl StatefulSet {
         };
         let (node, replicas) = (host.id(), pods.replicas);
         tracing::info!("StatefulSet {name:?} was scaled down to {replicas}: leaving the cluster");
+        let earlier = self.earlier_leaver(host, &pods).await;
         let leaving = async {
-            while !gateway.members().was_removed(node) {
-                let next = self.earlier_leaver(host, &pods).await.unwrap_or(node);
-                match remove(next, gateway).await {
-                    Ok(()) if next == node => break,
-                    Ok(()) => tracing::info!("removed {next}, which was scaled away too"),
-                    Err(reason) => {
-                        tracing::warn!("{next} is not removed yet: {reason}");
-                        self.clock.sleep(PAUSE).await;
-                    }
+            for next in earlier.into_iter().chain([node]) {
+                while let Err(reason) = remove(next, gateway).await
+                    && !gateway.members().was_removed(node)
+                {
+                    tracing::warn!("{next} is not removed yet: {reason}");
+                    self.clock.sleep(PAUSE).await;
                 }
             }
         };
