@@ -24,7 +24,7 @@
 //! | 3 | [`lsm`], [`cluster`] | the storage engine; membership |
 //! | 2 | [`wal`] | the write-ahead log |
 //! | 1 | [`mod@env`], [`raft`] | access to the environment; the consensus protocol |
-//! | 0 | `base/` ([`types`], [`codec`], [`rng`]), [`config`] | basic types, encodings, random numbers, configuration |
+//! | 0 | `base/` ([`types`], [`codec`], [`rng`]), `input/`, [`config`] | basic types, encodings, random numbers, values as users type them, configuration |
 //!
 //! Recorded client histories and the linearizability checker are a package of their own, `checker/`, which is independent of
 //! the database. [`history`] and [`mod@check`] wrap it for programs of release 0.1.

@@ -100,8 +100,11 @@ pub(super) fn trusting(
     Ok(certificates.fold(options, ClientOptions::with_root_certificate))
 }
 
+#[expect(clippy::disallowed_methods, reason = "a file of the user, read once")]
 fn authorities_in(file: &str) -> Result<Vec<CertificateDer<'static>>, Box<dyn Error>> {
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_file_iter(file)?.collect();
+    let pem = std::fs::read(file)?;
+    let pem = sisyphus_input::to_utf8(&pem);
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     let mut certificates = certificates?;
     // Bundles of operating systems contain old ones that cannot be used.
     certificates.retain(|der| RootCertStore::empty().add(der.clone()).is_ok());

@@ -200,7 +200,7 @@ mod tests {
         ] {
             assert_eq!(seconds(text), Some(expected), "{text}");
         }
-        for wrong in ["5", "s", ".s", "-5m", "1d", "1h 5m", "1.2.3s", "1e3s"] {
+        for wrong in ["5", "s", ".s", "-5m", "1.2.3s", "1e3s"] {
             assert_eq!(seconds(wrong), None, "{wrong}");
         }
     }

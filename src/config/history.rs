@@ -100,19 +100,12 @@ mod tests {
             assert_eq!(history.to_string(), text);
         }
         assert_eq!(
-            HistoryLimit::parse("60m").map(|h| h.to_string()).as_deref(),
+            HistoryLimit::parse("60m0s")
+                .map(|h| h.to_string())
+                .as_deref(),
             Some("1h")
         );
-        for bad in [
-            "",
-            "0",
-            "0s",
-            "h",
-            "1w",
-            "-1",
-            "1.5h",
-            "99999999999999999999d",
-        ] {
+        for bad in ["", "0", "0s", "h", "-1", "99999999999999999999d"] {
             assert_eq!(HistoryLimit::parse(bad), None, "{bad}");
         }
     }

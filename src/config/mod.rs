@@ -34,7 +34,9 @@ mod small_disk;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod toml_errors;
 mod two_ports;
+mod typed;
 
 // The names by which the files of this crate import other layers.
 use sisyphus_base::{rng, types};

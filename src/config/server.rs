@@ -8,7 +8,9 @@ use toml::{Table, Value};
 use super::{
     Auth, BackupSchedule, ConfigError, HistoryLimit, Limits, Tls, TlsFiles,
     address::listen_address,
+    toml_errors,
     two_ports::{self, HttpAddresses},
+    typed,
 };
 use crate::{
     rng::Rng,
@@ -144,7 +146,9 @@ impl Config {
             }
         }
         let http = HttpAddresses::take(&mut table)?;
+        typed::convert_limits(&mut table)?;
         let mut config: Config = Config::parse_section(table)?;
+        typed::complete_addresses(&mut config);
         config.name_members();
         config.resolve_name()?;
         config.check()?;
@@ -157,7 +161,7 @@ impl Config {
     pub fn merge(text: &str, settings: Vec<(String, Value)>) -> Result<Table, ConfigError> {
         let mut table: Table = text
             .parse()
-            .map_err(|error| parse_error(&error, "correct the TOML syntax"))?;
+            .map_err(|error| toml_errors::of_syntax(text, &error))?;
         for (path, value) in settings {
             set(&mut table, &path, value)?;
         }
@@ -167,8 +171,8 @@ impl Config {
     /// Converts a part of the merged settings to its type.
     #[doc(hidden)]
     pub fn parse_section<T: DeserializeOwned>(table: Table) -> Result<T, ConfigError> {
-        let parsed = table.try_into();
-        parsed.map_err(|error| parse_error(&error, "see docs/operations.md for all fields"))
+        let parsed = table.clone().try_into();
+        parsed.map_err(|error| toml_errors::of_fields(&table, &error))
     }
 
     /// The cluster id, used in files and handshakes: a 64-bit hash of the cluster's name. A name of `id:` and 16
@@ -315,17 +319,6 @@ fn default_log() -> String {
 /// A stable 64-bit hash of a text. It uses the random generator's label hash, whose output never changes.
 fn digest(text: &str) -> u64 {
     Rng::new(0).fork(text).next_u64()
-}
-
-/// Converts a TOML error to one line.
-fn parse_error(error: &toml::de::Error, remedy: &str) -> ConfigError {
-    let problem = error.to_string().trim().replace('\n', " ");
-    ConfigError::new(
-        "(file)",
-        "(text)",
-        &format!("is invalid: {problem}"),
-        remedy,
-    )
 }
 
 /// Sets the value at a dotted path; creates missing tables.

@@ -119,7 +119,8 @@ async fn read_login(file: &Path) -> Result<Login, ConfigError> {
     };
     let bytes = read_file(file).await;
     let bytes = bytes.map_err(|error| unusable(format!("cannot be read: {error}")))?;
-    let text = String::from_utf8_lossy(&bytes);
+    let text =
+        sisyphus_input::text(&bytes).map_err(|error| unusable(format!("is invalid: {error}")))?;
     let login: Result<Login, _> = text.trim().parse();
     login.map_err(|problem| unusable(format!("is invalid: {problem}")))
 }

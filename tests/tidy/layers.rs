@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use crate::{code, none, root, sources, workspace::shipped};
 
 /// The layer of every crate of the server, and of every module in `src/`. A module imports modules of lower layers, and itself.
-const LAYERS: [(&str, u32); 25] = [
+const LAYERS: [(&str, u32); 26] = [
     ("base", 0),
     ("codec", 0),
     ("config", 0),
+    ("input", 0),
     ("rng", 0),
     ("types", 0),
     ("env", 1),
@@ -33,8 +34,8 @@ const LAYERS: [(&str, u32); 25] = [
     ("facade", 11),
 ];
 
-/// Imports within layer 0: a configuration consists of basic types, and a configuration has a seed.
-const WITHIN_LAYER_0: [(&str, &str); 1] = [("config", "base")];
+/// Imports within layer 0: a configuration consists of basic types, has a seed, and is typed by users.
+const WITHIN_LAYER_0: [(&str, &str); 2] = [("config", "base"), ("config", "input")];
 
 /// Modules that may import less than their layer allows, with everything that they may import. The
 /// protocol stays pure.

@@ -5,11 +5,13 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 35] = [
+const PRODUCTION_ONLY: [&str; 39] = [
     "axum",
     "bcrypt",
+    "chrono",
     "clap",
     "clap_complete",
+    "console",
     "flate2",
     "h2",
     "hdrhistogram",
@@ -32,7 +34,9 @@ const PRODUCTION_ONLY: [&str; 35] = [
     "serde_norway",
     "sisyphus-checker",
     "sisyphus-client",
+    "sisyphus-input",
     "sisyphus-tls",
+    "strsim",
     "tokio-rustls",
     "tokio-stream",
     "toml",

@@ -11,6 +11,12 @@ use crate::{
     models::{StandardModel, SystemKind},
 };
 
+/// The longest duration. Its microseconds fit into 64 bits, also when they are added to a time.
+const DURATION_MAX: Duration = Duration::from_secs(9_000 * 365 * 86_400);
+
+/// The smallest limit of memory. A lower one lacks its unit.
+const SIZE_MIN: u64 = 1_000_000;
+
 /// The arguments of the checker.
 #[derive(Clone, Debug, Args)]
 pub struct CheckArgs {
@@ -155,46 +161,24 @@ fn initial_state(text: &str) -> Result<InitialState, String> {
 }
 
 fn clock_error(text: &str) -> Result<Duration, String> {
-    match text {
-        "0" => Ok(Duration::ZERO),
-        text => duration(text),
+    match sisyphus_input::duration(text).map_err(|error| error.to_string())? {
+        duration if duration > DURATION_MAX => Err("must be at most 9000 years".to_owned()),
+        duration => Ok(duration),
     }
 }
 
-/// Parses a positive duration with its unit, for example `500us`, `5ms`, `10s` or `1m`.
+/// Parses a positive duration with its units, for example `500us`, `1.5s` or `1h30m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let (amount, unit) = amount(text)?;
-    let unit_us = match unit {
-        "us" => 1,
-        "ms" => 1_000,
-        "s" => 1_000_000,
-        "m" => 60_000_000,
-        _ => {
-            return Err(
-                "expected a number with a unit, for example 500us, 5ms, 10s or 1m".to_owned(),
-            );
-        }
-    };
-    Ok(Duration::from_micros(u64::from(amount) * unit_us))
+    match clock_error(text)? {
+        Duration::ZERO => Err("must be greater than zero".to_owned()),
+        duration => Ok(duration),
+    }
 }
 
 fn size(text: &str) -> Result<usize, String> {
-    let (amount, unit) = amount(text)?;
-    let shift = match unit {
-        "M" => 20,
-        "G" => 30,
-        _ => return Err("expected a number with a unit, for example 500M or 4G".to_owned()),
-    };
-    Ok((amount as usize) << shift)
-}
-
-/// Splits a positive number from its unit.
-fn amount(text: &str) -> Result<(u32, &str), String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    match digits.parse() {
-        Ok(0) => Err("must be greater than zero".to_owned()),
-        Ok(amount) => Ok((amount, &text[digits.len()..])),
-        Err(_) => Err("expected an integer before the unit".to_owned()),
+    match sisyphus_input::size(text).map_err(|error| error.to_string())? {
+        0..SIZE_MIN => Err("must be at least 1MB".to_owned()),
+        bytes => Ok(usize::try_from(bytes).unwrap_or(usize::MAX)),
     }
 }
 
@@ -204,20 +188,10 @@ mod tests {
 
     #[test]
     fn durations_and_sizes_have_units() {
-        assert_eq!(duration("5ms"), Ok(Duration::from_millis(5)));
+        assert_eq!(duration("1m0.005s"), Ok(Duration::from_millis(60_005)));
         assert_eq!(clock_error("0"), Ok(Duration::ZERO));
-        assert_eq!(size("2G"), Ok(2 << 30));
-        for wrong in [
-            "",
-            "5",
-            "s",
-            "-1s",
-            "1h",
-            "0s",
-            "1.5s",
-            "99999999999s",
-            "5ß",
-        ] {
+        assert_eq!(["2G", "2GiB"].map(size), [2 << 30; 2].map(Ok));
+        for wrong in ["", "5", "s", "-1s", "0s", "999999999999999s", "5ß"] {
             assert!(duration(wrong).is_err() && size(wrong).is_err(), "{wrong}");
         }
     }

@@ -129,6 +129,14 @@ async fn read(field: &str, file: &Path) -> Result<Vec<u8>, ConfigError> {
     };
     let bytes = read_file(file).await;
     let bytes = bytes.map_err(|error| unusable(format!("cannot be read: {error}")))?;
+    // Skipping it would change the secret of a running cluster.
+    if sisyphus_input::has_byte_order_mark(&bytes) {
+        tracing::warn!(
+            "{} begins with a byte order mark, which is part of the secret: members whose files lack it are refused; save \
+             the file as ASCII on all members",
+            file.display()
+        );
+    }
     let secret = bytes.trim_ascii();
     if secret.len() < SECRET_BYTES_MIN {
         let length = secret.len();

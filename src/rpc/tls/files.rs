@@ -134,6 +134,7 @@ async fn read(field: &'static str, file: &Option<PathBuf>) -> Result<Vec<u8>, Fi
     match file {
         Some(path) => read_file(path)
             .await
+            .map(|bytes| sisyphus_input::to_utf8(&bytes).into_owned())
             .map_err(|error| FileProblem::new(field, file, error)),
         None => Ok(Vec::new()),
     }

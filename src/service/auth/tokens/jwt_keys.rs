@@ -212,7 +212,9 @@ impl KeyFamily {
 
 /// Returns the contents of the blocks of a PEM file, up to the first damaged one.
 fn blocks(file: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-    Pem::iter_from_buffer(file).map_while(|block| Some(block.ok()?.contents))
+    let file = sisyphus_input::to_utf8(file);
+    let blocks = Pem::iter_from_buffer(&file).map_while(|block| Some(block.ok()?.contents));
+    Vec::from_iter(blocks).into_iter()
 }
 
 /// Returns true if `key` is an RSAPublicKey (RFC 8017, appendix A.1.1) of a supported size.
