@@ -87,13 +87,13 @@ impl Plan {
             ));
         }
         self.workload.check()?;
-        self.limits.check().map_err(|error| error.to_string())?;
         let (slots, phase) = (1..=self.nodes + SPARES, 0..=PHASE_MS_MAX);
         check_ranges(
             self,
             &[
                 ("nodes", slots.clone()),
                 ("node", slots),
+                ("tick_ms", 1..=PHASE_MS_MAX),
                 ("safety_ms", phase.clone()),
                 ("liveness_ms", phase),
             ],
