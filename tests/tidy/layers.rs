@@ -38,8 +38,8 @@ const LAYERS: [(&str, u32); 26] = [
 const WITHIN_LAYER_0: [(&str, &str); 2] = [("config", "base"), ("config", "input")];
 
 /// Modules that may import less than their layer allows, with everything that they may import. The
-/// protocol stays pure.
-const RESTRICTED: [(&str, &[&str]); 1] = [("raft", &["base"])];
+/// protocol stays pure, and the checker independent of the database.
+const RESTRICTED: [(&str, &[&str]); 2] = [("raft", &["base"]), ("checker", &["input"])];
 
 /// The layer of every module in `checker/src/`.
 const CHECKER_LAYERS: [(&str, u32); 9] = [
