@@ -43,7 +43,7 @@ pub(super) async fn get(
     headers: HeaderMap,
 ) -> HttpResult {
     let key = key_in_path(uri.path(), PREFIX)?;
-    let params = Params::parse(uri.query())?;
+    let params = Params::of_keys(uri.query(), &["revision", "stale", "min_revision"])?;
     let query = Query {
         revision: params.number("revision")?,
         ..Query::of(KeyRange::single(key))
@@ -88,6 +88,7 @@ pub(super) async fn put(
     body: Body,
 ) -> HttpResult {
     let key = key_in_path(uri.path(), PREFIX)?;
+    Params::of_keys(uri.query(), &[])?;
     let value = read_value(body, app.value_bytes_max).await?;
     let op = Op::put(key.clone(), value);
     let compares = conditions(&headers, &key)?;
@@ -132,6 +133,7 @@ pub(super) async fn delete(
     headers: HeaderMap,
 ) -> HttpResult {
     let key = key_in_path(uri.path(), PREFIX)?;
+    Params::of_keys(uri.query(), &[])?;
     let compares = conditions(&headers, &key)?;
     let op = Op::delete(KeyRange::single(key.clone()));
     let txn = conditional(compares, op, key);

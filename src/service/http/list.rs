@@ -55,7 +55,10 @@ pub(super) async fn list(
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
-    let params = Params::parse(uri.query())?;
+    let params = Params::of_keys(
+        uri.query(),
+        &["prefix", "limit", "revision", "stale", "min_revision"],
+    )?;
     let prefix = params.get("prefix").cloned().unwrap_or_default();
     let limit = match params.number("limit")? {
         0 => u64::MAX,

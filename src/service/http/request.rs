@@ -20,6 +20,36 @@ use crate::{
 /// Header with the timeout of a request in milliseconds.
 const TIMEOUT: HeaderName = HeaderName::from_static("sisyphus-timeout-ms");
 
+/// The options for keys that some request of this API, of etcd or of Consul has. To ignore one would change the meaning of a
+/// request.
+const OPTIONS: [&str; 22] = [
+    "cas",
+    "count_only",
+    "keys_only",
+    "lease",
+    "min_revision",
+    "prefix",
+    "prev_exist",
+    "prev_index",
+    "prev_kv",
+    "prev_value",
+    "range_end",
+    "recurse",
+    "recursive",
+    "rev",
+    "revision",
+    "sort_order",
+    "sort_target",
+    "ttl",
+    "wait",
+    "wait_index",
+    "watch",
+    "from_key",
+];
+
+/// The shortest name in which one wrong letter counts as a misspelling.
+const MISSPELT_LETTERS_MIN: usize = 5;
+
 /// The parameters of the query string. Of several with the same name the last one applies.
 #[derive(Debug, Default)]
 pub(super) struct Params(Vec<(Bytes, Bytes)>);
@@ -33,6 +63,41 @@ impl Params {
         });
         let params = pairs.collect::<Option<_>>().map(Params);
         params.ok_or_else(|| HttpError::bad_request("invalid percent-encoding in a parameter"))
+    }
+
+    /// Parses the parameters of a request for keys. Errors: one is not `supported`, and is an option or a misspelt name. Others
+    /// are ignored, because caches and proxies add some.
+    pub(super) fn of_keys(query: Option<&str>, supported: &[&str]) -> HttpResult<Params> {
+        let params = Params::parse(query)?;
+        let names = params
+            .0
+            .iter()
+            .map(|(name, _)| String::from_utf8_lossy(name));
+        for name in names.filter(|name| !supported.contains(&&**name)) {
+            let letters = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+            let typed = letters(&name);
+            let is_near = |known: &&&str| {
+                let (known, is_long) = (letters(known), known.len() >= MISSPELT_LETTERS_MIN);
+                // The length bounds the cost of the distance.
+                known.len().abs_diff(typed.len()) <= 1
+                    && strsim::osa_distance(&typed, &known) <= usize::from(is_long)
+            };
+            let remedy = match supported.iter().find(is_near) {
+                Some(meant) => format!("did you mean {meant}?"),
+                None if !OPTIONS.iter().any(|option| letters(option) == typed) => continue,
+                None if supported.is_empty() => {
+                    "it takes none; etcd's JSON API at /v3/ has more options".to_owned()
+                }
+                None => format!(
+                    "it takes {}; etcd's JSON API at /v3/ has more options",
+                    supported.join(", ")
+                ),
+            };
+            return Err(HttpError::bad_request(format!(
+                "this request has no parameter {name:?}: {remedy}"
+            )));
+        }
+        Ok(params)
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&Bytes> {
@@ -206,6 +271,33 @@ mod tests {
         assert_eq!(revision(b"*"), Some(None));
         for wrong in [&b"\"x\""[..], b"", b"W/\"1\"", b"\xff", b"1,2"] {
             assert_eq!(revision(wrong), None);
+        }
+    }
+
+    #[test]
+    fn options_and_misspellings_are_refused_and_other_parameters_ignored() {
+        let parse = |query| Params::of_keys(Some(query), &["prefix", "limit", "key"]);
+        for wrong in [
+            "prefx=a",
+            "Prefix=a",
+            "limti=1",
+            "KEY=a",
+            "ttl=2",
+            "rev=2",
+            "keysOnly",
+            "limit=1&prevExist=true",
+        ] {
+            assert!(parse(wrong).is_err(), "{wrong}");
+        }
+        for right in [
+            "",
+            "prefix=a&limit=1",
+            "_=1700000000",
+            "utm_source=a",
+            "hey=1",
+            "%ff=1",
+        ] {
+            assert!(parse(right).is_ok(), "{right}");
         }
     }
 }

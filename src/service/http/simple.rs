@@ -21,7 +21,7 @@ pub(super) async fn put(
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
-    let params = Params::parse(uri.query())?;
+    let params = Params::of_keys(uri.query(), &["key", "val"])?;
     let Some(value) = params.get("val") else {
         return Err(HttpError::bad_request("missing value: use ?key=…&val=…"));
     };
@@ -36,7 +36,7 @@ pub(super) async fn get(
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
-    let params = Params::parse(uri.query())?;
+    let params = Params::of_keys(uri.query(), &["key", "stale", "min_revision"])?;
     let context = app.context(&headers, caller)?;
     let query = Query::of(KeyRange::single(params.key()?));
     let reply = app
@@ -55,7 +55,7 @@ pub(super) async fn delete(
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
-    let params = Params::parse(uri.query())?;
+    let params = Params::of_keys(uri.query(), &["key"])?;
     let op = Op::delete(KeyRange::single(params.key()?));
     let written = app.write(Txn::of(op), &headers, caller).await?;
     match single_result(written)? {

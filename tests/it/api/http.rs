@@ -208,6 +208,19 @@ async fn invalid_requests_are_rejected_with_a_reason() {
     let soon = ["sisyphus-timeout-ms: soon"];
     assert_eq!(send(to, "GET /v1/kv/k", &soon, b"").await.status, 400);
     assert_eq!(get(to, "/v1/kv/k?revision=99").await.status, 400);
+    for line in [
+        "GET /v1/kv?prefx=a",
+        "GET /v1/kv/k?rev=2",
+        "PUT /v1/kv/k?ttl=2",
+        "DELETE /v1/kv/k?prefix",
+        "GET /get?key=k&revision=2",
+    ] {
+        let refused = send(to, line, &[], b"").await;
+        assert!(
+            refused.status == 400 && refused.text().contains("has no parameter"),
+            "{line}: {refused:?}"
+        );
+    }
     assert_eq!(get(to, "/v1/kv/%zz").await.status, 400);
     assert_eq!(get(to, "/v1/kv/").await.status, 404, "keys are not empty");
     assert!(get(to, "/v2").await.text().contains("/v2"));
