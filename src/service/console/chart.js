@@ -9,7 +9,7 @@ const CHART = { width: 240, height: 44, seconds: 30 };
  */
 function figure({ title, values, ages, format, detail }) {
   const highest = Math.max(...values.filter(isPresent), 0);
-  const span = Math.max(ages[0], CHART.seconds);
+  const span = Math.max(ages[0] ?? 0, CHART.seconds);
   const x = (at) => CHART.width * (1 - ages[at] / span);
   const y = (value) => CHART.height - 2 - (highest > 0 ? (value / highest) * (CHART.height - 6) : 0);
   const number = h("strong", {});
@@ -39,7 +39,10 @@ function figure({ title, values, ages, format, detail }) {
   const size = { viewBox: `0 0 ${CHART.width} ${CHART.height}`, preserveAspectRatio: "none" };
   const drawing = svg("svg", { ...size, "aria-hidden": "true", pointermove: move, pointerleave: leave }, lines, marker);
   select(values.length - 1);
-  return h("div", { class: "figure panel" }, h("span", {}, title), number, note, drawing);
+  const axis = (name, ...labels) => h("div", { class: `axis ${name}` }, labels.map((label) => h("small", {}, label)));
+  const scale = axis("values", highest > 0 ? format(highest) : "", "0");
+  const times = axis("times", `${formatSeconds(Math.round(span))} ago`, "now");
+  return h("div", { class: "figure panel" }, h("span", {}, title), number, note, h("div", { class: "chart" }, scale, drawing, times));
 }
 
 /** Returns the indexes of consecutive values, as a list for each part without gaps. */

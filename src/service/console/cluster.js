@@ -53,12 +53,12 @@ function nodeTable() {
     const cells = [
       [h("b", {}, node.name), h("small", {}, node.client?.replace(/^.*:\/\//, "") ?? "no address yet", node.id === cluster.own && " · this page")],
       roleOf(node),
-      lag && (lag.seconds < 0.1 || lag.entries < 5 ? "in step" : describeLag(lag)),
+      lag && (lag.seconds < 0.1 || lag.entries < 5 ? "up to date" : describeLag(lag)),
       isPresent(requests) && `${formatCount(requests)}/s`,
       isPresent(fsync) && formatSeconds(fsync),
       isPresent(node.recent?.cpuSeconds) && `${formatCount((100 * node.recent.cpuSeconds) / node.recent.seconds)} %`,
       isPresent(node.counters?.memoryBytes) && formatBytes(node.counters.memoryBytes),
-      disk?.total_bytes && [`${formatBytes(disk.free_bytes)} of ${formatBytes(disk.total_bytes)}`, meter(1 - disk.free_bytes / disk.total_bytes, disk.is_low ? "warn" : "")],
+      disk?.total_bytes && [`${formatBytes(disk.free_bytes)} of ${formatBytes(disk.total_bytes)}`, meter(disk.free_bytes / disk.total_bytes, disk.is_low ? "warn" : "")],
       h("button", { type: "button", "data-focus": `node-${node.id}`, "aria-label": `Manage ${node.name}`, click: () => openNode(node) }, "Manage"),
     ];
     return h("tr", {}, cells.map((cell, at) => h("td", { "data-title": titles[at] }, isPresent(cell) ? cell : h("span", { class: "quiet" }, "–"))));

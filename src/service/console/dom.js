@@ -53,6 +53,12 @@ function toast(text) {
   toast.timer = setTimeout(() => box.classList.remove("shown"), 4000);
 }
 
+/** Returns a table whose rows are lists of cells. */
+function listTable(titles, rows) {
+  const row = (name, cells) => h("tr", {}, cells.map((cell) => h(name, {}, cell)));
+  return h("table", { class: "list" }, h("thead", {}, row("th", titles)), h("tbody", {}, rows.map((cells) => row("td", cells))));
+}
+
 /** Returns a labelled field of a form. */
 function field(label, input, hint = null) {
   return h("label", { class: "field" }, h("span", {}, label), input, hint && h("small", {}, hint));

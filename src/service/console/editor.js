@@ -22,13 +22,18 @@ async function writeIf(key, revision, operation) {
 /** Returns the text of a value as it is edited, and the function that parses it. */
 function editable(value) {
   const text = toText(value);
-  if (text !== null) return { text, parse: toUtf8, hint: "UTF-8 text" };
+  // A text area turns every line end into LF.
+  if (text !== null && !text.includes("\r")) return { text, parse: toUtf8, hint: "UTF-8 text" };
+  if (text !== null && !/[\r\n]/.test(text.replaceAll("\r\n", ""))) {
+    return { text, parse: (edited) => toUtf8(edited.replaceAll("\n", "\r\n")), hint: "UTF-8 text; lines end with CR LF" };
+  }
   const parse = (text) => {
     const digits = text.replace(/\s/g, "");
     if (!/^([0-9a-fA-F]{2})*$/.test(digits)) throw new Error("The value must consist of pairs of hexadecimal digits.");
     return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
   };
-  return { text: Array.from(value, hexByte).join(" "), parse, hint: "Hexadecimal, because the value is not text" };
+  const reason = text === null ? "is not text" : "has line ends that a text field would change";
+  return { text: Array.from(value, hexByte).join(" "), parse, hint: `Hexadecimal, because the value ${reason}` };
 }
 
 /**

@@ -50,6 +50,9 @@ function toText(bytes) {
   }
 }
 
+/** Returns the id of a lease as `sicli` prints it. */
+const leaseName = (id) => BigInt.asUintN(64, BigInt(id)).toString(16).padStart(16, "0");
+
 const hexByte = (byte) => byte.toString(16).padStart(2, "0");
 
 /** Formats a key in one line. Bytes that are no text, and backslashes, are escaped: `\xff`, `\\`. */

@@ -1,24 +1,13 @@
-// The list of keys with a prefix, in pages.
-
-const KEYS_PER_PAGE = 100;
+// The list of the keys and folders with a prefix, in pages.
 
 /** The pause after a keystroke until the list follows, in milliseconds. */
 const TYPING_PAUSE_MS = 250;
 
 /**
- * The pages that were read of the present prefix: the key with which each begins. The last one is shown. `revisions` are those of its
- * keys by name, or null if it was not read successfully.
+ * The pages that were read of the present prefix: the key with which each begins, and the number of entries on each but the
+ * last one, which is shown. `revisions` are those of its keys by name, or null if it was not read successfully.
  */
-const listing = { prefix: null, starts: [], key: null, revisions: null };
-
-/** Returns the first key after all keys with a prefix. */
-function endOf(prefix) {
-  const last = prefix.findLastIndex((byte) => byte < 255);
-  if (last < 0) return Uint8Array.of(0);
-  const end = prefix.slice(0, last + 1);
-  end[last] += 1;
-  return end;
-}
+const listing = { prefix: null, starts: [], counts: [], key: null, revisions: null };
 
 /** Shows the keys with a prefix, and one of them unless `key` is null. */
 function showKeys(prefix, key) {
@@ -32,6 +21,7 @@ function showKeys(prefix, key) {
     if (document.activeElement !== input) input.value = formatKey(prefix);
     listing.prefix = prefix;
     listing.starts = [prefix.length === 0 ? Uint8Array.of(0) : prefix];
+    listing.counts = [];
     readPage();
   } else {
     markSelected();
@@ -110,37 +100,33 @@ async function followPage() {
   show(byId("list"), await explainFailure(result.error));
 }
 
-async function requestPage(prefix, start) {
-  // The number of all keys would take as long as reading them.
-  const headers = { "grpc-metadata-sisyphus-skip-count": "1" };
-  const query = { key: toBase64(start), range_end: toBase64(endOf(prefix)), limit: KEYS_PER_PAGE, keys_only: true };
-  const { kvs = [], more = false } = await readRange(query, headers);
-  return { keys: kvs.map((kv) => ({ ...kv, key: fromBase64(kv.key) })), more };
-}
-
 /** Shows a page. `before` are the revisions of its keys when it was last read. */
 function showPage({ keys, more }, before = null) {
   const revisions = new Map(keys.map(({ key, mod_revision: revision }) => [formatKey(key), revision]));
-  const isChanged = (name) => before !== null && before.get(name) !== revisions.get(name);
+  const isChanged = (name) => before !== null && (!before.has(name) || before.get(name) !== revisions.get(name));
   listing.revisions = revisions;
   if (before?.size === revisions.size && ![...revisions.keys()].some(isChanged)) return;
-  show(byId("list"), keyList(keys, more, isChanged));
+  show(byId("list"), breadcrumbs(listing.prefix), keyList(keys, more, isChanged));
 }
 
 function keyList(keys, hasMore, isChanged) {
-  const { prefix, starts } = listing;
+  const { prefix, starts, counts } = listing;
   const turn = (change) => () => {
     change();
     readPage().then(() => byId("browser").scrollIntoView({ block: "nearest" }));
   };
-  const next = turn(() => starts.push(Uint8Array.of(...keys.at(-1).key, 0)));
-  const back = turn(() => starts.pop());
+  const next = turn(() => (starts.push(keyAfter(keys.at(-1))), counts.push(keys.length)));
+  const back = turn(() => (starts.pop(), counts.pop()));
   if (keys.length === 0 && starts.length === 1) {
     return h("p", { class: "empty" }, prefix.length === 0 ? "The store is empty." : "No key has this prefix.");
   }
-  const first = (starts.length - 1) * KEYS_PER_PAGE;
-  const rows = keys.map(({ key, mod_revision: revision }) => {
+  const first = counts.reduce((total, count) => total + count, 0);
+  const rows = keys.map(({ key, mod_revision: revision, isFolder }) => {
     const name = formatKey(key);
+    if (isFolder) {
+      const link = { href: addressOf(key, null), class: "folder", "data-focus": `folder-${name}` };
+      return h("li", {}, h("a", link, h("code", {}, name), h("small", {}, "folder")));
+    }
     const isSelected = listing.key && isSame(listing.key, key);
     const link = {
       href: addressOf(prefix, key),

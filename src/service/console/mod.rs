@@ -12,7 +12,8 @@
 //! | `metrics.js`, `chart.js` | rates and latencies, from two reports of a node; their charts |
 //! | `state.js` | the reports of all members, and the problems that they show |
 //! | `cluster.js`, `members.js` | nodes and storage; changes of members |
-//! | `keys.js`, `value.js`, `editor.js`, `history.js`, `diff.js` | the list of keys; a key with its value, its history and its changes |
+//! | `keys.js`, `folders.js`, `value.js`, `editor.js`, `history.js`, `diff.js` | the list of keys; a key with its value, its history and its changes |
+//! | `leases.js`, `users.js` | the leases with their keys; the users, and the roles with their permissions |
 //! | `main.js` | navigation |
 //!
 //! Invariants:
@@ -20,7 +21,7 @@
 //!   node alone. Keys and values are inserted as text, never as markup.
 //! * A change is a transaction that compares the revision that the page showed, so it never overwrites an unseen one.
 //!
-//! Left out: users and roles, for which `sicli` is the tool.
+//! Left out: changes of leases, users and roles, for which `sicli` is the tool.
 
 use std::sync::LazyLock;
 
@@ -29,7 +30,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use ring::digest::{SHA256, digest};
 
 /// The files of the script, in the order in which they define what the next ones use.
-const SCRIPT: [&str; 14] = [
+const SCRIPT: [&str; 17] = [
     include_str!("dom.js"),
     include_str!("format.js"),
     include_str!("api.js"),
@@ -42,7 +43,10 @@ const SCRIPT: [&str; 14] = [
     include_str!("editor.js"),
     include_str!("diff.js"),
     include_str!("value.js"),
+    include_str!("folders.js"),
     include_str!("keys.js"),
+    include_str!("leases.js"),
+    include_str!("users.js"),
     include_str!("main.js"),
 ];
 

@@ -133,7 +133,7 @@ function quorum() {
 
 /** Returns the problems of the cluster, the most serious ones first, each with its level and a text. */
 function problems() {
-  if (cluster.error) return [{ level: "bad", text: `${cluster.error}${cluster.nodes.length > 0 ? " The figures below are old." : ""}` }];
+  if (cluster.error) return [{ level: "bad", text: `${cluster.error}${cluster.nodes.length > 0 ? " The statistics below are old." : ""}` }];
   const { voters, present, spare } = quorum();
   const found = [];
   const add = (level, text) => found.push({ level, text });

@@ -155,7 +155,7 @@ function keyFacts(version) {
     ["Version", version.version],
     ["Created at", version.created],
     ["Size", formatBytes(version.value.length)],
-    version.lease !== "0" && ["Deleted with lease", BigInt(version.lease).toString(16).padStart(16, "0")],
+    version.lease !== "0" && ["Deleted with lease", leaseName(version.lease)],
   ];
   return h("dl", { class: "facts" }, facts.filter(isPresent).map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
 }

@@ -102,6 +102,87 @@ async fn the_console_never_overwrites_an_unseen_version() {
 }
 
 #[tokio::test]
+async fn the_console_shows_folders_leases_and_users() {
+    let node = SingleNode::start().await;
+    let to = node.addresses.client;
+    // More than one request returns.
+    for number in 0..130 {
+        put(to, &format!("large/{number:03}"), "").await;
+    }
+    for key in ["small/a", "small/b/1", "small/b/2", "single/key"] {
+        put(to, key, "").await;
+    }
+    for (method, body) in [
+        ("lease/grant", r#"{"ID":255,"TTL":600}"#),
+        ("kv/put", r#"{"key":"dG9w","lease":255}"#),
+        ("auth/role/add", r#"{"name":"reader"}"#),
+        (
+            "auth/role/grant",
+            r#"{"name":"reader","perm":{"key":"YS8=","range_end":"YTA="}}"#,
+        ),
+        ("auth/user/add", r#"{"name":"ann","password":"pw"}"#),
+        ("auth/user/grant", r#"{"user":"ann","role":"reader"}"#),
+    ] {
+        let done = send(to, &format!("POST /v3/{method}"), &[], body.as_bytes()).await;
+        assert_eq!(done.status, 200, "{done:?}");
+    }
+    let Some(mut page) = Page::open(&format!("http://{to}/ui#keys")).await else {
+        return;
+    };
+    let names =
+        "[...document.querySelectorAll('.keys code')].map((name) => name.textContent).join(' ')";
+    for (clicked, awaited, entries) in [
+        (None, "1 – 4", "large/ single/key small/ top"),
+        (Some("small/"), "1 – 2", "small/a small/b/"),
+        (Some("small/b/"), "small/b/1", "small/b/1 small/b/2"),
+        (Some("Top"), "1 – 4", "large/ single/key small/ top"),
+    ] {
+        if let Some(link) = clicked {
+            page.click(link).await;
+        }
+        page.wait_for(awaited).await;
+        assert_eq!(page.evaluate(names).await, entries);
+    }
+    page.click("large/").await;
+    page.wait_for("1 – 100").await;
+    page.click("Next").await;
+    page.wait_for("101 – 130").await;
+    page.click("Leases").await;
+    page.wait_for("00000000000000ff").await;
+    assert!(page.text().await.contains("top"));
+    page.click("Users").await;
+    page.wait_for("ann\treader").await;
+    page.wait_for("read the prefix a/").await;
+    assert_no_error(&mut page).await;
+}
+
+#[tokio::test]
+async fn the_editor_keeps_the_line_ends_of_a_value() {
+    let node = SingleNode::start().await;
+    let to = node.addresses.client;
+    for (key, value, typed, expected) in [
+        ("windows", "first\r\nb", "a\nb\n", "a\r\nb\r\n"),
+        ("mixed", "first\r\nb\n", "61 0d 0a 0a", "a\r\n\n"),
+    ] {
+        put(to, key, value).await;
+        let Some(mut page) = Page::open(&format!("http://{to}/ui#keys?key={key}")).await else {
+            return;
+        };
+        page.wait_for("first").await;
+        page.click("Edit…").await;
+        page.enter("dialog textarea", typed).await;
+        page.click("Save").await;
+        page.wait_for("version 2").await;
+        assert_eq!(
+            send(to, &format!("GET /v1/kv/{key}"), &[], b"")
+                .await
+                .text(),
+            expected
+        );
+    }
+}
+
+#[tokio::test]
 async fn the_console_has_the_permissions_of_its_user() {
     let node = with_users().await;
     let url = format!("http://{}/ui#keys", node.addresses.client);
@@ -121,6 +202,8 @@ async fn the_console_has_the_permissions_of_its_user() {
     }
     page.enter("#prefix", "a").await;
     page.wait_for("No key has this prefix").await;
+    page.click("Users").await;
+    page.wait_for("Your user may not see the users").await;
     assert_no_error(&mut page).await;
 }
 
