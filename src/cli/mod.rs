@@ -10,12 +10,31 @@ pub mod sisyphus;
 
 use std::{io, num::NonZero, thread::available_parallelism};
 
+use clap::{Arg, ArgAction};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::env::start_background_threads;
 
 /// The most threads for flushes and compactions.
 const BACKGROUND_THREADS_MAX: usize = 4;
+
+/// A method for the attribute `arg`, which calls methods of [`Arg`] only.
+trait GoSwitch {
+    /// Makes a flag take `=true` and `=false`, as the flags of Go do.
+    fn switch(self) -> Self;
+}
+
+impl GoSwitch for Arg {
+    fn switch(self) -> Arg {
+        self.action(ArgAction::Set)
+            .num_args(0..=1)
+            .require_equals(true)
+            .default_missing_value("true")
+            .value_parser(sisyphus_input::boolean)
+            .value_name("BOOL")
+            .hide_possible_values(true)
+    }
+}
 
 /// Creates the async runtime, with one worker thread fewer than there are cores. The spare core is left
 /// to the kernel and to the threads that block on the disk. With two cores there is a single thread, so

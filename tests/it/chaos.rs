@@ -29,15 +29,15 @@ fn transactions_on_lists_are_linearizable_while_nodes_fail() {
         "--duration=6s",
         "--clients=4",
     ];
+    // As after an earlier run.
+    fs::create_dir_all(&dir).unwrap();
     let output = place.sicli().args(chaos).arg(&dir).output().unwrap();
     let answer = last_json(&output);
     assert_eq!(answer["verdict"], "linearizable", "{output:?}");
     assert_eq!(answer["reading"]["model"], "transactions");
-    assert!(
-        fs::read_to_string(dir.join("history.jsonl"))
-            .unwrap()
-            .contains("nemesis")
-    );
+    let history = fs::read_to_string(dir.join("run-2/history.jsonl")).unwrap();
+    let first_fault = history.lines().find(|line| line.contains("nemesis"));
+    assert!(first_fault.unwrap().contains("kill"), "{first_fault:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,11 +10,13 @@ use super::{
     cert::CertArgs,
     chaos::ChaosArgs,
     check::CheckCommand,
+    common::Common,
     completions::CompletionsArgs,
+    contexts::ConfigCommand,
     edit::EditArgs,
     elect::ElectArgs,
     export::ExportArgs,
-    inspect::{ConfigCommand, MetricsArgs},
+    inspect::MetricsArgs,
     lease::{LeaseCommand, lease_id},
     lock::LockArgs,
     record::RecordArgs,
@@ -37,62 +39,6 @@ pub(super) struct ClientArguments {
 const EXIT_CODES: &str = "Exit codes: 0 success, 1 negative result (key not found, history not linearizable, a warning of doctor), \
 2 usage error, 3 undecided or server unreachable.";
 
-/// Options of every command.
-#[derive(Debug, ClapArgs)]
-pub(super) struct Common {
-    /// Endpoints of the cluster; the next one is tried if one fails [default:
-    /// 127.0.0.1:2379,127.0.0.1:22379,127.0.0.1:32379]
-    #[arg(
-        long,
-        global = true,
-        env = "SISYPHUS_ENDPOINTS",
-        hide_env_values = true,
-        value_delimiter = ',',
-        value_name = "HOST:PORT,.."
-    )]
-    pub endpoints: Vec<String>,
-    /// Authorities of the servers' certificates (PEM); endpoints without a scheme then use TLS
-    #[arg(long, global = true, env = "SISYPHUS_CACERT", value_name = "FILE")]
-    pub cacert: Option<PathBuf>,
-    /// Certificate of this client
-    #[arg(
-        long,
-        global = true,
-        env = "SISYPHUS_CERT",
-        value_name = "FILE",
-        requires = "client_key"
-    )]
-    pub cert: Option<PathBuf>,
-    /// Private key of this client's certificate
-    // The id differs from the key of the database in `get` and other commands.
-    #[arg(
-        id = "client_key",
-        long = "key",
-        global = true,
-        env = "SISYPHUS_KEY",
-        hide_env_values = true,
-        value_name = "FILE",
-        requires = "cert"
-    )]
-    pub key: Option<PathBuf>,
-    /// User of the cluster, if it has any
-    #[arg(
-        long,
-        global = true,
-        env = "SISYPHUS_USER",
-        hide_env_values = true,
-        value_name = "NAME:PASSWORD",
-        value_parser = login
-    )]
-    pub user: Option<Login>,
-    /// Output format
-    #[arg(long, global = true, value_enum, default_value_t = Format::Text)]
-    pub output: Format,
-    /// Timeout of each request, for example 500ms, 5s or 1m
-    #[arg(long, global = true, default_value = "5s", value_parser = duration)]
-    pub timeout: Duration,
-}
-
 /// Output formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
@@ -108,7 +54,8 @@ pub(super) enum ClientCommand {
     Put(PutArgs),
     /// Print the value of a key
     Get(GetArgs),
-    /// Delete a key
+    /// Delete a key, or all keys with a prefix
+    #[command(visible_alias = "del")]
     Delete(DeleteArgs),
     /// Print keys and values in key order
     Scan(ScanArgs),
@@ -148,7 +95,7 @@ pub(super) enum ClientCommand {
     Stats,
     /// Print the metrics of an endpoint
     Metrics(MetricsArgs),
-    /// Print the configuration of an endpoint
+    /// Save the endpoints of clusters as contexts; print the configuration of a node
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Check whether clocks, network, disk and limits fit the cluster's timeouts
@@ -162,7 +109,7 @@ pub(super) enum ClientCommand {
     Test(TestCommand),
     /// Run a load test and print throughput and latencies
     Workload(WorkloadArgs),
-    /// Create an authority and certificates for trials of TLS
+    /// Create a CA and certificates for trials of TLS
     Cert(CertArgs),
     /// Execute commands line by line, from a terminal or a pipe
     Repl,
@@ -203,12 +150,21 @@ pub(super) struct GetArgs {
     /// Read from the endpoint as soon as it has reached this revision
     #[arg(long, value_name = "REVISION", conflicts_with = "stale")]
     pub min_revision: Option<u64>,
+    /// Read the store as it was at this revision
+    #[arg(long, visible_alias = "rev", value_parser = clap::value_parser!(u64).range(1..))]
+    pub revision: Option<u64>,
+    /// Print all keys that begin with it, and their values
+    #[arg(long)]
+    pub prefix: bool,
 }
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct DeleteArgs {
     /// The key
     pub key: OsString,
+    /// Delete all keys that begin with it, in one transaction
+    #[arg(long)]
+    pub prefix: bool,
 }
 
 #[derive(Debug, ClapArgs)]
@@ -224,6 +180,9 @@ pub(super) struct ScanArgs {
     /// Maximum number of keys
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
+    /// Read the store as it was at this revision
+    #[arg(long, visible_alias = "rev", value_parser = clap::value_parser!(u64).range(1..))]
+    pub revision: Option<u64>,
     /// Print keys without values
     #[arg(long)]
     pub keys_only: bool,

@@ -58,7 +58,7 @@ pub(super) enum BackupCommand {
     List(PlaceArgs),
     /// Read a backup back and check all of it
     Verify(BackupArgs),
-    /// Found a cluster with a backup: writes the data directory of this node
+    /// Bootstrap a cluster with a backup: writes the data directory of this node
     ///
     /// To be repeated on every initial member, with the same backup and the flags of `sisyphus serve`, before the first
     /// of them starts.
@@ -67,7 +67,8 @@ pub(super) enum BackupCommand {
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct PlaceArgs {
-    /// Place of the backups: s3://BUCKET/PATH or a directory
+    /// Destination of the backups: s3://BUCKET/PATH or a directory
+    #[arg(value_name = "DESTINATION")]
     pub place: String,
 }
 
@@ -88,7 +89,8 @@ pub(super) struct SaveArgs {
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct BackupArgs {
-    /// Place of the backups: s3://BUCKET/PATH or a directory; or a file of `etcdctl snapshot save`
+    /// Destination of the backups: s3://BUCKET/PATH or a directory; or a file of `etcdctl snapshot save`
+    #[arg(value_name = "DESTINATION")]
     pub place: String,
     /// Name of the backup [default: the latest one, if all are of one cluster]
     pub backup: Option<String>,
@@ -386,7 +388,7 @@ fn ask(place: &str, clusters: &[(usize, Arc<CompleteBackup>)]) -> String {
     let head = ["name", "revision", "keys", "backups of its cluster"];
     format!(
         "{place} has backups of {} clusters, for example because one was restored or began on empty disks. Name a backup \
-         after the place. These are the best of each cluster:\n{}",
+         after the destination. These are the best of each cluster:\n{}",
         clusters.len(),
         table(&head, &rows.collect::<Vec<_>>())
     )

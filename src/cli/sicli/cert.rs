@@ -25,7 +25,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct CertArgs {
-    /// Directory for the files; an authority that is already there is used again
+    /// Directory for the files; a CA that is already there is used again
     pub dir: PathBuf,
     /// Host names and addresses of the servers; *.peers.default.svc serves a StatefulSet
     #[arg(

@@ -30,7 +30,6 @@ use crate::{
         Clock, machine_rng,
         task::{select, sleep},
     },
-    rng::Rng,
 };
 
 /// Number of nodes.
@@ -42,9 +41,16 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of distinct keys: few, so that clients meet.
 const KEYS: u64 = 50;
 
+/// The faults, by their names in the history.
+const FAULTS: [(&str, Signal); 3] = [
+    ("kill", Signal::KILL),
+    ("terminate", Signal::TERM),
+    ("pause", Signal::STOP),
+];
+
 #[derive(Debug, Args)]
 pub(super) struct ChaosArgs {
-    /// New directory for the nodes' data and logs, the history and its picture
+    /// Directory for the nodes' data and logs, the history and its picture; if it exists, a new one in it is used
     pub dir: PathBuf,
     /// Duration of the load
     #[arg(long, default_value = "30s", value_parser = command::duration)]
@@ -93,14 +99,14 @@ pub(super) async fn run(
         Some(server) => server.clone(),
         None => server_beside_this_program()?,
     };
-    files::create_dir(&args.dir).map_err(|error| in_dir(&args.dir, &error))?;
+    let dir = new_dir(&args.dir).map_err(|error| in_dir(&args.dir, &error))?;
     let ports = free_ports().map_err(|error| in_dir(&args.dir, &error))?;
     let address = |at: usize| format!("127.0.0.1:{}", ports[at]);
     let members =
         (0..NODES).map(|at| format!("{}={},{}", at + 1, address(at), address(at + NODES)));
     let mut cluster = ChaosCluster {
         server,
-        dir: args.dir.clone(),
+        dir: dir.clone(),
         members: members.collect::<Vec<_>>().join(";"),
         nodes: Vec::new(),
     };
@@ -111,7 +117,7 @@ pub(super) async fn run(
     let endpoints: Vec<String> = (0..NODES).map(|at| address(at + NODES)).collect();
     let connections = Connections::new(&endpoints).map_err(CommandError::usage)?;
     wait_until_ready(&connections).await?;
-    let history = args.dir.join("history.jsonl");
+    let history = dir.join("history.jsonl");
     let recorder = files::create(&history).map_err(|error| in_dir(&args.dir, &error))?;
     let recorder = Recorder::to_writer(recorder, InitialState::Absent);
     let clock = Clock::system();
@@ -125,10 +131,10 @@ pub(super) async fn run(
     select! {
         biased;
         loaded = load => drop(loaded?),
-        failed = cluster.torment(&recorder, &clock, machine_rng()) => return Err(failed),
+        failed = cluster.torment(&recorder, &clock, args.duration) => return Err(failed),
     }
     drop(cluster);
-    let page = args.dir.join("report.html");
+    let page = dir.join("report.html");
     let answer = command::run(&command::CheckArgs::of_file(history, page.clone()));
     let answer = answer.map_err(CommandError::unknown)?;
     output.answer(
@@ -136,6 +142,18 @@ pub(super) async fn run(
         &answer.json,
     )?;
     Ok(answer.code)
+}
+
+/// Creates a directory, or else the first of `run-2`, `run-3`, … in it that does not exist. Returns its path.
+fn new_dir(dir: &Path) -> std::io::Result<PathBuf> {
+    let mut paths = [dir.to_owned()]
+        .into_iter()
+        .chain((2_u64..).map(|run| dir.join(format!("run-{run}"))));
+    let created = paths.find_map(|path| match files::create_dir(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists && dir.is_dir() => None,
+        created => Some(created.map(|()| path)),
+    });
+    created.expect("there are infinitely many paths")
 }
 
 fn in_dir(dir: &Path, error: &std::io::Error) -> CommandError {
@@ -206,17 +224,21 @@ impl ChaosCluster {
         started.map_err(|error| CommandError::usage(format!("{}: {error}", self.server.display())))
     }
 
-    /// Injects one fault after another. Returns only if a node cannot be started again.
-    async fn torment(&mut self, recorder: &Recorder, clock: &Clock, mut rng: Rng) -> CommandError {
+    /// Injects one fault after another. The first is a kill, within a third of the `duration`. Returns only if a node cannot be
+    /// started again.
+    async fn torment(
+        &mut self,
+        recorder: &Recorder,
+        clock: &Clock,
+        duration: Duration,
+    ) -> CommandError {
+        let (mut rng, mut faults, mut pause_max) = (machine_rng(), &FAULTS[..1], duration / 3);
         loop {
-            sleep(Duration::from_millis(rng.between(1_000, 4_000))).await;
+            sleep(Duration::from_millis(rng.between(1_000, 4_000)).min(pause_max)).await;
             let at = rng.below(NODES as u64) as usize;
             let outage = Duration::from_millis(rng.between(200, 3_000));
-            let (name, signal) = *rng.pick(&[
-                ("kill", Signal::KILL),
-                ("terminate", Signal::TERM),
-                ("pause", Signal::STOP),
-            ]);
+            let (name, signal) = *rng.pick(faults);
+            (faults, pause_max) = (&FAULTS, Duration::MAX);
             let number = self.nodes[at].number;
             let detail = format!("node {number}");
             recorder.fault(clock.now_us(), name, &detail);

@@ -149,7 +149,7 @@ async fn endpoint(
         true => "serving".to_owned(),
         false => errors.clone(),
     };
-    let broken = (!errors.is_empty()).then(|| "see docs/operations.md".to_owned());
+    let broken = (!errors.is_empty()).then(|| "see docs/errors.md".to_owned());
     let mut findings = vec![
         CheckResult::new(subject("state"), state, broken),
         CheckResult::new(subject("round trip"), trips, timeout.warning(slow)),
@@ -188,7 +188,10 @@ async fn certificates_of(
 /// Checks whether the certificates and the private key in a file are supported.
 async fn certificates_in(file: &Path) -> Vec<CheckResult> {
     let place = file.display().to_string();
-    let problem = match read_file(file).await.map(|pem| examine_file(&pem)) {
+    let problem = match read_file(file)
+        .await
+        .map(|pem| examine_file(&sisyphus_input::to_utf8(&pem)))
+    {
         Ok(found) if found.is_empty() => "no certificate and no private key".to_owned(),
         Ok(found) => {
             let result = |examined: Examined| {

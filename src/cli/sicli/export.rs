@@ -44,7 +44,7 @@ pub(super) struct ExportArgs {
         required = true
     )]
     pub to: Vec<String>,
-    /// Authorities of its certificates (PEM)
+    /// Its CA certificates (PEM)
     #[arg(long, value_name = "FILE")]
     pub to_cacert: Option<PathBuf>,
     /// Certificate for it

@@ -32,6 +32,17 @@ pub(super) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
     private().create_new(true).open(path)?.write_all(content)
 }
 
+/// Writes a file in one step, and creates its directory. A link is followed.
+pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+    let path = &path.canonicalize().unwrap_or(path.to_owned());
+    create_parent(path)?;
+    let new = path.with_extension(format!("new-{}", std::process::id()));
+    let mut file = private().create(true).truncate(true).open(&new)?;
+    let written = file.write_all(content).and_then(|()| file.sync_all());
+    let replaced = written.and_then(|()| std::fs::rename(&new, path));
+    replaced.inspect_err(|_| drop(remove(&new)))
+}
+
 /// Reads a file.
 pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
     std::fs::read(path)

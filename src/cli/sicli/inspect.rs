@@ -1,9 +1,9 @@
-//! `sicli stats`, `metrics` and `config`: what nodes report about themselves.
+//! `sicli stats`, `metrics` and `config show`: what nodes report about themselves.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::{Args as ClapArgs, Subcommand};
+use clap::Args as ClapArgs;
 use serde_json::{Value, json};
 
 use super::{
@@ -29,13 +29,6 @@ const HEAD: [&str; 8] = [
 pub(super) struct MetricsArgs {
     /// Print only the metrics whose names contain this text
     pub filter: Option<String>,
-}
-
-/// There is no `set`: a node reads its configuration when it starts.
-#[derive(Debug, Subcommand)]
-pub(super) enum ConfigCommand {
-    /// Print the configuration with which a node runs, in the format of its file
-    Show,
 }
 
 /// Prints the figures of every endpoint's storage engine.
@@ -159,10 +152,8 @@ fn sample(line: &str) -> Option<(&str, f64)> {
 pub(super) async fn config(
     connections: &Connections,
     within: Duration,
-    command: &ConfigCommand,
     output: &Output,
 ) -> CommandResult {
-    let ConfigCommand::Show = command;
     let page = first_page(connections, "/v1/config", within).await?;
     let invalid =
         |error: &dyn std::fmt::Display| CommandError::unknown(format!("the response: {error}"));

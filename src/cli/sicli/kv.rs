@@ -1,19 +1,22 @@
 //! `sicli put`, `get`, `delete` and `scan`.
 
-use std::io::Read;
-
 use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::{
     CommandError, CommandResult, NO,
     args::{CompactArgs, DeleteArgs, GetArgs, PutArgs, ScanArgs, bytes},
-    lease,
+    input, lease,
     output::{Output, format_bytes, json_bytes},
 };
 use crate::{
     client::{Client, ScanRequest},
-    rpc::proto::mvccpb::KeyValue,
+    rpc::proto::{
+        etcdserverpb::{
+            DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request, response_op::Response,
+        },
+        mvccpb::KeyValue,
+    },
 };
 
 /// Number of keys that a scan requests at a time.
@@ -25,7 +28,7 @@ const INPUT_BYTES_MAX: u64 = 256 << 20;
 pub(super) async fn put(mut client: Client, args: PutArgs, output: &Output) -> CommandResult {
     let value = match args.value {
         Some(value) => bytes(value),
-        None => standard_input()?,
+        None => input::bytes(INPUT_BYTES_MAX)?.into(),
     };
     let stored = client
         .put_leased(bytes(args.key), value, args.lease.unwrap_or(0))
@@ -46,22 +49,25 @@ pub(super) async fn compact(
     Ok(0)
 }
 
-fn standard_input() -> Result<Bytes, CommandError> {
-    let mut value = Vec::new();
-    let mut input = std::io::stdin().lock().take(INPUT_BYTES_MAX);
-    match input.read_to_end(&mut value) {
-        Ok(_) => Ok(value.into()),
-        Err(error) => Err(CommandError::usage(format!("standard input: {error}"))),
-    }
-}
-
 pub(super) async fn get(mut client: Client, args: GetArgs, output: &Output) -> CommandResult {
     let key = bytes(args.key);
-    let got = match args.min_revision {
-        Some(least) => client.get_at_least(key.clone(), least).await?,
-        None => client.get(key.clone(), args.stale).await?,
+    let mut scan = ScanRequest {
+        start: key.clone(),
+        revision: args.revision.unwrap_or(0),
+        min_revision: args.min_revision.unwrap_or(0),
+        stale: args.stale,
+        skip_count: true,
+        ..ScanRequest::default()
     };
-    let Some(kv) = got.kv else {
+    if args.prefix {
+        (scan.start, scan.end) = prefix_range(key.clone());
+        return match write_pages(client, scan, u64::MAX, output).await? {
+            0 => Err(prefix_not_found(&key)),
+            _ => Ok(0),
+        };
+    }
+    let mut got = client.scan(&scan).await?;
+    let Some(kv) = got.kvs.pop() else {
         output.negative(&json!({ "found": false, "revision": got.revision }))?;
         return Err(key_not_found(&key));
     };
@@ -74,6 +80,9 @@ pub(super) async fn get(mut client: Client, args: GetArgs, output: &Output) -> C
 
 pub(super) async fn delete(mut client: Client, args: DeleteArgs, output: &Output) -> CommandResult {
     let key = bytes(args.key);
+    if args.prefix {
+        return delete_prefix(client, key, output).await;
+    }
     let deleted = client.delete(key.clone()).await?;
     let value = json!({ "deleted": deleted.deleted, "revision": deleted.revision });
     if deleted.deleted == 0 {
@@ -85,45 +94,95 @@ pub(super) async fn delete(mut client: Client, args: DeleteArgs, output: &Output
     Ok(0)
 }
 
+async fn delete_prefix(mut client: Client, prefix: Bytes, output: &Output) -> CommandResult {
+    // An unset variable of a script must not empty the store.
+    if prefix.is_empty() {
+        return Err(CommandError::usage(
+            "the prefix is empty; to delete all keys, use `del \"\" --prefix` in `sicli txn`",
+        ));
+    }
+    let (key, range_end) = prefix_range(prefix.clone());
+    let delete = Request::RequestDeleteRange(DeleteRangeRequest {
+        key,
+        range_end,
+        prev_kv: false,
+    });
+    let txn = TxnRequest {
+        success: vec![RequestOp {
+            request: Some(delete),
+        }],
+        ..TxnRequest::default()
+    };
+    let mut response = client.txn(txn).await?;
+    let Some(Response::ResponseDeleteRange(delete)) =
+        response.responses.pop().and_then(|op| op.response)
+    else {
+        return Err(CommandError::unknown(
+            "the response has no result of the deletion",
+        ));
+    };
+    let (deleted, revision) = (
+        delete.deleted,
+        response.header.map_or(0, |header| header.revision),
+    );
+    let value = json!({ "deleted": deleted, "revision": revision });
+    if deleted == 0 {
+        output.negative(&value)?;
+        return Err(prefix_not_found(&prefix));
+    }
+    output.answer(&format!("deleted {deleted} at revision {revision}"), &value)?;
+    Ok(0)
+}
+
+fn prefix_not_found(prefix: &[u8]) -> CommandError {
+    let message = format!("no key has the prefix {}", format_bytes(prefix));
+    CommandError { code: NO, message }
+}
+
 fn key_not_found(key: &[u8]) -> CommandError {
     let message = format!("key not found: {}", format_bytes(key));
     CommandError { code: NO, message }
 }
 
-pub(super) async fn scan(mut client: Client, args: ScanArgs, output: &Output) -> CommandResult {
-    let mut left = args.limit.unwrap_or(u64::MAX);
+pub(super) async fn scan(client: Client, args: ScanArgs, output: &Output) -> CommandResult {
     let (start, end) = bounds(&args);
-    let mut scan = ScanRequest {
+    let scan = ScanRequest {
         start,
         end,
+        revision: args.revision.unwrap_or(0),
         keys_only: args.keys_only,
         skip_count: true,
         stale: args.stale,
         ..ScanRequest::default()
     };
-    loop {
-        scan.limit = left.min(PAGE_KEYS);
-        let page = client.scan(&scan).await?;
-        for kv in &page.kvs {
-            write_row(kv, args.keys_only, output)?;
-        }
-        left -= (page.kvs.len() as u64).min(left);
-        let Some(last) = page.kvs.last().filter(|_| page.more && left > 0) else {
-            return Ok(0);
-        };
-        // All pages are read at the revision of the first.
-        scan.revision = page_revision(&scan, page.revision, args.stale);
-        scan.start = after(&last.key);
-    }
+    write_pages(client, scan, args.limit.unwrap_or(u64::MAX), output).await?;
+    Ok(0)
 }
 
-/// The revision at which the next page is read. A stale scan names none, because it may continue on a
-/// node that has not reached that revision yet.
-fn page_revision(scan: &ScanRequest, revision: u64, stale: bool) -> u64 {
-    match (stale, scan.revision) {
-        (true, _) => 0,
-        (false, 0) => revision,
-        (false, pinned) => pinned,
+/// Prints up to `limit` keys of a range. Returns their number.
+async fn write_pages(
+    mut client: Client,
+    mut scan: ScanRequest,
+    limit: u64,
+    output: &Output,
+) -> Result<u64, CommandError> {
+    let mut written = 0;
+    loop {
+        scan.limit = (limit - written).min(PAGE_KEYS);
+        let page = client.scan(&scan).await?;
+        for kv in &page.kvs {
+            write_row(kv, scan.keys_only, output)?;
+        }
+        written += page.kvs.len() as u64;
+        let Some(last) = page.kvs.last().filter(|_| page.more && written < limit) else {
+            return Ok(written);
+        };
+        // All pages are read at the revision of the first. A stale scan names none, because it may continue on a node that has
+        // not reached that revision yet.
+        if scan.revision == 0 && !scan.stale && scan.min_revision == 0 {
+            scan.revision = page.revision;
+        }
+        scan.start = after(&last.key);
     }
 }
 
@@ -159,17 +218,20 @@ fn bounds(args: &ScanArgs) -> (Bytes, Bytes) {
     let all = Bytes::from_static(b"\0");
     let or_all = |key: Bytes| if key.is_empty() { all.clone() } else { key };
     match &args.prefix {
-        Some(prefix) => {
-            let prefix = bytes(prefix.clone());
-            let end = prefix_end(&prefix);
-            (or_all(prefix), end.unwrap_or_else(|| all.clone()))
-        }
+        Some(prefix) => prefix_range(bytes(prefix.clone())),
         None => {
             let [from, to] = [&args.from, &args.to]
                 .map(|key| or_all(key.clone().map(bytes).unwrap_or_default()));
             (from, to)
         }
     }
+}
+
+/// The start and end of the keys with a prefix, encoded in the same way.
+pub(super) fn prefix_range(prefix: Bytes) -> (Bytes, Bytes) {
+    let all = Bytes::from_static(b"\0");
+    let end = prefix_end(&prefix).unwrap_or_else(|| all.clone());
+    (if prefix.is_empty() { all } else { prefix }, end)
 }
 
 /// The first key after all keys with `prefix`; `None` if no such key exists.
@@ -195,6 +257,7 @@ mod tests {
             from: from.map(Into::into),
             to: to.map(Into::into),
             limit: None,
+            revision: None,
             keys_only: false,
             stale: false,
         }

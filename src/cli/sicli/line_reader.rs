@@ -5,7 +5,7 @@
 
 use std::{
     collections::VecDeque,
-    io::{self, stdin},
+    io::{self, BufRead, Read, stdin},
     path::PathBuf,
 };
 
@@ -25,6 +25,9 @@ const PROMPT: &str = "sisyphus> ";
 /// The command whose lines may contain passwords. They are not kept.
 const SECRET: &str = "user";
 
+/// The most bytes that are read from a pipe at once; more than any server accepts in a request.
+const AHEAD_BYTES_MAX: u64 = 256 << 20;
+
 /// Lines from standard input.
 pub(super) struct LineReader {
     wanted: Sender<()>,
@@ -41,7 +44,10 @@ impl LineReader {
                 Ok(mut terminal) => serve(requests, &sender, || terminal.line()),
                 Err(error) => drop(sender.blocking_send(Err(error))),
             },
-            false => serve(requests, &sender, piped_line),
+            false => {
+                let mut pipe = PipedLines::default();
+                serve(requests, &sender, || pipe.line());
+            }
         }));
         LineReader { wanted, lines }
     }
@@ -70,10 +76,34 @@ fn serve(
     }
 }
 
-fn piped_line() -> io::Result<Option<String>> {
-    let mut line = String::new();
-    let length = stdin().read_line(&mut line)?;
-    Ok((length > 0).then_some(line))
+/// The lines of a pipe. It is not read ahead, unless it has another encoding than UTF-8 or other line ends than LF.
+#[derive(Default)]
+struct PipedLines {
+    /// The lines that were read, and have not been returned yet.
+    ahead: VecDeque<String>,
+    /// The number of lines that were returned.
+    count: u64,
+}
+
+impl PipedLines {
+    fn line(&mut self) -> io::Result<Option<String>> {
+        self.count += 1;
+        if self.ahead.is_empty() {
+            let (mut bytes, mut pipe) = (Vec::new(), stdin().lock().take(AHEAD_BYTES_MAX));
+            pipe.read_until(b'\n', &mut bytes)?;
+            if sisyphus_input::is_utf16(&bytes) {
+                pipe.read_to_end(&mut bytes)?;
+            }
+            let invalid = |problem| io::Error::other(format!("line {} {problem}", self.count));
+            if pipe.limit() == 0 {
+                return Err(invalid("is too long"));
+            }
+            let text = sisyphus_input::text(&bytes)
+                .map_err(|_| invalid("is not UTF-8: save the script in that encoding"))?;
+            self.ahead.extend(text.lines().map(str::to_owned));
+        }
+        Ok(self.ahead.pop_front())
+    }
 }
 
 /// A terminal with the history of earlier shells.

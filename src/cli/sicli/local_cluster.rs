@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{args::Common, endpoints::ask_all};
+use super::{common::Common, endpoints::ask_all};
 use crate::{client::Connections, env::task::timeout};
 
 /// The endpoints of `sisyphus dev`.

@@ -26,7 +26,9 @@ mod cert;
 mod chaos;
 mod check;
 mod cluster;
+mod common;
 mod completions;
+mod contexts;
 mod doctor;
 mod edit;
 mod elect;
@@ -35,6 +37,7 @@ mod export;
 mod files;
 mod held_lease;
 mod identify;
+mod input;
 mod inspect;
 mod kv;
 mod lease;
@@ -49,18 +52,22 @@ mod repl;
 mod restore;
 mod roles;
 mod rollout;
+mod timestamp;
 mod txn;
 mod users;
 mod watch;
+mod words;
 mod workload;
 
 use std::{path::PathBuf, pin::Pin, process::ExitCode, time::Duration};
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 
 use self::{
-    args::{ClientArguments, ClientCommand, ClusterCommand, Common, TestCommand},
+    args::{ClientArguments, ClientCommand, ClusterCommand, TestCommand},
     backup::BackupCommand,
+    common::Common,
+    contexts::ConfigCommand,
     output::Output,
 };
 use super::runtime;
@@ -135,23 +142,32 @@ impl From<std::io::Error> for CommandError {
 /// for `sicli` alone, and a build of the server leaves it out.
 #[inline]
 pub fn main() -> ExitCode {
-    let args = ClientArguments::parse();
+    let matches = ClientArguments::command().get_matches();
+    let mut args = ClientArguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    if matches!(args.command, ClientCommand::Config(ConfigCommand::Set)) {
+        args.common.forget_variables(&matches);
+    }
     let ended = match runtime() {
         Ok(runtime) => runtime.block_on(run(args)),
         Err(error) => Err(CommandError::unknown(format!(
             "cannot start threads: {error}"
         ))),
     };
-    ExitCode::from(report(ended))
+    ExitCode::from(report(ended, ""))
 }
 
-/// Prints the error of a command. Returns the exit code.
-fn report(ended: CommandResult) -> u8 {
+/// Prints the error of a command, after the `place` of that command in a script. Returns the exit code.
+fn report(ended: CommandResult, place: &str) -> u8 {
     match ended {
         Ok(code) => code,
         Err(CommandError { code, message }) => {
+            // etcd's clients rely on that text, so the server cannot improve it.
+            let remedy = match message.contains("user name is empty") {
+                true => "; the cluster has users: log in with --user NAME",
+                false => "",
+            };
             if !message.is_empty() {
-                eprintln!("sicli: {message}");
+                eprintln!("sicli: {place}{message}{remedy}");
             }
             code
         }
@@ -167,14 +183,18 @@ struct ClusterSession {
 
 impl ClusterSession {
     async fn open(
-        common: &Common,
+        mut common: Common,
         command: &ClientCommand,
     ) -> Result<ClusterSession, CommandError> {
+        let (is_online, mut login) = (uses_endpoints(command), None);
+        if is_online {
+            contexts::apply(&mut common)?;
+            login = common.login()?;
+        }
         let certificates = [&common.cert, &common.key, &common.cacert];
-        let endpoints = &local_cluster::endpoints(common, uses_endpoints(command)).await;
+        let endpoints = &local_cluster::endpoints(&common, is_online).await;
         Ok(ClusterSession {
-            connections: open_connections("--endpoints", endpoints, &common.user, certificates)
-                .await?,
+            connections: open_connections("--endpoints", endpoints, &login, certificates).await?,
             timeout: common.timeout,
         })
     }
@@ -190,14 +210,19 @@ fn client_of(connections: Connections, timeout: Duration) -> Client {
 
 async fn run(args: ClientArguments) -> CommandResult {
     let ClientArguments { common, command } = args;
-    let output = Output::new(common.output);
-    if is_local(&command) {
-        return execute_locally(command, common.timeout, &output).await;
-    }
-    let session = ClusterSession::open(&common, &command).await?;
+    let (format, output) = (common.output, Output::new(common.output));
     match command {
-        ClientCommand::Repl => repl::run(&session, common.output).await,
-        command => execute(command, &session, &output).await,
+        ClientCommand::Config(command) if !matches!(command, ConfigCommand::Show) => {
+            contexts::run(command, common, &output)
+        }
+        command if is_local(&command) => execute_locally(command, common.timeout, &output).await,
+        ClientCommand::Repl => {
+            repl::run(&ClusterSession::open(common, &command).await?, format).await
+        }
+        command => {
+            let session = ClusterSession::open(common, &command).await?;
+            execute(command, &session, &output).await
+        }
     }
 }
 
@@ -304,9 +329,12 @@ async fn execute_remotely(
         ClientCommand::Cluster(command) => members::run(client(), command, output).await,
         ClientCommand::Stats => inspect::stats(connections, timeout, output).await,
         ClientCommand::Metrics(args) => inspect::metrics(connections, timeout, &args, output).await,
-        ClientCommand::Config(command) => {
-            inspect::config(connections, timeout, &command, output).await
+        ClientCommand::Config(ConfigCommand::Show) => {
+            inspect::config(connections, timeout, output).await
         }
+        ClientCommand::Config(_) => Err(CommandError::usage(
+            "contexts are managed outside the shell",
+        )),
         ClientCommand::Doctor(args) => doctor::run(connections, timeout, &args, output).await,
         ClientCommand::Workload(args) => {
             workload::run(connections.clone(), timeout, args, output).await
@@ -338,6 +366,13 @@ async fn open_connections(
     };
     let login = login.clone();
     let security = ClientSecurity { tls, login };
-    Connections::secured(endpoints, security)
+    Connections::secured(&with_ports(endpoints), security)
         .map_err(|reason| CommandError::usage(format!("{flag}: {reason}")))
+}
+
+/// Adds the usual port to the endpoints that have none.
+fn with_ports(endpoints: &[String]) -> Vec<String> {
+    let complete =
+        |endpoint: &String| sisyphus_input::with_port(endpoint, sisyphus_input::CLIENT_PORT);
+    endpoints.iter().map(complete).collect()
 }

@@ -1,7 +1,7 @@
 //! `sicli repl`: a shell for commands, on a terminal or from a pipe.
 //!
 //! A line has the words of a command line without `sicli` and without the options of all commands, such as `--endpoints` and
-//! `--output`, which apply to the whole shell. Quotes can enclose spaces. The first word may be written in capitals: `PUT key value`, `GET key`, `DELETE key`,
+//! `--output`, which apply to the whole shell. Quotes are [those of etcdctl](super::words). The first word may be written in capitals: `PUT key value`, `GET key`, `DELETE key`,
 //! `STATS`, `QUIT`. Empty lines, and those that begin with `#`, are ignored.
 //!
 //! A command that fails does not end the shell. On a terminal, Ctrl-C ends the command or discards the line. A shell that reads
@@ -14,10 +14,12 @@ use clap::{CommandFactory, Parser, Subcommand, error::ErrorKind};
 use super::{
     ClusterSession, CommandResult, USAGE,
     args::{ClientCommand, Format},
-    execute,
+    execute, input,
     line_reader::LineReader,
     output::Output,
-    report, txn,
+    report,
+    users::UserCommand,
+    words::words,
 };
 use crate::env::task::select;
 
@@ -44,14 +46,25 @@ pub(super) async fn run(session: &ClusterSession, format: Format) -> CommandResu
     let mut lines = LineReader::start(is_terminal, ShellLine::command());
     let output = Output::of_shell(format);
     let mut first_failure = 0;
-    while let Some(line) = lines.next().await? {
-        let code = match parse(&line) {
+    for number in 1_u64.. {
+        let Some(line) = lines.next().await.map_err(input::unreadable)? else {
+            break;
+        };
+        let place = match is_terminal {
+            true => String::new(),
+            false => format!("line {number}: "),
+        };
+        let code = match parse(&line, is_terminal) {
             Ok(None) => continue,
             Ok(Some(ShellCommand::Quit)) => break,
             Ok(Some(ShellCommand::Client(command))) => {
-                report(execute_one(*command, session, &output, is_terminal).await)
+                let ended = execute_one(*command, session, &output, is_terminal).await;
+                report(ended, &place)
             }
             Err(error) => {
+                if error.use_stderr() {
+                    eprint!("{place}");
+                }
                 error.print()?;
                 exit_code(&error)
             }
@@ -73,15 +86,41 @@ fn exit_code(error: &clap::Error) -> u8 {
 
 /// Parses a line. `None` if there is nothing to do. Errors: a message for the user, which may be the help that the line asks
 /// for.
-fn parse(line: &str) -> Result<Option<ShellCommand>, clap::Error> {
+fn parse(line: &str, is_terminal: bool) -> Result<Option<ShellCommand>, clap::Error> {
     let line = line.trim();
     if line.is_empty() || line.starts_with('#') {
         return Ok(None);
     }
-    let invalid = |reason| ShellLine::command().error(ErrorKind::InvalidValue, reason);
-    let mut words = txn::words(line).map_err(invalid)?;
+    let invalid = |reason| clap::Error::raw(ErrorKind::InvalidValue, format!("{reason}\n"));
+    let mut words = words(line).map_err(invalid)?;
     words[0].make_ascii_lowercase();
-    ShellLine::try_parse_from(words).map(|line| Some(line.command))
+    let command = ShellLine::try_parse_from(words)?.command;
+    match missing_argument(&command).filter(|_| !is_terminal) {
+        Some(name) => Err(clap::Error::raw(
+            ErrorKind::MissingRequiredArgument,
+            format!("the {name} is missing; write \"\" for an empty one\n"),
+        )),
+        None => Ok(Some(command)),
+    }
+}
+
+/// Returns the argument that a command would read from standard input, and so from the rest of a script.
+fn missing_argument(command: &ShellCommand) -> Option<&'static str> {
+    let ShellCommand::Client(command) = command else {
+        return None;
+    };
+    match &**command {
+        ClientCommand::Put(put) if put.value.is_none() => Some("value"),
+        ClientCommand::User(UserCommand::Add(user))
+            if user.password.is_none() && !user.no_password =>
+        {
+            Some("password")
+        }
+        ClientCommand::User(UserCommand::Password(user)) if user.password.is_none() => {
+            Some("password")
+        }
+        _ => None,
+    }
 }
 
 /// Executes a command until it ends or, on a terminal, the user interrupts it.
@@ -115,6 +154,10 @@ async fn execute_one(
 mod tests {
     use super::*;
 
+    fn parse(line: &str) -> Result<Option<ShellCommand>, clap::Error> {
+        super::parse(line, false)
+    }
+
     #[test]
     fn the_definition_of_a_line_is_consistent() {
         ShellLine::command().debug_assert();
@@ -133,7 +176,15 @@ mod tests {
         for line in ["QUIT", "exit"] {
             assert!(matches!(command(line), ShellCommand::Quit));
         }
-        for wrong in ["fly", "put", "put 'a", "get a --endpoints b:1"] {
+        for wrong in [
+            "fly",
+            "put",
+            "put k",
+            "user add ann",
+            "user password ann",
+            "put 'a",
+            "get a --endpoints b:1",
+        ] {
             assert_eq!(exit_code(&parse(wrong).unwrap_err()), USAGE, "{wrong}");
         }
         for help in ["help", "help put", "PUT --help"] {

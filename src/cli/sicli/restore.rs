@@ -1,6 +1,6 @@
 //! `sicli backup restore`: founds a cluster with a backup.
 
-use std::{path::Path, sync::Arc, time::UNIX_EPOCH};
+use std::{path::Path, sync::Arc};
 
 use clap::Args as ClapArgs;
 use serde_json::json;
@@ -9,6 +9,7 @@ use super::{
     CommandError, CommandResult,
     backup::{BackupArgs, caveat, find, progress},
     output::Output,
+    timestamp::{TypedPoint, restore_point},
 };
 use crate::{
     backup::{
@@ -27,10 +28,10 @@ use crate::{
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     from: BackupArgs,
-    /// Also apply the archived changes after the backup, up to a moment: a time such as 2026-12-24T18:00:00Z, a revision, or
+    /// Also apply the archived changes after the backup, up to a timestamp such as 2026-12-24T19:00:00+01:00 (UTC if it has no zone), a revision, or
     /// `latest`
-    #[arg(long, value_name = "MOMENT", value_parser = moment)]
-    until: Option<RestorePoint>,
+    #[arg(long, value_name = "TIMESTAMP", value_parser = restore_point)]
+    until: Option<TypedPoint>,
     /// Revisions to leave out after the backup: more than were lost. 0 if none were lost; old revisions then stay readable
     /// [default: up to the time of the first start, in microseconds]
     #[arg(long, value_name = "NUMBER")]
@@ -50,6 +51,10 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         if_needed,
         source,
     } = args;
+    if let Some(notice) = until.as_ref().and_then(|typed| typed.notice.as_ref()) {
+        eprintln!("sicli: {notice}");
+    }
+    let until = until.map(|typed| typed.point);
     let config = source.load();
     let config = config.map_err(|error| CommandError::usage(error.to_string()))?;
     let open_disk = || OsDisk::open(&config.data_dir).map_err(BackupError::from);
@@ -159,21 +164,6 @@ async fn restore_etcd_file(
     // The file is read twice.
     let restored = import_backup(file, node, disk, &|bytes| on_progress(bytes / 2)).await?;
     Ok(accept(restored, revisions_ahead, None).await?)
-}
-
-/// Parses a moment.
-fn moment(text: &str) -> Result<RestorePoint, String> {
-    if text == "latest" {
-        return Ok(RestorePoint::Latest);
-    }
-    if let Ok(revision) = text.parse() {
-        return Ok(RestorePoint::Revision(revision));
-    }
-    let time = humantime::parse_rfc3339_weak(text).ok();
-    let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    let since =
-        since.ok_or("use a time in UTC such as 2026-12-24T18:00:00Z, a revision, or `latest`")?;
-    Ok(RestorePoint::Time(since.as_millis() as u64))
 }
 
 fn next_step(

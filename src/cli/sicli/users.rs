@@ -1,11 +1,9 @@
 //! `sicli user` and `sicli auth`: users, and whether clients need one.
 
-use std::io::Read;
-
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
 
-use super::{CommandError, CommandResult, output::Output};
+use super::{CommandError, CommandResult, input, output::Output};
 use crate::{
     client::Client,
     rpc::proto::{
@@ -17,9 +15,6 @@ use crate::{
         },
     },
 };
-
-/// The longest password that is read from standard input, in bytes.
-const PASSWORD_BYTES_MAX: u64 = 1_024;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum UserCommand {
@@ -59,7 +54,7 @@ pub(super) struct UserArgs {
 pub(super) struct AddUserArgs {
     /// Name of the user
     pub name: String,
-    /// The password; read from standard input if omitted
+    /// The password; asked for, or read from a pipe, if omitted
     pub password: Option<String>,
     /// The user has no password, and authenticates by a certificate
     #[arg(long, conflicts_with = "password")]
@@ -70,7 +65,7 @@ pub(super) struct AddUserArgs {
 pub(super) struct PasswordArgs {
     /// Name of the user
     pub name: String,
-    /// The new password; read from standard input if omitted
+    /// The new password; asked for, or read from a pipe, if omitted
     pub password: Option<String>,
 }
 
@@ -215,14 +210,7 @@ pub(super) fn report(done: &str, output: &Output) -> CommandResult {
     Ok(0)
 }
 
-/// Returns the password, from standard input if it is not an argument.
+/// Returns the password of the arguments, or else asks for it.
 fn password(argument: Option<String>) -> Result<String, CommandError> {
-    if let Some(password) = argument {
-        return Ok(password);
-    }
-    let mut text = String::new();
-    let mut input = std::io::stdin().lock().take(PASSWORD_BYTES_MAX);
-    let read = input.read_to_string(&mut text);
-    read.map_err(|error| CommandError::usage(format!("standard input: {error}")))?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+    argument.map_or_else(input::new_password, Ok)
 }

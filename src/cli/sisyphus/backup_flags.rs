@@ -11,7 +11,7 @@ pub(super) struct BackupFlags {
         long,
         env = "SISYPHUS_BACKUP_TO",
         hide_env_values = true,
-        value_name = "PLACE"
+        value_name = "DESTINATION"
     )]
     backup_to: Option<String>,
     /// Time between two backups, for example 6h
@@ -20,8 +20,8 @@ pub(super) struct BackupFlags {
     /// Number of backups to keep
     #[arg(long, env = "SISYPHUS_BACKUP_KEEP", value_name = "NUMBER")]
     backup_keep: Option<u32>,
-    /// Archive all changes between two backups as well, so that every moment can be restored
-    #[arg(long, env = "SISYPHUS_BACKUP_ARCHIVE_LOG", value_name = "BOOL")]
+    /// Archive all changes between two backups as well, so that every point in time can be restored
+    #[arg(long, env = "SISYPHUS_BACKUP_ARCHIVE_LOG", value_name = "BOOL", value_parser = sisyphus_input::boolean)]
     backup_archive_log: Option<bool>,
     /// Format of the file that `etcdctl snapshot save` receives; etcd's tools restore only `etcd` [default: sisyphus]
     #[arg(

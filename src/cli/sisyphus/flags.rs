@@ -6,12 +6,12 @@ use clap::Args;
 use toml::{Table, Value};
 
 use super::{auth_flags::AuthFlags, backup_flags::BackupFlags, tls_flags::TlsFlags};
-use crate::config::ConfigError;
+use crate::{cli::GoSwitch, config::ConfigError};
 
 /// Configuration flags. Every flag has an environment variable.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct Flags {
-    /// Cluster name
+    /// Cluster name [default: sisyphus]
     #[arg(long, env = "SISYPHUS_CLUSTER", value_name = "NAME")]
     cluster: Option<String>,
     /// Client addresses of members of an existing cluster to join, if the data directory is empty
@@ -41,18 +41,24 @@ pub(super) struct Flags {
     #[arg(long, alias = "node-id", env = "SISYPHUS_NODE", value_name = "NUMBER")]
     node: Option<u64>,
     /// Derive the node id from the host name: pod NAME-2 is node 3
-    #[arg(long, env = "SISYPHUS_NODE_ID_FROM_HOSTNAME", conflicts_with = "node")]
+    #[arg(
+        long,
+        env = "SISYPHUS_NODE_ID_FROM_HOSTNAME",
+        conflicts_with = "node",
+        switch(),
+        default_value_t
+    )]
     node_id_from_hostname: bool,
-    /// Data directory; one per node
+    /// Data directory; one per node [default: data]
     #[arg(long, env = "SISYPHUS_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Log filter: a level, or target=level,…
+    /// Log filter: a level, or target=level,… [default: info]
     #[arg(long, env = "SISYPHUS_LOG", value_name = "FILTER")]
     log: Option<String>,
-    /// Old revisions to keep: a duration (1h), a number of revisions (10000), or forever
+    /// Old revisions to keep: a duration (1h), a number of revisions (10000), or forever [default: 1h]
     #[arg(long, env = "SISYPHUS_HISTORY", value_name = "HISTORY")]
     history: Option<String>,
-    /// Listen address for clients
+    /// Listen address for clients [default: the advertised port]
     #[arg(long, env = "SISYPHUS_LISTEN_CLIENT", value_name = "HOST:PORT")]
     listen_client: Option<String>,
     /// Deprecated spelling of --listen-client
@@ -61,18 +67,12 @@ pub(super) struct Flags {
     /// Deprecated second listen address for clients
     #[arg(long, env = "SISYPHUS_LISTEN_HTTP", hide = true)]
     listen_http: Option<String>,
-    /// Listen address for peers
+    /// Listen address for peers [default: the advertised port]
     #[arg(long, env = "SISYPHUS_LISTEN_PEER", value_name = "HOST:PORT")]
     listen_peer: Option<String>,
     /// Additional listen address for probes and metrics, without encryption
     #[arg(long, env = "SISYPHUS_LISTEN_METRICS", value_name = "HOST:PORT")]
     listen_metrics: Option<String>,
-    #[command(flatten)]
-    tls: TlsFlags,
-    #[command(flatten)]
-    auth: AuthFlags,
-    #[command(flatten)]
-    backup: BackupFlags,
     /// Secret by which members authenticate each other without certificates
     #[arg(
         long,
@@ -92,7 +92,7 @@ pub(super) struct Flags {
         value_delimiter = ';'
     )]
     members: Vec<String>,
-    /// Field of `[limits]` as NAME=VALUE; repeat the flag, or separate fields with ';'
+    /// Field of `[limits]` as NAME=VALUE, for example cache_bytes=64MiB; repeat the flag, or separate fields with ';'
     #[arg(
         long = "limit",
         env = "SISYPHUS_LIMITS",
@@ -100,6 +100,12 @@ pub(super) struct Flags {
         value_delimiter = ';'
     )]
     limits: Vec<String>,
+    #[command(flatten, next_help_heading = "Encryption")]
+    tls: TlsFlags,
+    #[command(flatten, next_help_heading = "Clients")]
+    auth: AuthFlags,
+    #[command(flatten, next_help_heading = "Backups")]
+    backup: BackupFlags,
 }
 
 impl Flags {
@@ -157,7 +163,7 @@ impl Flags {
                 )
             })?;
             let path = format!("limits.{}", name.trim());
-            paths.push((path.clone(), limit(&path, value.trim())?));
+            paths.push((path, limit(value.trim())));
         }
         Ok(paths)
     }
@@ -195,13 +201,9 @@ fn number(path: &str, text: &str) -> Result<Value, ConfigError> {
     })
 }
 
-/// Parses a limit: an integer or a boolean.
-fn limit(path: &str, text: &str) -> Result<Value, ConfigError> {
-    match text {
-        "true" => Ok(Value::Boolean(true)),
-        "false" => Ok(Value::Boolean(false)),
-        _ => number(path, text),
-    }
+/// Converts a limit. A number becomes an integer, so that it can be compared with etcd's settings.
+fn limit(text: &str) -> Value {
+    text.parse().map_or_else(|_| text.into(), Value::Integer)
 }
 
 /// Parses a member: `ID=PEER,CLIENT`.
@@ -340,13 +342,13 @@ mod tests {
             text.contains("\"1=a:5\"") && text.contains("ID=PEER,CLIENT"),
             "{text}"
         );
-        let limits = vec!["tick_ms=soon".to_owned()];
+        let limits = vec!["tick_ms".to_owned()];
         let text = error(Flags {
             limits,
             ..Flags::default()
         });
         assert!(
-            text.contains("limits.tick_ms = \"soon\" is not a number"),
+            text.contains("--limit = tick_ms is not NAME=VALUE"),
             "{text}"
         );
     }

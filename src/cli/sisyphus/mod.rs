@@ -1,7 +1,7 @@
 //! `sisyphus`, the server.
 //!
 //! `serve` runs one node of a cluster. `dev` runs a whole cluster in one process, for development.
-//! `import` founds a cluster with the data of an etcd.
+//! `import` bootstraps a cluster with the data of an etcd.
 //! `migrate` converts a directory of release 0.1.
 //! `force-new-cluster` restores service from one survivor after permanent loss of the majority.
 //! Under the name `etcd`, the program has no commands: it serves, with the settings and defaults of etcd.
@@ -20,6 +20,7 @@ mod force_new_cluster;
 #[cfg(test)]
 pub(in crate::cli) mod help_tests;
 mod import;
+mod log_filter;
 mod migrate;
 mod output;
 mod run;
@@ -56,7 +57,7 @@ enum ServerCommand {
     ///
     /// Flags override SISYPHUS_* environment variables, which override the configuration file.
     Serve(Box<serve::Serve>),
-    /// Found a cluster with the data of an etcd
+    /// Bootstrap a cluster with the data of an etcd
     ///
     /// Reads a snapshot file and writes the data directory of this node. To be repeated on every member, with the
     /// same file and the flags of `serve`, before the first of them starts.

@@ -12,12 +12,10 @@ use tokio::{
     runtime::Runtime,
     signal::unix::{Signal, SignalKind, signal},
 };
-use tracing_subscriber::EnvFilter;
 
-use super::{ProgramError, etcd::WARNINGS_TARGET, systemd};
+use super::{ProgramError, etcd::WARNINGS_TARGET, log_filter, systemd};
 use crate::{
     cli::{parallel_runtime, server_runtime},
-    config::ConfigError,
     env::{
         log_output,
         task::{channel, select, spawn, timeout},
@@ -77,17 +75,16 @@ fn block_on_runtime(
 
 /// Starts logging to standard error, filtered by `filter`.
 pub(super) fn start_logging(filter: &str) -> Result<(), ProgramError> {
-    let parsed = EnvFilter::try_new(filter).map_err(|error| {
-        let remedy = "use a level (error, warn, info, debug, trace) or target=level,…";
-        let problem = format!("is not a log filter: {error}");
-        ConfigError::new("log", format!("{filter:?}"), &problem, remedy)
-    })?;
+    let (parsed, usual) = log_filter::parse(filter)?;
     let warnings = format!("{WARNINGS_TARGET}=warn").parse();
     tracing_subscriber::fmt()
         .with_env_filter(parsed.add_directive(warnings.expect("a valid constant")))
         .with_writer(log_output())
         .with_ansi(stderr().is_terminal())
         .init();
+    if let Some(usual) = usual {
+        tracing::warn!(target: WARNINGS_TARGET, "`log` is {filter:?}, which is read as {usual:?}");
+    }
     Ok(())
 }
 

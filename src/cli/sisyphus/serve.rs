@@ -122,9 +122,8 @@ fn warn_of_two_ports(config: &Config) {
     reason = "the configuration file is read once, at startup"
 )]
 pub(super) fn read_text(field: &str, file: &Path) -> Result<String, ConfigError> {
-    let text = std::fs::read(file).and_then(|bytes| {
-        String::from_utf8(bytes).map_err(|error| std::io::Error::other(error.to_string()))
-    });
+    let text = std::fs::read(file);
+    let text = text.and_then(|bytes| sisyphus_input::text(&bytes).map_err(std::io::Error::other));
     text.map_err(|error| {
         let problem = format!("cannot be read: {error}");
         ConfigError::new(

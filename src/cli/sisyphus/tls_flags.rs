@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args, builder::BoolishValueParser};
+use clap::Args;
 use toml::Value;
+
+use crate::cli::GoSwitch;
 
 /// The flags for certificates.
 #[derive(Clone, Debug, Default, Args)]
@@ -19,7 +21,7 @@ pub(super) struct TlsFlags {
         value_name = "FILE"
     )]
     key_file: Option<PathBuf>,
-    /// Authorities of the certificates that clients must present
+    /// CA certificates by which those of clients must be signed
     #[arg(long, env = "SISYPHUS_TRUSTED_CA_FILE", value_name = "FILE")]
     trusted_ca_file: Option<PathBuf>,
     /// Require certificates of clients; implied by --trusted-ca-file
@@ -39,7 +41,7 @@ pub(super) struct TlsFlags {
         value_name = "FILE"
     )]
     peer_key_file: Option<PathBuf>,
-    /// Authorities of the peers' certificates
+    /// CA certificates of the peers
     #[arg(long, env = "SISYPHUS_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
     peer_trusted_ca_file: Option<PathBuf>,
     /// Require certificates of peers; always on, accepted for compatibility with etcd
@@ -130,23 +132,6 @@ pub(super) struct TlsFlags {
         switch()
     )]
     accept_peers_without_secret: Option<bool>,
-}
-
-/// A method for the attribute `arg`, which calls methods of [`Arg`] only.
-trait GoSwitch {
-    /// Makes a flag take `=true` and `=false`, as the flags of Go do.
-    fn switch(self) -> Self;
-}
-
-impl GoSwitch for Arg {
-    fn switch(self) -> Arg {
-        self.num_args(0..=1)
-            .require_equals(true)
-            .default_missing_value("true")
-            .value_parser(BoolishValueParser::new())
-            .value_name("BOOL")
-            .hide_possible_values(true)
-    }
 }
 
 impl TlsFlags {

@@ -1,6 +1,8 @@
 //! Tests of the command-line client: arguments, output, exit codes.
 
+mod contexts;
 mod errors;
+mod input;
 mod shell;
 
 use std::{
@@ -100,7 +102,7 @@ fn invalid_arguments_are_usage_errors() {
         &["get"][..],
         &["fly"],
         &["scan", "--limit", "0"],
-        &["--endpoints", "x", "get", "k"],
+        &["--endpoints", "x:y", "get", "k"],
     ] {
         assert_eq!(output(sicli(args)).0, Some(2), "{args:?}");
     }
@@ -234,7 +236,7 @@ async fn users_may_do_what_their_roles_permit() {
     );
     let (code, _, error) = run(&["get", "orders/1"]);
     assert!(
-        code == Some(2) && error.contains("user name is empty"),
+        code == Some(2) && error.contains("user name is empty") && error.contains("--user"),
         "{error}"
     );
     let (_, _, error) = run(&["--user", "shop:wrong", "get", "orders/1"]);

@@ -66,6 +66,39 @@ fn await_text(output: &mut impl Read, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn passwords_are_asked_for_and_not_shown() {
+    if !has_terminal() {
+        return;
+    }
+    let cluster = Cluster::start("sicli-passwords", 1);
+    cluster.leader().await;
+    let sicli = format!(
+        "{} --endpoints {}",
+        env!("CARGO_BIN_EXE_sicli"),
+        cluster.address(0)
+    );
+    let script = format!(
+        "{sicli} user add root && {sicli} user grant root root && {sicli} auth enable && {sicli} --user root put k v </dev/null"
+    );
+    let mut terminal = on_terminal(&script, cluster.dir());
+    let terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut terminal = terminal.spawn().unwrap();
+    let mut keys = terminal.stdin.take().unwrap();
+    let mut screen = terminal.stdout.take().unwrap();
+    for question in ["New password: ", "The same again: ", "Password of root: "] {
+        await_text(&mut screen, question);
+        keys.write_all(b"sesame\r").unwrap();
+    }
+    let mut rest = String::new();
+    screen.read_to_string(&mut rest).unwrap();
+    assert!(
+        rest.contains("stored at") && !rest.contains("sesame"),
+        "{rest}"
+    );
+    assert!(terminal.wait().unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_shell_completes_commands_and_keeps_a_history_without_passwords() {
     if !has_terminal() {
         return;

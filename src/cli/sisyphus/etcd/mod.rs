@@ -42,6 +42,9 @@ type Paths = Vec<(String, Value)>;
 /// The fields by which our own configuration says which member a node is.
 const MEMBER_FIELDS: [&str; 5] = ["advertise", "join", "members", "node", "stateful_set"];
 
+/// The greatest `history` without a unit that may be meant as hours: a week.
+const HOURS_MAX: i64 = 168;
+
 /// Loads the configuration from our file with the text `text`, our flags and variables `own`, and etcd's settings.
 pub(super) fn load(
     text: &str,
@@ -51,6 +54,9 @@ pub(super) fn load(
 ) -> Result<(Config, NodeOptions), ConfigError> {
     let is_etcd = flags.is_etcd;
     let native = Config::merge(text, own.clone())?;
+    notices
+        .warnings
+        .extend(native.get("history").and_then(doubtful_history));
     let member_field = MEMBER_FIELDS
         .into_iter()
         .find(|field| native.contains_key(*field));
@@ -94,6 +100,19 @@ pub(super) fn load(
         startup.set_initial_cluster(initial.is_existing, initial.client_url, initial.fault);
     }
     Ok((config, options))
+}
+
+/// Returns a warning for a number of revisions that may be meant as hours.
+fn doubtful_history(history: &Value) -> Option<String> {
+    let number = history
+        .as_integer()
+        .or_else(|| history.as_str()?.parse().ok())?;
+    (1..=HOURS_MAX).contains(&number).then(|| {
+        format!(
+            "`history` is {number}, which keeps that many revisions; etcd's --auto-compaction-retention means hours by it: for \
+             that, write {number}h"
+        )
+    })
 }
 
 /// Fills the fields that nothing has set with etcd's defaults.

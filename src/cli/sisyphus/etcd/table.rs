@@ -87,7 +87,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
     ("Cluster", &[
         setting("initial-advertise-peer-urls", Urls, Translated, "address for peers in the member list; only one is published"),
         setting("initial-cluster", Text, Translated, "`NAME=URL` of up to seven members, in any order"),
-        setting("initial-cluster-state", Choice(&["new", "existing"]), Translated, "`new` founds a cluster; `existing` takes the place that `member add` has prepared"),
+        setting("initial-cluster-state", Choice(&["new", "existing"]), Translated, "`new` bootstraps a cluster; `existing` takes the place that `member add` has prepared"),
         setting("initial-cluster-token", Text, Translated, "distinguishes clusters with the same initial members"),
         setting("strict-reconfig-check", Switch, Ignored, "a change that would lose the quorum is always refused"),
         graduated("max-learners", Number, Ignored, "a cluster has up to 16 members, learners included"),
@@ -114,7 +114,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
     ("Certificates", &[
         setting("cert-file", Text, To("tls.client.cert_file"), "certificate for clients"),
         setting("key-file", Text, To("tls.client.key_file"), "its private key"),
-        setting("trusted-ca-file", Text, To("tls.client.trusted_ca_file"), "authorities of the certificates that clients must present"),
+        setting("trusted-ca-file", Text, To("tls.client.trusted_ca_file"), "CA certificates by which those of clients must be signed"),
         setting("client-cert-auth", Switch, To("tls.client.client_cert_auth"), "the common name of a client's certificate is its user"),
         setting("client-crl-file", Text, To("security.client_crl_file"), "revoked certificates of clients"),
         setting("client-cert-allowed-hostname", List, To("security.client_cert_allowed_hostname"), "a client's certificate must be valid for one of these hosts"),
@@ -123,7 +123,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("auto-tls", Switch, RefusedWithout("cert-file"), "no certificate is generated; `sicli cert` creates files for `--cert-file`"),
         setting("peer-cert-file", Text, To("tls.peer.cert_file"), "certificate for peers; needs `--peer-trusted-ca-file`"),
         setting("peer-key-file", Text, To("tls.peer.key_file"), "its private key"),
-        setting("peer-trusted-ca-file", Text, To("tls.peer.trusted_ca_file"), "authorities of the peers' certificates"),
+        setting("peer-trusted-ca-file", Text, To("tls.peer.trusted_ca_file"), "CA certificates of the peers"),
         setting("peer-client-cert-auth", Switch, To("tls.peer.client_cert_auth"), "peers must present a certificate; with TLS they always must"),
         setting("peer-crl-file", Text, To("security.peer_crl_file"), "revoked certificates of peers"),
         setting("peer-cert-allowed-cn", List, To("security.peer_cert_allowed_cn"), "a peer's certificate must have one of these common names"),

@@ -1,5 +1,6 @@
 //! The values of etcd's settings, in the syntax of Go.
 
+use sisyphus_input::boolean;
 use toml::Value;
 
 use crate::{config::go_duration_ns, types::Endpoint};
@@ -54,7 +55,7 @@ impl ValueKind {
                 .then(|| items().collect::<Vec<_>>().into())
         };
         match self {
-            ValueKind::Switch => boolean(text).map(Value::from),
+            ValueKind::Switch => boolean(text).ok().map(Value::from),
             ValueKind::Text => Some(text.into()),
             ValueKind::Choice(words) => {
                 let word = words.iter().find(|word| word.eq_ignore_ascii_case(text));
@@ -99,20 +100,8 @@ pub(super) fn url(text: &str) -> Option<Endpoint> {
 
 /// Parses a duration, and rounds it up to milliseconds.
 pub(super) fn milliseconds(text: &str) -> Option<i64> {
-    let ns = if text == "0" {
-        0
-    } else {
-        go_duration_ns(text)?
-    };
+    let ns = go_duration_ns(text)?;
     ns.div_ceil(1_000_000).try_into().ok()
-}
-
-fn boolean(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
-        "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
-        _ => None,
-    }
 }
 
 /// Parses an integer, whose prefix selects the base. One beyond 63 bits, which stands for "no limit", becomes the highest.
@@ -132,7 +121,6 @@ fn integer(text: &str) -> Option<i64> {
 }
 
 fn is_gate(item: &str) -> bool {
-    item.split_once('=').is_some_and(|(name, value)| {
-        GATES.contains(&name.trim()) && boolean(value.trim()).is_some()
-    })
+    item.split_once('=')
+        .is_some_and(|(name, value)| GATES.contains(&name.trim()) && boolean(value).is_ok())
 }

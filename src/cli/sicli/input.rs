@@ -1,0 +1,70 @@
+//! Standard input, and passwords.
+
+use std::io::{self, IsTerminal, Read, stdin};
+
+use console::Term;
+
+use super::CommandError;
+
+/// The longest password that is read from standard input, in bytes.
+const PASSWORD_BYTES_MAX: u64 = 1_024;
+
+/// Reads standard input to its end. Errors: it has more than `most` bytes.
+pub(super) fn bytes(most: u64) -> Result<Vec<u8>, CommandError> {
+    let mut bytes = Vec::new();
+    let read = stdin().lock().take(most + 1).read_to_end(&mut bytes);
+    match read.map_err(unreadable)? as u64 > most {
+        true => Err(unreadable(format!("at most {most} bytes are allowed"))),
+        false => Ok(bytes),
+    }
+}
+
+/// Does the same for a text.
+pub(super) fn text(most: u64) -> Result<String, CommandError> {
+    sisyphus_input::text(&bytes(most)?).map_err(unreadable)
+}
+
+/// Returns the error of standard input.
+pub(super) fn unreadable(reason: impl std::fmt::Display) -> CommandError {
+    CommandError::usage(format!("standard input: {reason}"))
+}
+
+/// Returns a new password: typed twice on a terminal, or else standard input without its last line ends.
+pub(super) fn new_password() -> Result<String, CommandError> {
+    if !stdin().is_terminal() || !Term::stderr().is_term() {
+        let bytes = bytes(PASSWORD_BYTES_MAX)?;
+        let text =
+            String::from_utf8(sisyphus_input::to_utf8(&bytes).into_owned()).map_err(unreadable)?;
+        return Ok(text.trim_end_matches(['\r', '\n']).to_owned());
+    }
+    let password = prompt("New password").map_err(unreadable)?;
+    match prompt("The same again").map_err(unreadable)? == password {
+        true => Ok(password),
+        false => Err(CommandError::usage(
+            "the two passwords differ; nothing was changed",
+        )),
+    }
+}
+
+/// Returns the password of a user: that in `SISYPHUS_PASSWORD`, or one that is typed on the terminal.
+pub(super) fn password_of(user: &str) -> Result<String, CommandError> {
+    let typed = match std::env::var_os("SISYPHUS_PASSWORD") {
+        Some(password) => Ok(password.to_string_lossy().into_owned()),
+        None => prompt(&format!("Password of {user}")),
+    };
+    typed.map_err(|error| {
+        CommandError::usage(format!(
+            "cannot ask for the password of {user}: {error}; set SISYPHUS_PASSWORD, or use --user NAME:PASSWORD"
+        ))
+    })
+}
+
+/// Reads a line from the terminal, without showing it.
+fn prompt(question: &str) -> io::Result<String> {
+    let terminal = Term::stderr();
+    if !terminal.is_term() {
+        return Err(io::Error::other("there is no terminal"));
+    }
+    terminal.write_str(&format!("{question}: "))?;
+    terminal.read_secure_line()
+}
