@@ -68,7 +68,7 @@ fn errors() -> Vec<(RequestError, bool)> {
 fn check(column: &str, found: impl Iterator<Item = (String, bool)>) {
     let mut effects = BTreeMap::<String, bool>::new();
     found.for_each(|(code, may_be_done)| *effects.entry(code).or_default() |= may_be_done);
-    let manual = include_str!("../../docs/operations.md");
+    let manual = include_str!("../../docs/errors.md");
     let (_, table) = manual
         .split_once(&format!("| {column} | meaning | effect |"))
         .unwrap();

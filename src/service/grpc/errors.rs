@@ -1,6 +1,6 @@
 //! Conversion of errors to gRPC statuses.
 //!
-//! `docs/operations.md` has the table of codes and effects, which `service/error_table` compares with this file.
+//! `docs/errors.md` has the table of codes and effects, which `service/error_table` compares with this file.
 //!
 //! Requests without effect are also marked in the status metadata, because broken connections produce the
 //! same codes. Messages that etcd defines are used verbatim, because its clients compare them. The reason is in the

@@ -16,6 +16,12 @@ const DASHBOARD: &str = include_str!("../../../deploy/grafana/dashboards/sisyphu
 const ALERTS: &str = include_str!("../../../deploy/prometheus/alerts.yaml");
 const ALERT_TESTS: &str = include_str!("../../../deploy/prometheus/alerts.test.yaml");
 const OPERATIONS: &str = include_str!("../../../docs/operations.md");
+const RECOVERY: &str = include_str!("../../../docs/recovery.md");
+const SETTINGS: &str = concat!(
+    include_str!("../../../docs/configuration.md"),
+    include_str!("../../../docs/tls.md"),
+    include_str!("../../../docs/users.md"),
+);
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
 
@@ -135,7 +141,7 @@ async fn every_metric_in_the_dashboard_the_alerts_and_the_manual_is_exported() {
         |name: &&str| exported.contains(*name) || exported.contains(&format!("{name}_count"));
     let documented = metrics(MONITORING);
     for (place, named) in [
-        ("operations.md", metrics(OPERATIONS)),
+        ("recovery.md", metrics(RECOVERY)),
         ("runbooks.md", metrics(RUNBOOKS)),
         ("monitoring.md", documented.clone()),
     ] {
@@ -191,7 +197,10 @@ fn the_manual_documents_every_limit_and_every_flag() {
     let limits = Table::try_from(Limits::default()).unwrap();
     for (name, default) in &limits {
         let row = format!("| `{name}` | {default} |");
-        assert!(OPERATIONS.contains(&row), "docs/operations.md lacks: {row}");
+        assert!(
+            SETTINGS.contains(&row),
+            "docs/configuration.md lacks: {row}"
+        );
     }
     let help = Command::new(env!("CARGO_BIN_EXE_sisyphus"))
         .args(["serve", "--help"])
@@ -209,8 +218,8 @@ fn the_manual_documents_every_limit_and_every_flag() {
     );
     for word in documented {
         assert!(
-            OPERATIONS.contains(&format!("`{word}")),
-            "docs/operations.md lacks {word}"
+            SETTINGS.contains(&format!("`{word}")),
+            "docs/configuration.md lacks {word}"
         );
     }
 }
