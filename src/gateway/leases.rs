@@ -163,7 +163,7 @@ impl Gateway {
     }
 
     /// Returns an id that no other node chooses: its number, the time and a counter.
-    fn new_lease_id(&self) -> i64 {
+    pub(super) fn new_lease_id(&self) -> i64 {
         let count = self
             .lease_count
             .fetch_add(1, std::sync::atomic::Ordering::Relaxed);

@@ -124,9 +124,16 @@ impl Gateway {
         let (context, mut created) = (self.step(&caller), Created::default());
         let (keep, kept) = oneshot::channel();
         let waiting = async {
-            if lease == 0 {
-                lease = self.grant_lease(0, default_ttl_s(), &context).await?.0;
-                created.lease = Some(lease);
+            while lease == 0 {
+                let id = self.new_lease_id();
+                let granted = self.grant_lease(id, default_ttl_s(), &context).await;
+                // A lease whose grant has an unknown outcome is revoked as well.
+                created.lease =
+                    matches!(granted, Ok(_) | Err(RequestError::Unknown(_))).then_some(id);
+                match granted {
+                    Err(RequestError::Refused(Refusal::LeaseExists(_))) => {}
+                    granted => lease = granted?.0,
+                }
             }
             let (place, is_new) = self.take_place(&name, lease, value, &context).await?;
             created.place = is_new.then(|| place.clone());
