@@ -81,10 +81,10 @@ pub(super) async fn begin_anew(
     }
     store.wal.commit().await?;
     // Only when the remaining parts are durable may older segments become invalid.
+    // The heads are repeated in another disk block, because no other copy of term and vote will be left.
+    LogRecord::Apart.append(&mut store.wal, rests[0].shard);
     LogRecord::Begin.append(&mut store.wal, ShardId(0));
-    for rest in &rests {
-        LogRecord::HardState(rest.head.hard_state).append(&mut store.wal, rest.shard);
-    }
+    store.append_heads();
     store.wal.commit().await?;
     store.wal.remove_before(store.wal.segment()).await?;
     let logs = rests.into_iter().map(|rest| (rest.shard, rest.restored()));

@@ -310,3 +310,19 @@ fn a_vote_that_was_the_last_thing_written_survives_any_byte() {
         assert!(tried > 0);
     });
 }
+
+#[test]
+fn the_vote_of_a_salvaged_log_survives_the_loss_of_its_first_block() {
+    block_on(async {
+        let disk = damaged(&live(3).await).await;
+        let (_, salvaged) = open(&disk).await;
+        assert!(salvaged[&SHARD].damaged);
+        let disk = disk.restart();
+        let names = disk.list("raft").await.unwrap();
+        let segment = names.iter().find(|name| name.ends_with(".wal")).unwrap();
+        let file = format!("raft/{segment}");
+        (32..4_096).for_each(|offset| disk.flip_bit(&file, offset));
+        let (_, found) = open(&disk).await;
+        assert_eq!(found[&SHARD].hard_state, salvaged[&SHARD].hard_state);
+    });
+}
