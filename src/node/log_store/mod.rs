@@ -224,6 +224,10 @@ impl LogStore {
         LogRecord::Lost.append(&mut self.wal, shard);
         LogRecord::Reset(base.clone()).append(&mut self.wal, shard);
         self.wal.commit().await?;
+        // Otherwise damage to these records would bring the entries back, without the state that they continue.
+        self.wal.rotate().await?;
+        self.append_heads();
+        self.remove_unneeded().await?;
         Ok(Restored {
             hard_state,
             base,

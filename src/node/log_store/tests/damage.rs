@@ -326,3 +326,26 @@ fn the_vote_of_a_salvaged_log_survives_the_loss_of_its_first_block() {
         assert_eq!(found[&SHARD].hard_state, salvaged[&SHARD].hard_state);
     });
 }
+
+#[test]
+fn no_damage_brings_back_a_log_that_was_forgotten() {
+    block_on(async {
+        let life = live(2).await;
+        let open = |disk: &MemDisk| LogStore::open(Arc::new(disk.clone()), "raft", SEGMENT_BYTES);
+        let (mut store, _) = open(&life.disk).await.unwrap();
+        let forgotten = store.forget(SHARD, Membership::default()).await.unwrap();
+        let (_, logs) = open(&life.disk.restart()).await.unwrap();
+        assert_eq!(logs[&SHARD], forgotten);
+        let names = life.disk.list("raft").await.unwrap();
+        for name in names.iter().filter(|name| name.ends_with(".wal")) {
+            let path = format!("raft/{name}");
+            for offset in (0..life.disk.contents(&path).len()).step_by(37) {
+                let damaged = life.disk.restart();
+                damaged.flip_bit(&path, offset);
+                if let Ok((_, logs)) = open(&damaged).await {
+                    assert_eq!(logs[&SHARD], forgotten, "{path} at {offset}");
+                }
+            }
+        }
+    });
+}
