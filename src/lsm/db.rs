@@ -17,7 +17,7 @@ use super::{
     checkpoint::checkpoint,
     error::{LsmError, Result},
     iter::{DbSnapshot, Range, ReadView, VersionedValue, prefix_bounds},
-    key_version::{SEQ_MAX, Seq},
+    key_version::{SEQ_MAX, Seq, ValuePart},
     open::open,
     options::Options,
     restore::Restore,
@@ -176,10 +176,21 @@ impl Db {
         key: &[u8],
         at: impl FnOnce() -> Seq,
     ) -> Result<Option<VersionedValue>> {
+        self.get_part(key, at, ValuePart::Whole).await
+    }
+
+    /// As [`Self::get_at`], for a reader that needs this part of the value.
+    #[doc(hidden)]
+    pub async fn get_part(
+        &self,
+        key: &[u8],
+        at: impl FnOnce() -> Seq,
+        part: ValuePart,
+    ) -> Result<Option<VersionedValue>> {
         let gets = &self.state.work.counters.gets;
         gets.fetch_add(1, Ordering::Relaxed);
         let current = self.state.versions.load();
-        let found = current.get(key, at().min(SEQ_MAX)).await?;
+        let found = current.get(key, at().min(SEQ_MAX), part).await?;
         Ok(found.and_then(|(seq, value)| value.map(|value| VersionedValue { seq, value })))
     }
 
@@ -208,6 +219,13 @@ impl Db {
             end.as_ref().map(Vec::as_slice),
         );
         self.range(bounds, at)
+    }
+
+    /// Has new tables store values of at least this size apart from their keys, until the database is
+    /// closed. Release 0.2 cannot read a table that has such a value.
+    #[doc(hidden)]
+    pub fn separate_values(&self, bytes_min: usize) {
+        self.state.files.separate_values(bytes_min);
     }
 
     /// Sets the GC watermark: the caller promises that nobody reads at a lower number any more. Of

@@ -32,3 +32,27 @@ impl KeyVersion<'_> {
 pub(crate) fn order(a: (&[u8], Seq), b: (&[u8], Seq)) -> Ordering {
     a.0.cmp(b.0).then_with(|| b.1.cmp(&a.1))
 }
+
+/// The length of the *head* of a value: its first bytes, which are always stored beside its key.
+#[doc(hidden)]
+pub const VALUE_HEAD_BYTES: usize = 36;
+
+/// The part of each value that a reader needs.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ValuePart {
+    /// All of it.
+    Whole,
+    /// Its first [`VALUE_HEAD_BYTES`]. The reader may receive more.
+    Head,
+}
+
+impl ValuePart {
+    /// Returns this part of a value.
+    pub(crate) fn of(self, value: &[u8]) -> &[u8] {
+        match self {
+            ValuePart::Whole => value,
+            ValuePart::Head => &value[..value.len().min(VALUE_HEAD_BYTES)],
+        }
+    }
+}

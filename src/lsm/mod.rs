@@ -60,7 +60,7 @@
 //! Indexes and filters stay in memory without a limit of their own: about fifty bytes for each
 //! block, and ten bits for each key. Compactions read block by block, without read-ahead. A range
 //! that passes hidden versions visits each of them instead of skipping to the end of a range
-//! tombstone. Values are stored beside their keys, however large, and are rewritten with them.
+//! tombstone. Compactions rewrite large values with their keys (`table/value_blocks.rs`).
 
 mod background;
 mod batch;
@@ -93,7 +93,7 @@ pub use batch::{Batch, Mutation, RangeDelete};
 pub use db::Db;
 pub use error::LsmError;
 pub use iter::{DbSnapshot, Entries, OwnedEntry, Range, VersionedValue, prefix_bounds};
-pub use key_version::{KeyVersion, SEQ_MAX, Seq};
+pub use key_version::{KeyVersion, SEQ_MAX, Seq, VALUE_HEAD_BYTES, ValuePart};
 pub use options::Options;
 pub use restore::Restore;
 pub use stats::Stats;

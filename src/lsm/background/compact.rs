@@ -18,7 +18,7 @@ use crate::{
         compaction::{CompactionAction, ExpiringKeyspace, Subcompaction, TableWriter, VersionGc},
         error::{LsmError, Result},
         iter::{MergeIter, MergeSource, RunCursor},
-        key_version::Seq,
+        key_version::{KeyVersion, Seq, ValuePart},
         range_tombstones::RangeTombstones,
         table::Caching,
         version::{LEVELS, LiveTable, Version},
@@ -148,9 +148,9 @@ async fn merge_part(
     writer.add_range_tombstones(gc.tombstones());
     let mut yielder = Yielder::new(Some(&db.work.compaction_rate));
     while let Some(entry) = merge.entry().filter(|entry| !part.is_beyond(entry.key)) {
-        let bytes = entry.bytes();
+        let mut bytes = entry.bytes();
         if gc.keeps(entry) && !expiring.has_expired(entry, gc_watermark) {
-            writer.add(entry).await?;
+            bytes = copy(&mut merge, &mut writer).await?;
         }
         merge.advance().await?;
         if yielder.count(bytes) {
@@ -161,6 +161,19 @@ async fn merge_part(
         }
     }
     writer.finish().await
+}
+
+/// Writes the current version with its whole value. Returns its size in bytes.
+async fn copy(merge: &mut MergeIter, writer: &mut TableWriter) -> Result<usize> {
+    let separate = match merge.is_reference() {
+        true => merge.value(ValuePart::Whole).await?,
+        false => None,
+    };
+    let entry = merge.entry().expect("there is a current version");
+    let value = separate.as_deref().or(entry.value);
+    let entry = KeyVersion { value, ..entry };
+    writer.add(entry).await?;
+    Ok(entry.bytes())
 }
 
 /// The range tombstones of the inputs, clipped to a subcompaction.

@@ -56,7 +56,7 @@ use super::{
 pub(crate) use claim::CompactionClaim;
 pub(crate) use expiring::ExpiringKeyspace;
 pub(crate) use grandparents::Grandparents;
-use reclaim::{deletes_much, is_wasteful};
+use reclaim::is_wasteful;
 pub(crate) use subcompactions::{Subcompaction, split};
 pub(crate) use table_writer::TableWriter;
 pub(crate) use targets::Targets;
@@ -141,14 +141,11 @@ pub(crate) fn pick(situation: &Situation<'_>) -> Option<Choice> {
 /// removing, or the largest number if there is none.
 pub(crate) fn next_sweep(shape: &VersionShape<'_>, options: &Options, gc_watermark: Seq) -> Seq {
     let expiring = ExpiringKeyspace::of(options);
-    let level0 = shape.level(0).iter();
-    let level0 = level0.map(|table| (table, deletes_much(table, reclaim::WASTE_SHARE)));
-    let below = (1..LEVELS).flat_map(|level| shape.level(level));
-    level0
-        .chain(below.map(|table| (table, true)))
-        .filter_map(|(table, may_sweep)| {
+    (0..LEVELS)
+        .flat_map(|level| shape.level(level))
+        .filter_map(|table| {
             let seq_max = table.properties.seq_max;
-            let is_wasteful = may_sweep && is_wasteful(table, seq_max, reclaim::WASTE_SHARE);
+            let is_wasteful = is_wasteful(table, seq_max, reclaim::WASTE_SHARE);
             match expiring.holds(&table.properties) {
                 true => Some(seq_max + 1),
                 false => is_wasteful.then_some(seq_max),

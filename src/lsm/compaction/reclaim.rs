@@ -13,6 +13,9 @@ pub(super) const WASTE_SHARE: u64 = 2;
 /// The same while the disk is nearly full.
 const WASTE_SHARE_RECLAIMING: u64 = 16;
 
+/// A wasteful table of level 0 goes down early if so many times its size exceeds the level that is rewritten for it.
+const LEVEL0_SHARE: u64 = 4;
+
 impl Situation<'_> {
     /// A table to rewrite in place, because no reader can see most of it any more.
     pub(super) fn sweep(&self) -> Option<Choice> {
@@ -42,17 +45,19 @@ impl Situation<'_> {
     }
 
     /// A table that has little but range tombstones, towards the versions below that they hide from
-    /// all readers.
+    /// all readers; or a wasteful table of level 0, such as one of a few keys that were often overwritten.
     pub(super) fn sink(&self, targets: &Targets) -> Option<Choice> {
         if !self.has_room_below() {
             return None;
         }
         let is_heavy =
             |table: &TableInfo| deletes_much(table, self.waste_share()) && self.is_wasteful(table);
-        let is_due = |table: &TableInfo| match self.reclaims {
-            // Tables of level 0 are not rewritten in place.
-            true => self.is_wasteful(table),
-            false => is_heavy(table),
+        let base = self.shape.level(targets.base).iter();
+        let base_bytes: u64 = base.map(|table| table.bytes).sum();
+        // Tables of level 0 are not rewritten in place.
+        let is_due = |table: &TableInfo| {
+            let is_worth = self.reclaims || table.bytes * LEVEL0_SHARE > base_bytes;
+            is_heavy(table) || is_worth && self.is_wasteful(table)
         };
         let level0 = level0::choose(self, targets.base, |group| {
             let mut tables = group.iter().map(|table| self.shape.level(0)[*table]);
@@ -72,7 +77,7 @@ impl Situation<'_> {
 
 /// True if a table has range tombstones, or at least one tombstone for each `share` versions: below it there is
 /// probably as much to remove.
-pub(super) fn deletes_much(table: &TableInfo, share: u64) -> bool {
+fn deletes_much(table: &TableInfo, share: u64) -> bool {
     let properties = &table.properties;
     let tombstones = properties.tombstones;
     properties.range_tombstones > 0 || tombstones > 0 && share * tombstones >= properties.entries

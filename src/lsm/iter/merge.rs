@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::source::MergeSource;
 use crate::lsm::{
     error::Result,
-    key_version::{KeyVersion, order},
+    key_version::{KeyVersion, Seq, ValuePart, order},
 };
 
 /// An iterator over the versions of all sources, in order. Of versions with equal key and number,
@@ -48,14 +48,35 @@ impl MergeIter {
         merge
     }
 
-    /// The current version; `None` at the end.
+    /// The current version; `None` at the end. It may have [a reference](Self::is_reference) in place
+    /// of its value.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         self.sources[*self.heap.first()?].entry()
     }
 
-    /// The current value, to keep; `None` for a tombstone.
-    pub(crate) fn value(&self) -> Option<Bytes> {
-        self.sources[*self.heap.first()?].value()
+    /// True if the current value is in a value block, from which [`Self::value`] reads it.
+    pub(crate) fn is_reference(&self) -> bool {
+        (self.heap.first()).is_some_and(|top| self.sources[*top].is_reference())
+    }
+
+    /// Returns at least this part of the current value, to keep; `None` for a tombstone.
+    pub(crate) async fn value(&mut self, part: ValuePart) -> Result<Option<Bytes>> {
+        match self.heap.first() {
+            Some(top) => self.sources[*top].value(part).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Moves forwards past the versions of the current key that are newer than `seq`.
+    pub(crate) async fn skip_newer(&mut self, key: &[u8], seq: Seq) -> Result<()> {
+        while let Some(top) = self.heap.first()
+            && let source = &mut self.sources[*top]
+            && source.version().is_some_and(|it| it.1 > seq && it.0 == key)
+        {
+            source.seek(key, seq).await?;
+            self.restore_heap();
+        }
+        Ok(())
     }
 
     /// Moves to the next version. After an error the iterator must not be used.
@@ -68,11 +89,16 @@ impl MergeIter {
         if !source.step()? {
             Box::pin(source.cross()).await?;
         }
-        if source.version().is_none() {
+        self.restore_heap();
+        Ok(())
+    }
+
+    /// Orders the heap after the source on top has moved.
+    fn restore_heap(&mut self) {
+        if self.sources[self.heap[0]].version().is_none() {
             self.heap.swap_remove(0);
         }
         self.sift_down(0);
-        Ok(())
     }
 
     /// Moves the source at `place` down until the sources below it follow it.
@@ -153,7 +179,7 @@ mod tests {
             let mut merge = MergeIter::new(cursors);
             let mut merged = Vec::new();
             while let Some(entry) = merge.entry() {
-                let value = merge.value().expect("a value");
+                let value = entry.value.expect("a value");
                 let number = usize::from_le_bytes(value[..].try_into().expect("eight bytes"));
                 merged.push((entry.key[0], entry.seq, number));
                 block_on(merge.advance()).expect("no disk, no error");

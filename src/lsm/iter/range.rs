@@ -10,10 +10,10 @@ use super::{
     view::{ReadView, is_before},
 };
 use crate::{
-    env::rare,
+    env::{rare, task::yield_now},
     lsm::{
         error::{LsmError, Result},
-        key_version::Seq,
+        key_version::{Seq, ValuePart},
         table::Caching,
         version::is_beyond,
     },
@@ -21,7 +21,10 @@ use crate::{
 
 /// The number of versions that are skipped one by one. Behind them the iterators seek, so that a key with many
 /// versions costs no more than a few.
-const SKIPPED_MAX: u32 = 32;
+const SKIPPED_MAX: u32 = 6;
+
+/// The number of invisible versions after which a range yields. A long run of them would block its thread.
+const HIDDEN_PER_TURN: u64 = 2_048;
 
 /// A value together with the number of its version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +47,9 @@ pub struct Range {
     end: Bound<Vec<u8>>,
     at: Seq,
     is_reversed: bool,
+    part: ValuePart,
+    /// The number of invisible versions that were visited.
+    hidden: u64,
     progress: RangeState,
     /// The last key that was decided on. Its other versions are skipped.
     key: Vec<u8>,
@@ -69,6 +75,8 @@ impl Range {
             end: bounds.1.map(<[u8]>::to_vec),
             at,
             is_reversed: false,
+            part: ValuePart::Whole,
+            hidden: 0,
             progress: RangeState::Begun,
             key: Vec::new(),
             has_key: false,
@@ -86,21 +94,52 @@ impl Range {
         self
     }
 
+    /// Reads only this part of each value.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_part(self, part: ValuePart) -> Self {
+        Range { part, ..self }
+    }
+
+    /// The number of tombstones and invisible versions that were visited so far.
+    #[doc(hidden)]
+    pub fn hidden(&self) -> u64 {
+        self.hidden
+    }
+
     /// Returns the next key with its value, or `None` at the end. After an error it fails again.
     pub async fn next(&mut self) -> Result<Option<(Bytes, VersionedValue)>> {
-        let begun = match self.progress {
-            RangeState::Begun => Box::pin(self.begin()).await,
-            _ => Ok(()),
-        };
-        let next = match (begun, self.is_reversed) {
-            (Err(error), _) => Err(error),
-            (Ok(()), false) => self.find_next().await,
-            (Ok(()), true) => self.find_previous().await,
-        };
-        if let Err(error) = &next {
+        let next = self.read_next().await;
+        self.keep_error(next)
+    }
+
+    /// Passes up to `keys_max` keys of an ascending range without reading their values. Returns their number.
+    #[doc(hidden)]
+    pub async fn skip(&mut self, keys_max: u64) -> Result<u64> {
+        assert!(!self.is_reversed, "only an ascending range skips");
+        let skipped = self.pass(keys_max).await;
+        self.keep_error(skipped)
+    }
+
+    fn keep_error<T>(&mut self, result: Result<T>) -> Result<T> {
+        if let Err(error) = &result {
             self.progress = RangeState::Failed(error.clone());
         }
-        next
+        result
+    }
+
+    async fn read_next(&mut self) -> Result<Option<(Bytes, VersionedValue)>> {
+        if self.is_reversed {
+            return Box::pin(self.find_previous()).await;
+        }
+        if self.pass(1).await? == 0 {
+            return Ok(None);
+        }
+        let (merge, _) = self.progress.reading()?;
+        let seq = merge.entry().expect("the key has a version").seq;
+        let value = merge.value(self.part).await?.expect("the version is a put");
+        let key = Bytes::copy_from_slice(&self.key);
+        Ok(Some((key, VersionedValue { seq, value })))
     }
 
     /// Moves to the first key.
@@ -116,50 +155,62 @@ impl Range {
         Ok(())
     }
 
-    async fn find_next(&mut self) -> Result<Option<(Bytes, VersionedValue)>> {
+    /// Moves over up to `keys_max` visible keys, and returns their number. If there are as many, the iterators stand on
+    /// the version of the last one.
+    async fn pass(&mut self, keys_max: u64) -> Result<u64> {
+        if matches!(self.progress, RangeState::Begun) {
+            Box::pin(self.begin()).await?;
+        }
         let end = self.end.as_ref().map(Vec::as_slice);
         let (merge, tombstones) = self.progress.reading()?;
         let skipped_max = match rare::buggify("seek past few versions") {
             true => 0,
             false => rare::bound("skipped versions", SKIPPED_MAX as usize, 1) as u32,
         };
-        let mut skipped = 0;
-        while let Some(entry) = merge.entry() {
-            if is_beyond(end, entry.key) {
-                return Ok(None);
-            }
+        let (mut keys, mut skipped) = (0, 0);
+        while keys < keys_max
+            && let Some(entry) = merge.entry()
+        {
             let is_decided = self.has_key && self.key == entry.key;
+            if !is_decided && is_beyond(end, entry.key) {
+                break;
+            }
             if is_decided || entry.seq > self.at {
                 skipped += 1;
                 let seq = if is_decided { 0 } else { self.at };
                 if skipped > skipped_max && entry.seq > seq {
                     skipped = 0;
                     let key = entry.key.to_vec();
-                    let rest = self.view.merge_from(&key, seq, end, Caching::Fill);
-                    *merge = Box::pin(rest).await?;
+                    merge.skip_newer(&key, seq).await?;
                 } else {
                     merge.advance().await?;
                 }
+                // The first step behind a decision leaves the version that was decided on.
+                if skipped != 1 || !is_decided {
+                    count_hidden(&mut self.hidden).await;
+                }
                 continue;
             }
+            skipped = 0;
+            let (seq, is_put) = (entry.seq, entry.value.is_some());
             self.key.clear();
             self.key.extend_from_slice(entry.key);
             self.has_key = true;
-            let seq = entry.seq;
-            let covering = tombstones.newest(&self.key, self.at).await?;
-            let value = merge.value();
-            if let Some(value) = value.filter(|_| covering.is_none_or(|number| number <= seq)) {
-                let key = Bytes::copy_from_slice(&self.key);
-                return Ok(Some((key, VersionedValue { seq, value })));
+            if is_put && (tombstones.newest(&self.key, self.at).await?).is_none_or(|it| it <= seq) {
+                keys += 1;
+            } else {
+                count_hidden(&mut self.hidden).await;
             }
-            merge.advance().await?;
         }
-        Ok(None)
+        Ok(keys)
     }
 
-    /// As [`Self::find_next`], descending. The oldest version of a key comes first, so the newest
+    /// Reads the next key of a descending range. The oldest version of a key comes first, so the newest
     /// visible one is known only when the next key follows.
     async fn find_previous(&mut self) -> Result<Option<(Bytes, VersionedValue)>> {
+        if matches!(self.progress, RangeState::Begun) {
+            self.begin().await?;
+        }
         let start = self.start.as_ref().map(Vec::as_slice);
         let (merge, tombstones) = self.progress.reading()?;
         while let Some(entry) = merge.entry() {
@@ -171,11 +222,12 @@ impl Range {
             let mut newest = None;
             while let Some(entry) = merge.entry().filter(|entry| entry.key == self.key) {
                 if entry.seq <= self.at {
-                    newest = Some((entry.seq, merge.value()));
+                    newest = Some((entry.seq, merge.value(self.part).await?));
                 }
                 merge.advance().await?;
             }
             let Some((seq, Some(value))) = newest else {
+                count_hidden(&mut self.hidden).await;
                 continue;
             };
             let covering = tombstones.newest(&self.key, self.at).await?;
@@ -185,6 +237,14 @@ impl Range {
             }
         }
         Ok(None)
+    }
+}
+
+/// Counts an invisible version, and yields now and then.
+async fn count_hidden(hidden: &mut u64) {
+    *hidden += 1;
+    if hidden.is_multiple_of(HIDDEN_PER_TURN) {
+        yield_now().await;
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::lsm::{
     error::Result,
-    key_version::{KeyVersion, Seq},
+    key_version::{KeyVersion, Seq, ValuePart},
     table::{Caching, ReverseTableCursor},
     version::Version,
 };
@@ -60,9 +60,13 @@ impl ReverseRunCursor {
         self.cursor.as_ref()?.entry()
     }
 
-    /// The value under the cursor, which shares the block's memory; `None` for a tombstone.
-    pub(crate) fn value(&self) -> Option<Bytes> {
-        self.cursor.as_ref()?.value()
+    /// Returns at least this part of the value under the cursor; `None` for a tombstone.
+    pub(crate) async fn value(&mut self, part: ValuePart) -> Result<Option<Bytes>> {
+        let Some(cursor) = &mut self.cursor else {
+            return Ok(None);
+        };
+        let table = &self.version.level(self.level)[self.tables.end - 1];
+        cursor.value(table, part).await
     }
 
     /// Moves to the previous version, or before the first one.

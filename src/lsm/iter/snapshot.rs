@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{Range, merge::MergeIter, range_tombstones::RangeTombstoneIter, view::ReadView};
 use crate::lsm::{
     error::{LsmError, Result},
-    key_version::Seq,
+    key_version::{Seq, ValuePart},
     table::Caching,
 };
 
@@ -101,7 +101,7 @@ impl Entries {
             let hiding = hiding.filter(|seq| newer.is_none_or(|newer| *seq < newer));
             let (seq, value) = match hiding {
                 Some(seq) => (seq, None),
-                None => (entry.seq, merge.value()),
+                None => (entry.seq, merge.value(ValuePart::Whole).await?),
             };
             self.last = Some((key.clone(), seq));
             return Ok(Some((key, seq, value)));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::reverse::ReverseRunCursor;
 use crate::lsm::{
     error::Result,
-    key_version::{KeyVersion, Seq},
+    key_version::{KeyVersion, Seq, ValuePart},
     memtable::SkipListCursor,
     table::{Caching, TableCursor},
     version::Version,
@@ -40,7 +40,7 @@ pub(crate) struct RunCursor {
 }
 
 impl MergeSource {
-    /// The version under the cursor; `None` at the end.
+    /// The version under the cursor; `None` at the end. It may have a reference in place of its value.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         match self {
             MergeSource::Memory(cursor) | MergeSource::MemoryBack(cursor) => cursor.entry(),
@@ -58,15 +58,37 @@ impl MergeSource {
         }
     }
 
-    /// The value under the cursor, to keep: shared with a block, or copied from a memtable.
-    pub(crate) fn value(&self) -> Option<Bytes> {
+    /// True if the value under a cursor that moves forwards is in a value block.
+    pub(crate) fn is_reference(&self) -> bool {
+        match self {
+            MergeSource::Run(run) => run.cursor.as_ref().is_some_and(TableCursor::is_reference),
+            _ => false,
+        }
+    }
+
+    /// Returns at least this part of the value under the cursor, to keep: shared with a block, or
+    /// copied from a memtable.
+    pub(crate) async fn value(&mut self, part: ValuePart) -> Result<Option<Bytes>> {
         match self {
             MergeSource::Memory(cursor) | MergeSource::MemoryBack(cursor) => {
-                cursor.entry()?.value.map(Bytes::copy_from_slice)
+                let value = cursor.entry().and_then(|entry| entry.value);
+                Ok(value.map(|value| Bytes::copy_from_slice(part.of(value))))
             }
-            MergeSource::Run(run) => run.cursor.as_ref()?.value(),
-            MergeSource::RunBack(run) => run.value(),
+            MergeSource::Run(run) => run.value(part).await,
+            MergeSource::RunBack(run) => run.value(part).await,
         }
+    }
+
+    /// Moves forwards to an older version of the current key, or to what follows it.
+    pub(crate) async fn seek(&mut self, key: &[u8], seq: Seq) -> Result<()> {
+        match self {
+            MergeSource::Memory(cursor) => cursor.seek(key, seq),
+            MergeSource::Run(run) => Box::pin(run.seek_within(key, seq)).await?,
+            MergeSource::MemoryBack(_) | MergeSource::RunBack(_) => {
+                unreachable!("only sources that move forwards seek")
+            }
+        }
+        Ok(())
     }
 
     /// Moves to the next version in its direction if nothing has to be read for that. False if it
@@ -114,6 +136,23 @@ impl RunCursor {
         };
         run.leave_if_done().await?;
         Ok(run)
+    }
+
+    async fn value(&mut self, part: ValuePart) -> Result<Option<Bytes>> {
+        let Some(cursor) = &mut self.cursor else {
+            return Ok(None);
+        };
+        let table = &self.version.level(self.level)[self.tables.start];
+        cursor.value(table, part).await
+    }
+
+    /// Seeks among the versions of the current key, which are all in the current table.
+    async fn seek_within(&mut self, key: &[u8], seq: Seq) -> Result<()> {
+        if let Some(cursor) = &mut self.cursor {
+            let table = &self.version.level(self.level)[self.tables.start];
+            cursor.seek_forward(table, key, seq).await?;
+        }
+        self.leave_if_done().await
     }
 
     /// Moves on within the block. False if it did not; behind the last version there is nothing to

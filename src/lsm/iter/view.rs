@@ -66,33 +66,32 @@ impl ReadView {
         caching: Caching,
     ) -> Result<MergeIter> {
         match start {
-            Bound::Unbounded => self.merge_from(&[], Seq::MAX, end, caching).await,
-            Bound::Included(key) => self.merge_from(key, Seq::MAX, end, caching).await,
+            Bound::Unbounded => self.merge_from(&[], end, caching).await,
+            Bound::Included(key) => self.merge_from(key, end, caching).await,
             Bound::Excluded(key) => {
                 let key = key_after(key);
-                self.merge_from(&key, Seq::MAX, end, caching).await
+                self.merge_from(&key, end, caching).await
             }
         }
     }
 
-    /// As [`Self::merge`], from the version `seq` of `key` on, or from what follows it.
-    pub(crate) async fn merge_from(
+    /// As [`Self::merge`], from `key` on.
+    async fn merge_from(
         &self,
         key: &[u8],
-        seq: Seq,
         end: Bound<&[u8]>,
         caching: Caching,
     ) -> Result<MergeIter> {
         let memtables = self.memtables.iter();
         let mut sources: Vec<MergeSource> = memtables
-            .map(|memtable| MergeSource::Memory(memtable.seek(key, seq)))
+            .map(|memtable| MergeSource::Memory(memtable.seek(key, Seq::MAX)))
             .collect();
         for (level, tables) in self.runs() {
             let tables = self.version.skip_before(level, tables, key);
             let tables = self.version.skip_beyond(level, tables, end);
             if !tables.is_empty() {
                 let version = Arc::clone(&self.version);
-                let run = RunCursor::seek(version, level, tables, (key, seq), caching).await?;
+                let run = RunCursor::seek(version, level, tables, (key, Seq::MAX), caching).await?;
                 sources.push(MergeSource::Run(Box::new(run)));
             }
         }

@@ -26,7 +26,7 @@ use bytes::Bytes;
 
 use super::{
     batch::Mutation,
-    key_version::{KeyVersion, Seq},
+    key_version::{KeyVersion, Seq, ValuePart},
     range_tombstones::MemoryTombstones,
 };
 use crate::rng::Rng;
@@ -86,12 +86,13 @@ impl Memtable {
     }
 
     /// Returns the newest version of `key` at or below `at`, regardless of range tombstones.
-    pub(crate) fn get(&self, key: &[u8], at: Seq) -> Option<FoundVersion> {
+    pub(crate) fn get(&self, key: &[u8], at: Seq, part: ValuePart) -> Option<FoundVersion> {
         if self.bytes.load(Ordering::Relaxed) == 0 {
             return None;
         }
         self.list.get(key, at, |entry| {
-            (entry.seq, entry.value.map(Bytes::copy_from_slice))
+            let value = entry.value.map(|value| part.of(value));
+            (entry.seq, value.map(Bytes::copy_from_slice))
         })
     }
 
@@ -208,7 +209,7 @@ mod tests {
                     .next()
                     .filter(|((found, _), _)| found == key)
                     .map(|((_, seq), value)| (seq.0, value.clone().map(Bytes::from)));
-                prop_assert_eq!(memtable.get(key, at), expected);
+                prop_assert_eq!(memtable.get(key, at, ValuePart::Whole), expected);
                 let mut cursor = memtable.seek(key, at);
                 let behind = model.range((key.to_vec(), Reverse(at))..).count();
                 let mut back = memtable.before(Some(key));
@@ -234,7 +235,7 @@ mod tests {
             let key = b"k";
             writer.insert(KeyVersion { key, seq: 7, value });
         }
-        assert_eq!(memtable.get(b"k", 9), Some((7, None)));
+        assert_eq!(memtable.get(b"k", 9, ValuePart::Whole), Some((7, None)));
         let mut back = memtable.before(None);
         assert_eq!(back.entry().map(|entry| entry.value), Some(None));
         back.retreat();
@@ -255,7 +256,7 @@ mod tests {
             let value = None;
             writer.insert(KeyVersion { key, seq, value });
         }
-        let found = keys.map(|key| memtable.get(key, 40));
+        let found = keys.map(|key| memtable.get(key, 40, ValuePart::Whole));
         assert_eq!(found, [Some((39, None)), Some((40, None))]);
     }
 

@@ -128,6 +128,11 @@ impl SkipListCursor {
         }
     }
 
+    /// Moves to the first version at or behind `(key, seq)`.
+    pub(crate) fn seek(&mut self, key: &[u8], seq: Seq) {
+        self.place = self.list.seek(&SeekTarget::new(key, seq));
+    }
+
     /// Moves to the previous version, past versions that are hidden by equal ones; from the first
     /// version to behind the last. Links lead forwards only, so at the beginning of a leaf this
     /// takes a search.

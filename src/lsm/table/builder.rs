@@ -8,9 +8,10 @@ use super::{
     block::BlockBuilder,
     bloom::BloomBuilder,
     compression::{Compression, Compressor},
-    format::{Footer, Handle, Properties, seal},
+    format::{Footer, Handle, PLAIN_VERSION, Properties, VERSION, seal},
     fragments,
     reader::TableInfo,
+    value_blocks::put_reference,
 };
 use crate::{
     codec::put_varint,
@@ -60,8 +61,20 @@ pub(crate) struct TableBuilder {
     tombstones: RangeTombstones,
     /// The memory of the range tombstones, which is about their size in the file.
     tombstones_bytes: usize,
-    /// The last block, until the next entry determines how short its index entry can be.
-    unindexed: Option<Handle>,
+    /// The size from which on values go into value blocks, in bytes.
+    separate_bytes: usize,
+    /// The value block that is being written.
+    values: Vec<u8>,
+    /// The compressor of value blocks. Keys may be worth compressing where values are not.
+    values_compressor: Compressor,
+    /// The number of finished data blocks and value blocks.
+    blocks: u32,
+    /// The version of the format that the contents need.
+    version: u32,
+    /// The lengths of the blocks that the index does not list yet, encoded.
+    lengths: Vec<u8>,
+    /// True after a data block, until the next entry determines how short its index entry can be.
+    is_unindexed: bool,
     last_key: Vec<u8>,
     last_seq: Seq,
     scratch: Vec<u8>,
@@ -86,11 +99,23 @@ impl TableBuilder {
             properties: Properties::default(),
             tombstones: RangeTombstones::default(),
             tombstones_bytes: 0,
-            unindexed: None,
+            separate_bytes: usize::MAX,
+            values: Vec::new(),
+            values_compressor: Compressor::new(options.compression_of(level)),
+            blocks: 0,
+            version: PLAIN_VERSION,
+            lengths: Vec::new(),
+            is_unindexed: false,
             last_key: Vec::new(),
             last_seq: 0,
             scratch: Vec::new(),
         }
+    }
+
+    /// Stores values of at least this size in value blocks.
+    pub(crate) fn separate_values(mut self, bytes_min: usize) -> Self {
+        self.separate_bytes = bytes_min.max(1);
+        self
     }
 
     /// Adds a version. It must follow all that were added. [`Self::drain`] must be called
@@ -102,20 +127,42 @@ impl TableBuilder {
             is_first || order(last, (entry.key, entry.seq)).is_lt(),
             "versions are added to a table in their order"
         );
-        let bytes = entry.key.len() + entry.value.map_or(0, <[u8]>::len);
+        let separate = entry.value.filter(|it| it.len() >= self.separate_bytes);
+        let beside = entry.value.filter(|_| separate.is_none());
+        let bytes = entry.key.len() + beside.map_or(0, <[u8]>::len);
         if bytes >= self.block_bytes && !self.block.is_empty() {
             self.cut_block();
         }
-        if let Some(handle) = self.unindexed.take() {
-            self.add_to_index(handle, Some(entry.key));
+        if self.is_unindexed {
+            self.add_to_index(Some(entry.key));
         }
         self.count(entry, is_first);
-        self.block.add(entry);
+        match separate {
+            Some(value) => self.add_separately(entry, value),
+            None => self.block.add(entry),
+        }
         self.last_key.clear();
         self.last_key.extend_from_slice(entry.key);
         self.last_seq = entry.seq;
         if self.block.len() >= self.block_bytes {
             self.cut_block();
+        }
+    }
+
+    /// Adds a value to the value block, and the reference to it to the data block.
+    fn add_separately(&mut self, entry: KeyVersion<'_>, value: &[u8]) {
+        if value.len() >= self.block_bytes {
+            self.cut_values();
+        }
+        put_reference(&mut self.scratch, self.blocks, self.values.len(), value);
+        self.block.add_reference(KeyVersion {
+            value: Some(&self.scratch),
+            ..entry
+        });
+        self.scratch.clear();
+        self.values.extend_from_slice(value);
+        if self.values.len() >= self.block_bytes {
+            self.cut_values();
         }
     }
 
@@ -138,7 +185,8 @@ impl TableBuilder {
 
     /// The size of the table so far, without the blocks behind its data.
     pub(crate) fn bytes(&self) -> usize {
-        self.written as usize + self.buffer.len() + self.block.len() + self.tombstones_bytes
+        let open = self.block.len() + self.values.len();
+        self.written as usize + self.buffer.len() + open + self.tombstones_bytes
     }
 
     /// Writes finished blocks to the file if there are enough of them.
@@ -154,8 +202,8 @@ impl TableBuilder {
         if !self.block.is_empty() {
             self.cut_block();
         }
-        if let Some(last) = self.unindexed.take() {
-            self.add_to_index(last, None);
+        if self.is_unindexed {
+            self.add_to_index(None);
             // Nothing fits between a key and the same key with a zero byte behind it.
             self.properties.end = [&self.last_key[..], &[0]].concat().into();
         }
@@ -200,6 +248,7 @@ impl TableBuilder {
             index_length: index.map_or(0, length),
             tombstones_length: tombstones.map_or(0, length),
             id: self.id,
+            version: self.version,
         };
         self.buffer.extend_from_slice(&footer.encode());
     }
@@ -220,13 +269,35 @@ impl TableBuilder {
         properties.seq_max = properties.seq_max.max(entry.seq);
     }
 
-    /// Closes the current block.
+    /// Closes the current data block, behind the values that it refers to.
     fn cut_block(&mut self) {
+        self.cut_values();
         let mut payload = std::mem::take(&mut self.scratch);
         self.block.finish(&mut payload);
         let compression = self.compressor.compress(&mut payload);
-        self.unindexed = Some(self.add_block(&mut payload, compression));
+        self.add_listed_block(&mut payload, compression);
+        self.is_unindexed = true;
         self.scratch = payload;
+    }
+
+    /// Closes the current value block, if there is one.
+    fn cut_values(&mut self) {
+        if self.values.is_empty() {
+            return;
+        }
+        let mut payload = std::mem::take(&mut self.values);
+        let compression = self.values_compressor.compress(&mut payload);
+        self.add_listed_block(&mut payload, compression);
+        self.values = payload;
+        self.version = VERSION;
+        rare::probe("a table has a value block");
+    }
+
+    /// Appends a block that the next entry of the index lists.
+    fn add_listed_block(&mut self, stored: &mut Vec<u8>, compression: Compression) {
+        let length = self.add_block(stored, compression).length;
+        put_varint(&mut self.lengths, length);
+        self.blocks += 1;
     }
 
     /// Appends a block to the buffer and empties `stored`.
@@ -239,9 +310,7 @@ impl TableBuilder {
     }
 
     /// Adds the index entry of a block that ends with the last version. `next` is the next key.
-    fn add_to_index(&mut self, block: Handle, next: Option<&[u8]>) {
-        let mut value = Vec::new();
-        put_varint(&mut value, block.length);
+    fn add_to_index(&mut self, next: Option<&[u8]>) {
         // The shortest separator of the two keys is enough. Its number sorts before all versions of
         // a key, so that it is not behind any version of the next key.
         let separator = next
@@ -251,8 +320,10 @@ impl TableBuilder {
         self.index.add(KeyVersion {
             key,
             seq,
-            value: Some(&value),
+            value: Some(&self.lengths),
         });
+        self.lengths.clear();
+        self.is_unindexed = false;
     }
 
     async fn write(&mut self) -> Result<()> {

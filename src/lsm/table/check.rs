@@ -1,11 +1,13 @@
 //! Verification of a table: every byte is read from the disk, past the cache.
 
+use bytes::Bytes;
 use serde::Serialize;
 
 use super::{
-    block::BlockCursor,
+    block::{Block, BlockCursor},
     format::{Handle, Properties},
-    reader::{Table, TableTail},
+    reader::{BlockKind, Table, TableTail},
+    value_blocks::ValueReference,
 };
 use crate::lsm::{
     error::{LsmError, Result},
@@ -74,6 +76,10 @@ struct Check<'a> {
     last: Option<(Vec<u8>, Seq)>,
     /// The properties of the table, counted anew.
     counted: Properties,
+    /// The value block that was read last.
+    values: Option<(Handle, Block)>,
+    /// The number of value blocks that were read.
+    value_blocks: usize,
 }
 
 impl Table {
@@ -96,6 +102,8 @@ impl<'a> Check<'a> {
             tail,
             last: None,
             counted: Properties::default(),
+            values: None,
+            value_blocks: 0,
         }
     }
 
@@ -105,7 +113,7 @@ impl<'a> Check<'a> {
             let Some(handle) = self.tail.index.handle(slot) else {
                 break;
             };
-            if let Err(error) = self.check_block(slot, handle, report).await {
+            if let Err(error) = self.check_block(slot, handle, report, yielder).await {
                 report.find(&self.table.path, &error);
                 is_whole = false;
             }
@@ -126,8 +134,9 @@ impl<'a> Check<'a> {
         slot: usize,
         handle: Handle,
         report: &mut VerifyReport,
+        yielder: &mut Yielder<'_>,
     ) -> Result<()> {
-        let block = self.table.read_block(handle).await?;
+        let block = self.table.read_block(handle, BlockKind::Data).await?;
         let mut cursor = BlockCursor::new(block);
         let broken = |error| self.table.block_error(handle, error);
         cursor.advance().map_err(broken)?;
@@ -137,10 +146,41 @@ impl<'a> Check<'a> {
             }
             self.count(entry);
             report.entries += 1;
+            if let Some(stored) = cursor.value().filter(|stored| stored.is_reference) {
+                let bytes = self.check_value(handle, &stored.bytes, report).await?;
+                if yielder.count(bytes) {
+                    yielder.turn().await;
+                }
+            }
             let broken = |error| self.table.block_error(handle, error);
             cursor.advance().map_err(broken)?;
         }
         Ok(())
+    }
+
+    /// Checks the value that an entry of the data block `from` refers to. Returns the number of bytes that it has read.
+    async fn check_value(
+        &mut self,
+        from: Handle,
+        reference: &Bytes,
+        report: &mut VerifyReport,
+    ) -> Result<usize> {
+        let (table, before) = (self.table, report.bytes);
+        let reference = ValueReference::decode(&self.tail, reference);
+        let reference = reference.map_err(|error| table.block_error(from, error))?;
+        let handle = reference.block;
+        let block = match self.values.take().filter(|(last, _)| *last == handle) {
+            Some((_, block)) => block,
+            None => {
+                self.value_blocks += 1;
+                report.blocks += 1;
+                report.bytes += handle.length;
+                table.read_block(handle, BlockKind::Values).await?
+            }
+        };
+        let value = reference.value_in(&self.values.insert((handle, block)).1);
+        value.map_err(|error| table.block_error(handle, error))?;
+        Ok((report.bytes - before) as usize)
     }
 
     /// Returns the rule that a version of block `slot` violates; `None` if it is valid.
@@ -183,7 +223,8 @@ impl<'a> Check<'a> {
         }
         self.counted
             .add_range_tombstones(self.tail.tombstones.fragments());
-        match self.counted == self.table.info().properties {
+        let has_read_all = self.value_blocks == self.tail.index.value_blocks();
+        match has_read_all && self.counted == self.table.info().properties {
             true => Ok(()),
             false => {
                 let what = "versions that match the properties of the table";

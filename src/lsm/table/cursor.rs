@@ -2,16 +2,20 @@
 
 use bytes::Bytes;
 
-use super::{block::BlockCursor, blocks::Blocks, cache::Caching, format::Handle, reader::Table};
+use super::{
+    block::BlockCursor, blocks::Blocks, cache::Caching, format::Handle, reader::Table,
+    value_blocks::ValueReader,
+};
 use crate::lsm::{
     error::Result,
-    key_version::{KeyVersion, Seq},
+    key_version::{KeyVersion, Seq, ValuePart},
 };
 
 /// A cursor in a table: before the first version, on one, or behind the last. It does not hold the
 /// table; every call receives it.
 pub(crate) struct TableCursor {
     blocks: Blocks,
+    values: ValueReader,
     /// The number of the next block.
     next: usize,
     /// The current block; `None` before the first and behind the last.
@@ -26,37 +30,47 @@ impl TableCursor {
         seq: Seq,
         caching: Caching,
     ) -> Result<TableCursor> {
-        let tail = table.tail().await?;
-        let mut cursor = TableCursor {
-            blocks: Blocks::new(caching),
-            next: table.find(tail, key, seq)?,
-            block: None,
-        };
-        cursor.load(table).await?;
-        if let Some((handle, block)) = &mut cursor.block {
-            block
-                .seek(key, seq)
-                .map_err(|error| table.block_error(*handle, error))?;
-            if block.entry().is_none() {
-                // The target lies between the last version of this block and its index entry.
-                cursor.next_block(table).await?;
-            }
-        }
+        let mut cursor = TableCursor::new(caching);
+        cursor.seek_forward(table, key, seq).await?;
         Ok(cursor)
     }
 
     /// Returns a cursor on the first version.
     pub(crate) async fn first(table: &Table, caching: Caching) -> Result<TableCursor> {
-        let mut cursor = TableCursor {
-            blocks: Blocks::new(caching),
-            next: 0,
-            block: None,
-        };
+        let mut cursor = TableCursor::new(caching);
         cursor.next_block(table).await?;
         Ok(cursor)
     }
 
-    /// The version under the cursor.
+    fn new(caching: Caching) -> Self {
+        TableCursor {
+            blocks: Blocks::new(caching),
+            values: ValueReader::new(caching),
+            next: 0,
+            block: None,
+        }
+    }
+
+    /// Moves to the first version at or behind `(key, seq)`, which must lie ahead.
+    pub(crate) async fn seek_forward(&mut self, table: &Table, key: &[u8], seq: Seq) -> Result<()> {
+        let slot = table.find(table.tail().await?, key, seq)?;
+        if slot >= self.next {
+            self.next = slot;
+            self.load(table).await?;
+        }
+        if let Some((handle, block)) = &mut self.block {
+            block
+                .seek(key, seq)
+                .map_err(|error| table.block_error(*handle, error))?;
+            if block.entry().is_none() {
+                // The target lies between the last version of this block and its index entry.
+                self.next_block(table).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The version under the cursor. It may have [a reference](Self::is_reference) in place of its value.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         self.block.as_ref()?.1.entry()
     }
@@ -66,9 +80,19 @@ impl TableCursor {
         self.block.as_ref()?.1.version()
     }
 
-    /// The value under the cursor, which shares the block's memory; `None` for a tombstone.
-    pub(crate) fn value(&self) -> Option<Bytes> {
-        self.block.as_ref()?.1.value()
+    /// Returns at least this part of the value under the cursor, which shares the memory of a block;
+    /// `None` for a tombstone.
+    pub(crate) async fn value(&mut self, table: &Table, part: ValuePart) -> Result<Option<Bytes>> {
+        let block = self.block.as_ref();
+        match block.and_then(|(handle, block)| Some((*handle, block.value()?))) {
+            Some((from, stored)) => self.values.read(table, from, stored, part).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// True if the value under the cursor is in a value block.
+    pub(crate) fn is_reference(&self) -> bool {
+        (self.block.as_ref()).is_some_and(|(_, block)| block.is_reference())
     }
 
     /// Moves to the next version of the same block. False if there is none: [`Self::next_block`]

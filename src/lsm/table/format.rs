@@ -4,7 +4,7 @@
 //! table    = data block … data block │ filter block │ properties block │ index block
 //!            │ tombstones block │ footer
 //!            missing are the index if there are no versions, and the tombstones block if there
-//!            are no range tombstones
+//!            are no range tombstones; in version 3, value blocks may precede each data block
 //!
 //! block    = stored │ compression u8 │ checksum u32
 //!            stored:      the payload as it is (compression 0), or its length varint and its
@@ -21,11 +21,18 @@
 //!            common:      the length of the prefix that the first and the last key share
 //! entry    = shared varint │ rest varint │ seq varint │ tag varint │ key's rest │ value
 //!            shared:      the length of the prefix that its key shares with the key before
-//!            tag:         0 for a tombstone, else 1 + the length of the value
+//!            tag:         0 for a tombstone, else 1 + the length of the value; 2^32 more if a
+//!                         reference stands in place of the value
+//! reference = block varint │ start varint │ length varint │ head
+//!            block:       the place of a value block among the data blocks and value blocks
+//!            head:        the first 36 bytes of the value
+//!
+//! payload of a value block:  value … value
 //!
 //! index:     one entry per data block, in order. Its key and seq are at or behind all of that
-//!            block and before all of the next; its value is the block's length varint, trailer
-//!            included. The first block begins at 0, and each where the one before it ends
+//!            block and before all of the next; its value is the lengths of the value blocks
+//!            in front of the block, then its own, each a varint with the trailer included. The
+//!            first block begins at 0, and each where the one before it ends
 //!
 //! payload of the filter block:      probes u8 │ lines of 64 bytes (see `bloom.rs`); neither if there
 //!            is no filter but a zero
@@ -43,6 +50,7 @@
 //! footer   = offset of the filter block u64 │ lengths of filter, properties, index and tombstones
 //!            block, each u32, 0 if missing │ table id u64 │ checksum u32 │ version u32 │ magic 8 bytes
 //!            checksum:    CRC-32 of the rest of the footer
+//!            version:     3 if the table has value blocks, else 2
 //! ```
 
 use bytes::Bytes;
@@ -55,8 +63,11 @@ use crate::lsm::{key_version::Seq, range_tombstones::Fragment};
 /// The last bytes of every table.
 pub(super) const MAGIC: [u8; 8] = *b"sisTABLE";
 
-/// The version of this format.
-pub(super) const VERSION: u32 = 2;
+/// The newest version of this format.
+pub(super) const VERSION: u32 = 3;
+
+/// The version of a table without value blocks, which release 0.2 reads.
+pub(super) const PLAIN_VERSION: u32 = 2;
 
 /// The length of the footer.
 pub(super) const FOOTER_BYTES: usize = 48;
@@ -88,6 +99,8 @@ pub(super) struct Footer {
     pub(super) tombstones_length: u32,
     /// The id of the table.
     pub(super) id: u64,
+    /// The version of its format.
+    pub(super) version: u32,
 }
 
 /// The properties of a table, which it stores itself and the manifest repeats.
@@ -235,9 +248,9 @@ impl Footer {
             out.extend_from_slice(&length.to_le_bytes());
         }
         out.extend_from_slice(&self.id.to_le_bytes());
-        let checksum = Footer::checksum(&out, VERSION);
+        let checksum = Footer::checksum(&out, self.version);
         out.extend_from_slice(&checksum.to_le_bytes());
-        out.extend_from_slice(&VERSION.to_le_bytes());
+        out.extend_from_slice(&self.version.to_le_bytes());
         out.extend_from_slice(&MAGIC);
         out
     }
@@ -253,14 +266,14 @@ impl Footer {
         if decoder.take(MAGIC.len(), "the magic of a table")? != MAGIC[..] {
             return Err(decoder.error("the magic of a table").into());
         }
-        if version != VERSION {
+        if !(PLAIN_VERSION..=VERSION).contains(&version) {
             return Err(BadFooter::Version(version));
         }
         if checksum != Footer::checksum(&fields, version) {
             return Err(decoder.error("the checksum of the footer").into());
         }
         decoder.finish()?;
-        Ok(footer)
+        Ok(Footer { version, ..footer })
     }
 
     fn decode_fields(decoder: &mut Decoder) -> Result<Footer, DecodeError> {
@@ -271,6 +284,7 @@ impl Footer {
             index_length: decoder.u32("the length of the index")?,
             tombstones_length: decoder.u32("the length of the range tombstones")?,
             id: decoder.u64("the id of the table")?,
+            version: 0,
         })
     }
 

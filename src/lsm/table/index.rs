@@ -11,12 +11,12 @@ use crate::{
     lsm::key_version::{Seq, order},
 };
 
-/// The index: one entry for each block, in order.
+/// The index: one entry for each data block, in order.
 ///
 /// A search has to be fast, and the keys are far apart in memory. So the prefix that all keys share
 /// is skipped, and the next eight bytes of each are stored side by side as numbers. The search
-/// bisects these, and reads whole keys only where they are equal. This takes 16 bytes for each
-/// block besides the keys.
+/// bisects these, and reads whole keys only where they are equal. This takes 20 bytes for each
+/// data block besides the keys, and 10 for each value block.
 pub(super) struct BlockIndex {
     /// The payload of the index block, in which every entry is a restart.
     entries: Block,
@@ -24,26 +24,29 @@ pub(super) struct BlockIndex {
     common: usize,
     /// The eight bytes of each key behind the prefix, padded with zeros.
     heads: Box<[u64]>,
-    /// The end of each block, as an offset in the file.
+    /// The end of each data block and value block, as an offset in the file.
     ends: Box<[u64]>,
+    /// The place of each data block in `ends`.
+    places: Box<[u32]>,
 }
 
 impl BlockIndex {
     /// The index of a table without versions.
     pub(super) fn empty() -> BlockIndex {
         BlockIndex {
-            entries: Block::empty(),
+            entries: Block::without_entries(Bytes::new()),
             common: 0,
             heads: Box::default(),
             ends: Box::default(),
+            places: Box::default(),
         }
     }
 
     /// Parses the payload of the index block of a table with this many bytes of data blocks.
     pub(super) fn decode(payload: Bytes, data_bytes: u64) -> Result<BlockIndex, DecodeError> {
         let entries = Block::new(payload)?;
-        let ends = read_ends(&entries, data_bytes)?;
-        let count = ends.len();
+        let (ends, places) = read_ends(&entries, data_bytes)?;
+        let count = places.len();
         let (first, last) = (
             entries.restart_entry(0)?.0,
             entries.restart_entry(count - 1)?.0,
@@ -60,19 +63,35 @@ impl BlockIndex {
             entries,
             common,
             heads,
-            ends,
+            ends: ends.into(),
+            places: places.into(),
         })
     }
 
-    /// The number of blocks.
+    /// The number of data blocks.
     pub(super) fn len(&self) -> usize {
-        self.ends.len()
+        self.places.len()
     }
 
-    /// The location of block `slot`; `None` if there is no such block.
+    /// The number of value blocks.
+    pub(super) fn value_blocks(&self) -> usize {
+        self.ends.len() - self.places.len()
+    }
+
+    /// The location of data block `slot`; `None` if there is no such block.
     pub(super) fn handle(&self, slot: usize) -> Option<Handle> {
-        let end = *self.ends.get(slot)?;
-        let offset = slot.checked_sub(1).map_or(0, |before| self.ends[before]);
+        self.handle_at(*self.places.get(slot)? as usize)
+    }
+
+    /// The location of the value block at this place among all blocks; `None` if there is none.
+    pub(super) fn value_handle(&self, place: u32) -> Option<Handle> {
+        self.places.binary_search(&place).err()?;
+        self.handle_at(place as usize)
+    }
+
+    fn handle_at(&self, place: usize) -> Option<Handle> {
+        let end = *self.ends.get(place)?;
+        let offset = place.checked_sub(1).map_or(0, |before| self.ends[before]);
         Some(Handle {
             offset,
             length: end - offset,
@@ -126,14 +145,16 @@ fn head(key: &[u8], common: usize) -> u64 {
 }
 
 /// Reads all entries. Checks that they are in order, that every one is a restart, and that the
-/// blocks fill the data part of the file.
-fn read_ends(entries: &Block, data_bytes: u64) -> Result<Box<[u64]>, DecodeError> {
+/// blocks fill the data part of the file. Returns the ends of all blocks, and the places of the data
+/// blocks among them.
+fn read_ends(entries: &Block, data_bytes: u64) -> Result<(Vec<u64>, Vec<u32>), DecodeError> {
     let error = |what, offset| DecodeError { what, offset };
     let mut ends = Vec::with_capacity(entries.restarts());
+    let mut places = Vec::with_capacity(entries.restarts());
     let mut cursor = BlockCursor::new(entries.clone());
     cursor.advance()?;
     while let Some(entry) = cursor.entry() {
-        let slot = ends.len();
+        let slot = places.len();
         let is_restart =
             slot < entries.restarts() && entries.restart_entry(slot)? == (entry.key, entry.seq);
         let is_behind =
@@ -141,17 +162,24 @@ fn read_ends(entries: &Block, data_bytes: u64) -> Result<Box<[u64]>, DecodeError
         if !is_restart || !is_behind {
             return Err(error("an index in order", slot));
         }
-        let length = match split_varint(entry.value.unwrap_or_default()) {
-            Some((length, [])) if length >= TRAILER_BYTES as u64 => length,
-            _ => return Err(error("the length of a block", slot)),
-        };
-        let end = ends.last().copied().unwrap_or(0_u64).checked_add(length);
-        let end = end.filter(|end| *end <= data_bytes);
-        ends.push(end.ok_or(error("a block within the table", slot))?);
+        let mut lengths = entry.value.unwrap_or_default();
+        loop {
+            let block = split_varint(lengths).filter(|(length, _)| *length >= TRAILER_BYTES as u64);
+            let (length, rest) = block.ok_or(error("the length of a block", slot))?;
+            let end = ends.last().copied().unwrap_or(0_u64).checked_add(length);
+            let end = end.filter(|end| *end <= data_bytes);
+            ends.push(end.ok_or(error("a block within the table", slot))?);
+            lengths = rest;
+            if lengths.is_empty() {
+                break;
+            }
+        }
+        // The index block has a byte for each block, and less than 4 GiB.
+        places.push((ends.len() - 1) as u32);
         cursor.advance()?;
     }
-    if ends.len() != entries.restarts() || ends.last() != Some(&data_bytes) {
-        return Err(error("an index of all blocks", ends.len()));
+    if places.len() != entries.restarts() || ends.last() != Some(&data_bytes) {
+        return Err(error("an index of all blocks", places.len()));
     }
-    Ok(ends.into())
+    Ok((ends, places))
 }

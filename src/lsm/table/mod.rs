@@ -5,6 +5,8 @@
 //! absent keys, stay in memory. A lookup costs nothing if the filter excludes the key. Otherwise it
 //! costs one search in the index, one read of a block, and one search in the block.
 //!
+//! Large values may be in blocks of their own (`value_blocks`). Such a value costs a second read.
+//!
 //! *Range tombstones* are in a block of their own and are loaded with the index. The bounds of a
 //! table include them; a table may have nothing else.
 //!
@@ -44,6 +46,7 @@ mod index;
 mod prefetch;
 mod reader;
 mod reverse;
+mod value_blocks;
 
 pub(crate) use access::TableAccess;
 pub(crate) use builder::TableBuilder;

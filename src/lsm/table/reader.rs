@@ -15,13 +15,14 @@ use super::{
     format::{BadFooter, FOOTER_BYTES, Footer, Handle, Properties, VERSION, unseal},
     fragments,
     index::BlockIndex,
+    value_blocks::ValueReader,
 };
 use crate::{
     codec::DecodeError,
     env::File,
     lsm::{
         error::{LsmError, Result},
-        key_version::Seq,
+        key_version::{Seq, ValuePart},
         memtable::FoundVersion,
         names,
         range_tombstones::RangeTombstones,
@@ -49,6 +50,15 @@ pub(crate) struct Table {
     pub(super) access: Arc<TableAccess>,
     /// The index, filter and range tombstones; empty before the first read.
     pub(super) tail: OnceLock<TableTail>,
+}
+
+/// The kind of a block in front of the tail.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum BlockKind {
+    /// Versions.
+    Data,
+    /// Large values.
+    Values,
 }
 
 /// The parts of an open table that stay in memory.
@@ -85,7 +95,12 @@ impl Table {
 
     /// Returns the newest version of `key` at or below `at`, regardless of range tombstones. The
     /// value shares the memory of its block.
-    pub(crate) async fn get(&self, key: &[u8], at: Seq) -> Result<Option<FoundVersion>> {
+    pub(crate) async fn get_part(
+        &self,
+        key: &[u8],
+        at: Seq,
+        part: ValuePart,
+    ) -> Result<Option<FoundVersion>> {
         if at < self.info.properties.seq_min {
             return Ok(None);
         }
@@ -94,21 +109,35 @@ impl Table {
         if !filters.count_lookup(tail.filter.may_contain(key)) {
             return Ok(None);
         }
-        let found = self.search(tail, key, at).await?;
+        let found = self.search(tail, key, at, part).await?;
         if found.is_none() {
             filters.false_positives.fetch_add(1, Ordering::Relaxed);
         }
         Ok(found)
     }
 
-    async fn search(&self, tail: &TableTail, key: &[u8], at: Seq) -> Result<Option<FoundVersion>> {
+    async fn search(
+        &self,
+        tail: &TableTail,
+        key: &[u8],
+        at: Seq,
+        part: ValuePart,
+    ) -> Result<Option<FoundVersion>> {
         let slot = self.find(tail, key, at)?;
         let Some(handle) = tail.index.handle(slot) else {
             return Ok(None);
         };
-        let block = self.block(handle, Caching::Fill).await?;
+        let block = self.block(handle, BlockKind::Data, Caching::Fill).await?;
         let found = block.find(key, at);
-        found.map_err(|error| self.block_error(handle, error))
+        match found.map_err(|error| self.block_error(handle, error))? {
+            Some((seq, Some(stored))) => {
+                let mut values = ValueReader::new(Caching::Fill);
+                let value = values.read(self, handle, stored, part).await?;
+                Ok(Some((seq, Some(value))))
+            }
+            Some((seq, None)) => Ok(Some((seq, None))),
+            None => Ok(None),
+        }
     }
 
     /// Returns the first block that may have versions at or behind `(key, seq)`.
@@ -193,16 +222,21 @@ impl Table {
         Ok(payloads)
     }
 
-    /// Returns a data block, from the cache or from the disk. Every read of a data block goes
-    /// through here.
-    pub(super) async fn block(&self, handle: Handle, caching: Caching) -> Result<Block> {
+    /// Returns a block, from the cache or from the disk. Every read of a data block or value block
+    /// goes through here.
+    pub(super) async fn block(
+        &self,
+        handle: Handle,
+        kind: BlockKind,
+        caching: Caching,
+    ) -> Result<Block> {
         let (cache, id) = (&self.access.cache, self.info.id);
         if let Some(block) = cache.get(id, handle.offset, caching) {
             return Ok(block);
         }
         // Boxed, as every wait for a disk: it would enlarge the futures of all callers, though most
         // blocks are in the cache.
-        let block = Box::pin(self.read_block(handle)).await?;
+        let block = Box::pin(self.read_block(handle, kind)).await?;
         if caching == Caching::Fill {
             cache.insert(id, handle.offset, &block);
             self.access.prefetches.refill();
@@ -211,12 +245,16 @@ impl Table {
     }
 
     /// Reads a block from the disk.
-    pub(super) async fn read_block(&self, handle: Handle) -> Result<Block> {
+    pub(super) async fn read_block(&self, handle: Handle, kind: BlockKind) -> Result<Block> {
         let file = self.access.file(self.info.id, &self.path).await?;
         let bytes = file.read_at(handle.offset, handle.length as usize).await?;
-        let block = match bytes.len() as u64 == handle.length {
-            true => self.payload(&bytes, handle.offset).and_then(Block::new),
+        let payload = match bytes.len() as u64 == handle.length {
+            true => self.payload(&bytes, handle.offset),
             false => Err(short_read()),
+        };
+        let block = match kind {
+            BlockKind::Data => payload.and_then(Block::new),
+            BlockKind::Values => payload.map(Block::without_entries),
         };
         block.map_err(|error| self.block_error(handle, error))
     }

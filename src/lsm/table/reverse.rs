@@ -8,16 +8,18 @@ use super::{
     cache::Caching,
     format::Handle,
     reader::Table,
+    value_blocks::ValueReader,
 };
 use crate::lsm::{
     error::Result,
-    key_version::{KeyVersion, Seq},
+    key_version::{KeyVersion, Seq, ValuePart},
 };
 
 /// A cursor that moves towards the beginning of a table: on a version, or before the first. It does
 /// not hold the table; every call receives it.
 pub(crate) struct ReverseTableCursor {
     blocks: Blocks,
+    values: ValueReader,
     /// The number of the current block.
     slot: usize,
     /// The current block; `None` before the first.
@@ -62,19 +64,25 @@ impl ReverseTableCursor {
     fn at(slot: usize, caching: Caching) -> Self {
         ReverseTableCursor {
             blocks: Blocks::new(caching),
+            values: ValueReader::new(caching),
             slot,
             block: None,
         }
     }
 
-    /// The version under the cursor.
+    /// The version under the cursor. It may have a reference in place of its value.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         self.block.as_ref()?.1.entry()
     }
 
-    /// The value under the cursor, which shares the block's memory; `None` for a tombstone.
-    pub(crate) fn value(&self) -> Option<Bytes> {
-        self.block.as_ref()?.1.value()
+    /// Returns at least this part of the value under the cursor, which shares the memory of a block;
+    /// `None` for a tombstone.
+    pub(crate) async fn value(&mut self, table: &Table, part: ValuePart) -> Result<Option<Bytes>> {
+        let block = self.block.as_ref();
+        match block.and_then(|(handle, block)| Some((*handle, block.value()?))) {
+            Some((from, stored)) => self.values.read(table, from, stored, part).await.map(Some),
+            None => Ok(None),
+        }
     }
 
     /// Moves to the previous version of the same block. False if there is none:

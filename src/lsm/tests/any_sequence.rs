@@ -96,9 +96,15 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 async fn open(disk: &MemDisk) -> Db {
+    let disk_operations = disk.operations();
     let disk = Arc::new(disk.clone());
     let db = Db::open(disk, "a/b", Options::test_min()).await;
-    db.expect("a database that opens")
+    let db = db.expect("a database that opens");
+    // Tables of both versions of the format meet after the database is opened again.
+    if disk_operations.is_multiple_of(3) {
+        db.separate_values(20);
+    }
+    db
 }
 
 impl Run {

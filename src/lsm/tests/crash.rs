@@ -104,7 +104,9 @@ async fn work(disk: &MemDisk, last: u64, acknowledged: &AtomicU64) -> Result<Sta
 }
 
 async fn open(disk: &MemDisk) -> Result<Db, LsmError> {
-    Db::open(Arc::new(disk.clone()), "db", Options::test_min()).await
+    let db = Db::open(Arc::new(disk.clone()), "db", Options::test_min()).await?;
+    db.separate_values(20);
+    Ok(db)
 }
 
 async fn write(db: &Db, step: u64) -> Result<(), LsmError> {

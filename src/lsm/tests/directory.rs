@@ -95,10 +95,13 @@ fn a_missing_file_is_named() {
 #[test]
 fn an_unknown_version_is_refused_by_name() {
     block_on(async {
-        for (path, from_end) in [("db/manifest", None), ("db/000000000001.table", Some(12))] {
+        for (path, from_end, found, supported) in [
+            ("db/manifest", None, 3, 2),
+            ("db/000000000001.table", Some(11), 258, 3),
+        ] {
             let (disk, _) = sample().await;
             let offset = from_end.map_or(8, |bytes| disk.contents(path).len() - bytes);
-            // 2 becomes 3.
+            // The lowest bit of a byte of the version 2.
             disk.flip_bit(path, offset);
             // A table is looked at when it is first read.
             let error = match open(&disk).await {
@@ -106,7 +109,7 @@ fn an_unknown_version_is_refused_by_name() {
                 Err(error) => error,
             };
             let text = format!(
-                "{path} has format version 3, this software reads version 2: use the version that wrote it"
+                "{path} has format version {found}, this software reads version {supported}: use the version that wrote it"
             );
             assert_eq!(error.to_string(), text);
         }

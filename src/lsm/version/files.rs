@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU64, Ordering},
+    atomic::{AtomicU64, AtomicUsize, Ordering},
 };
 
 use super::obsolete_files::{LiveTable, ObsoleteFiles};
@@ -24,6 +24,8 @@ pub(crate) struct Files {
     /// Open files and cached blocks, shared by all tables.
     access: Arc<TableAccess>,
     next_id: AtomicU64,
+    /// The size from which on values go into value blocks, in bytes.
+    separate_bytes: AtomicUsize,
     obsolete_files: Arc<ObsoleteFiles>,
 }
 
@@ -42,6 +44,7 @@ impl Files {
             dir: dir.to_owned(),
             options,
             next_id: AtomicU64::new(next_id),
+            separate_bytes: AtomicUsize::new(usize::MAX),
             obsolete_files,
         }
     }
@@ -69,7 +72,13 @@ impl Files {
     /// Creates the file of a table. `level` decides on its compression.
     pub(crate) async fn create(&self, id: u64, level: usize) -> Result<TableBuilder> {
         let file = self.disk.create(&self.path(id)).await?;
-        Ok(TableBuilder::new(id, file, level, &self.options))
+        let builder = TableBuilder::new(id, file, level, &self.options);
+        Ok(builder.separate_values(self.separate_bytes.load(Ordering::Relaxed)))
+    }
+
+    /// Has new tables store values of at least this size in value blocks.
+    pub(crate) fn separate_values(&self, bytes_min: usize) {
+        self.separate_bytes.store(bytes_min, Ordering::Relaxed);
     }
 
     /// Returns an existing table. The first read opens its file.

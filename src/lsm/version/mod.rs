@@ -23,7 +23,12 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{error::Result, key_version::Seq, memtable::FoundVersion, table::TableInfo};
+use super::{
+    error::Result,
+    key_version::{Seq, ValuePart},
+    memtable::FoundVersion,
+    table::TableInfo,
+};
 
 pub(crate) use files::Files;
 pub(crate) use obsolete_files::{LiveTable, ObsoleteFiles};
@@ -93,6 +98,7 @@ impl Version {
         &self,
         key: &[u8],
         at: Seq,
+        part: ValuePart,
         mut hidden_below: Seq,
     ) -> Result<Option<FoundVersion>> {
         // From new to old: the first table that has a version at or below `at` has the newest one.
@@ -105,7 +111,7 @@ impl Version {
                 let covering = table.tombstones().await?.newest(key, at);
                 hidden_below = hidden_below.max(covering.unwrap_or(0));
             }
-            if let Some(hit) = table.get(key, at).await? {
+            if let Some(hit) = table.get_part(key, at, part).await? {
                 return Ok(Some(hit).filter(|(seq, _)| *seq >= hidden_below));
             }
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::Version;
 use crate::lsm::{
     error::Result,
-    key_version::Seq,
+    key_version::{Seq, ValuePart},
     memtable::{FoundVersion, Memtable},
 };
 
@@ -36,18 +36,23 @@ pub(crate) struct FrozenMemtable {
 
 impl SuperVersion {
     /// Returns the newest version of `key` at or below `at`, unless a range tombstone hides it.
-    pub(crate) async fn get(&self, key: &[u8], at: Seq) -> Result<Option<FoundVersion>> {
+    pub(crate) async fn get(
+        &self,
+        key: &[u8],
+        at: Seq,
+        part: ValuePart,
+    ) -> Result<Option<FoundVersion>> {
         // Versions of a key are written in their order. So the first source from new to old that
         // has one has the newest, and no older source has a range tombstone that hides it.
         let mut hidden_below = 0;
         for memtable in self.memtables() {
             let covering = memtable.tombstones().newest(key, at);
             hidden_below = hidden_below.max(covering.unwrap_or(0));
-            if let Some(hit) = memtable.get(key, at) {
+            if let Some(hit) = memtable.get(key, at, part) {
                 return Ok(Some(hit).filter(|(seq, _)| *seq >= hidden_below));
             }
         }
-        self.version.get(key, at, hidden_below).await
+        self.version.get(key, at, part, hidden_below).await
     }
 
     /// Announces the read of the newest version of `key`, if that is in a table.

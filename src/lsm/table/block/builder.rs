@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{END_BYTES, RESTART_BYTES, common_prefix, head};
+use super::{END_BYTES, REFERENCE_TAG, RESTART_BYTES, common_prefix, head};
 use crate::{codec::put_varint, lsm::key_version::KeyVersion};
 
 /// The payload of a block that is being written.
@@ -39,6 +39,15 @@ impl BlockBuilder {
 
     /// Adds a version. It must follow all that were added.
     pub(crate) fn add(&mut self, entry: KeyVersion<'_>) {
+        self.add_tagged(entry, 1);
+    }
+
+    /// Adds a version that has a reference in place of its value.
+    pub(crate) fn add_reference(&mut self, entry: KeyVersion<'_>) {
+        self.add_tagged(entry, REFERENCE_TAG + 1);
+    }
+
+    fn add_tagged(&mut self, entry: KeyVersion<'_>, tag: u64) {
         let mut shared = common_prefix(&self.last_key, entry.key);
         let is_restart = self.restarts.is_empty() || self.run == self.restart_interval;
         if is_restart {
@@ -54,7 +63,7 @@ impl BlockBuilder {
         put_varint(&mut self.bytes, entry.seq);
         put_varint(
             &mut self.bytes,
-            entry.value.map_or(0, |value| 1 + value.len() as u64),
+            entry.value.map_or(0, |value| tag + value.len() as u64),
         );
         if is_restart {
             self.restarts.push(Restart {

@@ -2,9 +2,7 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
-
-use super::Block;
+use super::{Block, StoredValue};
 use crate::{
     codec::DecodeError,
     lsm::key_version::{KeyVersion, Seq, order},
@@ -19,6 +17,7 @@ pub(crate) struct BlockCursor {
     seq: Seq,
     /// The range of the value; `None` for a tombstone.
     value: Option<Range<usize>>,
+    is_reference: bool,
     /// The offset of the next entry.
     next: usize,
     on_entry: bool,
@@ -32,6 +31,7 @@ impl BlockCursor {
             key: Vec::new(),
             seq: 0,
             value: None,
+            is_reference: false,
             next: 0,
             on_entry: false,
         }
@@ -57,11 +57,15 @@ impl BlockCursor {
         self.on_entry.then_some((&self.key, self.seq))
     }
 
-    /// The value under the cursor, which shares the block's memory; `None` for a tombstone, or if
-    /// there is no entry.
-    pub(crate) fn value(&self) -> Option<Bytes> {
+    /// The bytes beside the key under the cursor; `None` for a tombstone, or if there is no entry.
+    pub(crate) fn value(&self) -> Option<StoredValue> {
         let value = self.value.clone().filter(|_| self.on_entry);
-        value.map(|range| self.block.bytes.slice(range))
+        value.map(|range| self.block.stored(range, self.is_reference))
+    }
+
+    /// True if the entry under the cursor has a reference in place of its value.
+    pub(crate) fn is_reference(&self) -> bool {
+        self.on_entry && self.is_reference
     }
 
     /// Moves to the first version at or behind `(key, seq)`.
@@ -86,6 +90,7 @@ impl BlockCursor {
         self.key.extend_from_slice(&self.block.bytes[placed.rest]);
         self.seq = placed.seq;
         self.value = placed.value;
+        self.is_reference = placed.is_reference;
         self.next = placed.end;
         self.on_entry = true;
         Ok(())

@@ -2,9 +2,7 @@
 
 use std::cmp::Ordering;
 
-use bytes::Bytes;
-
-use super::{Block, common_prefix};
+use super::{Block, StoredValue, common_prefix};
 use crate::{codec::DecodeError, lsm::key_version::Seq};
 
 impl Block {
@@ -19,7 +17,7 @@ impl Block {
         &self,
         key: &[u8],
         at: Seq,
-    ) -> Result<Option<(Seq, Option<Bytes>)>, DecodeError> {
+    ) -> Result<Option<(Seq, Option<StoredValue>)>, DecodeError> {
         // A key without the prefix that all keys share is not in the block, wherever the search
         // begins.
         let restart = self.restart_before_alike(key, at)?;
@@ -46,8 +44,8 @@ impl Block {
             let more = common_prefix(rest, wanted);
             match rest[more..].cmp(&wanted[more..]) {
                 Ordering::Equal if placed.seq <= at => {
-                    let value = placed.value.map(|range| self.bytes.slice(range));
-                    return Ok(Some((placed.seq, value)));
+                    let stored = |range| self.stored(range, placed.is_reference);
+                    return Ok(Some((placed.seq, placed.value.map(stored))));
                 }
                 Ordering::Greater => return Ok(None),
                 Ordering::Equal | Ordering::Less => common += more,

@@ -50,6 +50,18 @@ const RESTART_BYTES: usize = 8;
 /// of restarts u32.
 const END_BYTES: usize = 8;
 
+/// The summand in the tag of an entry whose value is in a value block. No other tag is as large.
+const REFERENCE_TAG: u64 = 1 << 32;
+
+/// The bytes beside a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StoredValue {
+    /// The bytes, which share the memory of their block.
+    pub(super) bytes: Bytes,
+    /// True if they are a reference to a value block, false if they are the value.
+    pub(super) is_reference: bool,
+}
+
 /// The layout of an entry in a block.
 struct EntryLayout {
     /// The length of the prefix that its key shares with the key before it.
@@ -59,15 +71,17 @@ struct EntryLayout {
     seq: Seq,
     /// The range of its value; `None` for a tombstone.
     value: Option<Range<usize>>,
+    /// True if that range holds a reference.
+    is_reference: bool,
     /// The offset of the next entry.
     end: usize,
 }
 
 impl Block {
-    /// A block without entries, which must not be searched.
-    pub(super) fn empty() -> Block {
+    /// A block without entries, which must not be searched: a value block.
+    pub(super) fn without_entries(bytes: Bytes) -> Block {
         Block {
-            bytes: Bytes::new(),
+            bytes,
             entries_end: 0,
             restarts: 0,
             common: 0,
@@ -100,6 +114,19 @@ impl Block {
     /// The length of the payload in bytes.
     pub(super) fn len(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// The payload.
+    pub(super) fn payload(&self) -> &Bytes {
+        &self.bytes
+    }
+
+    /// Returns the bytes beside a key.
+    fn stored(&self, value: Range<usize>, is_reference: bool) -> StoredValue {
+        StoredValue {
+            bytes: self.bytes.slice(value),
+            is_reference,
+        }
     }
 
     /// The number of restarts: at least one.
@@ -177,7 +204,7 @@ impl Block {
         let (shared, input) = split_length(input)?;
         let (rest, input) = split_length(input)?;
         let (seq, input) = split_varint(input)?;
-        let (tag, input) = split_length(input)?;
+        let (tag, is_reference, input) = split_tag(input)?;
         let from = entries.len() - input.len();
         let middle = from + rest;
         let end = middle + tag.saturating_sub(1);
@@ -186,6 +213,7 @@ impl Block {
             rest: from..middle,
             seq,
             value: (tag > 0).then_some(middle..end),
+            is_reference,
             end,
         })
     }
@@ -216,6 +244,16 @@ fn split_length(input: &[u8]) -> Option<(usize, &[u8])> {
     // Nothing in memory is longer, so sums of a few lengths do not overflow.
     let length = u32::try_from(length).ok()?;
     Some((length as usize, input))
+}
+
+/// Splits off the tag of an entry, without [`REFERENCE_TAG`], and whether it had that.
+fn split_tag(input: &[u8]) -> Option<(usize, bool, &[u8])> {
+    if let Some((tag, input)) = split_length(input) {
+        return Some((tag, false, input));
+    }
+    let (tag, input) = split_varint(input)?;
+    let tag = u32::try_from(tag.checked_sub(REFERENCE_TAG)?).ok()?;
+    (tag > 0).then_some((tag as usize, true, input))
 }
 
 /// Returns the length of the common prefix of two keys.

@@ -2,9 +2,7 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
-
-use super::Block;
+use super::{Block, StoredValue};
 use crate::{
     codec::DecodeError,
     lsm::key_version::{KeyVersion, Seq, order},
@@ -33,6 +31,7 @@ struct Kept {
     seq: Seq,
     /// The range of its value in the block; `None` for a tombstone.
     value: Option<Range<usize>>,
+    is_reference: bool,
 }
 
 impl ReverseBlockCursor {
@@ -72,11 +71,10 @@ impl ReverseBlockCursor {
         })
     }
 
-    /// The value under the cursor, which shares the block's memory; `None` for a tombstone, or if
-    /// there is no entry.
-    pub(crate) fn value(&self) -> Option<Bytes> {
-        let value = self.entries.last()?.value.clone();
-        value.map(|range| self.block.bytes.slice(range))
+    /// The bytes beside the key under the cursor; `None` for a tombstone, or if there is no entry.
+    pub(crate) fn value(&self) -> Option<StoredValue> {
+        let kept = self.entries.last()?;
+        Some(self.block.stored(kept.value.clone()?, kept.is_reference))
     }
 
     /// Moves to the previous entry, or before the first one. After an error the cursor must not be
@@ -117,6 +115,7 @@ impl ReverseBlockCursor {
                 key: last.clone(),
                 seq: placed.seq,
                 value: placed.value,
+                is_reference: placed.is_reference,
             });
             offset = placed.end;
         }

@@ -38,7 +38,7 @@ fn build(versions: &Versions, restart_interval: usize) -> Bytes {
 fn rest(mut cursor: BlockCursor) -> Vec<BlockEntry> {
     let mut rest = Vec::new();
     while let Some(entry) = cursor.entry() {
-        let value = cursor.value().map(|value| value.to_vec());
+        let value = cursor.value().map(|value| value.bytes.to_vec());
         assert_eq!(value.as_deref(), entry.value);
         rest.push((entry.key.to_vec(), entry.seq, value));
         if cursor.advance().is_err() {
@@ -53,7 +53,7 @@ fn rest(mut cursor: BlockCursor) -> Vec<BlockEntry> {
 fn rest_back(mut cursor: ReverseBlockCursor) -> Vec<BlockEntry> {
     let mut rest = Vec::new();
     while let Some(entry) = cursor.entry() {
-        let value = cursor.value().map(|value| value.to_vec());
+        let value = cursor.value().map(|value| value.bytes.to_vec());
         assert_eq!(value.as_deref(), entry.value);
         rest.push((entry.key.to_vec(), entry.seq, value));
         if cursor.retreat().is_err() {
@@ -94,7 +94,7 @@ proptest! {
             let expected = listed(versions.range(target.clone()..));
             prop_assert_eq!(rest(cursor.clone()), expected.clone());
             let found = block.find(&key, seq).expect("a search");
-            let found = found.map(|(seq, value)| (seq, value.map(|value| value.to_vec())));
+            let found = found.map(|(seq, value)| (seq, value.map(|value| value.bytes.to_vec())));
             let first = expected.into_iter().next().filter(|entry| entry.0 == key);
             prop_assert_eq!(found, first.map(|(_, seq, value)| (seq, value)));
             let before = ReverseBlockCursor::before(block.clone(), &key, seq).expect("a search");

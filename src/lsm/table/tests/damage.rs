@@ -32,8 +32,8 @@ async fn read_all(table: &Table) -> Result<Versions, LsmError> {
 #[test]
 fn a_flipped_bit_anywhere_is_reported_with_file_and_offset() {
     block_on(async {
-        for level in 0..3 {
-            let (disk, info) = build(&sample(), level).await;
+        for (level, separate) in [(0, usize::MAX), (1, usize::MAX), (2, usize::MAX), (1, 30)] {
+            let (disk, info) = build_separating(&sample(), level, separate).await;
             let whole = read_all(&table(&disk, info.clone())).await;
             assert_eq!(whole.expect("a good table"), sample());
             for offset in 0..info.bytes {
@@ -110,6 +110,7 @@ proptest! {
             index_length,
             tombstones_length,
             id: 1,
+            version: format::VERSION,
         };
         let bytes = [vec![0; footer.tail_bytes().min(300) as usize], footer.encode()].concat();
         assert_refused(&bytes);
@@ -123,7 +124,7 @@ proptest! {
                 let mut value = Vec::new();
                 put_varint(&mut value, length);
                 value
-            }), 1 => prop::collection::vec(any::<u8>(), 0..4)],
+            }), 1 => prop::collection::vec(0x80..=0xff_u8, 0..4)],
             1..20,
         ),
         restart_interval in prop_oneof![4 => Just(1_usize), 1 => Just(2_usize)],

@@ -11,7 +11,7 @@ use crate::{
     env::{Disk, MemDisk, task::block_on},
     lsm::{
         error::LsmError,
-        key_version::{KeyVersion, Seq},
+        key_version::{KeyVersion, Seq, ValuePart},
         memtable::FoundVersion,
         options::Options,
         range_tombstones::RangeTombstones,
@@ -20,6 +20,13 @@ use crate::{
 
 mod damage;
 mod sharing;
+mod value_blocks;
+
+impl Table {
+    async fn get(&self, key: &[u8], at: Seq) -> Result<Option<FoundVersion>, LsmError> {
+        self.get_part(key, at, ValuePart::Whole).await
+    }
+}
 
 type Versions = BTreeMap<(Vec<u8>, Reverse<Seq>), Option<Vec<u8>>>;
 
@@ -39,9 +46,19 @@ fn versions() -> impl Strategy<Value = Versions> {
 
 /// Writes a table to an empty disk, compressed as those of a level.
 async fn build(versions: &Versions, level: usize) -> (MemDisk, TableInfo) {
+    build_separating(versions, level, usize::MAX).await
+}
+
+/// Does the same, with the values from this size on in value blocks.
+async fn build_separating(
+    versions: &Versions,
+    level: usize,
+    bytes_min: usize,
+) -> (MemDisk, TableInfo) {
     let disk = MemDisk::new();
     let file = disk.create("000000000001.table").await.expect("a file");
-    let mut builder = TableBuilder::new(1, file, level, &Options::test_min());
+    let builder = TableBuilder::new(1, file, level, &Options::test_min());
+    let mut builder = builder.separate_values(bytes_min);
     for ((key, seq), value) in versions {
         let (seq, value) = (seq.0, value.as_deref());
         builder.add(KeyVersion { key, seq, value });
@@ -65,7 +82,11 @@ async fn rest(table: &Table, mut cursor: TableCursor) -> Versions {
             rest.last_key_value()
                 .is_none_or(|(last, _)| *last < version)
         );
-        rest.insert(version, cursor.value().map(|value| value.to_vec()));
+        let value = cursor
+            .value(table, ValuePart::Whole)
+            .await
+            .expect("a value");
+        rest.insert(version, value.map(|value| value.to_vec()));
         if !cursor.step(table).expect("a step") {
             cursor.next_block(table).await.expect("a block");
         }
@@ -82,7 +103,11 @@ async fn rest_back(table: &Table, mut cursor: ReverseTableCursor) -> Versions {
             rest.first_key_value()
                 .is_none_or(|(first, _)| *first > version)
         );
-        rest.insert(version, cursor.value().map(|value| value.to_vec()));
+        let value = cursor
+            .value(table, ValuePart::Whole)
+            .await
+            .expect("a value");
+        rest.insert(version, value.map(|value| value.to_vec()));
         if !cursor.step(table).expect("a step") {
             cursor.previous_block(table).await.expect("a block");
         }
@@ -95,10 +120,11 @@ proptest! {
     fn a_table_gives_back_what_was_added(
         versions in versions(),
         level in 0_usize..4,
+        separate in prop_oneof![Just(usize::MAX), 1_usize..200],
         probes in prop::collection::vec(("[ab]{0,7}", 0_u64..10), 30),
     ) {
         block_on(async {
-            let (disk, info) = build(&versions, level).await;
+            let (disk, info) = build_separating(&versions, level, separate).await;
             let table = table(&disk, info);
             let first = TableCursor::first(&table, Caching::Pass).await.expect("a cursor");
             assert_eq!(rest(&table, first).await, versions);
