@@ -46,9 +46,9 @@ const WRITE_BYTES_MAX: usize = 16 << 10;
 
 /// The files below one directory, which is locked for this process as long as the value exists.
 ///
-/// Reads and writes run on the calling thread: the page cache answers most of them, and a switch to another
-/// thread would cost more than they do. Operations that may wait for the device (syncs, and everything that
-/// changes or reads directories) run on a blocking thread. On a fast drive that switch costs as much as a
+/// Writes, and reads that the page cache answers, run on the calling thread: a switch to another thread
+/// would cost more than they do. Operations that may wait for the device (other reads, syncs, and everything
+/// that changes or reads directories) run on a blocking thread. On a fast drive that switch costs as much as a
 /// third of the sync itself. [`File::write_synced_now`] avoids it as long as syncs are fast and the runtime
 /// has other threads for other tasks.
 #[derive(Debug)]
@@ -208,26 +208,6 @@ impl OsFile {
         result.map_err(|error| DiskError::new(op, &self.path, &error))
     }
 
-    /// Reads up to the end of the file, into memory that is not cleared first.
-    fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
-        let mut length = length;
-        if length > READ_UNCHECKED_BYTES_MAX {
-            let rest = self.length()?.saturating_sub(offset);
-            length = length.min(rest as usize);
-        }
-        let mut bytes = Vec::with_capacity(length);
-        while bytes.len() < length {
-            let at = offset + bytes.len() as u64;
-            match rustix::io::pread(&self.file.file, spare_capacity(&mut bytes), at) {
-                Ok(0) => break,
-                Ok(_) | Err(Errno::INTR) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        bytes.truncate(length);
-        Ok(bytes.into())
-    }
-
     /// Appends. The file system is asked for the length each time: a stored one would be wrong for a file
     /// that is open twice, and after a write that failed half-way.
     fn write_at_end(&self, bytes: &[u8]) -> io::Result<u64> {
@@ -248,6 +228,26 @@ impl OsFile {
 }
 
 impl TimedFile {
+    /// Reads up to the end of the file, into memory that is not cleared first.
+    fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
+        let mut length = length;
+        if length > READ_UNCHECKED_BYTES_MAX {
+            let rest = self.file.metadata()?.len().saturating_sub(offset);
+            length = length.min(rest as usize);
+        }
+        let mut bytes = Vec::with_capacity(length);
+        while bytes.len() < length {
+            let at = offset + bytes.len() as u64;
+            match rustix::io::pread(&self.file, spare_capacity(&mut bytes), at) {
+                Ok(0) => break,
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        bytes.truncate(length);
+        Ok(bytes.into())
+    }
+
     /// Syncs the data and length.
     fn sync(&self) -> io::Result<()> {
         let begin = Instant::now();
@@ -265,7 +265,18 @@ impl TimedFile {
 #[async_trait]
 impl File for OsFile {
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
-        self.named("read", self.read(offset, length))
+        // A read that waits for the device, or copies much, would stop all tasks of this thread.
+        if length <= READ_UNCHECKED_BYTES_MAX {
+            let mut bytes = vec![0; length];
+            // The offset with all bits set would stand for the position of the file.
+            match platform::read_cached(&self.file.file, &mut bytes, offset.min(u64::MAX - 1)) {
+                Some(read) if read == length => return Ok(bytes.into()),
+                Some(_) => {}
+                None => return self.named("read", self.file.read(offset, length)),
+            }
+        }
+        let file = self.file.clone();
+        blocking("read", &self.path, move || file.read(offset, length)).await
     }
 
     fn prefetch(&self, offset: u64, length: u64) {

@@ -2,10 +2,15 @@
 
 mod proc;
 
-use std::{fs::File, io, num::NonZero};
+use std::{
+    fs::File,
+    io::{self, IoSliceMut},
+    num::NonZero,
+};
 
 use rustix::{
     fs::{self, fadvise},
+    io::{Errno, ReadWriteFlags, preadv2},
     mm::Advice,
     process::setpriority_process,
 };
@@ -30,6 +35,16 @@ pub fn prefetch(file: &File, offset: u64, length: u64) {
     // No length would mean the whole file. Errors are left to the read.
     if let length @ Some(_) = NonZero::new(length) {
         let _ = fadvise(file, offset, length, fs::Advice::WillNeed);
+    }
+}
+
+/// Reads as much as the page cache has, and returns its length. `None` if the file system cannot tell, or fails.
+pub fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> Option<usize> {
+    let buffers = &mut [IoSliceMut::new(buffer)];
+    match preadv2(file, buffers, offset, ReadWriteFlags::NOWAIT) {
+        Ok(length) => Some(length),
+        Err(Errno::AGAIN) => Some(0),
+        Err(_) => None,
     }
 }
 

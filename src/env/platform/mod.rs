@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | [`sync`] | `fdatasync` | `F_FULLFSYNC` on macOS, whose `fsync` leaves data in the drive's cache; else `fsync` |
 //! | [`prefetch`] | `posix_fadvise` | nothing |
+//! | [`read_cached`] | `preadv2` that does not wait | nothing: the read may block its thread |
 //! | [`lower_thread_priority`] | `setpriority` | nothing: there it would apply to the whole process |
 //! | [`process_usage`] | `/proc` | the crate `sysinfo` |
 //! | [`MAPPING_ADVICE`] | huge pages, faulted in at once | none |

@@ -32,6 +32,11 @@ pub fn sync_dir(dir: &File) -> io::Result<()> {
 /// Does nothing: the read itself will wait for the device.
 pub fn prefetch(_: &File, _offset: u64, _length: u64) {}
 
+/// Returns `None`: only a read itself shows whether it waits for the device.
+pub fn read_cached(_: &File, _buffer: &mut [u8], _offset: u64) -> Option<usize> {
+    None
+}
+
 /// Does nothing: by POSIX a nice value belongs to the whole process, so clients would be served later too.
 pub fn lower_thread_priority(_nice: i32) {}
 
