@@ -29,6 +29,7 @@ mod duration;
 mod error;
 mod history;
 mod limits;
+mod memory;
 mod server;
 mod small_disk;
 #[cfg(test)]

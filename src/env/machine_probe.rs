@@ -21,12 +21,6 @@ use super::{machine_rng, platform};
 /// The size of a write whose sync is measured, in bytes: that of a small batch of the log.
 const WRITE_BYTES: usize = 4 << 10;
 
-/// The files in which Linux shows the memory limit of a container, from new to old.
-const MEMORY_LIMITS: [&str; 2] = [
-    "/sys/fs/cgroup/memory.max",
-    "/sys/fs/cgroup/memory/memory.limit_in_bytes",
-];
-
 /// Measures `count` syncs of small writes on the file system of `dir`, shortest first. The file has no name, so
 /// nothing is left behind.
 pub fn measure_syncs(dir: &Path, count: usize) -> io::Result<Vec<Duration>> {
@@ -64,19 +58,61 @@ pub fn open_files_max() -> u64 {
     getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)
 }
 
-/// Returns the memory limit of this container in bytes, or `None` without one.
+/// Returns the memory limit of this process's control group in bytes, or `None` without one.
 pub fn memory_limit() -> Option<u64> {
-    let texts = MEMORY_LIMITS
-        .iter()
-        .filter_map(|path| fs::read_to_string(path).ok());
-    let mut limits = texts.filter_map(|text| text.trim().parse().ok());
+    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+    memory_limit_below(Path::new("/sys/fs/cgroup"), &groups)
+}
+
+/// Returns the lowest limit of the listed control groups and of those above them. A container may see only the last ones.
+fn memory_limit_below(root: &Path, groups: &str) -> Option<u64> {
+    let hierarchies = groups.lines().filter_map(|line| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        match controllers {
+            "" => Some((root.to_owned(), group, "memory.max")),
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                Some((root.join("memory"), group, "memory.limit_in_bytes"))
+            }
+            _ => None,
+        }
+    });
+    let files = hierarchies.flat_map(|(mount, group, file)| {
+        let groups = Path::new(group).ancestors();
+        groups.map(move |group| mount.join(group).join(file))
+    });
+    let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
     // The older interface shows a very high number instead of none.
-    limits.find(|limit| *limit < 1 << 60)
+    limits.filter(|limit| *limit < 1 << 60).min()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_memory_limit_is_the_lowest_one_above_the_process() {
+        let root = std::env::temp_dir().join(format!("sisyphus-cgroup-{}", std::process::id()));
+        for (file, limit) in [
+            ("system.slice/memory.max", "2000\n"),
+            ("system.slice/sisyphus.service/memory.max", "max\n"),
+            ("system.slice/other.service/memory.max", "1000\n"),
+            ("memory/memory.limit_in_bytes", "3000\n"),
+            ("memory/free/memory.limit_in_bytes", "9223372036854771712\n"),
+        ] {
+            fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
+            fs::write(root.join(file), limit).unwrap();
+        }
+        for (groups, limit) in [
+            ("0::/system.slice/sisyphus.service\n", Some(2000)),
+            ("0::/system.slice/other.service\n", Some(1000)),
+            ("0::/\n", None),
+            ("5:cpu:/\n4:memory:/free\n0::/\n", Some(3000)),
+            ("4:memory:/docker/unseen\n", Some(3000)),
+        ] {
+            assert_eq!(memory_limit_below(&root, groups), limit, "{groups}");
+        }
+        fs::remove_dir_all(&root).unwrap();
+    }
 
     #[test]
     fn syncs_are_measured_without_leaving_a_file() {

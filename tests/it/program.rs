@@ -162,6 +162,21 @@ fn a_signal_stops_the_server() {
 }
 
 #[test]
+fn the_memory_budget_is_a_size_with_a_minimum() {
+    let dir = TempDir::new();
+    let config = dir.config("");
+    let (code, errors) = run(serve(&config).args(["--memory", "512"]));
+    assert_eq!(code, Some(2));
+    assert!(errors.contains("use at least 128MiB"), "{errors}");
+    let mut program = serve(&config);
+    program.env("SISYPHUS_MEMORY", "256 MiB");
+    let mut node = RunningServer::start(program.args(["--log", "info"]));
+    assert!(get(address(&node.line(), "clients "), "/put?key=a&val=b").ends_with("OK\n"));
+    node.signal("-TERM");
+    assert!(node.errors().contains("the memory budget is 256 MiB"));
+}
+
+#[test]
 fn flags_override_the_environment_which_overrides_the_file() {
     let dir = TempDir::new();
     let config = dir.config("cluster = \"file\"");

@@ -235,7 +235,7 @@ fn machine(dir: &Path, timeout: &ConfiguredTimeout) -> Vec<CheckResult> {
     let memory = memory_limit();
     let little = memory
         .filter(|bytes| *bytes < MEMORY_BYTES)
-        .map(|_| format!("a server with default limits needs {}", mib(MEMORY_BYTES)));
+        .map(|_| format!("a server needs {} for its full speed", mib(MEMORY_BYTES)));
     let memory = memory.map_or("unlimited".to_owned(), mib);
     vec![
         sync,

@@ -16,15 +16,22 @@ use super::{
 };
 use crate::{
     config::{Config, ConfigError},
+    env::memory_limit,
     service::{Server, options::NodeOptions},
 };
 
 /// The configuration file that is read if it exists and `--config` is not given.
 const DEFAULT_FILE: &str = "/etc/sisyphus/sisyphus.toml";
 
+/// The smallest memory budget that may be set, in bytes.
+const MEMORY_MIN: u64 = 128 << 20;
+
 /// The arguments of `serve`.
 #[derive(Debug, Args)]
 pub(super) struct Serve {
+    /// Memory that the node may use, such as 512MiB; it sizes memtables, cache and buffers [default: the limit of its cgroup]
+    #[arg(long, env = "SISYPHUS_MEMORY", value_name = "SIZE", value_parser = memory_budget)]
+    memory: Option<u64>,
     #[command(flatten)]
     source: ConfigSource,
 }
@@ -88,7 +95,11 @@ impl Serve {
 
     /// Serves until a signal arrives.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
-        let (config, options) = self.source.load_all()?;
+        let (mut config, options) = self.source.load_all()?;
+        if let Some(bytes) = self.memory.or_else(memory_limit) {
+            config.limits = config.limits.for_memory(bytes);
+            tracing::info!("the memory budget is {} MiB", bytes >> 20);
+        }
         warn_of_two_ports(&config);
         // A node that starts again within its process must keep the members that were added meanwhile.
         let forces_new_cluster = Cell::new(options.startup.force_new_cluster);
@@ -101,6 +112,17 @@ impl Serve {
             Ok(vec![(node, server)])
         })
         .await
+    }
+}
+
+/// Parses a memory budget.
+fn memory_budget(text: &str) -> Result<u64, String> {
+    match sisyphus_input::size(text).map_err(|error| error.to_string())? {
+        bytes @ MEMORY_MIN.. => Ok(bytes),
+        bytes => Err(format!(
+            "{bytes} bytes are too few: use at least {}MiB",
+            MEMORY_MIN >> 20
+        )),
     }
 }
 
