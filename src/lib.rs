@@ -76,9 +76,10 @@
 //!
 //! 1. `src/machine/apply.rs` adds the changes of a revision to the recent events (`src/machine/events.rs`) of every node
 //!    that applies it.
-//! 2. `src/service/grpc/watch_session.rs`, one task for each stream of a client, notices the new revision. It reads the
-//!    events of its watches through `src/machine/reader.rs`: the recent ones from memory, older ones from the store.
-//! 3. `src/rpc/etcd/watch.rs` encodes the events.
+//! 2. `src/machine/dispatcher.rs` finds the watches whose ranges have changed, and wakes their streams.
+//! 3. `src/service/grpc/watch_session.rs`, one task for each stream of a client, reads their events through
+//!    `src/machine/watch_set.rs`: the recent ones from memory, older ones from the store.
+//! 4. `src/rpc/etcd/watch.rs` encodes the events.
 //!
 //! # Path of a simulation seed
 //!

@@ -54,7 +54,15 @@ pub async fn restore(
     on_progress: impl Fn(u64),
 ) -> Result<RestoreResult, BackupError> {
     let ahead = Some(options.revisions_ahead);
-    restore_with(backup, config, disk, options, ahead, on_progress).await
+    Box::pin(restore_with(
+        backup,
+        config,
+        disk,
+        options,
+        ahead,
+        on_progress,
+    ))
+    .await
 }
 
 /// Does the same with this number of revisions instead of that in the options. With `None` the first leader chooses a

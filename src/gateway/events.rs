@@ -28,6 +28,7 @@ impl Gateway {
     }
 
     /// Waits until work on the result of a scan does not delay others.
+    #[doc(hidden)]
     pub async fn scan_turn(&self) -> Option<ScanTurn> {
         Some(self.host.stale(SHARD).ok()?.scan_turn().await)
     }

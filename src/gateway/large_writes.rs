@@ -1,102 +1,99 @@
 //! Admission of large writes, so that small ones beside them stay fast.
 //!
-//! All writes of the cluster share one log, and wait while a large one is written and sent. So a node has only a
-//! megabyte of large writes in progress at a time, in the order of their arrival. The next ones wait here, where they
-//! delay nobody. After a large write, its share is kept for as long again: at least half of the time then belongs to
-//! the small ones.
+//! All writes of the cluster share one log, and wait while a large one is written and sent. So a node has only a few
+//! megabytes of large writes in progress at a time, in the order of their arrival. The next ones wait here, where they
+//! delay nobody. While the node also receives small writes, it admits only one megabyte, behind which those are soon done.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
 use crate::env::{
-    Clock, rare,
-    task::{OwnedSemaphorePermit, Semaphore, spawn},
+    rare,
+    task::{OwnedSemaphorePermit, Semaphore},
 };
 
 /// Commands of up to this size in bytes are always admitted.
 const SMALL_BYTES: usize = 64 << 10;
 
-/// The size of the large commands in progress, in bytes. A single larger one is admitted alone.
+/// The size of the large commands in progress beside small ones, in bytes. A single larger one is admitted alone.
 const ADMITTED_BYTES: usize = 1 << 20;
 
-/// The longest pause after a write.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Without small commands, this multiple is admitted.
+const ALONE_FACTOR: usize = 4;
+
+/// The time after a small command in which the next one is expected, in microseconds.
+const EXPECTED_US: u64 = 1_000_000;
 
 /// The large writes of a node. Clones share the limit.
 #[derive(Clone)]
 pub(super) struct LargeWrites {
     room: Arc<Semaphore>,
-    clock: Clock,
+    /// The time until which small writes are expected.
+    shared_until_us: Arc<AtomicU64>,
 }
 
-/// The right to have a write in progress, until it is dropped.
-pub(super) struct AdmittedWrite {
-    /// The share of a large write; `None` for a small one.
-    share: Option<OwnedSemaphorePermit>,
-    since_us: u64,
-    clock: Clock,
+fn room_bytes() -> usize {
+    ALONE_FACTOR * rare::bound("the size of large writes", ADMITTED_BYTES, 1 << 10)
 }
 
-fn admitted_bytes() -> usize {
-    rare::bound("the size of large writes", ADMITTED_BYTES, 1 << 10)
+impl Default for LargeWrites {
+    fn default() -> Self {
+        LargeWrites {
+            room: Arc::new(Semaphore::new(room_bytes())),
+            shared_until_us: Arc::default(),
+        }
+    }
 }
 
 impl LargeWrites {
-    pub fn new(clock: Clock) -> Self {
-        LargeWrites {
-            room: Arc::new(Semaphore::new(admitted_bytes())),
-            clock,
+    /// Waits until a command of this size may be proposed. A large one is in progress until its share is dropped.
+    pub async fn admit(&self, bytes: usize, now_us: u64) -> Option<OwnedSemaphorePermit> {
+        if bytes <= rare::bound("the size of small writes", SMALL_BYTES, 256) {
+            (self.shared_until_us).store(now_us + EXPECTED_US, Ordering::Relaxed);
+            return None;
         }
-    }
-
-    /// Waits until a command of this size may be proposed.
-    pub async fn admit(&self, bytes: usize) -> AdmittedWrite {
-        let share = match bytes <= rare::bound("the size of small writes", SMALL_BYTES, 256) {
-            true => None,
-            false => {
-                let bytes = bytes.min(admitted_bytes()) as u32;
-                let admitted = self.room.clone().acquire_many_owned(bytes).await;
-                Some(admitted.expect("the semaphore is never closed"))
-            }
+        let weight = match now_us < self.shared_until_us.load(Ordering::Relaxed) {
+            true => ALONE_FACTOR,
+            false => 1,
         };
-        AdmittedWrite {
-            share,
-            since_us: self.clock.now_us(),
-            clock: self.clock.clone(),
-        }
-    }
-}
-
-impl Drop for AdmittedWrite {
-    fn drop(&mut self) {
-        let Some(share) = self.share.take() else {
-            return;
-        };
-        let took_us = self.clock.now_us().saturating_sub(self.since_us);
-        let pause = Duration::from_micros(took_us).min(PAUSE_MAX);
-        let clock = self.clock.clone();
-        spawn(async move {
-            clock.sleep(pause).await;
-            drop(share);
-        });
+        let share = (bytes * weight).min(room_bytes()) as u32;
+        let admitted = self.room.clone().acquire_many_owned(share).await;
+        Some(admitted.expect("the semaphore is never closed"))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::env::task::timeout;
 
-    const SOON: Duration = Duration::from_millis(50);
+    async fn is_admitted(writes: &LargeWrites, bytes: usize, now_us: u64) -> bool {
+        let admitted = writes.admit(bytes, now_us);
+        timeout(Duration::from_millis(50), admitted).await.is_ok()
+    }
 
     #[tokio::test]
     async fn large_writes_wait_for_each_other_and_small_ones_for_nobody() {
-        let writes = LargeWrites::new(Clock::system());
-        let first = writes.admit(600 << 10).await;
-        assert!(timeout(SOON, writes.admit(500 << 10)).await.is_err());
-        assert!(timeout(SOON, writes.admit(SMALL_BYTES)).await.is_ok());
+        let writes = LargeWrites::default();
+        assert!(is_admitted(&writes, SMALL_BYTES, 0).await);
+        let first = writes.admit(600 << 10, 0).await;
+        assert!(!is_admitted(&writes, 500 << 10, 0).await);
+        assert!(is_admitted(&writes, SMALL_BYTES, 0).await);
         drop(first);
-        let larger_than_all = writes.admit(32 << 20).await;
-        assert!(timeout(SOON, writes.admit(SMALL_BYTES + 1)).await.is_err());
-        drop(larger_than_all);
+        let _larger_than_all = writes.admit(32 << 20, 0).await;
+        assert!(!is_admitted(&writes, SMALL_BYTES + 1, 0).await);
+    }
+
+    #[tokio::test]
+    async fn more_large_writes_are_admitted_without_small_ones() {
+        let writes = LargeWrites::default();
+        assert!(is_admitted(&writes, 1, 0).await);
+        let _first = writes.admit(3 << 20, EXPECTED_US).await;
+        assert!(is_admitted(&writes, 1 << 20, EXPECTED_US).await);
+        assert!(!is_admitted(&writes, 2 << 20, EXPECTED_US).await);
     }
 }

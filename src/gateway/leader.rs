@@ -42,8 +42,13 @@ impl Gateway {
         true
     }
 
-    /// Waits until the leader is absent.
+    /// Waits until the leader is absent. One caller at a time looks for it, so that idle streams cost nothing. The future
+    /// must be polled or dropped, since the others wait for it.
     pub async fn leader_absent(&self) {
+        if self.is_leader_absent() {
+            return;
+        }
+        let _looking = self.leader_lookout.acquire().await;
         while !self.is_leader_absent() {
             self.clock.sleep(CHECK_INTERVAL).await;
         }

@@ -71,7 +71,7 @@ use self::{large_writes::LargeWrites, slow_requests::SlowRequests, whole_range::
 use crate::{
     cluster::Members,
     config::Limits,
-    env::{Clock, LogLimit},
+    env::{Clock, LogLimit, task::Semaphore},
     node::{Node, Status},
     types::ShardId,
 };
@@ -98,6 +98,8 @@ pub struct Gateway {
     /// The limit on log messages about callers that are refused.
     refusals: Arc<LogLimit>,
     slow: SlowRequests,
+    /// The right to look for the absence of a leader.
+    leader_lookout: Arc<Semaphore>,
 }
 
 impl Gateway {
@@ -105,13 +107,14 @@ impl Gateway {
     pub fn new(host: Node, clock: Clock, limits: Limits) -> Gateway {
         Gateway {
             host,
-            large_writes: LargeWrites::new(clock.clone()),
+            large_writes: LargeWrites::default(),
             lease_count: Arc::default(),
             whole_ranges: WholeRanges::default(),
             replied: Arc::default(),
             has_caught_up: Arc::default(),
             refusals: Arc::new(LogLimit::new(clock.clone())),
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
+            leader_lookout: Arc::new(Semaphore::new(1)),
             clock,
             limits,
             operations_max: validate::OPERATIONS_MAX,

@@ -7,9 +7,13 @@ use bytes::Bytes;
 
 use super::{Consistency, Gateway, RequestContext};
 use crate::{
-    env::{rare, task::timeout},
+    env::{
+        rare,
+        task::{timeout, yield_now},
+    },
     machine::{
         Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, RangeEnd, Relation, Target, Txn,
+        WatchSet,
     },
     node::RequestError,
     types::Revision,
@@ -147,27 +151,23 @@ impl Gateway {
     async fn await_event(
         &self,
         keys: &KeyRange,
-        mut from: Revision,
+        from: Revision,
         caller: &Caller,
         is_wanted: impl Fn(&Option<KeyValue>) -> bool,
     ) -> Result<(), RequestError> {
-        let reader = self.event_reader(caller)?;
-        while reader.reached(from).await {
-            let page = match reader
-                .events(
-                    keys,
-                    from,
-                    rare::bound("a page of events of a queue", EVENT_BYTES, 1),
-                )
-                .await
-            {
-                Ok(page) => page,
-                Err(error) => return Err(self.read_error(error, caller).await),
-            };
-            if page.events.iter().any(|event| is_wanted(&event.kv)) {
-                return Ok(());
+        let page_bytes = rare::bound("a page of events of a queue", EVENT_BYTES, 1);
+        let mut watches = WatchSet::new(self.event_reader(caller)?, page_bytes);
+        watches.add(0, keys.clone(), from);
+        while watches.ready().await {
+            watches.begin_round();
+            while let Some((_, page)) = watches.next_page() {
+                match page {
+                    Ok(page) if page.events.iter().any(|it| is_wanted(&it.kv)) => return Ok(()),
+                    Ok(_) => {}
+                    Err(error) => return Err(self.read_error(error, caller).await),
+                }
             }
-            from = page.through + 1;
+            yield_now().await;
         }
         Err(RequestError::Unavailable(
             "this node is stopping".to_owned(),

@@ -92,7 +92,7 @@ impl Gateway {
         .encode_tagged((version >= since::TAGS).then(|| self.host.new_tag()));
         validate::command(&command, &self.limits)?;
         let (began_us, mut attempts) = (self.clock.now_us(), 0);
-        let admission = self.large_writes.admit(command.len());
+        let admission = self.large_writes.admit(command.len(), began_us);
         let Ok(_admission) = timeout(self.remaining(context), admission).await else {
             let reason = "too many large writes are in progress: send fewer at a time";
             return Err(RequestError::Unavailable(reason.to_owned()));

@@ -12,12 +12,11 @@ use super::{
     latest_keys::LatestKeys,
     leases::LeaseChange,
     metadata, mvcc, permitted_version,
-    reader::View,
+    reader::{ReadCaches, View},
     session::Admission,
     since,
     state::State,
-    txn::{Stop, TxnPlan, plan},
-    write_batch::fill,
+    txn::{Stop, plan},
 };
 use crate::{
     codec::DecodeError,
@@ -36,6 +35,12 @@ const BLOCKS_MIN: usize = 8;
 
 /// The seconds in which the scrub verifies a table of full size: by default a mebibyte per second.
 const SCRUB_S_PER_TABLE: usize = 64;
+
+/// The size from which on tables store values apart from their keys, in bytes.
+const SEPARATE_BYTES: usize = 512;
+
+/// The memory for watches is this part of that for messages: for recent changes, and as much for those that catch up.
+const MESSAGES_PER_EVENTS: usize = 16;
 
 /// Applies the log of one shard. There is one for a shard, and it has one owner; any number of
 /// [`Reader`]s read what it has applied.
@@ -70,8 +75,18 @@ pub struct Machine {
     pub(super) restarts: u64,
     /// The changes of leases that were not taken yet.
     pub(super) lease_changes: Vec<LeaseChange>,
+    /// The number of changes that were written since the applier has yielded for them.
+    pub(super) unyielded: usize,
+    /// The caches that all readers share.
+    caches: Arc<ReadCaches>,
     /// Reused, for its memory.
-    batch: Batch,
+    pub(super) batch: Batch,
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        self.recent.dispatcher.close();
+    }
 }
 
 impl Machine {
@@ -96,7 +111,9 @@ impl Machine {
         let state = State::decode(db.metadata()).map_err(metadata::bad_metadata)?;
         db.set_gc_watermark(state.compacted);
         let (view, _) = watch::channel(View::of(&state));
-        let recent = RecentEvents::default();
+        use_formats(&db, state.version);
+        let events_bytes = limits.message_bytes_max / MESSAGES_PER_EVENTS;
+        let recent = RecentEvents::new(events_bytes);
         recent.reset(state.revision);
         Ok(Machine {
             durable: db.durable_metadata(),
@@ -112,6 +129,8 @@ impl Machine {
             received: 0,
             restarts: 0,
             lease_changes: state.leases.all().collect(),
+            unyielded: 0,
+            caches: Arc::new(ReadCaches::new(events_bytes)),
             batch: Batch::new(),
             db,
             state,
@@ -183,6 +202,7 @@ impl Machine {
             self.view.subscribe(),
             self.bounds,
             self.recent.clone(),
+            self.caches.clone(),
         )
     }
 
@@ -202,7 +222,8 @@ impl Machine {
 
     /// Applies the entry at `at`, which must follow the last one (panics otherwise). An entry without
     /// data changes only the position. After an error, or if the future is dropped, nothing was applied:
-    /// nothing changes before the last await.
+    /// nothing is visible before the last await. An entry with over a thousand changes may have written a part of
+    /// them by then, so no other entry may take its place.
     pub async fn apply(
         &mut self,
         at: LogPosition,
@@ -314,6 +335,7 @@ impl Machine {
             self.check_version(version)?;
             self.state.version = version;
             self.bounds = self.first_bounds.at(version);
+            use_formats(&self.db, version);
             self.view.send_modify(|view| view.version = version);
         }
         Ok(self.nothing_done())
@@ -367,26 +389,12 @@ impl Machine {
         let latest = Some(&self.latest);
         match plan(&self.db, latest, view, &self.bounds, leases, txn).await {
             Ok(plan) => {
-                self.write(&plan);
+                self.write(plan.changes, plan.reply.revision).await;
                 Ok(Ok(plan.reply))
             }
             Err(Stop::Refused(refusal)) => Ok(Err(refusal)),
             Err(Stop::Failed(error)) => Err(error),
         }
-    }
-
-    /// Writes the changes, then lets readers see them: all or none.
-    pub(super) fn write(&mut self, plan: &TxnPlan) {
-        if plan.changes.is_empty() {
-            return;
-        }
-        fill(&mut self.batch, &plan.changes, plan.reply.revision);
-        self.db.write(&self.batch);
-        self.recent.add(&plan.changes, plan.reply.revision);
-        self.latest.update(&plan.changes);
-        self.state.revision = plan.reply.revision;
-        self.view
-            .send_modify(|view| view.revision = plan.reply.revision);
     }
 
     /// Advances the state past an entry that was applied for the first time, and keeps its outcome for a
@@ -417,6 +425,17 @@ impl Machine {
             succeeded: true,
             results: Vec::new(),
         }
+    }
+}
+
+/// Lets the engine write the formats that all members of a cluster of this version can read.
+pub(super) fn use_formats(db: &Db, version: u32) {
+    if version >= since::VALUE_BLOCKS {
+        db.separate_values(rare::bound(
+            "the size of separate values",
+            SEPARATE_BYTES,
+            1,
+        ));
     }
 }
 

@@ -181,7 +181,7 @@ impl Machine {
                 for (operation, change) in (0..).zip(plan.changes.values_mut()) {
                     change.operation = operation;
                 }
-                self.write(&plan);
+                self.write(plan.changes, plan.reply.revision).await;
                 Ok(Ok(plan.reply))
             }
             Err(Stop::Refused(refusal)) => Ok(Err(refusal)),

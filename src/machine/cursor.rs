@@ -11,10 +11,10 @@ use bytes::Bytes;
 
 use super::{
     KeyRange, KeyValue, MachineError, RangeEnd,
-    mvcc::{decode_record, stored_key, stored_range, user_key},
+    mvcc::{decode_part, stored_key, stored_range, user_key},
 };
 use crate::{
-    lsm::{self, Db, VersionedValue},
+    lsm::{self, Db, ValuePart, VersionedValue},
     types::Revision,
 };
 
@@ -34,9 +34,11 @@ pub(super) struct Change {
 
 /// The keys of a range that exist, ascending.
 pub(super) struct Cursor<'a> {
-    /// The rest of the stored keys. A single key is looked up directly instead, so that the engine's
-    /// filters skip tables that do not have it.
-    stored: Option<lsm::Range>,
+    /// The rest of the stored keys.
+    stored: Option<Box<lsm::Range>>,
+    /// A single key until it is looked up, and the revision. In a lookup the engine's filters skip tables that do not have it.
+    single: Option<(&'a Db, Bytes, Revision)>,
+    part: ValuePart,
     /// The next stored key, once it was looked for.
     head: Option<(Bytes, VersionedValue)>,
     overlay: Option<Peekable<btree_map::Range<'a, Bytes, Change>>>,
@@ -47,16 +49,16 @@ pub(super) struct Cursor<'a> {
 /// A key that exists.
 pub(super) enum Hit<'a> {
     /// As stored, not decoded yet: who only counts does not need it.
-    Stored(Bytes, VersionedValue),
+    Stored(Bytes, VersionedValue, ValuePart),
     /// As the transaction wrote it.
     Own(&'a KeyValue),
 }
 
 impl Hit<'_> {
-    /// The key with all that is known of it.
+    /// The key with all that is known of it. The value of a stored key is empty unless the cursor reads whole ones.
     pub fn decode(self) -> Result<KeyValue, MachineError> {
         match self {
-            Hit::Stored(key, found) => decode_record(key, found),
+            Hit::Stored(key, found, part) => decode_part(key, found, part),
             Hit::Own(kv) => Ok(kv.clone()),
         }
     }
@@ -64,27 +66,52 @@ impl Hit<'_> {
 
 impl<'a> Cursor<'a> {
     /// The keys of `keys` at revision `at`; on top of it those of `overlay`.
-    pub async fn open(
-        db: &Db,
+    pub fn new(
+        db: &'a Db,
         overlay: &'a TxnOverlay,
         keys: &KeyRange,
         at: Revision,
-    ) -> Result<Self, MachineError> {
+        part: ValuePart,
+    ) -> Self {
         let mut cursor = Cursor {
             stored: None,
+            single: None,
+            part,
             head: None,
             overlay: own(overlay, keys),
             reads: 0,
         };
         if keys.end == RangeEnd::Single {
-            let found = db.get(&stored_key(&keys.start), at).await?;
-            cursor.reads = u64::from(found.is_some());
-            cursor.head = found.map(|found| (keys.start.clone(), found));
+            cursor.single = Some((db, keys.start.clone(), at));
         } else if let Some(Range { start, end }) = stored_range(keys) {
             let bounds = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
-            cursor.stored = Some(db.range(bounds, at));
+            cursor.stored = Some(Box::new(db.range(bounds, at).with_part(part)));
         }
-        Ok(cursor)
+        cursor
+    }
+
+    /// The number of tombstones and old versions that were passed.
+    pub fn hidden(&self) -> u64 {
+        self.stored.as_deref().map_or(0, lsm::Range::hidden)
+    }
+
+    /// Returns the next stored key without passing it.
+    pub async fn peek(&mut self) -> Result<Option<Bytes>, MachineError> {
+        self.fill().await?;
+        Ok(self.head.as_ref().map(|(key, _)| key.clone()))
+    }
+
+    /// Passes at least one key and at most `keys_max`, and returns their number; 0 at the end.
+    pub async fn skip(&mut self, keys_max: u64) -> Result<u64, MachineError> {
+        let is_plain = self.head.is_none() && self.overlay.is_none();
+        match self.stored.as_mut().filter(|_| is_plain) {
+            Some(range) => {
+                let keys = range.skip(keys_max).await?;
+                self.reads += keys;
+                Ok(keys)
+            }
+            None => Ok(self.next().await?.is_some().into()),
+        }
     }
 
     /// The number of stored keys that were read, including those that the overlay hides.
@@ -104,7 +131,8 @@ impl<'a> Cursor<'a> {
                 (Some((stored, _)), Some((own, _))) => stored.cmp(own),
             };
             if order == Ordering::Less {
-                return Ok(self.head.take().map(|(key, found)| Hit::Stored(key, found)));
+                let hit = |(key, found)| Hit::Stored(key, found, self.part);
+                return Ok(self.head.take().map(hit));
             }
             if order == Ordering::Equal {
                 self.head = None;
@@ -118,18 +146,18 @@ impl<'a> Cursor<'a> {
 
     /// Looks for the next stored key, if it is not known.
     async fn fill(&mut self) -> Result<(), MachineError> {
+        if let Some((db, key, at)) = self.single.take() {
+            let found = db.get_part(&stored_key(&key), || at, self.part).await?;
+            self.reads = u64::from(found.is_some());
+            self.head = found.map(|found| (key, found));
+        }
         let (None, Some(range)) = (&self.head, &mut self.stored) else {
             return Ok(());
         };
-        match range.next().await? {
-            Some((stored, found)) => match user_key(&stored) {
-                Ok(key) => {
-                    self.reads += 1;
-                    self.head = Some((key, found));
-                }
-                Err(error) => return Err(MachineError::record(&stored, found.seq, error)),
-            },
-            None => self.stored = None,
+        if let Some((stored, found)) = range.next().await? {
+            let wrong = |error| MachineError::record(&stored, found.seq, error);
+            self.head = Some((user_key(&stored).map_err(wrong)?, found));
+            self.reads += 1;
         }
         Ok(())
     }

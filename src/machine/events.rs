@@ -1,10 +1,10 @@
 //! Events: the changes of keys in the order of their revisions, for watches.
 //!
 //! The last changes are in memory, once for all watches (`RecentEvents`). Older ones are read from the store by the
-//! revision index, so a watch that resumes costs as much as the events that it missed. There is no queue per watch:
-//! whoever falls behind reads older events.
+//! revision index (`catch_up`), so a watch that resumes costs as much as the events that it missed. There is no queue per
+//! watch: it is only told that it has events (`dispatcher`), and whoever falls behind reads older ones.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{cmp::Ordering, collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
@@ -12,15 +12,13 @@ use parking_lot::RwLock;
 use super::{
     KeyRange, KeyValue,
     cursor::{Change, TxnOverlay},
+    dispatcher::Dispatcher,
     page::answer_bytes,
 };
 use crate::{env::rare, types::Revision};
 
 /// The number of changes in memory.
 const RECENT_MAX: usize = 16_384;
-
-/// Their size in bytes.
-const RECENT_BYTES_MAX: usize = 16 << 20;
 
 /// A change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,43 +41,67 @@ pub struct EventPage {
 }
 
 /// The changes of the last revisions. Clones share them.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct RecentEvents {
     recent: Arc<RwLock<Recent>>,
+    /// The largest size of the changes in bytes.
+    bytes_max: usize,
+    /// The watches, which learn of each revision before readers see it.
+    pub dispatcher: Dispatcher,
 }
 
 #[derive(Default)]
 struct Recent {
-    events: VecDeque<ChangeEvent>,
+    revisions: VecDeque<RevisionEvents>,
+    /// The number of changes.
+    events: usize,
     bytes: usize,
     /// All changes after this revision are there.
     after: Revision,
 }
 
+/// The changes of one revision.
+struct RevisionEvents {
+    revision: Revision,
+    /// The changes by key, each with the number of its operation.
+    events: Box<[(u32, ChangeEvent)]>,
+    bytes: usize,
+}
+
 impl RecentEvents {
-    /// Forgets all changes. The next ones follow `revision`.
+    /// Creates an empty memory for changes of this size.
+    pub fn new(bytes_max: usize) -> Self {
+        RecentEvents {
+            recent: Arc::default(),
+            bytes_max,
+            dispatcher: Dispatcher::default(),
+        }
+    }
+
+    /// Forgets all changes. The next ones follow `revision`, up to which any key may have changed.
     pub fn reset(&self, revision: Revision) {
+        self.forget(revision);
+        self.dispatcher.skip_to(revision);
+    }
+
+    fn forget(&self, after: Revision) {
         *self.recent.write() = Recent {
-            after: revision,
+            after,
             ..Recent::default()
         };
     }
 
-    /// Adds the changes of the next revision.
+    /// Adds the changes of the next revision, and wakes the watches that they concern.
     pub fn add(&self, changes: &TxnOverlay, revision: Revision) {
-        let mut order: Vec<(&Bytes, &Change)> = changes.iter().collect();
-        order.sort_unstable_by_key(|(_, change)| change.operation);
-        let mut recent = self.recent.write();
-        for (key, change) in order {
-            let event = ChangeEvent {
-                revision,
-                key: key.clone(),
-                kv: change.to.clone(),
-            };
-            recent.bytes += event.bytes();
-            recent.events.push_back(event);
+        let events_max = rare::bound("recent changes", RECENT_MAX, 1);
+        if changes.len() > events_max {
+            self.forget(revision);
+        } else {
+            let bytes_max = rare::bound("the size of recent changes", self.bytes_max, 256);
+            let added = RevisionEvents::new(changes, revision);
+            self.recent.write().add(added, events_max, bytes_max);
         }
-        recent.shrink();
+        self.dispatcher.dispatch(changes, revision);
     }
 
     /// Returns the events of a range from revision `from` to `through`, of about `bytes_max` bytes. `None` if some of
@@ -95,41 +117,85 @@ impl RecentEvents {
         if from <= recent.after {
             return None;
         }
-        let mut page = EventPage::default();
-        let mut bytes = 0;
-        let first = recent.events.partition_point(|event| event.revision < from);
-        for event in recent.events.range(first..) {
-            let is_next = page
-                .events
-                .last()
-                .is_none_or(|last| last.revision < event.revision);
-            if event.revision > through || is_next && bytes >= bytes_max {
-                page.through = through.min(event.revision - 1);
-                return Some(page);
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        let first = recent.revisions.partition_point(|it| it.revision < from);
+        let revisions = recent.revisions.range(first..);
+        for changes in revisions.take_while(|it| it.revision <= through) {
+            if !events.is_empty() && bytes >= bytes_max {
+                let through = changes.revision - 1;
+                return Some(EventPage { events, through });
             }
-            if keys.contains(&event.key) {
-                bytes += event.bytes();
-                page.events.push(event.clone());
-            }
+            let before = events.len();
+            changes.select(keys, &mut events);
+            bytes += events[before..]
+                .iter()
+                .map(ChangeEvent::bytes)
+                .sum::<usize>();
         }
-        page.through = through;
-        Some(page)
+        Some(EventPage { events, through })
     }
 }
 
 impl Recent {
-    /// Removes the oldest revisions until the rest is within the limits.
-    fn shrink(&mut self) {
-        while self.events.len() > rare::bound("recent changes", RECENT_MAX, 1)
-            || self.bytes > rare::bound("the size of recent changes", RECENT_BYTES_MAX, 256)
+    /// Adds a revision, and removes the oldest ones until the rest is within the limits.
+    fn add(&mut self, added: RevisionEvents, events_max: usize, bytes_max: usize) {
+        self.events += added.events.len();
+        self.bytes += added.bytes;
+        self.revisions.push_back(added);
+        while (self.events > events_max || self.bytes > bytes_max)
+            && let Some(oldest) = self.revisions.pop_front()
         {
-            let Some(oldest) = self.events.pop_front() else {
-                return;
-            };
-            self.bytes -= oldest.bytes();
+            self.events -= oldest.events.len();
+            self.bytes -= oldest.bytes;
             self.after = oldest.revision;
         }
     }
+}
+
+impl RevisionEvents {
+    fn new(changes: &TxnOverlay, revision: Revision) -> Self {
+        let event = |(key, change): (&Bytes, &Change)| {
+            let (key, kv) = (key.clone(), change.to.clone());
+            (change.operation, ChangeEvent { revision, key, kv })
+        };
+        let events: Box<[_]> = changes.iter().map(event).collect();
+        RevisionEvents {
+            revision,
+            bytes: events.iter().map(|(_, event)| event.bytes()).sum(),
+            events,
+        }
+    }
+
+    /// Appends the events of a range, in the order of their operations.
+    fn select(&self, keys: &KeyRange, out: &mut Vec<ChangeEvent>) {
+        match part_within(&self.events, keys, |(_, event)| &event.key) {
+            [] => {}
+            [(_, event)] => out.push(event.clone()),
+            several => {
+                let mut order: Vec<_> = several.iter().collect();
+                order.sort_by_key(|(operation, _)| *operation);
+                out.extend(order.into_iter().map(|(_, event)| event.clone()));
+            }
+        }
+    }
+}
+
+/// Returns the items whose keys lie in a range. The keys of all items must ascend.
+pub(super) fn part_within<'a, 'k, T>(
+    items: &'a [T],
+    keys: &KeyRange,
+    key: impl Fn(&'a T) -> &'k Bytes,
+) -> &'a [T] {
+    let bisect = |items: &'a [T], is_before: &dyn Fn(&Bytes) -> bool| {
+        items.binary_search_by(|item| match is_before(key(item)) {
+            true => Ordering::Less,
+            false => Ordering::Greater,
+        })
+    };
+    let (Ok(first) | Err(first)) = bisect(items, &|key| *key < keys.start);
+    let rest = &items[first..];
+    let (Ok(count) | Err(count)) = bisect(rest, &|key| keys.contains(key));
+    &rest[..count]
 }
 
 impl ChangeEvent {
@@ -161,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_page_has_whole_revisions_in_the_order_of_their_operations() {
-        let recent = RecentEvents::default();
+        let recent = RecentEvents::new(16 << 20);
         recent.reset(1);
         recent.add(&deletions(&["b", "a"]), 2);
         recent.add(&deletions(&["c"]), 3);
@@ -184,7 +250,7 @@ mod tests {
 
     #[test]
     fn the_oldest_revisions_make_room() {
-        let recent = RecentEvents::default();
+        let recent = RecentEvents::new(16 << 20);
         for revision in 1..=RECENT_MAX as u64 + 1 {
             recent.add(&deletions(&["a"]), revision);
         }

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     config::Limits,
     env::{Disk, rare},
-    lsm::{Batch, Db},
+    lsm::{Batch, Db, ValuePart},
     machine::KeyRange,
     raft::{Base, Membership},
     types::{LogPosition, Revision},
@@ -186,7 +186,13 @@ impl Machine {
     /// Counts the keys at the last revision.
     async fn count_keys(&self) -> Result<u64, MachineError> {
         let (nothing, all) = (TxnOverlay::new(), KeyRange::all());
-        let mut cursor = Cursor::open(&self.db, &nothing, &all, self.state.revision).await?;
+        let mut cursor = Cursor::new(
+            &self.db,
+            &nothing,
+            &all,
+            self.state.revision,
+            ValuePart::Whole,
+        );
         while cursor.next().await?.is_some() {}
         Ok(cursor.reads())
     }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::{
     Machine, MachineError, ResumePoint,
+    apply::use_formats,
     chunk::Chunks,
     key_hash::KeyHash,
     leases::LeaseChange,
@@ -97,6 +98,9 @@ impl Machine {
         if let Destination::Changes { applied, .. } = &mut install.destination {
             *applied = self.state.revision;
         }
+        if let Some(state) = install.announced() {
+            use_formats(&self.db, state.version);
+        }
         install.add_chunk(chunk).await?;
         if let Destination::Changes { batch, .. } = &mut install.destination {
             self.db.write(batch);
@@ -176,6 +180,7 @@ impl Machine {
         self.frozen_compacted = state.compacted;
         self.collected = state.compacted;
         self.bounds = self.first_bounds.at(state.version);
+        use_formats(&self.db, state.version);
         self.db.set_gc_watermark(state.compacted);
         self.recent.reset(state.revision);
         self.latest.clear();
@@ -187,6 +192,7 @@ impl Machine {
                 ..View::of(&state)
             };
         });
+        self.recent.dispatcher.wake_all();
         self.state = state;
         self.received = 0;
     }

@@ -3,10 +3,10 @@
 use super::{
     KeyRange, KeyValue, MachineError, QueryError, Reader,
     cursor::{Cursor, TxnOverlay},
-    page::ends_turn,
+    scan_turns::Slices,
     txn::readable,
 };
-use crate::{codec::checksum_append, env::task, types::Revision};
+use crate::{codec::checksum_append, lsm::ValuePart, types::Revision};
 
 /// The checksum of keys that are added in ascending order, and their number.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,15 +50,14 @@ impl Reader {
     /// Returns the checksum of all keys at a revision, which must be readable until the end.
     pub(super) async fn hash_at(&self, at: Revision) -> Result<u32, MachineError> {
         let (nothing, all) = (TxnOverlay::new(), KeyRange::all());
-        let mut cursor = Cursor::open(&self.db, &nothing, &all, at).await?;
+        let mut cursor = Cursor::new(&self.db, &nothing, &all, at, ValuePart::Whole);
         let mut hash = KeyHash::default();
-        let mut turn = self.scan_turn().await;
+        let mut slices = Slices::taking(&self.turns);
         while let Some(hit) = cursor.next().await? {
-            hash.add(&hit.decode()?);
-            if ends_turn(cursor.reads()) {
-                drop(turn);
-                task::yield_now().await;
-                turn = self.scan_turn().await;
+            let kv = hit.decode()?;
+            hash.add(&kv);
+            if slices.ends_with(kv.value.len()) {
+                slices.next_in_line().await;
             }
         }
         Ok(hash.checksum)

@@ -61,6 +61,9 @@ impl LatestKeys {
 
     /// Updates the keys that a transaction has changed.
     pub fn update(&mut self, changes: &TxnOverlay) {
+        if changes.len() > PLACES {
+            return self.clear();
+        }
         for (key, change) in changes {
             let place = self.place(key);
             match &change.to {

@@ -20,7 +20,7 @@ use super::{
     auth::check_lease,
     cursor::{Change, TxnOverlay},
     mvcc,
-    txn::TxnPlan,
+    scan_turns::Slices,
 };
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
@@ -161,10 +161,7 @@ impl Machine {
         let changes = deletions(&self.db, id, self.state.revision).await?;
         let mut reply = self.nothing_done();
         reply.revision += u64::from(!changes.is_empty());
-        self.write(&TxnPlan {
-            changes,
-            reply: reply.clone(),
-        });
+        self.write(changes, reply.revision).await;
         self.state.leases.by_id.remove(&id);
         self.lease_changes.push(LeaseChange::Ended(id));
         Ok(Ok(reply))
@@ -184,7 +181,7 @@ impl Machine {
 
 /// Returns the deletions of all keys of a lease.
 async fn deletions(db: &Db, id: i64, at: Revision) -> Result<TxnOverlay, MachineError> {
-    let mut changes = TxnOverlay::new();
+    let (mut changes, mut slices) = (TxnOverlay::new(), Slices::default());
     for key in attached_keys(db, id, at).await? {
         let operation = changes.len() as u32;
         let (to, lease_before) = (None, id);
@@ -194,6 +191,9 @@ async fn deletions(db: &Db, id: i64, at: Revision) -> Result<TxnOverlay, Machine
             lease_before,
         };
         changes.insert(key, change);
+        if slices.ends_with(0) {
+            slices.next().await;
+        }
     }
     Ok(changes)
 }
@@ -210,9 +210,12 @@ pub(super) async fn attached_keys(
         std::ops::Bound::Excluded(&end[..]),
     );
     let mut range = db.range(bounds, at);
-    let mut keys = Vec::new();
+    let (mut keys, mut slices) = (Vec::new(), Slices::default());
     while let Some((stored, _)) = range.next().await? {
         keys.push(stored.slice(start.len()..));
+        if slices.ends_with(0) {
+            slices.next().await;
+        }
     }
     Ok(keys)
 }

@@ -28,6 +28,16 @@
 //! allowed. A range in a transaction is complete, or the transaction is refused; so it is also sorted and filtered
 //! here (`selection`).
 //!
+//! # Watches
+//!
+//! Each revision is matched once against the watched ranges (`dispatcher`). The watches that it concerns then read their
+//! events (`watch_set`): recent ones from memory (`events`), older ones from the store, as a group (`catch_up`).
+//!
+//! # Long work
+//!
+//! Scans, large deletions and catch-ups work in slices of a fraction of a millisecond (`scan_turns`, `write_batch`), so
+//! that they delay neither Raft nor short requests on the same thread.
+//!
 //! # Log time and compaction
 //!
 //! Leaders stamp commands with the *log time*: milliseconds since the cluster was founded, by their monotonic
@@ -84,8 +94,8 @@
 //! * Entries are applied in the order of their index, each once, without gaps.
 //! * Position, revision, sessions and hash in the metadata belong to the data that they are stored with.
 //! * A resumed snapshot misses no version and has none twice.
-//! * All versions in the engine are at most at the machine's revision. A reader's revision is at most the
-//!   machine's, and all versions up to it are there.
+//! * Between entries, all versions in the engine are at most at the machine's revision. A reader's revision is at
+//!   most the machine's, and all versions up to it are there.
 //! * A key's versions count 1, 2, 3, … from its creation, and its create revision is that of the first.
 //! * Outcomes depend on the cluster version and on the constants in `bounds`, never on `Limits`, which may
 //!   differ per node.
@@ -95,7 +105,8 @@
 //! # Left out
 //!
 //! * An index with counts. A response contains the number of keys in the range, as in etcd, so the first page
-//!   of a listing reads the whole range. The next ones do not (`count_cache`).
+//!   of a listing reads all keys of the range. The next ones do not (`count_cache`), nor do listings that follow
+//!   soon (`range_summaries`).
 //! * An index of all keys in memory, as etcd has. A put reads its key first, for version and creation. That
 //!   costs a Bloom filter for a new key, a block for an old one, and nothing for one that was written recently
 //!   (`latest_keys`).
@@ -105,11 +116,13 @@ mod audit;
 mod auth;
 mod bounds;
 mod carried_over;
+mod catch_up;
 mod chunk;
 mod command;
 mod compact;
 mod count_cache;
 mod cursor;
+mod dispatcher;
 mod error;
 mod events;
 mod history;
@@ -123,6 +136,7 @@ mod mvcc;
 mod origin;
 mod page;
 mod prefetch;
+mod range_summaries;
 mod reader;
 mod reclaim;
 mod restore;
@@ -140,6 +154,7 @@ mod stream;
 mod tests;
 mod txn;
 mod version;
+mod watch_set;
 mod write_batch;
 mod written_once;
 
@@ -184,6 +199,7 @@ pub use session_limit::SESSIONS_MAX;
 pub use settings::ClusterSettings;
 pub use snapshot::{SNAPSHOT_CHUNK_BYTES_MIN, Snapshot};
 pub use version::{CALLERS_VERSION, TEST_VERSION, VERSION, permitted_version, since};
+pub use watch_set::WatchSet;
 
 use crate::cluster::Members;
 use bounds::Bounds;

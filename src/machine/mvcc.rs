@@ -28,8 +28,8 @@ use bytes::Bytes;
 
 use super::{KeyRange, KeyValue, MachineError, RangeEnd};
 use crate::{
-    codec::{DecodeError, Decoder, put_varint},
-    lsm::{Db, VersionedValue},
+    codec::{DecodeError, Decoder, VARINT_BYTES_MAX, put_varint},
+    lsm::{Db, VALUE_HEAD_BYTES, ValuePart, VersionedValue},
     types::{Revision, key_after},
 };
 
@@ -41,6 +41,9 @@ pub(super) const REVISION_INDEX: u8 = b'z';
 const ATTACHED: u8 = b'a';
 /// The format of values.
 const RECORD_FORMAT: u8 = 2;
+
+// The head of a stored value has all but the user's value: the format, three numbers of 64 bits, and one of 32.
+const _: () = assert!(1 + 3 * VARINT_BYTES_MAX + 5 <= VALUE_HEAD_BYTES);
 
 /// Encodes the key under which the revision index holds one change.
 pub(super) fn index_key(revision: Revision, operation: u32) -> [u8; 13] {
@@ -187,15 +190,37 @@ pub(super) fn decode_record(key: Bytes, found: VersionedValue) -> Result<KeyValu
     }
 }
 
+/// Does the same for this part of a stored value. With its head alone the user's value is empty.
+pub(super) fn decode_part(
+    key: Bytes,
+    found: VersionedValue,
+    part: ValuePart,
+) -> Result<KeyValue, MachineError> {
+    let mut kv = decode_record(key, found)?;
+    if part == ValuePart::Head {
+        kv.value = Bytes::new();
+    }
+    Ok(kv)
+}
+
 /// Reads a user's key as it is at a revision.
 pub(super) async fn read(
     db: &Db,
     key: &Bytes,
     at: Revision,
+    part: ValuePart,
 ) -> Result<Option<KeyValue>, MachineError> {
-    let found = db.get(&stored_key(key), at).await?;
-    let kv = found.map(|found| decode_record(key.clone(), found));
+    let found = db.get_part(&stored_key(key), || at, part).await?;
+    let kv = found.map(|found| decode_part(key.clone(), found, part));
     kv.transpose()
+}
+
+/// Returns the part of stored values that a reader needs.
+pub(super) fn part(needs_values: bool) -> ValuePart {
+    match needs_values {
+        true => ValuePart::Whole,
+        false => ValuePart::Head,
+    }
 }
 
 /// A decoded value of the engine.

@@ -1,19 +1,15 @@
 //! Pages: the results of range reads.
 
-use super::{Bounds, KeyValue, MachineError, Page, Query, cursor::Cursor};
-use crate::env::{rare, task};
+use bytes::Bytes;
+
+use super::{Bounds, KeyValue, MachineError, Page, Query, cursor::Cursor, scan_turns::Slices};
+use crate::env::rare;
 
 /// Size of a key in a response beside its bytes: its numbers and lengths, at most.
 const NUMBERS_BYTES: usize = 40;
 
-/// Keys after which a long scan yields. Without it, a range that lies in memory would never await and
-/// would block its thread.
-const KEYS_PER_TURN: usize = 256;
-
-/// Returns true if a scan that has read so many keys should yield.
-pub(super) fn ends_turn(keys: u64) -> bool {
-    keys.is_multiple_of(rare::bound("the keys of a turn", KEYS_PER_TURN, 1) as u64)
-}
+/// The keys that are counted in a slice.
+const COUNTED_KEYS: usize = 2_048;
 
 /// Estimates the size of `kv` in a response, in bytes.
 pub(super) fn answer_bytes(kv: &KeyValue) -> usize {
@@ -26,6 +22,7 @@ pub(super) async fn collect(
     cursor: &mut Cursor<'_>,
     query: &Query,
     bounds: &Bounds,
+    slices: &mut Slices<'_>,
 ) -> Result<Page, MachineError> {
     let keys_max = match query.limit {
         0 => bounds.page_keys_max,
@@ -42,9 +39,10 @@ pub(super) async fn collect(
         }
         let mut kv = hit.decode()?;
         if query.keys_only {
-            kv.value.clear();
+            kv.value = Bytes::new();
         }
-        bytes += answer_bytes(&kv);
+        let kv_bytes = answer_bytes(&kv);
+        bytes += kv_bytes;
         // A value larger than a page must be readable too, so the first key is always let in.
         if bytes > bounds.page_bytes_max && !page.kvs.is_empty() {
             page.more = true;
@@ -52,8 +50,8 @@ pub(super) async fn collect(
         }
         page.kvs.push(kv);
         page.count += 1;
-        if ends_turn(page.count) {
-            task::yield_now().await;
+        if slices.ends_with(kv_bytes) {
+            slices.next().await;
         }
     }
     Ok(page)
@@ -77,12 +75,18 @@ pub(super) async fn count(
     cursor: &mut Cursor<'_>,
     page: &Page,
     reads_max: u64,
+    slices: &mut Slices<'_>,
 ) -> Result<u64, MachineError> {
-    let mut count = page.count + u64::from(page.more);
-    while cursor.reads() <= reads_max && cursor.next().await?.is_some() {
-        count += 1;
-        if ends_turn(count) {
-            task::yield_now().await;
+    let keys_max = rare::bound("the counted keys of a turn", COUNTED_KEYS, 1) as u64;
+    let (mut count, mut in_slice) = (page.count + u64::from(page.more), 0);
+    while cursor.reads() <= reads_max
+        && let keys @ 1.. = cursor.skip(keys_max).await?
+    {
+        count += keys;
+        in_slice += keys;
+        if in_slice >= keys_max {
+            in_slice = 0;
+            slices.next_in_line().await;
         }
     }
     Ok(count)

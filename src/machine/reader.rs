@@ -1,11 +1,12 @@
 //! Reading while entries are applied.
 
-use std::{collections::BTreeSet, ops::Bound, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     Bounds, Caller, ChangeEvent, ClusterSettings, EventPage, KeyRange, KeyValue, MachineError,
     Page, Query, QueryError, RangeEnd, Reply, Txn,
     auth::check_txn,
+    catch_up::HistoryCache,
     count_cache::CountCache,
     cursor::{Cursor, TxnOverlay},
     events::RecentEvents,
@@ -13,7 +14,8 @@ use super::{
     mvcc,
     origin::Origin,
     page::{collect, count, needs_count},
-    scan_turns::{ScanTurn, ScanTurns},
+    range_summaries::{RangeSummaries, RangeSummary},
+    scan_turns::{ScanTurn, ScanTurns, Slices},
     state::State,
     txn::{Stop, plan, readable},
 };
@@ -23,19 +25,34 @@ use crate::{
     types::{NodeId, Revision},
 };
 
-/// The number of changes that are read from the revision index at a time, whether they concern a range or not.
-const HISTORY_ENTRIES_MAX: usize = 10_000;
-
 /// Reads one shard's data, as of a revision that is wholly there, on behalf of a caller. Clones are cheap.
 #[derive(Clone)]
 pub struct Reader {
     pub(super) db: Db,
     pub(super) view: watch::Receiver<View>,
     bounds: Bounds,
-    counts: CountCache,
-    turns: ScanTurns,
-    recent: RecentEvents,
+    pub(super) caches: Arc<ReadCaches>,
+    pub(super) turns: ScanTurns,
+    pub(super) recent: RecentEvents,
     pub(super) caller: Caller,
+}
+
+/// The results of earlier reads, which all readers of a shard share.
+pub(super) struct ReadCaches {
+    counts: CountCache,
+    summaries: RangeSummaries,
+    pub history: HistoryCache,
+}
+
+impl ReadCaches {
+    /// Creates empty caches, with this much memory for the history.
+    pub fn new(history_bytes: usize) -> Self {
+        ReadCaches {
+            counts: CountCache::default(),
+            summaries: RangeSummaries::default(),
+            history: HistoryCache::new(history_bytes),
+        }
+    }
 }
 
 /// The state that readers see.
@@ -83,6 +100,7 @@ impl Reader {
         view: watch::Receiver<View>,
         bounds: Bounds,
         recent: RecentEvents,
+        caches: Arc<ReadCaches>,
     ) -> Self {
         let bounds = Bounds {
             // Nobody waits for a reader.
@@ -98,7 +116,7 @@ impl Reader {
             db,
             view,
             bounds,
-            counts: CountCache::default(),
+            caches,
             turns: ScanTurns::default(),
             recent,
             caller: Caller::Cluster,
@@ -181,11 +199,14 @@ impl Reader {
                 .map_err(QueryError::Refused)?;
             let page = self.page(query, at).await;
             if self.is_valid(&view, at) {
-                let page = page?;
+                let (page, summary) = page?;
                 if needs_count(query, &page) {
-                    self.counts.put(&query.keys, at, &page);
+                    self.caches.counts.put(&query.keys, at, &page);
                 } else if page.more {
-                    self.counts.pass(&query.keys, at, &page);
+                    self.caches.counts.pass(&query.keys, at, &page);
+                }
+                if let Some(summary) = summary {
+                    self.caches.summaries.put(&query.keys, summary);
                 }
                 return Ok((view.revision, page));
             }
@@ -214,72 +235,65 @@ impl Reader {
         from: Revision,
         bytes_max: usize,
     ) -> Result<EventPage, QueryError> {
+        self.events_through(keys, from, Revision::MAX, bytes_max)
+            .await
+    }
+
+    /// Does the same up to revision `last` at most.
+    pub(super) async fn events_through(
+        &self,
+        keys: &KeyRange,
+        from: Revision,
+        last: Revision,
+        bytes_max: usize,
+    ) -> Result<EventPage, QueryError> {
         loop {
             let view = self.steady().await;
-            let auth = &view.settings.auth;
-            auth.check_read(&self.caller, keys).map_err(Stop::from)?;
-            let through = view.revision;
-            if from > through {
-                let events = Vec::new();
-                return Ok(EventPage { events, through });
+            let through = view.revision.min(last);
+            if let Some(page) = self.recent_events(keys, from, through, bytes_max)? {
+                return Ok(page);
             }
-            let recent = self.recent.read(keys, from, through, bytes_max);
-            let page = match recent {
-                Some(page) => Ok(page),
-                None => {
-                    readable(from, view.compacted, through).map_err(QueryError::Refused)?;
-                    self.history(keys, from, through, bytes_max).await
-                }
-            };
-            if self.is_valid(&view, view.compacted) {
+            let from = from.max(1);
+            readable(from, view.compacted, view.revision).map_err(QueryError::Refused)?;
+            let page = self.history(&view, keys, [from, through], bytes_max).await;
+            if self.is_valid(&view, from) {
                 return Ok(page?);
             }
         }
     }
 
-    /// Reads events from the store.
-    async fn history(
+    /// Returns the events of a range up to a revision that readers see. `None` if they are not in memory.
+    pub(super) fn recent_events(
         &self,
         keys: &KeyRange,
         from: Revision,
         through: Revision,
         bytes_max: usize,
-    ) -> Result<EventPage, MachineError> {
-        let [first, end] = [from, through + 1].map(|at| mvcc::index_key(at, 0));
-        let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
-        let mut index = self.db.range(bounds, through);
-        let mut page = EventPage::default();
-        let (mut bytes, mut entries, mut last) = (0, 0, from);
-        while let Some((_, change)) = index.next().await? {
-            let (key, revision) = (change.value, change.seq);
-            entries += 1;
-            if revision > last
-                && (bytes >= bytes_max
-                    || entries
-                        > rare::bound("the changes of a page of history", HISTORY_ENTRIES_MAX, 1))
-            {
-                page.through = revision - 1;
-                return Ok(page);
-            }
-            last = revision;
-            if keys.contains(&key) {
-                let kv = mvcc::read(&self.db, &key, revision).await?;
-                let event = ChangeEvent { revision, key, kv };
-                bytes += event.bytes();
-                page.events.push(event);
-            }
-        }
-        page.through = through;
-        Ok(page)
+    ) -> Result<Option<EventPage>, QueryError> {
+        let view = self.view.borrow();
+        let auth = &view.settings.auth;
+        auth.check_read(&self.caller, keys).map_err(Stop::from)?;
+        drop(view);
+        let events = Vec::new();
+        Ok(match from > through {
+            true => Some(EventPage { events, through }),
+            false => self.recent.read(keys, from, through, bytes_max),
+        })
     }
 
     /// Returns a key as it was before an event; `None` if it did not exist, or if that revision is compacted.
     pub async fn before(&self, event: &ChangeEvent) -> Result<Option<KeyValue>, MachineError> {
         let is_first = event.kv.as_ref().is_some_and(|kv| kv.version == 1);
-        if is_first || event.revision <= self.compacted() {
-            return Ok(None);
+        loop {
+            let view = self.steady().await;
+            if is_first || event.revision <= view.compacted {
+                return Ok(None);
+            }
+            let before = self.version(&view, &event.key, event.revision - 1).await;
+            if self.is_valid(&view, event.revision - 1) {
+                return before;
+            }
         }
-        mvcc::read(&self.db, &event.key, event.revision - 1).await
     }
 
     /// The view, as soon as no snapshot is just taking its place.
@@ -301,24 +315,43 @@ impl Reader {
 
     /// Waits until work on the result of a scan, such as its encoding, does not delay others. Must not be called during
     /// another turn.
+    #[doc(hidden)]
     pub async fn scan_turn(&self) -> ScanTurn {
         self.turns.next().await
     }
 
-    async fn page(&self, query: &Query, at: Revision) -> Result<Page, MachineError> {
-        let _turn = match query.keys.end {
-            RangeEnd::Single => None,
-            _ => Some(self.turns.next().await),
-        };
-        let nothing = TxnOverlay::new();
-        let mut cursor = Cursor::open(&self.db, &nothing, &query.keys, at).await?;
-        let mut page = collect(&mut cursor, query, &self.bounds).await?;
+    /// Reads a page. Also returns the summary of its range if that is worth keeping.
+    async fn page(
+        &self,
+        query: &Query,
+        at: Revision,
+    ) -> Result<(Page, Option<RangeSummary>), MachineError> {
+        let is_range = query.keys.end != RangeEnd::Single;
+        let summaries = Some(&self.caches.summaries).filter(|_| is_range);
+        let known = summaries.and_then(|it| it.get(&query.keys, at, &self.recent));
+        let mut keys = query.keys.clone();
+        match known.as_ref().map(|known| &known.first) {
+            Some(Some(first)) => keys.start = first.clone(),
+            Some(None) => return Ok((Page::default(), known)),
+            None => {}
+        }
+        let (nothing, mut slices) = (TxnOverlay::new(), Slices::taking(&self.turns));
+        let part = mvcc::part(!query.keys_only && !query.count_only);
+        let mut cursor = Cursor::new(&self.db, &nothing, &keys, at, part);
+        let first = cursor.peek().await?;
+        let mut page = collect(&mut cursor, query, &self.bounds, &mut slices).await?;
+        let mut total = known.as_ref().map(|known| known.count);
         if needs_count(query, &page) {
-            page.count = match self.counts.get(&query.keys, at) {
+            page.count = match total.or_else(|| self.caches.counts.get(&query.keys, at)) {
                 Some(known) => known,
-                None => count(&mut cursor, &page, self.bounds.reads_max).await?,
+                None => count(&mut cursor, &page, self.bounds.reads_max, &mut slices).await?,
             };
         }
-        Ok(page)
+        if needs_count(query, &page) || !page.more {
+            total = Some(page.count);
+        }
+        let is_long = known.is_some() || RangeSummaries::is_long(cursor.reads() + cursor.hidden());
+        let count = total.filter(|_| is_range && is_long && query.revision == 0);
+        Ok((page, count.map(|count| RangeSummary { at, count, first })))
     }
 }

@@ -84,7 +84,7 @@ impl RestoredState {
     /// Returns the checksum of all keys, read back from the disk.
     pub async fn key_hash(&self) -> Result<u32, MachineError> {
         let machine = &self.machine;
-        machine.reader().hash_at(machine.revision()).await
+        Box::pin(machine.reader().hash_at(machine.revision())).await
     }
 
     /// Applies the next entry of the lost cluster's log. Panics if it does not follow the last one.

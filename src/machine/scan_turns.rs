@@ -1,98 +1,101 @@
 //! The turns of scans.
 //!
-//! A scan keeps its thread busy, and many scans at once would delay everything else on it: each of them does some work
-//! before a waiting write continues. So only a few of them work at a time, in the order of their arrival. While many wait,
-//! there is a pause after each turn, which leaves half of the processor to others. Reads of single keys never wait.
+//! A scan keeps its thread busy, and many scans at once would delay everything else on it. So a scan works in short
+//! slices, and only a few scans have a slice in each pass of the scheduler, in the order of their arrival. All other tasks
+//! run between two passes. Nobody sleeps: on an idle node the passes follow each other at once.
+//!
+//! Reads of single keys and the first few keys of a range never wait.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::sync::Arc;
 
 use crate::env::{
     rare,
-    task::{Instant, OwnedSemaphorePermit, Semaphore, now, sleep, spawn},
+    task::{OwnedSemaphorePermit, Semaphore, yield_now},
 };
 
 /// The number of scans that work at a time.
 const SCANS_MAX: usize = 2;
 
-/// The number of waiting scans from which on there are pauses.
-const MANY: usize = 8;
+/// The keys of a slice.
+const SLICE_KEYS: usize = 256;
 
-/// The duration of a pause, as a multiple of the turn.
-const PAUSE_FACTOR: u32 = 3;
+/// The size of the keys and values of a slice, in bytes.
+const SLICE_BYTES: usize = 256 << 10;
 
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// A scan begins without a turn for this part of a slice.
+const FREE_SHARE: usize = 8;
 
 /// The turns of all scans of a shard's readers. Clones share them.
 #[derive(Clone)]
 pub(super) struct ScanTurns {
     permits: Arc<Semaphore>,
-    waiting: Arc<AtomicUsize>,
 }
 
 /// The turn of one scan. It ends when this is dropped.
+#[doc(hidden)]
 pub struct ScanTurn {
-    permit: Option<OwnedSemaphorePermit>,
-    began: Instant,
-    waiting: Arc<AtomicUsize>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Default for ScanTurns {
     fn default() -> Self {
         ScanTurns {
             permits: Arc::new(Semaphore::new(rare::bound("scans", SCANS_MAX, 1))),
-            waiting: Arc::default(),
         }
     }
 }
 
 impl ScanTurns {
-    /// Waits for a turn.
+    /// Waits for a turn, and then for the next pass of the scheduler.
     pub async fn next(&self) -> ScanTurn {
-        let queued = Queued::new(&self.waiting);
-        let permit = self.permits.clone().acquire_owned().await.ok();
-        drop(queued);
-        ScanTurn {
-            permit,
-            began: now(),
-            waiting: self.waiting.clone(),
+        let _permit = self.permits.clone().acquire_owned().await.ok();
+        yield_now().await;
+        ScanTurn { _permit }
+    }
+}
+
+/// Divides the work on many keys into slices. The default only yields between them: the applier waits for no reader.
+#[derive(Default)]
+pub(super) struct Slices<'a> {
+    turns: Option<&'a ScanTurns>,
+    turn: Option<ScanTurn>,
+    keys: usize,
+    bytes: usize,
+}
+
+impl<'a> Slices<'a> {
+    /// The slices of a reader, which takes turns with others.
+    pub fn taking(turns: &'a ScanTurns) -> Self {
+        Slices {
+            turns: Some(turns),
+            ..Slices::default()
         }
     }
-}
 
-impl Drop for ScanTurn {
-    fn drop(&mut self) {
-        let pause = (self.began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
-        if self.waiting.load(Ordering::Relaxed) >= rare::bound("waiting scans", MANY, 1)
-            && !pause.is_zero()
-        {
-            let permit = self.permit.take();
-            spawn(async move {
-                sleep(pause).await;
-                drop(permit);
-            });
+    /// Counts a key of this size. True if the slice has ended.
+    pub fn ends_with(&mut self, bytes: usize) -> bool {
+        self.keys += 1;
+        self.bytes += bytes;
+        let keys_max = rare::bound("the keys of a turn", SLICE_KEYS, 1);
+        let share = match self.turns.is_some() && self.turn.is_none() {
+            true => FREE_SHARE,
+            false => 1,
+        };
+        self.keys * share >= keys_max || self.bytes * share >= SLICE_BYTES
+    }
+
+    /// Begins the next slice, in the same turn. So few scans at a time hold an unfinished page.
+    pub async fn next(&mut self) {
+        (self.keys, self.bytes) = (0, 0);
+        match self.turns.filter(|_| self.turn.is_none()) {
+            Some(turns) => self.turn = Some(turns.next().await),
+            None => yield_now().await,
         }
     }
-}
 
-/// A scan that waits. It is not counted any more if its caller gives up.
-struct Queued<'a>(&'a AtomicUsize);
-
-impl<'a> Queued<'a> {
-    fn new(waiting: &'a AtomicUsize) -> Self {
-        waiting.fetch_add(1, Ordering::Relaxed);
-        Queued(waiting)
-    }
-}
-
-impl Drop for Queued<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+    /// Begins the next slice after those of all scans that wait.
+    pub async fn next_in_line(&mut self) {
+        self.turn = None;
+        self.next().await;
     }
 }

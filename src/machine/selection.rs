@@ -8,12 +8,10 @@ use std::{cmp::Ordering, ops::RangeInclusive};
 use bytes::Bytes;
 
 use super::{
-    KeyValue, Page, Query, Refusal,
-    cursor::Cursor,
-    page::{answer_bytes, ends_turn},
+    KeyValue, Page, Query, Refusal, cursor::Cursor, page::answer_bytes, scan_turns::Slices,
     txn::Stop,
 };
-use crate::{env::task, types::Revision};
+use crate::types::Revision;
 
 /// The keys of a range that a query returns, and their order. The default is all keys, ascending.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,13 +132,16 @@ impl<'a> Selector<'a> {
         mut self,
         cursor: &mut Cursor<'_>,
         reads_max: u64,
+        slices: &mut Slices<'_>,
     ) -> Result<Page, Stop> {
         while cursor.reads() <= reads_max
             && let Some(hit) = cursor.next().await?
         {
-            self.add(hit.decode()?)?;
-            if ends_turn(self.page.count) {
-                task::yield_now().await;
+            let kv = hit.decode()?;
+            let ends_slice = slices.ends_with(answer_bytes(&kv));
+            self.add(kv)?;
+            if ends_slice {
+                slices.next().await;
             }
         }
         Ok(self.finish()?)

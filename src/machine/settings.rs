@@ -122,6 +122,7 @@ impl Machine {
         let changed = change(settings);
         let settings = self.state.settings.clone();
         self.view.send_modify(|view| view.settings = settings);
+        self.recent.dispatcher.wake_all();
         changed
     }
 }

@@ -4,17 +4,18 @@ use bytes::Bytes;
 
 use super::{
     AuthError, Bounds, Compare, KeyRange, KeyValue, MachineError, Op, OpResult, Query, RangeEnd,
-    Refusal, Relation, Reply, Selection, Selector, Target, Txn,
+    Refusal, Relation, Reply, Selection, Selector, SortBy, Target, Txn,
     cursor::{Change, Cursor, TxnOverlay},
     latest_keys::LatestKeys,
     leases::Leases,
     mvcc,
     page::{self, answer_bytes},
     reader::View,
+    scan_turns::Slices,
     written_once::written_once,
 };
 use crate::{
-    lsm::{Db, LsmError},
+    lsm::{Db, LsmError, ValuePart},
     types::Revision,
 };
 
@@ -78,6 +79,7 @@ pub(super) async fn plan(
         overlay: TxnOverlay::new(),
         reply_bytes: 0,
         reads: 0,
+        slices: Slices::default(),
     };
     let (succeeded, results) = run.branch(txn).await?;
     let reply = Reply {
@@ -103,6 +105,7 @@ struct TxnRun<'a> {
     reply_bytes: usize,
     /// The number of stored keys that ranges and deletions have read.
     reads: u64,
+    slices: Slices<'a>,
 }
 
 impl TxnRun<'_> {
@@ -118,14 +121,14 @@ impl TxnRun<'_> {
 
     /// The key as the last entry left it.
     async fn stored(&self, key: &Bytes) -> Result<Option<KeyValue>, Stop> {
-        Ok(mvcc::read(self.db, key, self.view.revision).await?)
+        Ok(mvcc::read(self.db, key, self.view.revision, ValuePart::Whole).await?)
     }
 
     /// The key as the last entry left it. Its value may be missing.
     async fn stored_without_value(&self, key: &Bytes) -> Result<Option<KeyValue>, Stop> {
         match self.latest.and_then(|latest| latest.get(key)) {
             Some(kv) => Ok(Some(kv)),
-            None => self.stored(key).await,
+            None => Ok(mvcc::read(self.db, key, self.view.revision, ValuePart::Head).await?),
         }
     }
 
@@ -172,12 +175,17 @@ impl TxnRun<'_> {
                 end: compare.end.clone(),
             },
         );
-        let mut cursor = Cursor::open(self.db, &nothing, &keys, self.view.revision).await?;
+        let part = mvcc::part(matches!(compare.target, Target::Value(_)));
+        let mut cursor = Cursor::new(self.db, &nothing, &keys, self.view.revision, part);
         let mut found = false;
         let mut all = true;
         while all && let Some(hit) = cursor.next().await? {
-            all = holds(compare, Some(&hit.decode()?));
+            let kv = hit.decode()?;
+            all = holds(compare, Some(&kv));
             found = true;
+            if self.slices.ends_with(kv.value.len()) {
+                self.slices.next().await;
+            }
         }
         let reads = cursor.reads();
         self.read(reads)?;
@@ -252,7 +260,8 @@ impl TxnRun<'_> {
 
     async fn delete(&mut self, keys: &KeyRange, want_previous: bool) -> Result<OpResult, Stop> {
         let (mut deleted, mut previous) = (Vec::new(), Vec::new());
-        let mut cursor = Cursor::open(self.db, &self.overlay, keys, self.view.revision).await?;
+        let part = mvcc::part(want_previous);
+        let mut cursor = Cursor::new(self.db, &self.overlay, keys, self.view.revision, part);
         let room = self.bounds.changes_max - self.overlay.len();
         let mut reply_bytes = self.reply_bytes;
         while let Some(hit) = cursor.next().await? {
@@ -261,6 +270,9 @@ impl TxnRun<'_> {
             }
             let kv = hit.decode()?;
             deleted.push((kv.key.clone(), kv.lease));
+            if self.slices.ends_with(kv.value.len()) {
+                self.slices.next().await;
+            }
             if want_previous {
                 reply_bytes += answer_bytes(&kv);
                 self.fits(reply_bytes)?;
@@ -273,6 +285,9 @@ impl TxnRun<'_> {
         let count = deleted.len() as u64;
         for (key, lease) in deleted {
             self.change(key, None, lease)?;
+            if self.slices.ends_with(0) {
+                self.slices.next().await;
+            }
         }
         Ok(OpResult::Delete {
             deleted: count,
@@ -294,7 +309,10 @@ impl TxnRun<'_> {
                 readable(asked, self.view.compacted, self.view.revision)?,
             ),
         };
-        let mut cursor = Cursor::open(self.db, overlay, &query.keys, at).await?;
+        let sorts_values = selection.is_some_and(|it| it.sort_by == SortBy::Value);
+        let part = mvcc::part(!query.count_only && (sorts_values || !query.keys_only));
+        let mut cursor = Cursor::new(self.db, overlay, &query.keys, at, part);
+        let slices = &mut self.slices;
         let (bytes_max, reads_max) = (
             self.bounds.reply_bytes_max,
             self.bounds.reads_max - self.reads,
@@ -302,17 +320,17 @@ impl TxnRun<'_> {
         let page = match selection.filter(|_| !query.count_only) {
             Some(selection) => {
                 let selector = Selector::new(selection, query, bytes_max);
-                Box::pin(selector.scan(&mut cursor, reads_max)).await?
+                Box::pin(selector.scan(&mut cursor, reads_max, slices)).await?
             }
             None => {
                 let mut page =
-                    page::collect(&mut cursor, query, &self.bounds.of_txn_range()).await?;
+                    page::collect(&mut cursor, query, &self.bounds.of_txn_range(), slices).await?;
                 if self.bounds.has_whole_ranges && page.is_cut_short(query) {
                     let bytes_max = bytes_max as u64;
                     return Err(Refusal::ReplyTooLarge { bytes_max }.into());
                 }
                 if page::needs_count(query, &page) {
-                    page.count = page::count(&mut cursor, &page, reads_max).await?;
+                    page.count = page::count(&mut cursor, &page, reads_max, slices).await?;
                 }
                 page
             }

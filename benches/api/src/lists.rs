@@ -1,112 +1,156 @@
-//! Lists of many keys.
-
-use std::time::Instant;
+//! Reads and lists.
 
 use bytes::Bytes;
-use sisyphus::rpc::proto::etcdserverpb::RangeRequest;
-use tonic::Code;
+use sisyphus_proto::generated::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 
-use crate::{Figure, Result, figure, store::Store};
+use crate::{
+    Figure, Result, Size,
+    load::{closed_loop, cost, each, expect, scatter},
+    store::{Store, prefix, value},
+};
 
-/// The size of a value in bytes.
-const VALUE_BYTES: usize = 1_024;
-
-/// The number of keys in a page, as kube-apiserver asks for them.
-const PAGE_KEYS: i64 = 10_000;
-
-/// The number of lists, of which the median counts.
-const ROUNDS: usize = 5;
-
-fn all() -> RangeRequest {
-    RangeRequest {
-        key: "listed/".into(),
-        range_end: "listed0".into(),
-        ..RangeRequest::default()
-    }
+/// Clients read single keys of 100 bytes.
+pub async fn gets(store: &Store, size: Size, clients: usize) -> Result<Vec<Figure>> {
+    let keys = 10_000 * size.scale;
+    let key = |number: usize| format!("read/{:08}", number % keys);
+    store.fill(keys, 100, key).await?;
+    let get = async |client, number| {
+        let request = RangeRequest {
+            key: key(scatter(number) as usize).into(),
+            ..RangeRequest::default()
+        };
+        expect("keys", store.range(client, request).await?.kvs.len(), 1)
+    };
+    Ok(closed_loop(store, clients, size.load, get).await?.into())
 }
 
-/// Lists all keys page by page, and as a stream if the store can.
-pub async fn list(store: &Store, keys: usize) -> Result<Vec<Figure>> {
-    let tasks = (0..256).map(|task| {
-        let mut kv = store.kv(task);
-        tokio::spawn(async move {
-            for number in (task..keys).step_by(256) {
-                // Different bytes, which do not compress to nothing.
-                let mut state = number as u64 + 1;
-                let value = (0..VALUE_BYTES).map(|_| {
-                    state = state
-                        .wrapping_mul(6_364_136_223_846_793_005)
-                        .wrapping_add(1);
-                    (state >> 56) as u8
-                });
-                kv.put(sisyphus::rpc::proto::etcdserverpb::PutRequest {
-                    key: format!("listed/{number:08}").into(),
-                    value: value.collect::<Vec<u8>>().into(),
-                    ..Default::default()
-                })
-                .await?;
-            }
-            Ok::<_, tonic::Status>(())
-        })
-    });
-    let tasks: Vec<_> = tasks.collect();
-    for task in tasks {
-        task.await??;
-    }
-    let (mut pages, mut streams) = (Vec::new(), Vec::new());
-    for round in 0..ROUNDS {
-        pages.push(by_pages(store, round, keys).await?);
-        streams.push(as_stream(store, round, keys).await?);
-    }
-    let median = |times: &mut Vec<f64>| {
-        times.sort_by(f64::total_cmp);
-        times[ROUNDS / 2]
+/// 256 clients list 5 keys, and in one of 50 requests 300 keys.
+pub async fn short(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let folders = 20 * size.scale;
+    let key = |number: usize| format!("{}/{}/{}", number / 300, number % 300 / 5, number % 5);
+    store.fill(300 * folders, 100, key).await?;
+    let list = async |client, number: usize| {
+        let folder = scatter(number) as usize % folders;
+        let (folder, keys) = match number % 50 {
+            0 => (folder.to_string(), 300),
+            part => (format!("{folder}/{part}"), 5),
+        };
+        expect(
+            "keys",
+            store.range(client, prefix(&folder)).await?.kvs.len(),
+            keys,
+        )
+    };
+    Ok(closed_loop(store, 256, size.load, list).await?.into())
+}
+
+/// The count and the first 500 of 60,000 keys of 3 kB, each after a put into the range. A new range has not been read before.
+pub async fn count(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let keys = 60_000 * size.scale;
+    let key = |number: usize| format!("pods/{:08}", number % keys);
+    store.fill(keys, 3_000, key).await?;
+    let read = async |number, request: RangeRequest| {
+        let changed = key(scatter(number) as usize);
+        store.put(number, changed, value(number, 3_000)).await?;
+        expect(
+            "keys",
+            store.range(number, request).await?.count as usize,
+            keys,
+        )
+    };
+    let count = RangeRequest {
+        count_only: true,
+        ..prefix("pods")
+    };
+    let new = |number| RangeRequest {
+        range_end: format!("pods0{number}").into(),
+        ..count.clone()
+    };
+    let page = RangeRequest {
+        limit: 500,
+        ..prefix("pods")
     };
     Ok(vec![
-        figure("by pages", "s", median(&mut pages)),
-        figure("as a stream", "s", median(&mut streams)),
-        figure("largest memory so far", "MiB", store.memory_mib()),
+        cost(store, "CPU, count", async |n| read(n, count.clone()).await).await?,
+        cost(store, "CPU, first page", async |n| {
+            read(n, page.clone()).await
+        })
+        .await?,
+        cost(store, "CPU, new range", async |n| read(n, new(n)).await).await?,
     ])
 }
 
-async fn by_pages(store: &Store, round: usize, keys: usize) -> Result<f64> {
-    let began = Instant::now();
-    let mut kv = store.kv(round);
-    let mut request = all();
-    request.limit = PAGE_KEYS;
-    let mut seen = 0;
+/// A list of 1,000 keys of 500 bytes that were overwritten 200,000 times in all.
+pub async fn after_overwrites(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let key = |number: usize| format!("hot/{:04}", number % 1_000);
+    store.fill(200_000 * size.scale, 500, key).await?;
+    let list = async |number| {
+        expect(
+            "keys",
+            store.range(number, prefix("hot")).await?.kvs.len(),
+            1_000,
+        )
+    };
+    Ok(vec![cost(store, "CPU", list).await?])
+}
+
+/// The first of 1,000 keys, in front of which 60,000 were deleted one by one, each time after a put behind them.
+pub async fn queue_head(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let deleted = 60_000 * size.scale;
+    let key = |number: usize| format!("queue/{number:08}");
+    store.fill(deleted + 1_000, 100, key).await?;
+    let delete = async |number| {
+        let request = DeleteRangeRequest {
+            key: key(number).into(),
+            ..DeleteRangeRequest::default()
+        };
+        store.kv(number).delete_range(request).await?;
+        Ok(())
+    };
+    each(deleted, delete).await?;
+    let head = async |number| {
+        store
+            .put(number, key(deleted + 1_000 + number), value(number, 100))
+            .await?;
+        let request = RangeRequest {
+            limit: 1,
+            ..prefix("queue")
+        };
+        let page = store.range(number, request).await?;
+        expect("keys", page.count as usize, 1_001 + number)
+    };
+    Ok(vec![cost(store, "CPU", head).await?])
+}
+
+/// Lists 100,000 keys of 1 KiB in pages of 10,000.
+pub async fn long(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let keys = 100_000 * size.scale;
+    store
+        .fill(keys, 1_024, |number| format!("listed/{number:08}"))
+        .await?;
+    let list = async |number| {
+        expect(
+            "keys",
+            by_pages(store, number, "listed", 10_000).await?,
+            keys,
+        )
+    };
+    Ok(vec![cost(store, "CPU", list).await?])
+}
+
+/// Lists a folder page by page, at one revision. Returns the number of its keys.
+pub async fn by_pages(store: &Store, client: usize, folder: &str, limit: i64) -> Result<usize> {
+    let (mut request, mut seen) = (prefix(folder), 0);
+    request.limit = limit;
     loop {
-        let page = kv.range(request.clone()).await?.into_inner();
+        let page = store.range(client, request.clone()).await?;
         seen += page.kvs.len();
         let Some(last) = page.kvs.last().filter(|_| page.more) else {
-            break;
+            return Ok(seen);
         };
         request.key = Bytes::from([&last.key[..], b"\0"].concat());
         if request.revision == 0 {
             request.revision = page.header.ok_or("a response without a header")?.revision;
         }
     }
-    assert_eq!(seen, keys);
-    Ok(began.elapsed().as_secs_f64())
-}
-
-/// Stores without streams (etcd before 3.7) send everything in one response.
-async fn as_stream(store: &Store, round: usize, keys: usize) -> Result<f64> {
-    let began = Instant::now();
-    let mut kv = store.kv(round);
-    let mut seen = 0;
-    let mut stream = match kv.range_stream(all()).await {
-        Ok(stream) => stream.into_inner(),
-        Err(status) if status.code() == Code::Unimplemented => {
-            seen = kv.range(all()).await?.into_inner().kvs.len();
-            assert_eq!(seen, keys);
-            return Ok(began.elapsed().as_secs_f64());
-        }
-        Err(status) => return Err(status.into()),
-    };
-    while let Some(part) = stream.message().await? {
-        seen += part.range_response.map_or(0, |part| part.kvs.len());
-    }
-    assert_eq!(seen, keys);
-    Ok(began.elapsed().as_secs_f64())
 }

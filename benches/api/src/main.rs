@@ -1,44 +1,65 @@
-//! Benchmark of watches, leases and lists. It runs the same work on every store that is named, in turns, and prints the
-//! ratios to the last one. `benches/watches-and-leases.sh` starts the stores.
-//!
-//! ```text
-//! sisyphus-bench-api --store sisyphus=127.0.0.1:2379,127.0.0.1:22379@4711,4712 --store etcd=127.0.0.1:3379@4713
-//! ```
+//! Benchmark of real workloads. It runs each one on a new cluster of three sisyphus processes and on one of three etcd
+//! processes, and prints the ratios. `benches/workloads.sh` builds and starts it.
 
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "a benchmark needs clocks and tasks"
+    reason = "a benchmark needs clocks, files and tasks"
 )]
 
+mod cluster;
+mod kubernetes;
 mod leases;
 mod lists;
+mod load;
 mod store;
 mod watches;
+mod writes;
+
+use std::{path::PathBuf, pin::Pin, time::Duration};
 
 use clap::Parser;
+use tokio::{select, signal::ctrl_c};
 
-use self::store::Store;
+use self::{
+    cluster::{Cluster, Program},
+    store::Store,
+};
 
-/// Any error ends the benchmark.
+/// Any error ends a workload.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// Measures watches, leases and lists.
+/// Measures real workloads beside etcd.
 #[derive(Clone, Debug, Parser)]
 #[command(about)]
 struct Options {
-    /// A store: its name, the endpoints, and the ids of its processes, whose CPU time is measured
-    #[arg(long = "store", value_name = "NAME=HOST:PORT,..@PID,..", required = true, value_parser = store::parse)]
-    stores: Vec<store::Address>,
-    /// Runs only the workloads with this text in their name
-    #[arg(long, default_value = "")]
-    only: String,
-    /// Number of leases that expire at once
-    #[arg(long, default_value_t = 100_000)]
-    leases: usize,
-    /// Number of keys in lists
-    #[arg(long, default_value_t = 100_000)]
-    keys: usize,
+    /// The server
+    #[arg(long, value_name = "PROGRAM")]
+    sisyphus: PathBuf,
+    /// etcd; without it there are no ratios
+    #[arg(long, value_name = "PROGRAM")]
+    etcd: Option<PathBuf>,
+    /// Runs only the workloads with one of these texts in their name
+    #[arg(long, value_delimiter = ',', default_value = "")]
+    only: Vec<String>,
+    /// Multiples of the usual numbers of keys, changes and watches
+    #[arg(long, value_delimiter = ',', default_value = "1,10")]
+    scale: Vec<usize>,
+    /// Duration of a load, in seconds
+    #[arg(long, default_value_t = 30)]
+    seconds: u64,
+    /// Directory in which the data directories are created
+    #[arg(long, default_value = "target")]
+    dir: PathBuf,
+}
+
+/// The size of a workload.
+#[derive(Clone, Copy, Debug)]
+struct Size {
+    /// The multiple of the usual numbers.
+    scale: usize,
+    /// The duration of a load.
+    load: Duration,
 }
 
 /// One figure of a workload. Less is better for those whose unit is not a rate.
@@ -52,77 +73,121 @@ fn figure(name: &'static str, unit: &'static str, value: f64) -> Figure {
     Figure { name, unit, value }
 }
 
-/// A workload, by its name.
-#[derive(Clone, Copy, Debug)]
-enum Workload {
-    Notify(usize),
-    WritesBesideWatches,
-    KeepAlives,
-    Expiry,
-    List,
+type Workload = fn(&Store, Size) -> Pin<Box<dyn Future<Output = Result<Vec<Figure>>> + '_>>;
+
+/// Lists workloads: their names, and their functions with further arguments.
+macro_rules! workloads {
+    ($($name:literal => $function:path [$($argument:expr),*],)*) => {
+        &[$(($name, |store, size| Box::pin($function(store, size $(, $argument)*))),)*]
+    };
 }
 
-const WORKLOADS: [(&str, Workload); 7] = [
-    ("1 watcher", Workload::Notify(1)),
-    ("1000 watchers", Workload::Notify(1_000)),
-    ("10000 watchers", Workload::Notify(10_000)),
-    ("writes beside 1000 watches", Workload::WritesBesideWatches),
-    ("keep-alives", Workload::KeepAlives),
-    ("leases expire", Workload::Expiry),
-    ("list", Workload::List),
-];
+const WORKLOADS: &[(&str, Workload)] = workloads! {
+    "kubernetes mix" => kubernetes::mix[],
+    "put 100 B, 16 clients" => writes::puts[16, 100, 10_000],
+    "put 100 B, 1000 clients" => writes::puts[1_000, 100, 10_000],
+    "get 100 B, 16 clients" => lists::gets[16],
+    "get 100 B, 1000 clients" => lists::gets[1_000],
+    "put 4 KiB, 64 clients" => writes::puts[64, 4 << 10, 50_000],
+    "put 60 KiB, 16 clients" => writes::puts[16, 60 << 10, 1_000],
+    "put 1 MiB, 16 clients" => writes::puts[16, 1 << 20, 100],
+    "put while compacting" => writes::while_compacting[],
+    "short lists" => lists::short[],
+    "count and first page" => lists::count[],
+    "list after overwrites" => lists::after_overwrites[],
+    "queue head" => lists::queue_head[],
+    "long list" => lists::long[],
+    "delete beside watches" => watches::deletion[],
+    "put beside watch streams" => watches::idle_streams[],
+    "put beside lock waiters" => watches::lock_waiters[],
+    "watches resume" => watches::resume[],
+    "watches of one key" => watches::notify[],
+    "keep-alives, one stream" => leases::one_stream[],
+    "keep-alives, 64 streams" => leases::keep_alives[],
+    "leases expire" => leases::expiry[],
+};
 
-#[tokio::main]
+#[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let options = Options::parse();
-    let mut stores = Vec::new();
-    for address in &options.stores {
-        stores.push(Store::connect(address).await?);
+    let mut programs = vec![Program::Sisyphus(options.sisyphus.clone())];
+    programs.extend(options.etcd.clone().map(Program::Etcd));
+    for program in &programs {
+        println!("{}", program.version()?);
     }
-    println!("{:<27} {:<24} {}", "workload", "figure", header(&stores));
-    for (name, workload) in WORKLOADS {
-        if !name.contains(&options.only) {
+    print_row("workload", "size", "figure", ["sisyphus", "etcd", "ratio"]);
+    let is_chosen = |name: &str| options.only.iter().any(|text| name.contains(text));
+    let (load, mut failures) = (Duration::from_secs(options.seconds), 0);
+    for (name, workload) in WORKLOADS.iter().filter(|(name, _)| is_chosen(name)) {
+        for &scale in &options.scale {
+            let mut results = Vec::new();
+            for program in &programs {
+                let result = run(program, &options, *workload, Size { scale, load }).await;
+                results.push(result.unwrap_or_else(|error| {
+                    eprintln!("{name}: {program:?} failed: {error}");
+                    failures += 1;
+                    Vec::new()
+                }));
+            }
+            print_results(name, scale, &results);
+        }
+    }
+    match failures {
+        0 => Ok(()),
+        _ => Err(format!("{failures} runs failed").into()),
+    }
+}
+
+/// Runs a workload on a new cluster. Adds the peak memory and the elections to its figures.
+async fn run(
+    program: &Program,
+    options: &Options,
+    workload: Workload,
+    size: Size,
+) -> Result<Vec<Figure>> {
+    let cluster = Cluster::start(program, &options.dir)?;
+    let store = Store::connect(&cluster).await?;
+    let term = store.term().await?;
+    let mut figures = select! {
+        figures = workload(&store, size) => figures?,
+        _ = ctrl_c() => {
+            drop(cluster);
+            std::process::exit(130)
+        }
+    };
+    figures.push(figure("peak memory", "MiB", store.memory_mib()));
+    figures.push(figure("elections", "", (store.term().await? - term) as f64));
+    Ok(figures)
+}
+
+fn print_results(name: &str, scale: usize, results: &[Vec<Figure>]) {
+    let longest = results.iter().max_by_key(|figures| figures.len());
+    for (
+        row,
+        Figure {
+            name: what, unit, ..
+        },
+    ) in longest.into_iter().flatten().enumerate()
+    {
+        let [ours, etcd] = [0, 1].map(|store| Some(results.get(store)?.get(row)?.value));
+        if *what == "elections" && ours.unwrap_or(0.0) + etcd.unwrap_or(0.0) == 0.0 {
             continue;
         }
-        let mut results = Vec::new();
-        for store in &stores {
-            results.push(run(store, workload, &options).await?);
-        }
-        for row in 0..results[0].len() {
-            let values: Vec<f64> = results.iter().map(|result| result[row].value).collect();
-            let Figure {
-                name: what, unit, ..
-            } = results[0][row];
-            print_row(name, &format!("{what} ({unit})"), &values);
-        }
-    }
-    Ok(())
-}
-
-async fn run(store: &Store, workload: Workload, options: &Options) -> Result<Vec<Figure>> {
-    match workload {
-        Workload::Notify(watchers) => watches::notify(store, watchers).await,
-        Workload::WritesBesideWatches => watches::writes_beside(store).await,
-        Workload::KeepAlives => leases::keep_alives(store).await,
-        Workload::Expiry => leases::expiry(store, options.leases).await,
-        Workload::List => lists::list(store, options.keys).await,
+        let ratio = ours.zip(etcd).map(|(ours, etcd)| ours / etcd);
+        let texts = [ours, etcd, ratio].map(|value| match value.filter(|it| it.is_finite()) {
+            Some(value) if value >= 100.0 => format!("{value:.0}"),
+            Some(value) => format!("{value:.2}"),
+            None => "-".to_owned(),
+        });
+        let figure = format!("{what} {unit}");
+        let (name, size) = match row {
+            0 => (name, format!("{scale}x")),
+            _ => ("", String::new()),
+        };
+        print_row(name, &size, &figure, texts.each_ref().map(String::as_str));
     }
 }
 
-fn header(stores: &[Store]) -> String {
-    let names = stores.iter().map(|store| format!("{:>12}", store.name));
-    let mut names: Vec<String> = names.collect();
-    if names.len() > 1 {
-        names.push(format!("{:>8}", "ratio"));
-    }
-    names.join(" ")
-}
-
-fn print_row(workload: &str, figure: &str, values: &[f64]) {
-    let columns = values.iter().map(|value| format!("{value:>12.2}"));
-    let mut columns: Vec<String> = columns.collect();
-    if let [first, .., last] = values {
-        columns.push(format!("{:>8.2}", first / last));
-    }
-    println!("{workload:<27} {figure:<24} {}", columns.join(" "));
+fn print_row(workload: &str, size: &str, figure: &str, [ours, etcd, ratio]: [&str; 3]) {
+    println!("{workload:<25} {size:>4}  {figure:<24} {ours:>9} {etcd:>9} {ratio:>6}");
 }

@@ -1,12 +1,17 @@
 //! The stores under test.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::{Arc, LazyLock},
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
-use sisyphus::rpc::proto::etcdserverpb::{PutRequest, kv_client::KvClient};
+use sisyphus_proto::generated::etcdserverpb::{
+    PutRequest, RangeRequest, RangeResponse, kv_client::KvClient,
+};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::Result;
+use crate::{Result, cluster::Cluster, load};
 
 /// The number of connections to each endpoint. An HTTP/2 connection has a limited number of streams.
 const CONNECTIONS: usize = 8;
@@ -17,48 +22,64 @@ const RESPONSE_BYTES_MAX: usize = 1 << 30;
 /// Clock ticks of CPU time per second, on all common systems.
 const TICKS_PER_S: f64 = 100.0;
 
-/// The address of a store.
-#[derive(Clone, Debug)]
-pub struct Address {
-    name: String,
-    endpoints: Vec<String>,
-    pids: Vec<u32>,
+/// The longest time until a new cluster serves.
+const START_TIME: Duration = Duration::from_secs(30);
+
+/// The size of the largest value, and the number of different ones.
+const VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes that cannot be compressed.
+static NOISE: LazyLock<Bytes> = LazyLock::new(|| {
+    let words = (0..VALUE_BYTES_MAX / 4).map(|number| load::scatter(number).to_le_bytes());
+    words.flatten().collect()
+});
+
+/// Returns a value of this size. Different numbers give different ones.
+pub fn value(number: usize, bytes: usize) -> Bytes {
+    let start = load::scatter(number) as usize % VALUE_BYTES_MAX;
+    NOISE.slice(start..start + bytes)
 }
 
-/// Parses `NAME=HOST:PORT,..@PID,..`.
-pub fn parse(text: &str) -> std::result::Result<Address, String> {
-    let wrong = || format!("expected NAME=HOST:PORT,..@PID,.., not {text:?}");
-    let (name, rest) = text.split_once('=').ok_or_else(wrong)?;
-    let (endpoints, pids) = rest.split_once('@').ok_or_else(wrong)?;
-    let pids = pids.split(',').map(|pid| pid.parse().map_err(|_| wrong()));
-    Ok(Address {
-        name: name.to_owned(),
-        endpoints: endpoints.split(',').map(str::to_owned).collect(),
-        pids: pids.collect::<std::result::Result<_, _>>()?,
-    })
+/// Returns the request for all keys that begin with `folder/`.
+pub fn prefix(folder: &str) -> RangeRequest {
+    RangeRequest {
+        key: format!("{folder}/").into(),
+        range_end: format!("{folder}0").into(),
+        ..RangeRequest::default()
+    }
 }
 
-/// A store with connections to all of its nodes.
+/// A store with connections to all of its nodes. Clones share them.
+#[derive(Clone)]
 pub struct Store {
-    pub name: String,
-    channels: Vec<Channel>,
-    pids: Vec<u32>,
+    channels: Arc<[Channel]>,
+    pids: Arc<[u32]>,
 }
 
 impl Store {
-    pub async fn connect(address: &Address) -> Result<Store> {
+    /// Connects to a new cluster, and waits until all of its nodes serve.
+    pub async fn connect(cluster: &Cluster) -> Result<Store> {
         let mut channels = Vec::new();
         for _ in 0..CONNECTIONS {
-            for endpoint in &address.endpoints {
+            for endpoint in &cluster.endpoints {
                 let endpoint = Endpoint::from_shared(format!("http://{endpoint}"))?;
-                channels.push(endpoint.tcp_nodelay(true).connect().await?);
+                channels.push(endpoint.tcp_nodelay(true).connect_lazy());
             }
         }
-        Ok(Store {
-            name: address.name.clone(),
-            channels,
-            pids: address.pids.clone(),
-        })
+        let store = Store {
+            channels: channels.into(),
+            pids: cluster.pids().into(),
+        };
+        let until = Instant::now() + START_TIME;
+        for number in 0..store.channels.len() {
+            while let Err(error) = store.put(number, "started".to_owned(), Bytes::new()).await {
+                if Instant::now() > until {
+                    return Err(error);
+                }
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+        Ok(store)
     }
 
     /// Returns one of the connections. Consecutive numbers are of different nodes.
@@ -97,51 +118,49 @@ impl Store {
         peaks.fold(0.0, f64::max)
     }
 
-    /// Stores a value.
-    pub async fn put(&self, number: usize, key: String, value: Bytes) -> Result<()> {
+    /// Returns the term of the leader.
+    pub async fn term(&self) -> Result<u64> {
+        let header = self.range(0, prefix("nothing")).await?.header;
+        Ok(header.ok_or("a response without a header")?.raft_term)
+    }
+
+    /// Stores a value. Returns the revision.
+    pub async fn put(&self, number: usize, key: String, value: Bytes) -> Result<i64> {
         let request = PutRequest {
             key: key.into(),
             value,
             ..PutRequest::default()
         };
-        self.kv(number).put(request).await?;
-        Ok(())
+        let header = self.kv(number).put(request).await?.into_inner().header;
+        Ok(header.ok_or("a response without a header")?.revision)
     }
 
-    /// Writes with some clients for a while. Returns the writes per second and the 99th percentile of their latencies in
-    /// milliseconds.
-    pub async fn write_load(
+    /// Reads a range.
+    pub async fn range(&self, number: usize, request: RangeRequest) -> Result<RangeResponse> {
+        Ok(self.kv(number).range(request).await?.into_inner())
+    }
+
+    /// Makes `count` puts of this size, to the keys that `key` returns for their numbers.
+    pub async fn fill(
         &self,
-        clients: usize,
-        duration: Duration,
-        key: impl Fn(usize, usize) -> String + Clone + Send + 'static,
-    ) -> Result<(f64, f64)> {
-        let until = Instant::now() + duration;
-        let writers = (0..clients).map(|client| {
-            let (mut kv, key) = (self.kv(client), key.clone());
-            tokio::spawn(async move {
-                let mut latencies = Vec::new();
-                while Instant::now() < until {
-                    let request = PutRequest {
-                        key: key(client, latencies.len()).into(),
-                        value: Bytes::from_static(&[b'v'; 100]),
-                        ..PutRequest::default()
-                    };
-                    let began = Instant::now();
-                    kv.put(request).await?;
-                    latencies.push(began.elapsed());
-                }
-                Ok::<_, tonic::Status>(latencies)
-            })
-        });
-        let writers: Vec<_> = writers.collect();
-        let mut latencies = Vec::new();
-        for writer in writers {
-            latencies.extend(writer.await??);
+        count: usize,
+        bytes: usize,
+        key: impl Fn(usize) -> String,
+    ) -> Result<()> {
+        let put = async |number| {
+            self.put(number, key(number), value(number, bytes))
+                .await
+                .map(drop)
+        };
+        load::each(count, put).await?;
+        self.settle().await
+    }
+
+    /// Waits until all nodes have applied what was written.
+    pub async fn settle(&self) -> Result<()> {
+        for node in 0..self.pids.len() {
+            self.range(node, prefix("nothing")).await?;
         }
-        latencies.sort();
-        let p99 = latencies[latencies.len() * 99 / 100];
-        let per_s = latencies.len() as f64 / duration.as_secs_f64();
-        Ok((per_s, p99.as_secs_f64() * 1_000.0))
+        Ok(())
     }
 }

@@ -1,134 +1,229 @@
-//! Watches.
+//! Watches, and locks, which wait like them.
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use sisyphus::rpc::proto::etcdserverpb::{
-    WatchCreateRequest, WatchRequest, watch_client::WatchClient, watch_request::RequestUnion,
+use futures_util::future::try_join_all;
+use sisyphus_proto::generated::{
+    etcdserverpb::{
+        DeleteRangeRequest, RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+        watch_client::WatchClient, watch_request::RequestUnion,
+    },
+    v3lockpb::{LockRequest, lock_client::LockClient},
 };
-use tokio::{
-    sync::mpsc::{Receiver, Sender, channel},
-    task::JoinSet,
+use tokio::task::JoinSet;
+use tokio_stream::StreamExt;
+use tonic::Streaming;
+
+use crate::{
+    Figure, Result, Size, figure, leases,
+    load::{closed_loop, cost, expect},
+    store::{Store, prefix, value},
 };
-use tokio_stream::wrappers::ReceiverStream;
 
-use crate::{Figure, Result, figure, store::Store};
+/// The number of times that a single large operation is measured.
+const ROUNDS: usize = 3;
 
-/// The most streams. Client libraries put many watches on one.
-const STREAMS_MAX: usize = 100;
+/// A stream with watches. They end when it is dropped.
+pub struct Stream(Streaming<WatchResponse>);
 
-/// The number of changes that are measured.
-const CHANGES: usize = 100;
-
-/// The duration of a load of writes.
-const LOAD: Duration = Duration::from_secs(5);
-
-/// Watches that report each event. They end when this is dropped.
-struct Watchers {
-    events: Receiver<()>,
-    _requests: Vec<Sender<WatchRequest>>,
-    _streams: JoinSet<()>,
+/// Returns the request for a watch of all keys that begin with `folder/`.
+pub fn watch_of(folder: &str) -> WatchCreateRequest {
+    let RangeRequest { key, range_end, .. } = prefix(folder);
+    WatchCreateRequest {
+        key,
+        range_end,
+        ..WatchCreateRequest::default()
+    }
 }
 
-impl Watchers {
-    /// Creates watches on the ranges that `range` returns for their numbers, and waits until all exist.
-    async fn create(
+impl Stream {
+    /// Sends the requests for watches on a connection.
+    async fn request(
         store: &Store,
-        count: usize,
-        range: impl Fn(usize) -> (Bytes, Bytes),
-    ) -> Result<Watchers> {
-        let streams = count.min(STREAMS_MAX);
-        let (report, events) = channel(count);
-        let (ready, mut created) = channel(count);
-        let (mut open, mut tasks) = (Vec::new(), JoinSet::new());
-        for stream in 0..streams {
-            let (requests, stream_of_requests) = channel(1_000);
-            for watch in (stream..count).step_by(streams) {
-                let (key, range_end) = range(watch);
-                let create = WatchCreateRequest {
-                    key,
-                    range_end,
-                    ..WatchCreateRequest::default()
-                };
-                let request_union = Some(RequestUnion::CreateRequest(create));
-                requests.send(WatchRequest { request_union }).await?;
-            }
-            open.push(requests);
-            let client = WatchClient::new(store.channel(stream));
-            let mut client = client.max_decoding_message_size(1 << 30);
-            let requests = ReceiverStream::new(stream_of_requests);
-            let mut responses = client.watch(requests).await?.into_inner();
-            let (report, ready) = (report.clone(), ready.clone());
-            tasks.spawn(async move {
-                while let Ok(Some(response)) = responses.message().await {
-                    if response.created {
-                        let _ = ready.send(()).await;
-                    }
-                    for _ in response.events {
-                        let _ = report.send(()).await;
-                    }
-                }
-            });
-        }
+        number: usize,
+        watches: Vec<WatchCreateRequest>,
+    ) -> Result<Stream> {
+        let requests = watches.into_iter().map(|create| WatchRequest {
+            request_union: Some(RequestUnion::CreateRequest(create)),
+        });
+        let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
+        let mut client = WatchClient::new(store.channel(number)).max_decoding_message_size(1 << 30);
+        Ok(Stream(client.watch(requests).await?.into_inner()))
+    }
+
+    /// Creates watches that have no events yet, and waits until all exist.
+    pub async fn open(
+        store: &Store,
+        number: usize,
+        watches: Vec<WatchCreateRequest>,
+    ) -> Result<Stream> {
+        let count = watches.len();
+        let mut stream = Stream::request(store, number, watches).await?;
         for _ in 0..count {
-            created.recv().await.ok_or("a stream has ended")?;
+            stream.next().await?;
         }
-        Ok(Watchers {
-            events,
-            _requests: open,
-            _streams: tasks,
-        })
+        Ok(stream)
+    }
+
+    /// Returns the next response. Errors: a watch has ended.
+    pub async fn next(&mut self) -> Result<WatchResponse> {
+        let response = self.0.message().await?.filter(|it| !it.canceled);
+        Ok(response.ok_or("a watch has ended")?)
+    }
+
+    /// Waits for this many events.
+    async fn receive(&mut self, count: usize) -> Result<()> {
+        let mut events = 0;
+        while events < count {
+            events += self.next().await?.events.len();
+        }
+        expect("events", events, count)
     }
 }
 
-/// One key changes: the time from the request until the last watcher knows, and the CPU time for that.
-pub async fn notify(store: &Store, watchers: usize) -> Result<Vec<Figure>> {
-    let key = Bytes::from_static(b"watched");
-    let mut watches = Watchers::create(store, watchers, |_| (key.clone(), Bytes::new())).await?;
-    let mut latencies = Vec::new();
-    let cpu = store.cpu_s();
-    for change in 0..CHANGES {
-        let began = Instant::now();
-        let put = store.put(change, "watched".to_owned(), Bytes::from_static(b"value"));
-        let notified = async {
-            for _ in 0..watchers {
-                watches.events.recv().await.ok_or("a watch has ended")?;
-            }
-            Ok(())
+/// Opens streams with as many watches each, on the folders that `folder` returns for their numbers.
+async fn streams(
+    store: &Store,
+    [streams, each]: [usize; 2],
+    folder: impl Fn(usize) -> String,
+) -> Result<Vec<Stream>> {
+    let mut open = Vec::new();
+    for stream in 0..streams {
+        let watches = (0..each).map(|watch| watch_of(&folder(stream * each + watch)));
+        open.push(Stream::open(store, stream, watches.collect()).await?);
+    }
+    Ok(open)
+}
+
+/// Deletes 20,000 keys beside 1,000 watches of other keys. Meanwhile a client reads stale keys of all nodes, which shows stalls.
+pub async fn deletion(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let _streams = streams(store, [30, 34 * size.scale], |n| format!("other{n}")).await?;
+    let (keys, mut cpu, mut stall) = (20_000 * size.scale, 0.0, Duration::ZERO);
+    for round in 0..ROUNDS {
+        let folder = format!("deleted{round}");
+        store
+            .fill(keys, 100, |n| format!("{folder}/{n:08}"))
+            .await?;
+        let RangeRequest { key, range_end, .. } = prefix(&folder);
+        let request = DeleteRangeRequest {
+            key,
+            range_end,
+            prev_kv: false,
         };
-        tokio::try_join!(put, notified)?;
-        latencies.push(began.elapsed().as_secs_f64() * 1_000.0);
+        let delete = async {
+            let deleted = store
+                .kv(round)
+                .delete_range(request)
+                .await?
+                .into_inner()
+                .deleted;
+            expect("deletions", deleted as usize, keys)?;
+            store.settle().await
+        };
+        cpu -= store.cpu_s();
+        tokio::select! {
+            done = delete => done?,
+            failed = probe(store, &mut stall) => failed?,
+        }
+        cpu += store.cpu_s();
     }
-    let cpu = store.cpu_s() - cpu;
-    latencies.sort_by(f64::total_cmp);
     Ok(vec![
-        figure("last notified, median", "ms", latencies[CHANGES / 2]),
-        figure("last notified, worst", "ms", latencies[CHANGES - 1]),
-        figure("CPU per change", "ms", cpu * 1_000.0 / CHANGES as f64),
+        figure("CPU", "ms", cpu * 1e3 / ROUNDS as f64),
+        figure("slowest read", "ms", stall.as_secs_f64() * 1e3),
     ])
 }
 
-/// 64 clients write to 1,000 prefixes, without watches and with one on each.
-pub async fn writes_beside(store: &Store) -> Result<Vec<Figure>> {
-    const PREFIXES: usize = 1_000;
-    let key = |client: usize, number: usize| {
-        format!("p{:03}/{client}", (client * 16 + number) % PREFIXES)
+/// Reads from all nodes in turn, and records the longest time that it took.
+async fn probe(store: &Store, slowest: &mut Duration) -> Result<()> {
+    let request = RangeRequest {
+        serializable: true,
+        ..prefix("nothing")
     };
-    store.write_load(64, LOAD / 5, key).await?;
-    let (alone, _) = store.write_load(64, LOAD, key).await?;
-    let range = |number| {
-        (
-            format!("p{number:03}/").into(),
-            format!("p{number:03}0").into(),
-        )
+    for number in 0.. {
+        let began = Instant::now();
+        store.range(number, request.clone()).await?;
+        *slowest = began.elapsed().max(*slowest);
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    Ok(())
+}
+
+async fn put_cost(store: &Store) -> Result<Vec<Figure>> {
+    let put = async |n| {
+        store
+            .put(n, "unwatched".to_owned(), value(n, 100))
+            .await
+            .map(drop)
     };
-    let mut watches = Watchers::create(store, PREFIXES, range).await?;
-    let events = tokio::spawn(async move { while watches.events.recv().await.is_some() {} });
-    let (beside, _) = store.write_load(64, LOAD, key).await?;
-    events.abort();
+    Ok(vec![cost(store, "CPU", put).await?])
+}
+
+/// One client writes beside 5,000 streams that watch other keys.
+pub async fn idle_streams(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let _streams = streams(store, [5_000 * size.scale, 1], |n| format!("other{n}")).await?;
+    put_cost(store).await
+}
+
+/// One client writes while 1,000 wait for ten locks.
+pub async fn lock_waiters(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let (waiters, mut calls) = (1_000 * size.scale, JoinSet::new());
+    for number in 0..waiters {
+        let request = LockRequest {
+            name: format!("locks/{}", number % (10 * size.scale)).into(),
+            lease: leases::grant(store, number, 3_600).await?,
+        };
+        let mut client = LockClient::new(store.channel(number));
+        calls.spawn(async move { client.lock(request).await });
+    }
+    let queued = RangeRequest {
+        count_only: true,
+        ..prefix("locks")
+    };
+    while store.range(0, queued.clone()).await?.count < waiters as i64 {
+        if let Some(call) = calls.try_join_next() {
+            call??;
+        }
+    }
+    put_cost(store).await
+}
+
+/// 200 watches of different folders, each on a stream, resume in front of 100,000 changes.
+pub async fn resume(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    const WATCHES: usize = 200;
+    let start_revision = store.put(0, "start".to_owned(), Bytes::new()).await?;
+    let changes = 100_000 * size.scale;
+    let key = |number: usize| format!("resumed{}/{}", number % WATCHES, number / WATCHES % 100);
+    store.fill(changes, 100, key).await?;
+    let resume = async |number| {
+        let watch = WatchCreateRequest {
+            start_revision,
+            ..watch_of(&format!("resumed{number}"))
+        };
+        let mut stream = Stream::request(store, number, vec![watch]).await?;
+        stream.receive(changes / WATCHES).await
+    };
+    let (began, cpu) = (Instant::now(), store.cpu_s());
+    try_join_all((0..WATCHES).map(resume)).await?;
     Ok(vec![
-        figure("without watches", "writes/s", alone),
-        figure("with watches", "writes/s", beside),
-        figure("with / without", "%", 100.0 * beside / alone),
+        figure("CPU", "ms", (store.cpu_s() - cpu) * 1e3),
+        figure("duration", "ms", began.elapsed().as_secs_f64() * 1e3),
     ])
+}
+
+/// One key changes, and 1,000 watches on 100 streams learn of it.
+pub async fn notify(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let each = 10 * size.scale;
+    let streams =
+        tokio::sync::Mutex::new(streams(store, [100, each], |_| "watched".to_owned()).await?);
+    let change = async |_, number| {
+        let mut streams = streams.lock().await;
+        store
+            .put(number, "watched/key".to_owned(), value(number, 100))
+            .await?;
+        try_join_all(streams.iter_mut().map(|stream| stream.receive(each)))
+            .await
+            .map(drop)
+    };
+    Ok(closed_loop(store, 1, size.load, change).await?.into())
 }

@@ -122,7 +122,7 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         }
         None => {
             let restored = restore_with(reader, node, disk, options, bump_revision, on_progress);
-            restored.await.map_err(CommandError::from)
+            Box::pin(restored).await.map_err(CommandError::from)
         }
     };
     bar.finish();

@@ -13,6 +13,7 @@ use crate::{
 
 mod compaction;
 mod leases;
+mod long_ranges;
 mod members;
 mod model;
 mod power;
@@ -25,6 +26,7 @@ mod snapshots;
 mod steps;
 mod stories;
 mod users;
+mod watches;
 
 /// A machine with its disk and its whole log, as a node would have them.
 struct Bench {

@@ -26,6 +26,9 @@ use crate::{
 /// The number of keep-alives of a stream that are in progress at a time.
 const RENEWALS_MAX: usize = 256;
 
+/// The number of responses that wait for a client. They are sent together.
+const RESPONSES_AHEAD: usize = 256;
+
 /// The remaining time in the response about a lease that does not exist.
 const NO_LEASE: i64 = -1;
 
@@ -111,7 +114,7 @@ impl Lease for LeaseService {
             .frontend
             .interruption(request.metadata(), self.stopping.clone());
         let mut requests = request.into_inner();
-        let (responses, stream) = channel(1);
+        let (responses, stream) = channel(rare::bound("responses of renewals", RESPONSES_AHEAD, 1));
         // Renewals run side by side. Their responses keep the order of the requests.
         let (renewals, mut renewed) = channel::<oneshot::Receiver<Renewal>>(rare::bound(
             "renewals of a stream",

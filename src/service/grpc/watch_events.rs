@@ -3,7 +3,7 @@
 use prost::Message;
 
 use crate::{
-    env::rare,
+    env::{rare, task::yield_now},
     machine::{ChangeEvent, MachineError, Reader},
     rpc::{
         etcd::{self, WatchRange},
@@ -14,6 +14,9 @@ use crate::{
 /// The size of the events in one response, in bytes. All events of a revision are sent together, if need be in
 /// fragments of about this size.
 const PAGE_BYTES: usize = 1 << 20;
+
+/// The number of events after which a stream yields. A large deletion has all of its events on one page.
+const EVENTS_PER_TURN: usize = 1_024;
 
 /// Returns [`PAGE_BYTES`], or the size of a simulation.
 pub(super) fn page_bytes() -> usize {
@@ -41,6 +44,9 @@ pub(super) async fn encode(
             false => None,
         };
         encoded.push(etcd::event(event, previous));
+        if encoded.len().is_multiple_of(EVENTS_PER_TURN) {
+            yield_now().await;
+        }
     }
     Ok(encoded)
 }

@@ -1,67 +1,33 @@
-//! The pace at which streams of watches look for events. With many streams each one looks less often, so that writes are not
-//! delayed.
+//! The turns of streams of watches.
+//!
+//! One change may wake thousands of streams. If all of them ran at once, Raft would wait behind them. So only a few begin a
+//! round in each pass of the scheduler, in the order in which they were woken. A stream that waits collects more events.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
+use std::sync::Arc;
+
+use crate::env::{
+    rare,
+    task::{Semaphore, yield_now},
 };
 
-use crate::env::task::{Instant, now, sleep_until};
+/// The number of streams that begin a round in one pass.
+const ROUNDS_PER_PASS: usize = 32;
 
-/// The time between two looks after events were found, for each stream of the node.
-const LOOK_TIME: Duration = Duration::from_micros(20);
+/// The turns of the streams on a node. Clones share them.
+#[derive(Clone, Debug)]
+pub struct WatchStreams(Arc<Semaphore>);
 
-/// After a look without events the time is this multiple of the look's duration. So all streams together take at most a tenth
-/// of a processor for changes that they do not watch.
-const IDLE_FACTOR: u32 = 10;
-
-/// The longest time between two looks.
-const PAUSE_MAX: Duration = Duration::from_millis(50);
-
-/// The number of streams on a node. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub struct WatchStreams(Arc<AtomicU64>);
-
-/// The pace of one stream, which counts as long as this exists.
-pub(super) struct WatchPace {
-    streams: WatchStreams,
-    /// The time before which the stream does not look again.
-    next_look: Instant,
-}
-
-impl WatchPace {
-    /// Begins a stream.
-    pub fn new(streams: WatchStreams) -> WatchPace {
-        streams.0.fetch_add(1, Ordering::Relaxed);
-        WatchPace {
-            streams,
-            next_look: now(),
-        }
-    }
-
-    /// Waits until the stream may look again.
-    pub async fn next_look(&self) {
-        if self.next_look > now() {
-            sleep_until(self.next_look).await;
-        }
-    }
-
-    /// Records a look that began at this time.
-    pub fn looked(&mut self, began: Instant, has_found: bool) {
-        let pause = match has_found {
-            true => LOOK_TIME,
-            false => began.elapsed() * IDLE_FACTOR,
-        };
-        let streams = self.streams.0.load(Ordering::Relaxed) as u32;
-        self.next_look = began + (pause * streams).min(PAUSE_MAX);
+impl Default for WatchStreams {
+    fn default() -> Self {
+        let rounds = rare::bound("the rounds of streams in a pass", ROUNDS_PER_PASS, 1);
+        WatchStreams(Arc::new(Semaphore::new(rounds)))
     }
 }
 
-impl Drop for WatchPace {
-    fn drop(&mut self) {
-        self.streams.0.fetch_sub(1, Ordering::Relaxed);
+impl WatchStreams {
+    /// Waits until a stream may begin a round. It holds nothing afterwards, so a slow client delays no other.
+    pub(super) async fn next_turn(&self) {
+        let _turn = self.0.acquire().await;
+        yield_now().await;
     }
 }

@@ -1,8 +1,8 @@
 //! The watches of one stream.
 //!
-//! A single task sends everything on the stream, so progress never overtakes an event. It reads the events of each watch
-//! from the node's applied state, whole revisions at a time, and has only a short queue: while the client does not read,
-//! it waits, and continues where it was.
+//! A single task sends everything on the stream, so progress never overtakes an event. It sleeps until a change concerns
+//! one of its watches ([`WatchSet`]), sends whole revisions at a time, and has only a short queue: while the client does
+//! not read, it waits, and continues where it was.
 //!
 //! # Invariants
 //! * After a response with the revision R in its header and without events, no event up to R follows on the stream.
@@ -11,7 +11,7 @@
 //! * Events of a watch are complete and ordered from its start. All of one revision are in one response, or in several
 //!   that are marked as fragments.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, pin::pin};
 
 use prost::Message;
 use tonic::Status;
@@ -19,14 +19,14 @@ use tonic::Status;
 use super::{
     Frontend, errors,
     watch_events::{encode, fragment_len, page_bytes},
-    watch_pace::{WatchPace, WatchStreams},
+    watch_pace::WatchStreams,
 };
 use crate::{
     env::{
         rare,
-        task::{Receiver, Sender, now, select, sleep, watch},
+        task::{Receiver, Sender, select, sleep, watch},
     },
-    machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal},
+    machine::{AuthError, Caller, EventPage, KeyRange, QueryError, Reader, Refusal, WatchSet},
     rpc::{
         etcd::{self, WatchRange},
         proto::{
@@ -39,9 +39,6 @@ use crate::{
     service::auth::Credentials,
     types::Revision,
 };
-
-/// The interval at which the stream checks that there is a leader, if the client requires one.
-const LEADER_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The id in responses that concern no single watch.
 const NO_WATCH: i64 = -1;
@@ -58,11 +55,9 @@ pub struct WatchSession {
     credentials: Option<Credentials>,
     watches: BTreeMap<i64, Watch>,
     next_id: i64,
-    /// All watches have received their events up to this revision.
-    delivered: Revision,
-    /// The number of responses with events.
-    sent: u64,
-    pace: WatchPace,
+    /// The places of the watches in the history.
+    cursors: WatchSet,
+    streams: WatchStreams,
     requires_leader: bool,
     responses: Sender<Result<WatchResponse, Status>>,
     stopping: watch::Receiver<bool>,
@@ -71,8 +66,6 @@ pub struct WatchSession {
 /// A watch of a stream.
 struct Watch {
     range: WatchRange,
-    /// The revision of the next event.
-    next: Revision,
     has_previous: bool,
     has_fragments: bool,
     has_progress: bool,
@@ -101,15 +94,14 @@ impl WatchSession {
         let reader = frontend.gateway.event_reader(&caller);
         let reader = reader.map_err(errors::of_request)?;
         Ok(WatchSession {
-            delivered: reader.revision(),
+            cursors: WatchSet::new(reader.clone(), page_bytes()),
             frontend,
             reader,
             caller,
             credentials: None,
             watches: BTreeMap::new(),
             next_id: 0,
-            sent: 0,
-            pace: WatchPace::new(streams),
+            streams,
             requires_leader,
             responses,
             stopping,
@@ -128,9 +120,9 @@ impl WatchSession {
     pub async fn run(mut self, mut requests: Receiver<WatchRequest>) {
         let mut has_requests = true;
         let interval = self.frontend.progress_interval;
-        let mut until_progress = interval;
-        let mut stopping = self.stopping.clone();
-        let mut tick = Box::pin(sleep(until_progress.min(LEADER_INTERVAL)));
+        let (mut stopping, gateway) = (self.stopping.clone(), self.frontend.gateway.clone());
+        let mut progress_due = pin!(sleep(interval));
+        let mut has_machine = true;
         loop {
             let step = select! {
                 biased;
@@ -143,19 +135,17 @@ impl WatchSession {
                     }
                 },
                 () = self.responses.closed() => return,
-                () = &mut tick => {
-                    let is_due = until_progress <= LEADER_INTERVAL;
-                    until_progress = if is_due { interval } else { until_progress - LEADER_INTERVAL };
-                    tick = Box::pin(sleep(until_progress.min(LEADER_INTERVAL)));
-                    if self.requires_leader && self.frontend.gateway.is_leader_absent() {
-                        self.end(errors::no_leader()).await
-                    } else if is_due {
-                        self.notify().await
-                    } else {
-                        Ok(())
-                    }
+                () = gateway.leader_absent(), if self.requires_leader => self.end(errors::no_leader()).await,
+                () = &mut progress_due => {
+                    progress_due.set(sleep(interval));
+                    self.notify().await
                 }
-                () = self.next_revision() => self.deliver().await,
+                is_ready = self.cursors.ready(), if has_machine => {
+                    has_machine = is_ready;
+                    self.streams.next_turn().await;
+                    self.cursors.begin_round();
+                    self.deliver().await
+                }
             };
             if step.is_err() {
                 return;
@@ -163,19 +153,12 @@ impl WatchSession {
         }
     }
 
-    /// Waits until there are changes that the watches have not seen.
-    async fn next_revision(&self) {
-        if self.watches.is_empty() || !self.reader.reached(self.delivered + 1).await {
-            return std::future::pending().await;
-        }
-        self.pace.next_look().await;
-    }
-
     async fn request(&mut self, request: WatchRequest) -> Step {
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => self.create(&create).await,
             Some(RequestUnion::CancelRequest(cancel)) => {
                 let id = cancel.watch_id;
+                self.cursors.remove(id);
                 match self.watches.remove(&id) {
                     Some(_) => self.cancelled(id, 0, "").await,
                     None => Ok(()),
@@ -210,7 +193,6 @@ impl WatchSession {
         };
         let watch = Watch {
             range,
-            next,
             has_previous: create.prev_kv,
             has_fragments: create.fragment,
             has_progress: create.progress_notify,
@@ -226,12 +208,9 @@ impl WatchSession {
         if next < compacted {
             return self.cancelled(id, compacted, "").await;
         }
-        if self.watches.is_empty() {
-            self.delivered = revision;
-        }
+        self.cursors.add(id, watch.range.keys.clone(), next);
         self.watches.insert(id, watch);
-        let through = self.delivered;
-        self.deliver_to(id, through).await
+        Ok(())
     }
 
     /// Errors: the caller may not begin to watch these keys.
@@ -250,54 +229,36 @@ impl WatchSession {
         self.next_id - 1
     }
 
-    /// Sends all events up to the present revision.
+    /// Sends the pages of a round.
     async fn deliver(&mut self) -> Step {
-        let began = now();
-        let sent = self.sent;
-        let through = self.reader.revision();
-        let ids: Vec<i64> = self.watches.keys().copied().collect();
-        for id in ids {
-            self.deliver_to(id, through).await?;
-        }
-        self.delivered = through;
-        self.pace.looked(began, self.sent != sent);
-        Ok(())
-    }
-
-    /// Sends the events of a watch up to a revision.
-    async fn deliver_to(&mut self, id: i64, through: Revision) -> Step {
-        while let Some(watch) = self.watches.get(&id).filter(|watch| watch.next <= through) {
-            let keys = &watch.range.keys;
-            let mut page = match self.reader.events(keys, watch.next, page_bytes()).await {
-                Ok(page) => page,
+        while let Some((id, page)) = self.cursors.next_page() {
+            match page {
+                Ok(page) => self.send_page(id, page).await?,
                 Err(QueryError::Refused(Refusal::BadRevision { compacted, .. })) => {
                     self.watches.remove(&id);
-                    return self.cancelled(id, compacted, "").await;
+                    self.cancelled(id, compacted, "").await?;
                 }
                 Err(QueryError::Refused(Refusal::Auth(error))) => {
                     self.watches.remove(&id);
-                    let reason = errors::watch_denial(error);
-                    return self.cancelled(id, 0, &reason).await;
+                    self.cancelled(id, 0, &errors::watch_denial(error)).await?;
                 }
                 Err(error) => return self.fail(error).await,
-            };
-            // The store may have advanced. A watch that ran ahead of the others would hold up a report of progress.
-            page.events.retain(|event| event.revision <= through);
-            page.through = page.through.min(through);
-            let events =
-                match encode(&self.reader, &watch.range, watch.has_previous, page.events).await {
-                    Ok(events) => events,
-                    Err(error) => return self.fail(error.into()).await,
-                };
-            let has_fragments = watch.has_fragments;
-            if let Some(watch) = self.watches.get_mut(&id) {
-                watch.next = page.through + 1;
-                watch.is_active |= !events.is_empty();
             }
-            self.send_events(id, page.through, events, has_fragments)
-                .await?;
         }
         Ok(())
+    }
+
+    async fn send_page(&mut self, id: i64, page: EventPage) -> Step {
+        let watch = self.watches.get_mut(&id).expect("a page has a watch");
+        let events = encode(&self.reader, &watch.range, watch.has_previous, page.events).await;
+        let events = match events {
+            Ok(events) => events,
+            Err(error) => return self.fail(error.into()).await,
+        };
+        watch.is_active |= !events.is_empty();
+        let has_fragments = watch.has_fragments;
+        self.send_events(id, page.through, events, has_fragments)
+            .await
     }
 
     async fn send_events(
@@ -312,7 +273,6 @@ impl WatchSession {
                 true => fragment_len(&events),
                 false => events.len(),
             };
-            self.sent += 1;
             let rest = events.split_off(count);
             if events.iter().map(Message::encoded_len).sum::<usize>()
                 > rare::bound("a small response", SMALL_BYTES, 64)
@@ -335,9 +295,13 @@ impl WatchSession {
     /// Answers a request for progress. It remains unanswered while a watch begins in the future, as far as this node
     /// knows.
     async fn progress(&mut self) -> Step {
+        let revision = self.cursors.begin_round();
         self.deliver().await?;
-        let revision = self.delivered;
-        if self.watches.values().any(|watch| watch.next > revision + 1) {
+        while self.cursors.repeat_round().await {
+            self.streams.next_turn().await;
+            self.deliver().await?;
+        }
+        if !self.watches.keys().all(|id| self.cursors.is_synced(*id)) {
             return Ok(());
         }
         self.send(WatchResponse {
@@ -349,12 +313,12 @@ impl WatchSession {
 
     /// Sends the progress of the watches that request it and had no events.
     async fn notify(&mut self) -> Step {
+        let revision = self.cursors.begin_round();
         self.deliver().await?;
-        let revision = self.delivered;
         let mut idle = Vec::new();
         for (id, watch) in &mut self.watches {
             let was_active = std::mem::take(&mut watch.is_active);
-            if watch.has_progress && !was_active && watch.next == revision + 1 {
+            if watch.has_progress && !was_active && self.cursors.is_synced(*id) {
                 idle.push(*id);
             }
         }

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 65] = [
+pub const PROBES: [&str; 68] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -65,6 +65,9 @@ pub const PROBES: [&str; 65] = [
     "the leader of a forwarded request was deposed",
     "the log was opened again after the disk had been full",
     "two nodes were leader at the same time",
+    "a table has a value block",
+    "a watch read its events from the store",
+    "the count of a range followed from an earlier one",
     "a lease expired",
     "a caller left a queue before its turn",
     "a forwarded write was found to be lost with its leader",

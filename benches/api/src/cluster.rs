@@ -1,0 +1,110 @@
+//! Clusters of three processes on this machine.
+
+use std::{
+    fs::{self, File},
+    net::TcpListener,
+    path::{Path, PathBuf},
+    process::{Child, Command},
+};
+
+use crate::Result;
+
+/// The number of nodes.
+const NODES: usize = 3;
+
+/// A server.
+#[derive(Clone, Debug)]
+pub enum Program {
+    Sisyphus(PathBuf),
+    Etcd(PathBuf),
+}
+
+/// Running processes. They end, and their data is removed, when this is dropped.
+pub struct Cluster {
+    /// The addresses for clients.
+    pub endpoints: Vec<String>,
+    processes: Vec<Child>,
+    dir: PathBuf,
+}
+
+impl Program {
+    /// Returns the first line of the program's version.
+    pub fn version(&self) -> Result<String> {
+        let (Program::Sisyphus(path) | Program::Etcd(path)) = self;
+        let output = Command::new(path).arg("--version").output();
+        let output = output.map_err(|error| format!("cannot run {}: {error}", path.display()))?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        Ok(text.lines().next().unwrap_or_default().to_owned())
+    }
+
+    /// Returns the command of a node. Both stores have their default settings, except for etcd's quota.
+    fn command(&self, node: usize, peers: &[String], clients: &[String]) -> Command {
+        let (Program::Sisyphus(path) | Program::Etcd(path)) = self;
+        let mut command = Command::new(path);
+        let members = (1..).zip(peers.iter().zip(clients));
+        if let Program::Sisyphus(_) = self {
+            command.arg("serve").arg(format!("--node={}", node + 1));
+            command
+                .args(members.map(|(id, (peer, client))| format!("--member={id}={peer},{client}")));
+            return command;
+        }
+        let members: Vec<_> = members
+            .map(|(id, (peer, _))| format!("e{id}=http://{peer}"))
+            .collect();
+        let (peer, client) = (&peers[node], &clients[node]);
+        command.args([
+            format!("--name=e{}", node + 1),
+            format!("--initial-cluster={}", members.join(",")),
+            format!("--listen-peer-urls=http://{peer}"),
+            format!("--initial-advertise-peer-urls=http://{peer}"),
+            format!("--listen-client-urls=http://{client}"),
+            format!("--advertise-client-urls=http://{client}"),
+            format!("--quota-backend-bytes={}", 64_u64 << 30),
+        ]);
+        command
+    }
+}
+
+impl Cluster {
+    /// Starts the nodes on free ports, with their data below `parent`.
+    pub fn start(program: &Program, parent: &Path) -> Result<Cluster> {
+        let listeners = (0..2 * NODES).map(|_| TcpListener::bind("127.0.0.1:0"));
+        let listeners: Vec<_> = listeners.collect::<std::io::Result<_>>()?;
+        let addresses = listeners
+            .into_iter()
+            .map(|it| Ok(it.local_addr()?.to_string()));
+        let mut peers: Vec<String> = addresses.collect::<Result<_>>()?;
+        let mut cluster = Cluster {
+            endpoints: peers.split_off(NODES),
+            processes: Vec::new(),
+            dir: parent.join(format!("workloads.{}", std::process::id())),
+        };
+        fs::create_dir_all(&cluster.dir)?;
+        for node in 0..NODES {
+            let log = File::create(cluster.dir.join(format!("{node}.log")))?;
+            let mut command = program.command(node, &peers, &cluster.endpoints);
+            command
+                .arg("--data-dir")
+                .arg(cluster.dir.join(node.to_string()));
+            command.stdout(log.try_clone()?).stderr(log);
+            cluster.processes.push(command.spawn()?);
+        }
+        Ok(cluster)
+    }
+
+    /// The ids of the processes.
+    pub fn pids(&self) -> Vec<u32> {
+        self.processes.iter().map(Child::id).collect()
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            // It may have ended by itself.
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+        let _ = fs::remove_dir_all(&self.dir);
+    }
+}

@@ -1,0 +1,212 @@
+//! The requests of three kube-apiservers, at a fixed rate.
+//!
+//! Each has a watch with previous values on each of 40 resources. Objects of 2 to 8 KiB are updated by compare-and-put, 1,000
+//! times a second. One update in ten follows a read of its object, and one in ten creates an event with a lease. Each second a
+//! resource is counted and listed in pages of 500, and every ten seconds the history of the ten before is compacted.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::HashMap,
+    time::{Duration, Instant},
+};
+
+use futures_util::future::try_join_all;
+use sisyphus_proto::generated::etcdserverpb::{
+    CompactionRequest, Compare, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    WatchCreateRequest,
+    compare::{CompareTarget, TargetUnion},
+    request_op::Request,
+};
+use tokio::time::sleep_until;
+
+use crate::{
+    Figure, Result, Size, figure, leases,
+    lists::by_pages,
+    load::{each, expect, p99_ms, scatter},
+    store::{Store, prefix, value},
+    watches::{Stream, watch_of},
+};
+
+const API_SERVERS: usize = 3;
+const RESOURCES: usize = 40;
+const OBJECTS: usize = 10_000;
+
+/// The number of clients that update objects. Each has objects of its own.
+const WRITERS: usize = 50;
+
+/// The time between two updates of all clients together.
+const UPDATE_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The number of lists between two compactions.
+const LISTS_PER_COMPACTION: usize = 10;
+
+/// A run of the mix.
+struct Mix<'a> {
+    store: &'a Store,
+    /// The mod revision of each object.
+    revisions: Vec<Cell<i64>>,
+    /// The time at which the last update of each key was due.
+    due: RefCell<HashMap<Vec<u8>, Instant>>,
+    updates: RefCell<Vec<Duration>>,
+    events: RefCell<Vec<Duration>>,
+}
+
+fn resource(number: usize) -> String {
+    format!("/registry/resource{}", number % RESOURCES)
+}
+
+fn key(object: usize) -> String {
+    format!(
+        "{}/namespace{}/object-{object}",
+        resource(object),
+        object % 17
+    )
+}
+
+/// Measures the mix. Latencies count from the time at which a request was due.
+pub async fn mix(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let mix = Mix {
+        store,
+        revisions: vec![Cell::new(0); OBJECTS * size.scale],
+        due: RefCell::default(),
+        updates: RefCell::default(),
+        events: RefCell::default(),
+    };
+    each(mix.revisions.len(), async |it| mix.update(it, it).await).await?;
+    store.settle().await?;
+    let mut streams = Vec::new();
+    for number in 0..API_SERVERS * RESOURCES {
+        let watch = WatchCreateRequest {
+            prev_kv: true,
+            ..watch_of(&resource(number / API_SERVERS))
+        };
+        streams.push(Stream::open(store, number, vec![watch]).await?);
+    }
+    let lease = leases::grant(store, 0, 3_660).await?;
+    let (began, cpu) = (Instant::now(), store.cpu_s());
+    let count = size.load.div_duration_f64(UPDATE_INTERVAL) as usize;
+    tokio::select! {
+        done = try_join_all((0..WRITERS).map(|it| mix.write(it, began, count, lease))) => drop(done?),
+        failed = try_join_all(streams.into_iter().map(|it| mix.watch(it))) => drop(failed?),
+        failed = mix.list(began) => failed?,
+    }
+    let cores = (store.cpu_s() - cpu) / began.elapsed().as_secs_f64();
+    Ok(vec![
+        figure("CPU", "% of a core", cores * 100.0),
+        figure("p99 of updates", "ms", p99_ms(mix.updates.take())),
+        figure("p99 until the event", "ms", p99_ms(mix.events.take())),
+    ])
+}
+
+impl Mix<'_> {
+    /// Writes an object unless it has changed, as kube-apiserver does.
+    async fn update(&self, object: usize, number: usize) -> Result<()> {
+        let op = |request| RequestOp {
+            request: Some(request),
+        };
+        let key = bytes::Bytes::from(key(object));
+        let txn = TxnRequest {
+            compare: vec![Compare {
+                key: key.clone(),
+                target: CompareTarget::Mod.into(),
+                target_union: Some(TargetUnion::ModRevision(self.revisions[object].get())),
+                ..Compare::default()
+            }],
+            success: vec![op(Request::RequestPut(PutRequest {
+                key: key.clone(),
+                value: value(number, 2_048 + scatter(object) as usize % 6_144),
+                ..PutRequest::default()
+            }))],
+            failure: vec![op(Request::RequestRange(RangeRequest {
+                key,
+                ..RangeRequest::default()
+            }))],
+        };
+        let response = self.store.kv(number).txn(txn).await?.into_inner();
+        let header = response.header.filter(|_| response.succeeded);
+        self.revisions[object].set(header.ok_or("an update has failed")?.revision);
+        Ok(())
+    }
+
+    /// Makes one writer's share of `count` updates.
+    async fn write(&self, writer: usize, began: Instant, count: usize, lease: i64) -> Result<()> {
+        for number in (writer..count).step_by(WRITERS) {
+            let due = began + UPDATE_INTERVAL * number as u32;
+            sleep_until(due.into()).await;
+            let object =
+                scatter(number) as usize % (self.revisions.len() / WRITERS) * WRITERS + writer;
+            let choice = number / WRITERS % 10;
+            if choice == writer % 10 {
+                let request = RangeRequest {
+                    key: key(object).into(),
+                    ..RangeRequest::default()
+                };
+                expect(
+                    "keys",
+                    self.store.range(number, request).await?.kvs.len(),
+                    1,
+                )?;
+            }
+            self.due.borrow_mut().insert(key(object).into(), due);
+            self.update(object, number).await?;
+            self.updates.borrow_mut().push(due.elapsed());
+            if choice == (writer + 5) % 10 {
+                let event = PutRequest {
+                    key: format!("/registry/events/default/{number}").into(),
+                    value: value(number, 700),
+                    lease,
+                    ..PutRequest::default()
+                };
+                self.store.kv(number).put(event).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the delays of a stream's events, for ever.
+    async fn watch(&self, mut stream: Stream) -> Result<()> {
+        loop {
+            for event in stream.next().await?.events {
+                let due = event
+                    .kv
+                    .and_then(|kv| self.due.borrow().get(&kv.key[..]).copied());
+                self.events
+                    .borrow_mut()
+                    .push(due.ok_or("an event without an update")?.elapsed());
+            }
+        }
+    }
+
+    /// Counts, lists and compacts, for ever.
+    async fn list(&self, began: Instant) -> Result<()> {
+        let (objects, mut earlier) = (self.revisions.len() / RESOURCES, None);
+        for number in 0.. {
+            sleep_until((began + Duration::from_secs(number as u64)).into()).await;
+            let count = RangeRequest {
+                count_only: true,
+                ..prefix(&resource(number))
+            };
+            let counted = self.store.range(number, count).await?;
+            expect("keys", counted.count as usize, objects)?;
+            expect(
+                "keys",
+                by_pages(self.store, number, &resource(number), 500).await?,
+                objects,
+            )?;
+            let now = counted
+                .header
+                .ok_or("a response without a header")?
+                .revision;
+            if number % LISTS_PER_COMPACTION == 0
+                && let Some(revision) = earlier.replace(now)
+            {
+                let physical = false;
+                self.store
+                    .kv(number)
+                    .compact(CompactionRequest { revision, physical })
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,249 @@
+//! Events from the store, for watches that are behind.
+//!
+//! After a restart of their node or a change of leader, many watches resume at about the same revision. They catch up as a
+//! group, because they share what is read: each *segment* of the revision index is read and sorted by key once, and each
+//! version is looked up once. The first watch waits for the disk, so the others reach it and stay with it.
+
+use std::{
+    collections::VecDeque,
+    hash::{BuildHasherDefault, DefaultHasher},
+    ops::Bound,
+    sync::{Arc, Weak},
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quick_cache::{
+    Weighter,
+    unsync::{Cache, DefaultLifecycle},
+};
+
+use super::{
+    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, Reader, events::part_within, mvcc,
+    reader::View, scan_turns::Slices,
+};
+use crate::{
+    env::{rare, task::Semaphore},
+    lsm::ValuePart,
+    types::Revision,
+};
+
+/// The number of changes in a segment. It ends with a whole revision, so it may have more.
+const SEGMENT_CHANGES: usize = 10_000;
+
+/// The size of the keys of a segment, in bytes, with the same exception.
+const SEGMENT_BYTES: usize = 2 << 20;
+
+/// The most segments that are kept, however small.
+const SEGMENTS_MAX: usize = 256;
+
+/// The memory of a change or version beside its key and value, in bytes.
+const ENTRY_BYTES: usize = 64;
+
+/// Values below this size may share a much larger block, so the cache copies them.
+const COPIED_BYTES: usize = 2 << 10;
+
+/// What watches have read from the store. A revision never changes, so nothing here becomes wrong.
+pub(super) struct HistoryCache {
+    segments: Mutex<Segments>,
+    /// The right to read a segment. Those who wait for it often want the same one.
+    reading: Semaphore,
+    versions: Mutex<VersionCache>,
+}
+
+/// Keys as they were at a revision. The hasher is the same in every run.
+type VersionCache =
+    Cache<(Revision, Bytes), Option<KeyValue>, ByBytes, BuildHasherDefault<DefaultHasher>>;
+
+struct Segments {
+    /// The segments, the one that was used last at the back.
+    kept: VecDeque<Arc<Segment>>,
+    bytes_max: usize,
+    /// The segment that was read last, while it is in use. It may be too large to keep.
+    last: Weak<Segment>,
+}
+
+/// The changes of consecutive revisions.
+struct Segment {
+    from: Revision,
+    through: Revision,
+    /// The revision and key of each change, in the order in which they happened.
+    changes: Vec<(Revision, Bytes)>,
+    /// The places in `changes`, by key.
+    by_key: Vec<u32>,
+    bytes: usize,
+}
+
+#[derive(Clone)]
+struct ByBytes;
+
+impl Weighter<(Revision, Bytes), Option<KeyValue>> for ByBytes {
+    fn weight(&self, (_, key): &(Revision, Bytes), kv: &Option<KeyValue>) -> u64 {
+        (2 * ENTRY_BYTES + key.len() + kv.as_ref().map_or(0, |kv| kv.value.len())) as u64
+    }
+}
+
+impl HistoryCache {
+    /// Creates an empty cache of this size for segments, and half as much for versions.
+    pub fn new(bytes_max: usize) -> Self {
+        let bytes_max = rare::bound("the size of the cached history", bytes_max, 256);
+        let (hasher, lifecycle) = (Default::default(), DefaultLifecycle::default());
+        let versions = Cache::with(1 << 10, bytes_max as u64 / 2, ByBytes, hasher, lifecycle);
+        HistoryCache {
+            segments: Mutex::new(Segments {
+                kept: VecDeque::new(),
+                bytes_max,
+                last: Weak::new(),
+            }),
+            reading: Semaphore::new(1),
+            versions: Mutex::new(versions),
+        }
+    }
+}
+
+impl Segments {
+    /// Returns a segment that has this revision.
+    fn find(&mut self, revision: Revision) -> Option<Arc<Segment>> {
+        let has = |segment: &Arc<Segment>| (segment.from..=segment.through).contains(&revision);
+        let Some(place) = self.kept.iter().rposition(has) else {
+            return self.last.upgrade().filter(has);
+        };
+        let segment = self.kept.remove(place)?;
+        self.kept.push_back(segment.clone());
+        Some(segment)
+    }
+
+    fn add(&mut self, segment: &Arc<Segment>) {
+        self.last = Arc::downgrade(segment);
+        self.kept.push_back(segment.clone());
+        let mut bytes: usize = self.kept.iter().map(|segment| segment.bytes).sum();
+        while (bytes > self.bytes_max || self.kept.len() > SEGMENTS_MAX)
+            && let Some(oldest) = self.kept.pop_front()
+        {
+            bytes -= oldest.bytes;
+        }
+    }
+}
+
+impl Segment {
+    /// Returns the places of the changes of a range within these revisions, ascending.
+    fn select(&self, keys: &KeyRange, from: Revision, through: Revision) -> Vec<u32> {
+        let change = |place: &u32| &self.changes[*place as usize];
+        let places = part_within(&self.by_key, keys, |place| &change(place).1).iter();
+        let places = places.filter(|place| (from..=through).contains(&change(place).0));
+        let mut places: Vec<u32> = places.copied().collect();
+        places.sort_unstable();
+        places
+    }
+}
+
+impl Reader {
+    /// Reads events from the store. The result is right only if the view is still valid afterwards.
+    pub(super) async fn history(
+        &self,
+        view: &View,
+        keys: &KeyRange,
+        [from, through]: [Revision; 2],
+        bytes_max: usize,
+    ) -> Result<EventPage, MachineError> {
+        let segment = self.segment(view, from).await?;
+        let mut page = EventPage {
+            events: Vec::new(),
+            through: through.min(segment.through),
+        };
+        let (mut bytes, mut slices) = (0, Slices::taking(&self.turns));
+        slices.next().await;
+        for place in segment.select(keys, from, through) {
+            let (revision, key) = segment.changes[place as usize].clone();
+            let is_next = page.events.last().is_some_and(|it| it.revision < revision);
+            if is_next && bytes >= bytes_max {
+                page.through = revision - 1;
+                break;
+            }
+            let kv = self.version(view, &key, revision).await?;
+            let event = ChangeEvent { revision, key, kv };
+            bytes += event.bytes();
+            if slices.ends_with(event.bytes()) {
+                slices.next().await;
+            }
+            page.events.push(event);
+        }
+        Ok(page)
+    }
+
+    /// Returns a key as it was at a revision. The result is right only if the view is still valid afterwards.
+    pub(super) async fn version(
+        &self,
+        view: &View,
+        key: &Bytes,
+        at: Revision,
+    ) -> Result<Option<KeyValue>, MachineError> {
+        let versions = &self.caches.history.versions;
+        if let Some(kv) = versions.lock().get(&(at, key.clone())) {
+            return Ok(kv.clone());
+        }
+        let key = Bytes::copy_from_slice(key);
+        let mut kv = mvcc::read(&self.db, &key, at, ValuePart::Whole).await?;
+        if let Some(kv) = kv.as_mut().filter(|kv| kv.value.len() < COPIED_BYTES) {
+            kv.value = Bytes::copy_from_slice(&kv.value);
+        }
+        if at <= view.revision && self.is_valid(view, at) {
+            versions.lock().insert((at, key), kv.clone());
+        }
+        Ok(kv)
+    }
+
+    /// Returns a segment that has the revision `from`.
+    async fn segment(&self, view: &View, from: Revision) -> Result<Arc<Segment>, MachineError> {
+        let cache = &self.caches.history;
+        if let Some(segment) = cache.segments.lock().find(from) {
+            return Ok(segment);
+        }
+        let _reading = cache.reading.acquire().await;
+        if let Some(segment) = cache.segments.lock().find(from) {
+            rare::probe("watches shared a segment of the history");
+            return Ok(segment);
+        }
+        let segment = Arc::new(self.read_segment(from, view.revision).await?);
+        if self.is_valid(view, from) {
+            cache.segments.lock().add(&segment);
+        }
+        Ok(segment)
+    }
+
+    async fn read_segment(
+        &self,
+        from: Revision,
+        mut through: Revision,
+    ) -> Result<Segment, MachineError> {
+        let [first, end] = [from, through + 1].map(|at| mvcc::index_key(at, 0));
+        let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
+        let mut index = self.db.range(bounds, through);
+        let changes_max = rare::bound("the changes of a page of history", SEGMENT_CHANGES, 1);
+        let (mut changes, mut bytes) = (Vec::<(Revision, Bytes)>::new(), 0);
+        let mut slices = Slices::default();
+        while let Some((_, change)) = index.next().await? {
+            let (key, revision) = (change.value, change.seq);
+            let is_full = changes.len() >= changes_max || bytes >= SEGMENT_BYTES;
+            if is_full && changes.last().is_some_and(|(last, _)| *last < revision) {
+                through = revision - 1;
+                break;
+            }
+            bytes += ENTRY_BYTES + key.len();
+            if slices.ends_with(key.len()) {
+                slices.next().await;
+            }
+            changes.push((revision, key));
+        }
+        // A revision has a million changes at most. Those of a large deletion are in order already.
+        let mut by_key: Vec<u32> = (0..changes.len() as u32).collect();
+        by_key.sort_by_key(|place| &changes[*place as usize].1);
+        Ok(Segment {
+            from,
+            through,
+            changes,
+            by_key,
+            bytes,
+        })
+    }
+}

@@ -1,0 +1,120 @@
+//! Ranges and deletions of thousands of keys, and the space of their old versions.
+
+use std::{pin::pin, task::Waker};
+
+use super::*;
+use crate::env::task::{block_on, yield_now};
+
+/// A machine with the bounds of production.
+struct LargeMachine(Machine);
+
+impl LargeMachine {
+    async fn new() -> Self {
+        let limits = Limits::default();
+        let machine = Machine::open(Arc::new(MemDisk::new()), "m", &limits).await;
+        LargeMachine(machine.expect("a machine"))
+    }
+
+    async fn apply(&mut self, request: Request) {
+        let index = self.0.applied().index + 1;
+        let data = Command::anonymous(request).encode();
+        let outcome = self.0.apply(LogPosition { term: 1, index }, 0, &data).await;
+        outcome.expect("applied").expect("not refused");
+    }
+
+    async fn put(&mut self, numbers: impl Iterator<Item = usize>) {
+        let put = |number| Op::Put {
+            key: key(number),
+            value: bytes("value"),
+            want_previous: false,
+        };
+        self.apply(Request::Txn(always(numbers.map(put).collect())))
+            .await;
+    }
+
+    async fn delete(&mut self, keys: KeyRange) {
+        self.apply(Request::Txn(always(vec![Op::delete(keys)])))
+            .await;
+    }
+
+    /// Returns the first key, and the number of all.
+    async fn head(&self) -> (Option<Bytes>, u64) {
+        let query = Query {
+            limit: 1,
+            ..Query::of(KeyRange::all())
+        };
+        let (_, page) = self.0.reader().query(&query).await.expect("a page");
+        (page.kvs.first().map(|kv| kv.key.clone()), page.count)
+    }
+}
+
+fn key(number: usize) -> Bytes {
+    format!("{number:05}").into()
+}
+
+#[test]
+fn the_head_and_count_of_a_long_range_follow_its_changes() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        machine.put(100..3_100).await;
+        assert_eq!(machine.head().await, (Some(key(100)), 3_000));
+        machine.put([50, 200, 4_000].into_iter()).await;
+        assert_eq!(machine.head().await, (Some(key(50)), 3_002));
+        let end = RangeEnd::Before(key(2_000));
+        machine.delete(KeyRange { start: key(0), end }).await;
+        assert_eq!(machine.head().await, (Some(key(2_000)), 1_101));
+        machine.delete(KeyRange::all()).await;
+        assert_eq!(machine.head().await, (None, 0));
+        machine.put(7..8).await;
+        assert_eq!(machine.head().await, (Some(key(7)), 1));
+        // More changes than the memory for events holds.
+        machine.put(0..20_000).await;
+        assert_eq!(machine.head().await, (Some(key(0)), 20_000));
+    });
+}
+
+#[test]
+fn a_large_deletion_yields_often_and_appears_at_once() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        machine.put(0..20_000).await;
+        let reader = machine.0.reader();
+        let mut deletion = pin!(machine.delete(KeyRange::all()));
+        let mut context = std::task::Context::from_waker(Waker::noop());
+        let mut slices = 0;
+        while deletion.as_mut().poll(&mut context).is_pending() {
+            slices += 1;
+            let (_, page) =
+                (reader.query(&Query::of(KeyRange::single(key(0)))).await).expect("a page");
+            assert_eq!((page.count, reader.revision()), (1, 2));
+        }
+        assert!(slices > 100, "{slices}");
+        assert_eq!(reader.revision(), 3);
+    });
+}
+
+#[test]
+fn the_space_of_hot_keys_returns_after_a_compaction() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        for _ in 0..100 {
+            machine.put(0..100).await;
+        }
+        machine.0.checkpoint().await.expect("a flush");
+        machine.0.db.flush().await.expect("a table");
+        let before = machine.0.db.stats().bytes();
+        machine.apply(Request::Compact(machine.0.revision())).await;
+        for _ in 0..30 {
+            machine.0.reclaim_space(false).await.expect("no error");
+            machine.0.db.settle().await.expect("no error");
+            yield_now().await;
+        }
+        let after = machine.0.db.stats().bytes();
+        // The revision index keeps its table until a later revision is compacted.
+        let tables = machine.0.db.stats().tables;
+        assert!(
+            tables[0] == 0 && after < before * 2 / 3,
+            "{before} {after} {tables:?}"
+        );
+    });
+}
