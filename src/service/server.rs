@@ -1,10 +1,6 @@
 //! Start and stop of a complete node: storage, consensus, connections to peers, and front ends.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
     assembly::{AssembledNode, BackupTarget, NodeAssembly},
@@ -51,7 +47,7 @@ pub struct Server {
     clients: ListenerGroup,
     /// Listeners for peers.
     peers: ListenerGroup,
-    disk: Weak<dyn Disk>,
+    disk: Arc<dyn Disk>,
 }
 
 /// Listeners that are closed together.
@@ -120,7 +116,7 @@ impl Server {
         let stateful_set = StatefulSet::load(&config, certificates.for_clients(), &clock).await?;
         let metrics = Arc::new(Metrics::new(clock.clone()));
         let disk = metrics.measure_disk(etcd_directory::open(&config, &options).await?);
-        let weak = Arc::downgrade(&disk);
+        let own_disk = disk.clone();
         let dialer = Dialer {
             security: certificates.for_clients(),
             clock: clock.clone(),
@@ -183,7 +179,7 @@ impl Server {
             running,
             clients,
             peers,
-            disk: weak,
+            disk: own_disk,
         })
     }
 
@@ -283,10 +279,10 @@ fn open_backups(schedule: &BackupSchedule) -> Result<BackupStore, ConfigError> {
     })
 }
 
-/// Waits until the disk is no longer referenced. It polls, because aborted tasks release their references
-/// without notification.
-async fn released(disk: Weak<dyn Disk>, clock: &Clock) {
-    while disk.strong_count() > 0 {
+/// Waits until no task references the disk, and then unlocks its directory. It polls, because aborted tasks release their
+/// references without notification. If one of them had the last, it might still hold the lock when this returns.
+async fn released(disk: Arc<dyn Disk>, clock: &Clock) {
+    while Arc::strong_count(&disk) > 1 {
         clock.sleep(Duration::from_millis(1)).await;
     }
 }
