@@ -60,7 +60,7 @@ pub fn open_files_max() -> u64 {
 
 /// Returns the memory limit of this process's control group in bytes, or `None` without one.
 pub fn memory_limit() -> Option<u64> {
-    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+    let groups = platform::control_groups()?;
     memory_limit_below(Path::new("/sys/fs/cgroup"), &groups)
 }
 

@@ -22,7 +22,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rustix::{buffer::spare_capacity, fs::FlockOperation, io::Errno};
 
-use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    sync::Semaphore,
+};
 
 use super::{
     Disk, DiskError, DiskResult, DiskSpace, File,
@@ -35,6 +38,12 @@ const LOCK: &str = "LOCK";
 
 /// The largest read that allocates its buffer without asking for the file's length first.
 const READ_UNCHECKED_BYTES_MAX: usize = 1 << 20;
+
+/// The number of reads on blocking threads at a time. A large one counts once for each mebibyte. Further ones wait, so that their
+/// memory is bounded and syncs find a thread.
+const COLD_READS_MAX: usize = 64;
+
+static COLD_READS: Semaphore = Semaphore::const_new(COLD_READS_MAX);
 
 /// The longest duration of a sync that counts as fast, in microseconds. A read that the device must answer
 /// takes about as long.
@@ -275,8 +284,14 @@ impl File for OsFile {
                 None => return self.named("read", self.file.read(offset, length)),
             }
         }
+        let share = length
+            .div_ceil(READ_UNCHECKED_BYTES_MAX)
+            .clamp(1, COLD_READS_MAX);
+        let share = COLD_READS.acquire_many(share as u32).await;
         let file = self.file.clone();
-        blocking("read", &self.path, move || file.read(offset, length)).await
+        // The share lasts until this task has the bytes, or until a read that was cancelled has ended.
+        let read = move || Ok((file.read(offset, length)?, share));
+        Ok(blocking("read", &self.path, read).await?.0)
     }
 
     fn prefetch(&self, offset: u64, length: u64) {

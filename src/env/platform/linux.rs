@@ -48,6 +48,11 @@ pub fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> Option<usize>
     }
 }
 
+/// Returns the control groups of this process, one line for each hierarchy.
+pub fn control_groups() -> Option<String> {
+    std::fs::read_to_string("/proc/self/cgroup").ok()
+}
+
 /// Sets the nice value of the calling thread alone. If it is not permitted, the priority stays.
 pub fn lower_thread_priority(nice: i32) {
     let _ = setpriority_process(None, nice);

@@ -7,6 +7,7 @@
 //! | [`read_cached`] | `preadv2` that does not wait | nothing: the read may block its thread |
 //! | [`lower_thread_priority`] | `setpriority` | nothing: there it would apply to the whole process |
 //! | [`process_usage`] | `/proc` | the crate `sysinfo` |
+//! | [`control_groups`] | `/proc` | none |
 //! | [`MAPPING_ADVICE`] | huge pages, faulted in at once | none |
 //!
 //! The feature `portable` selects the second variant on Linux too, so that it can be tested there.

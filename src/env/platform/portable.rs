@@ -37,6 +37,11 @@ pub fn read_cached(_: &File, _buffer: &mut [u8], _offset: u64) -> Option<usize> 
     None
 }
 
+/// Returns `None`: there are no control groups.
+pub fn control_groups() -> Option<String> {
+    None
+}
+
 /// Does nothing: by POSIX a nice value belongs to the whole process, so clients would be served later too.
 pub fn lower_thread_priority(_nice: i32) {}
 
