@@ -53,7 +53,7 @@ pub(super) struct HistoryCache {
 
 /// Keys as they were at a revision. The hasher is the same in every run.
 type VersionCache =
-    Cache<(Revision, Bytes), Option<KeyValue>, ByBytes, BuildHasherDefault<DefaultHasher>>;
+    Cache<(Revision, Bytes), Option<KeyValue>, VersionWeight, BuildHasherDefault<DefaultHasher>>;
 
 struct Segments {
     /// The segments, the one that was used last at the back.
@@ -75,9 +75,9 @@ struct Segment {
 }
 
 #[derive(Clone)]
-struct ByBytes;
+struct VersionWeight;
 
-impl Weighter<(Revision, Bytes), Option<KeyValue>> for ByBytes {
+impl Weighter<(Revision, Bytes), Option<KeyValue>> for VersionWeight {
     fn weight(&self, (_, key): &(Revision, Bytes), kv: &Option<KeyValue>) -> u64 {
         (2 * ENTRY_BYTES + key.len() + kv.as_ref().map_or(0, |kv| kv.value.len())) as u64
     }
@@ -88,7 +88,13 @@ impl HistoryCache {
     pub fn new(bytes_max: usize) -> Self {
         let bytes_max = rare::bound("the size of the cached history", bytes_max, 256);
         let (hasher, lifecycle) = (Default::default(), DefaultLifecycle::default());
-        let versions = Cache::with(1 << 10, bytes_max as u64 / 2, ByBytes, hasher, lifecycle);
+        let versions = Cache::with(
+            1 << 10,
+            bytes_max as u64 / 2,
+            VersionWeight,
+            hasher,
+            lifecycle,
+        );
         HistoryCache {
             segments: Mutex::new(Segments {
                 kept: VecDeque::new(),

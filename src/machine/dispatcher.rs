@@ -26,7 +26,7 @@ pub(super) struct Dispatcher(Arc<Mutex<RangeIndex>>);
 
 #[derive(Default)]
 struct RangeIndex {
-    groups: IntervalMap<Edge, Arc<Mutex<WatchGroup>>>,
+    groups: IntervalMap<KeyBound, Arc<Mutex<WatchGroup>>>,
     /// The last revision that was dispatched.
     revision: Revision,
     /// The number of watches that were ever added.
@@ -37,7 +37,7 @@ struct RangeIndex {
 
 /// A place between keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Edge {
+enum KeyBound {
     /// In front of a key, or just behind it if true.
     Key(Bytes, bool),
     /// Behind all keys.
@@ -50,14 +50,14 @@ struct WatchGroup {
     /// The number of watches, armed or not.
     members: usize,
     /// The armed watches by their number, each with its inbox and its id there.
-    armed: BTreeMap<u64, (Arc<Inbox>, i64)>,
+    armed: BTreeMap<u64, (Arc<WokenWatches>, i64)>,
     /// The last revision that may have changed the range.
     last: Revision,
 }
 
-/// The watches of one stream that were woken.
+/// The *inbox* of a stream: its watches that were woken.
 #[derive(Default)]
-pub(super) struct Inbox {
+pub(super) struct WokenWatches {
     /// Their ids, each with the first revision that may concern it.
     woken: Mutex<BTreeMap<i64, Revision>>,
     signal: Notify,
@@ -66,10 +66,10 @@ pub(super) struct Inbox {
 /// The registration of a watch. It ends when this is dropped.
 pub(super) struct Subscription {
     dispatcher: Dispatcher,
-    range: Interval<Edge>,
+    range: Interval<KeyBound>,
     group: Arc<Mutex<WatchGroup>>,
     number: u64,
-    inbox: Arc<Inbox>,
+    inbox: Arc<WokenWatches>,
     id: i64,
 }
 
@@ -78,10 +78,10 @@ impl Dispatcher {
     pub fn subscribe(
         &self,
         keys: &KeyRange,
-        inbox: Arc<Inbox>,
+        inbox: Arc<WokenWatches>,
         id: i64,
     ) -> (Subscription, Revision) {
-        let range = edges(keys);
+        let range = interval(keys);
         let mut index = self.0.lock();
         let group = index.groups.get(&range).cloned().unwrap_or_else(|| {
             let group = Arc::<Mutex<WatchGroup>>::default();
@@ -114,7 +114,10 @@ impl Dispatcher {
             return;
         }
         for key in changes.keys() {
-            let point = Interval::new(Edge::Key(key.clone(), false), Edge::Key(key.clone(), true));
+            let point = Interval::new(
+                KeyBound::Key(key.clone(), false),
+                KeyBound::Key(key.clone(), true),
+            );
             let changed = index.groups.find_all_overlap(&point).into_iter();
             changed.for_each(|(_, group)| group.lock().change(revision, revision));
         }
@@ -166,7 +169,7 @@ impl WatchGroup {
     }
 }
 
-impl Inbox {
+impl WokenWatches {
     /// Returns true if no watch was woken.
     pub fn is_empty(&self) -> bool {
         self.woken.lock().is_empty()
@@ -208,24 +211,24 @@ impl Drop for Subscription {
 }
 
 /// Returns the interval of a range. An empty range stands for its start, which only wakes the watch in vain.
-fn edges(keys: &KeyRange) -> Interval<Edge> {
+fn interval(keys: &KeyRange) -> Interval<KeyBound> {
     let end = match &keys.end {
-        RangeEnd::Before(end) if *end > keys.start => Edge::Key(end.clone(), false),
-        RangeEnd::Single | RangeEnd::Before(_) => Edge::Key(keys.start.clone(), true),
-        RangeEnd::Unbounded => Edge::End,
+        RangeEnd::Before(end) if *end > keys.start => KeyBound::Key(end.clone(), false),
+        RangeEnd::Single | RangeEnd::Before(_) => KeyBound::Key(keys.start.clone(), true),
+        RangeEnd::Unbounded => KeyBound::End,
     };
-    Interval::new(Edge::Key(keys.start.clone(), false), end)
+    Interval::new(KeyBound::Key(keys.start.clone(), false), end)
 }
 
 /// Returns true if a key of an interval has changed.
-fn has_key(changes: &TxnOverlay, range: &Interval<Edge>) -> bool {
-    let Edge::Key(start, _) = &range.low else {
+fn has_key(changes: &TxnOverlay, range: &Interval<KeyBound>) -> bool {
+    let KeyBound::Key(start, _) = &range.low else {
         return false;
     };
     let end = match &range.high {
-        Edge::Key(end, true) => Bound::Included(end),
-        Edge::Key(end, false) => Bound::Excluded(end),
-        Edge::End => Bound::Unbounded,
+        KeyBound::Key(end, true) => Bound::Included(end),
+        KeyBound::Key(end, false) => Bound::Excluded(end),
+        KeyBound::End => Bound::Unbounded,
     };
     let mut within = changes.range::<Bytes, _>((Bound::Included(start), end));
     within.next().is_some()
@@ -265,7 +268,7 @@ mod tests {
         fn changes_wake_exactly_the_watches_of_their_keys(
             steps in vec((vec((0..60_u8, 0..12_u8), 0..30), vec(0..200_i64, 0..40), vec(0..70_u8, 1..6)), 1..8),
         ) {
-            let (dispatcher, inbox) = (Dispatcher::default(), Arc::<Inbox>::default());
+            let (dispatcher, inbox) = (Dispatcher::default(), Arc::<WokenWatches>::default());
             let (mut watches, mut ids) = (BTreeMap::new(), 0..);
             for (revision, (added, removed, changed)) in (2..).zip(steps) {
                 for (keys, id) in added.into_iter().map(range).zip(&mut ids) {

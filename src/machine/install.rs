@@ -11,8 +11,8 @@ use bytes::Bytes;
 
 use super::{
     Machine, MachineError, ResumePoint,
-    apply::use_formats,
     chunk::Chunks,
+    engine_options::use_formats,
     key_hash::KeyHash,
     leases::LeaseChange,
     mvcc,

@@ -57,7 +57,7 @@ impl Reader {
             let kv = hit.decode()?;
             hash.add(&kv);
             if slices.ends_with(kv.value.len()) {
-                slices.next_in_line().await;
+                slices.next_holding(0).await;
             }
         }
         Ok(hash.checksum)

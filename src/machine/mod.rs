@@ -123,6 +123,7 @@ mod compact;
 mod count_cache;
 mod cursor;
 mod dispatcher;
+mod engine_options;
 mod error;
 mod events;
 mod history;

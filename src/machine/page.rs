@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 
-use super::{Bounds, KeyValue, MachineError, Page, Query, cursor::Cursor, scan_turns::Slices};
+use super::{
+    Bounds, KeyValue, MachineError, Page, Query, RangeEnd, cursor::Cursor, scan_turns::Slices,
+};
 use crate::env::rare;
 
 /// Size of a key in a response beside its bytes: its numbers and lengths, at most.
@@ -17,7 +19,7 @@ pub(super) fn answer_bytes(kv: &KeyValue) -> usize {
 }
 
 /// Collects the page that `query` asks for, and counts its keys. If there are more, the cursor is behind the first
-/// of them.
+/// of them. Ends early if the slices are [overdrawn](Slices::is_overdrawn): the scan must then begin again in a turn.
 pub(super) async fn collect(
     cursor: &mut Cursor<'_>,
     query: &Query,
@@ -50,7 +52,10 @@ pub(super) async fn collect(
         }
         page.kvs.push(kv);
         page.count += 1;
-        if slices.ends_with(kv_bytes) {
+        if query.keys.end != RangeEnd::Single && slices.ends_with(kv_bytes) {
+            if slices.is_overdrawn() {
+                break;
+            }
             slices.next().await;
         }
     }
@@ -79,6 +84,7 @@ pub(super) async fn count(
 ) -> Result<u64, MachineError> {
     let keys_max = rare::bound("the counted keys of a turn", COUNTED_KEYS, 1) as u64;
     let (mut count, mut in_slice) = (page.count + u64::from(page.more), 0);
+    let held_bytes = page.kvs.iter().map(answer_bytes).sum();
     while cursor.reads() <= reads_max
         && let keys @ 1.. = cursor.skip(keys_max).await?
     {
@@ -86,7 +92,7 @@ pub(super) async fn count(
         in_slice += keys;
         if in_slice >= keys_max {
             in_slice = 0;
-            slices.next_in_line().await;
+            slices.next_holding(held_bytes).await;
         }
     }
     Ok(count)

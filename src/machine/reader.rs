@@ -337,9 +337,16 @@ impl Reader {
         }
         let (nothing, mut slices) = (TxnOverlay::new(), Slices::taking(&self.turns));
         let part = mvcc::part(!query.keys_only && !query.count_only);
-        let mut cursor = Cursor::new(&self.db, &nothing, &keys, at, part);
-        let first = cursor.peek().await?;
-        let mut page = collect(&mut cursor, query, &self.bounds, &mut slices).await?;
+        let (mut cursor, first, mut page) = loop {
+            let mut cursor = Cursor::new(&self.db, &nothing, &keys, at, part);
+            let first = cursor.peek().await?;
+            let page = collect(&mut cursor, query, &self.bounds, &mut slices).await?;
+            if !slices.is_overdrawn() {
+                break (cursor, first, page);
+            }
+            drop((cursor, page));
+            slices.next().await;
+        };
         let mut total = known.as_ref().map(|known| known.count);
         if needs_count(query, &page) {
             page.count = match total.or_else(|| self.caches.counts.get(&query.keys, at)) {

@@ -25,6 +25,9 @@ const SLICE_BYTES: usize = 256 << 10;
 /// A scan begins without a turn for this part of a slice.
 const FREE_SHARE: usize = 8;
 
+/// The most bytes that a scan holds while it waits for a turn.
+const HELD_BYTES: usize = 64 << 10;
+
 /// The turns of all scans of a shard's readers. Clones share them.
 #[derive(Clone)]
 pub(super) struct ScanTurns {
@@ -84,6 +87,19 @@ impl<'a> Slices<'a> {
         self.keys * share >= keys_max || self.bytes * share >= SLICE_BYTES
     }
 
+    /// Returns true if a scan has read more without a turn than it may hold while it waits for one.
+    pub fn is_overdrawn(&self) -> bool {
+        self.turns.is_some() && self.turn.is_none() && self.bytes > held_bytes()
+    }
+
+    /// Begins the next slice of a scan that holds so many bytes. With few it lets all scans that wait go first.
+    pub async fn next_holding(&mut self, bytes: usize) {
+        if bytes <= held_bytes() {
+            self.turn = None;
+        }
+        self.next().await;
+    }
+
     /// Begins the next slice, in the same turn. So few scans at a time hold an unfinished page.
     pub async fn next(&mut self) {
         (self.keys, self.bytes) = (0, 0);
@@ -92,10 +108,8 @@ impl<'a> Slices<'a> {
             None => yield_now().await,
         }
     }
+}
 
-    /// Begins the next slice after those of all scans that wait.
-    pub async fn next_in_line(&mut self) {
-        self.turn = None;
-        self.next().await;
-    }
+fn held_bytes() -> usize {
+    rare::bound("the bytes of a scan that waits", HELD_BYTES, 64)
 }

@@ -15,7 +15,7 @@ use std::{
 
 use super::{
     EventPage, KeyRange, QueryError, Reader,
-    dispatcher::{Inbox, Subscription},
+    dispatcher::{Subscription, WokenWatches},
 };
 use crate::{
     env::{
@@ -33,7 +33,7 @@ pub struct WatchSet {
     reader: Reader,
     /// The size of a page of events, in bytes.
     page_bytes: usize,
-    inbox: Arc<Inbox>,
+    inbox: Arc<WokenWatches>,
     watches: BTreeMap<i64, WatchCursor>,
     /// The revision of the round.
     through: Revision,

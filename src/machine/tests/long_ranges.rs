@@ -118,3 +118,29 @@ fn the_space_of_hot_keys_returns_after_a_compaction() {
         );
     });
 }
+
+#[test]
+fn a_large_value_is_read_alone_without_a_turn_and_in_a_range_with_one() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        let put = Op::Put {
+            key: key(1),
+            value: vec![7; 1 << 20].into(),
+            want_previous: false,
+        };
+        machine.apply(Request::Txn(always(vec![put]))).await;
+        machine.put(2..3).await;
+        let reader = machine.0.reader();
+        let turns = [reader.scan_turn().await, reader.scan_turn().await];
+        let (single, all) = (
+            Query::of(KeyRange::single(key(1))),
+            Query::of(KeyRange::all()),
+        );
+        let mut context = std::task::Context::from_waker(Waker::noop());
+        assert!(pin!(reader.query(&single)).poll(&mut context).is_ready());
+        let mut range = pin!(reader.query(&all));
+        assert!(range.as_mut().poll(&mut context).is_pending());
+        drop(turns);
+        assert_eq!(range.await.expect("a page").1.kvs.len(), 2);
+    });
+}
