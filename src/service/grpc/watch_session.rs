@@ -5,7 +5,7 @@
 //! not read, it waits, and continues where it was.
 //!
 //! # Invariants
-//! * After a response with the revision R in its header and without events, no event up to R follows on the stream.
+//! * After a report of progress at revision R, no event up to R follows: for its watch, or for any if it names none.
 //! * `created` comes first, in the order of the requests. Events of a watch follow.
 //! * A watch ends as soon as its caller may not read its range any more, without further events.
 //! * Events of a watch are complete and ordered from its start. All of one revision are in one response, or in several
