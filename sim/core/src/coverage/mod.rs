@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 68] = [
+pub const PROBES: [&str; 69] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -68,6 +68,7 @@ pub const PROBES: [&str; 68] = [
     "a table has a value block",
     "a watch read its events from the store",
     "the count of a range followed from an earlier one",
+    "watches shared a segment of the history",
     "a lease expired",
     "a caller left a queue before its turn",
     "a forwarded write was found to be lost with its leader",
@@ -90,7 +91,7 @@ pub const PROBES: [&str; 68] = [
 ];
 
 /// Rare events that may need more than 2,000 runs.
-pub const SCARCE: [&str; 7] = [
+pub const SCARCE: [&str; 8] = [
     "a put was refused because the disks were nearly full",
     "a node restarted with a state machine ahead of its log",
     "a node restarted with an empty disk",
@@ -98,6 +99,7 @@ pub const SCARCE: [&str; 7] = [
     "messages of a node that lost its disk were ignored",
     "the leader executed a read for a node with a stalled disk",
     "the log was opened again after the disk had been full",
+    "watches shared a segment of the history",
 ];
 
 /// The coverage of one or more runs.
