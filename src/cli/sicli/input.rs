@@ -1,8 +1,18 @@
 //! Standard input, and passwords.
 
-use std::io::{self, IsTerminal, Read, stdin};
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the terminal is a real file"
+)]
 
-use console::Term;
+use std::{
+    fs::File,
+    io::{self, BufRead, BufReader, IsTerminal, Read, Write, stderr, stdin},
+    os::fd::AsFd,
+};
+
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use super::CommandError;
 
@@ -31,7 +41,7 @@ pub(super) fn unreadable(reason: impl std::fmt::Display) -> CommandError {
 
 /// Returns a new password: typed twice on a terminal, or else standard input without its last line ends.
 pub(super) fn new_password() -> Result<String, CommandError> {
-    if !stdin().is_terminal() || !Term::stderr().is_term() {
+    if !stdin().is_terminal() || !stderr().is_terminal() {
         let bytes = bytes(PASSWORD_BYTES_MAX)?;
         let text =
             String::from_utf8(sisyphus_input::to_utf8(&bytes).into_owned()).map_err(unreadable)?;
@@ -59,12 +69,30 @@ pub(super) fn password_of(user: &str) -> Result<String, CommandError> {
     })
 }
 
-/// Reads a line from the terminal, without showing it.
+/// Reads a line from the terminal, without showing it. The echo ends before the question appears, so that an immediate
+/// answer is neither shown nor discarded.
 fn prompt(question: &str) -> io::Result<String> {
-    let terminal = Term::stderr();
-    if !terminal.is_term() {
+    if !stderr().is_terminal() {
         return Err(io::Error::other("there is no terminal"));
     }
-    terminal.write_str(&format!("{question}: "))?;
-    terminal.read_secure_line()
+    let terminal = match stdin().is_terminal() {
+        true => File::from(stdin().as_fd().try_clone_to_owned()?),
+        false => File::open("/dev/tty")?,
+    };
+    let usual = tcgetattr(&terminal)?;
+    let mut silent = usual.clone();
+    silent.local_modes -= LocalModes::ECHO;
+    silent.local_modes |= LocalModes::ECHONL;
+    tcsetattr(&terminal, OptionalActions::Now, &silent)?;
+    let line = write!(stderr(), "{question}: ").and_then(|()| line_of(&terminal));
+    tcsetattr(&terminal, OptionalActions::Now, &usual)?;
+    line
+}
+
+/// Reads one line without its end. A terminal returns at most a line for each read, so the next one stays there.
+fn line_of(terminal: &File) -> io::Result<String> {
+    let mut line = String::new();
+    BufReader::new(terminal).read_line(&mut line)?;
+    line.truncate(line.trim_end_matches(['\r', '\n']).len());
+    Ok(line)
 }

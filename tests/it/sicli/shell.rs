@@ -99,6 +99,26 @@ async fn passwords_are_asked_for_and_not_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn both_lines_of_a_new_password_can_be_pasted_at_once() {
+    if !has_terminal() {
+        return;
+    }
+    let cluster = Cluster::start("sicli-pasted", 1);
+    cluster.leader().await;
+    let sicli = env!("CARGO_BIN_EXE_sicli");
+    let script = format!("{sicli} --endpoints {} user add ann", cluster.address(0));
+    let mut terminal = on_terminal(&script, cluster.dir());
+    let terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut terminal = terminal.spawn().unwrap();
+    let mut keys = terminal.stdin.take().unwrap();
+    let mut screen = terminal.stdout.take().unwrap();
+    await_text(&mut screen, "New password: ");
+    keys.write_all(b"sesame\rsesame\r").unwrap();
+    await_text(&mut screen, "The same again: ");
+    assert!(terminal.wait().unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_shell_completes_commands_and_keeps_a_history_without_passwords() {
     if !has_terminal() {
         return;
