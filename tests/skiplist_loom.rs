@@ -80,11 +80,8 @@ const WRITES: [(&[u8], u64); 6] = [
 ];
 
 fn write(writer: &mut SkipListWriter, (key, seq): (&[u8], u64)) {
-    writer.insert(KeyVersion {
-        key,
-        seq,
-        value: Some(key),
-    });
+    let value = Some(key);
+    writer.insert(KeyVersion { key, seq, value }, &[]);
 }
 
 fn every_interleaving(first: usize, test: fn(usize, u64)) {

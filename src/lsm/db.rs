@@ -17,7 +17,7 @@ use super::{
     checkpoint::checkpoint,
     error::{LsmError, Result},
     iter::{DbSnapshot, Range, ReadView, VersionedValue, prefix_bounds},
-    key_version::{SEQ_MAX, Seq, ValuePart},
+    key_version::{KeyVersion, SEQ_MAX, Seq, ValuePart},
     open::open,
     options::Options,
     restore::Restore,
@@ -85,6 +85,20 @@ impl Db {
         let counter = &self.state.work.counters.user_bytes;
         counter.fetch_add(bytes as u64, Ordering::Relaxed);
         writer.bytes() >= self.state.files.options().memtable_bytes
+    }
+
+    /// Writes one version, as [`Self::write`] does. Its value has two parts, which are copied only once; `None` is a
+    /// tombstone. Returns the size of key and value, in bytes.
+    #[doc(hidden)]
+    pub fn write_joined(&self, key: &[u8], seq: Seq, value: Option<[&[u8]; 2]>) -> usize {
+        assert!(seq <= SEQ_MAX, "a version number beyond {SEQ_MAX}");
+        let (value, tail) = value.map_or((None, &[][..]), |[head, tail]| (Some(head), tail));
+        let entry = KeyVersion { key, seq, value };
+        self.state.versions.writer().insert_joined(entry, tail);
+        let bytes = entry.bytes() + tail.len();
+        let counter = &self.state.work.counters.user_bytes;
+        counter.fetch_add(bytes as u64, Ordering::Relaxed);
+        bytes
     }
 
     /// True if the active memtable is full and should be frozen.

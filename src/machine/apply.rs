@@ -23,7 +23,7 @@ use crate::{
     codec::DecodeError,
     config::Limits,
     env::{Disk, rare, task::watch},
-    lsm::{Batch, Db},
+    lsm::Db,
     raft::{Entry, Membership, NewMembership, Payload},
     types::{LogPosition, RequestId, Revision},
 };
@@ -68,8 +68,6 @@ pub struct Machine {
     pub(super) unyielded: usize,
     /// The caches that all readers share.
     caches: Arc<ReadCaches>,
-    /// Reused, for its memory.
-    pub(super) batch: Batch,
 }
 
 impl Drop for Machine {
@@ -120,7 +118,6 @@ impl Machine {
             lease_changes: state.leases.all().collect(),
             unyielded: 0,
             caches: Arc::new(ReadCaches::new(events_bytes)),
-            batch: Batch::new(),
             db,
             state,
             view,

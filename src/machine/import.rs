@@ -21,7 +21,7 @@ use super::{
 use crate::{
     config::Limits,
     env::{Disk, rare},
-    lsm::{Batch, Db, ValuePart},
+    lsm::{Db, ValuePart},
     machine::KeyRange,
     raft::{Base, Membership},
     types::{LogPosition, Revision},
@@ -30,7 +30,7 @@ use crate::{
 /// The position of the import in the log.
 const IMPORTED_AT: LogPosition = LogPosition { term: 1, index: 1 };
 
-/// Changes are written to the engine in batches of about this size, in bytes.
+/// The size of the changes after which the engine may flush or delay the import, in bytes.
 const BATCH_BYTES: usize = 64 << 10;
 
 /// An empty state machine that is receiving a history. Nothing is valid before [`Self::finish`].
@@ -42,7 +42,8 @@ pub struct StateImport {
     last: (Revision, u32),
     /// The keys that are attached to leases.
     attached: BTreeMap<Bytes, i64>,
-    batch: Batch,
+    /// The size of the changes since the engine last had time for its work, in bytes.
+    unsettled_bytes: usize,
 }
 
 impl StateImport {
@@ -62,7 +63,7 @@ impl StateImport {
             compacted,
             last: (FIRST_REVISION, u32::MAX),
             attached: BTreeMap::new(),
-            batch: Batch::new(),
+            unsettled_bytes: 0,
         })
     }
 
@@ -86,12 +87,12 @@ impl StateImport {
             to: kv,
             lease_before: lease_before.unwrap_or(0),
         };
-        put_change(&mut self.batch, &key, &change, revision);
+        self.unsettled_bytes += put_change(&self.machine.db, &key, &change, revision);
         if revision >= self.compacted {
-            put_place(&mut self.batch, &key, &change, revision);
+            self.unsettled_bytes += put_place(&self.machine.db, &key, &change, revision);
         }
-        match self.batch.bytes() >= rare::bound("a batch of an import", BATCH_BYTES, 64) {
-            true => self.write().await,
+        match self.unsettled_bytes >= rare::bound("a batch of an import", BATCH_BYTES, 64) {
+            true => self.settle().await,
             false => Ok(()),
         }
     }
@@ -145,9 +146,9 @@ impl StateImport {
         Ok(RestoredState { machine })
     }
 
-    /// Writes the last changes, and makes the history the first entry of the log.
+    /// Makes the history the first entry of the log.
     async fn end_history(&mut self, digest: &[u8]) -> Result<(), MachineError> {
-        self.write().await?;
+        self.settle().await?;
         let state = &mut self.machine.state;
         // The changes of the last revisions may have been deletions, which a compaction has removed.
         state.revision = self.last.0.max(self.compacted);
@@ -161,7 +162,7 @@ impl StateImport {
     /// Completes the state, durably, as that of a node of release 0.1. Returns the number of keys.
     #[doc(hidden)]
     pub async fn finish_carried_over(mut self, state: &CarriedState) -> Result<u64, MachineError> {
-        self.write().await?;
+        self.settle().await?;
         let machine = &mut self.machine;
         machine.state = state.to_state();
         machine.freeze().await?;
@@ -175,9 +176,8 @@ impl StateImport {
         self.machine.db.clone()
     }
 
-    async fn write(&mut self) -> Result<(), MachineError> {
-        self.machine.db.write(&self.batch);
-        self.batch.clear();
+    async fn settle(&mut self) -> Result<(), MachineError> {
+        self.unsettled_bytes = 0;
         self.machine.settle().await
     }
 }
@@ -191,7 +191,7 @@ impl Machine {
             &nothing,
             &all,
             self.state.revision,
-            ValuePart::Whole,
+            ValuePart::Head,
         );
         while cursor.next().await?.is_some() {}
         Ok(cursor.reads())

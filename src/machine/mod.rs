@@ -22,8 +22,8 @@
 //!
 //! A transaction evaluates its comparisons, then executes one of two lists of operations in order. Later
 //! operations see the writes of earlier ones, which are collected in an overlay (`txn`, `cursor`). The
-//! changes are written as one batch at one revision, once the whole reply is known, and become visible to
-//! readers when the batch is in the memtable (`apply`). A refused transaction leaves no trace. A key has one
+//! changes are written at one revision, once the whole reply is known, and become visible to
+//! readers when all are in the memtable (`apply`). A refused transaction leaves no trace. A key has one
 //! version per revision, so two writes of a key in one transaction are refused. Deleting a range twice is
 //! allowed. A range in a transaction is complete, or the transaction is refused; so it is also sorted and filtered
 //! here (`selection`).

@@ -162,15 +162,14 @@ pub(super) fn stored_range(keys: &KeyRange) -> Option<Range<Vec<u8>>> {
     Some(stored_key(&keys.start)..end)
 }
 
-/// Encodes the engine's value for `kv`, which is change number `operation` of its revision.
-pub(super) fn encode_record(kv: &KeyValue, operation: u32) -> Vec<u8> {
-    let mut out = Vec::with_capacity(kv.value.len() + 16);
+/// Encodes the engine's value for `kv`, which is change number `operation` of its revision, up to the user's value.
+pub(super) fn record_head(kv: &KeyValue, operation: u32) -> Vec<u8> {
+    let mut out = Vec::with_capacity(VALUE_HEAD_BYTES);
     out.push(RECORD_FORMAT);
     put_varint(&mut out, kv.create_revision);
     put_varint(&mut out, kv.version);
     put_varint(&mut out, kv.lease as u64);
     put_varint(&mut out, operation.into());
-    out.extend_from_slice(&kv.value);
     out
 }
 
@@ -269,6 +268,10 @@ mod tests {
             lease: 7,
             value: Bytes::copy_from_slice(value),
         }
+    }
+
+    fn encode_record(kv: &KeyValue, operation: u32) -> Vec<u8> {
+        [&record_head(kv, operation), &kv.value[..]].concat()
     }
 
     #[test]

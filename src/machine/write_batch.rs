@@ -10,7 +10,7 @@ use crate::{
         rare,
         task::{spawn, yield_now},
     },
-    lsm::Batch,
+    lsm::Db,
     types::Revision,
 };
 
@@ -29,17 +29,13 @@ impl Machine {
             self.unyielded = 0;
             yield_now().await;
         }
-        self.batch.clear();
         for (number, (key, change)) in changes.iter().enumerate() {
             if number > 0 && number.is_multiple_of(slice) {
-                self.db.write(&self.batch);
-                self.batch.clear();
                 yield_now().await;
             }
-            put_change(&mut self.batch, key, change, revision);
-            put_place(&mut self.batch, key, change, revision);
+            put_change(&self.db, key, change, revision);
+            put_place(&self.db, key, change, revision);
         }
-        self.db.write(&self.batch);
         self.unyielded += changes.len();
         self.recent.add(&changes, revision);
         self.latest.update(&changes);
@@ -59,28 +55,30 @@ async fn drop_in_slices(changes: TxnOverlay) {
     }
 }
 
-/// Writes a change as a version, and the lease of its key.
-pub(super) fn put_change(batch: &mut Batch, key: &[u8], change: &Change, revision: Revision) {
+/// Writes a change as a version, and the lease of its key. Returns their size in bytes.
+pub(super) fn put_change(db: &Db, key: &[u8], change: &Change, revision: Revision) -> usize {
     let Change {
         operation,
         to,
         lease_before,
     } = change;
     let stored = mvcc::stored_key(key);
-    match to {
-        Some(kv) => batch.put(&stored, revision, &mvcc::encode_record(kv, *operation)),
-        None => batch.delete(&stored, revision),
-    }
+    let mut bytes = match to {
+        Some(kv) => {
+            let head = mvcc::record_head(kv, *operation);
+            db.write_joined(&stored, revision, Some([&head, &kv.value]))
+        }
+        None => db.write_joined(&stored, revision, None),
+    };
     let lease = to.as_ref().map_or(0, |kv| kv.lease);
     for (attached, value) in mvcc::attachments(key, [*lease_before, lease]) {
-        match value {
-            Some(value) => batch.put(&attached, revision, value),
-            None => batch.delete(&attached, revision),
-        }
+        bytes += db.write_joined(&attached, revision, value.map(|value| [value, &[]]));
     }
+    bytes
 }
 
-/// Writes the place of a change into the revision index.
-pub(super) fn put_place(batch: &mut Batch, key: &[u8], change: &Change, revision: Revision) {
-    batch.put(&mvcc::index_key(revision, change.operation), revision, key);
+/// Writes the place of a change into the revision index. Returns its size in bytes.
+pub(super) fn put_place(db: &Db, key: &[u8], change: &Change, revision: Revision) -> usize {
+    let place = mvcc::index_key(revision, change.operation);
+    db.write_joined(&place, revision, Some([key, &[]]))
 }

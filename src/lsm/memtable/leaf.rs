@@ -148,18 +148,19 @@ pub(crate) fn prefix(key: &[u8]) -> u64 {
     }
 }
 
-/// Copies a version into the arena. Returns it with its size in bytes.
+/// Copies a version into the arena, with `tail` behind its value. Returns it with its size in bytes.
 pub(crate) fn new_record(
     arena: &mut Arena,
     entry: KeyVersion<'_>,
+    tail: &[u8],
 ) -> (NonNull<VersionRecord>, usize) {
-    let value = entry.value.unwrap_or_default();
+    let parts = [entry.key, entry.value.unwrap_or_default(), tail];
     let header = LeafHeader {
         seq: entry.seq,
-        key_length: length(entry.key),
-        value_length: entry.value.map_or(TOMBSTONE, length),
+        key_length: length(entry.key.len()),
+        value_length: (entry.value).map_or(TOMBSTONE, |value| length(value.len() + tail.len())),
     };
-    let bytes = size_of::<VersionRecord>() + entry.key.len() + value.len();
+    let bytes = size_of::<VersionRecord>() + parts.iter().map(|part| part.len()).sum::<usize>();
     let layout = Layout::from_size_align(bytes, align_of::<VersionRecord>())
         .expect("keys and values are far smaller than the address space");
     let record: NonNull<VersionRecord> = arena.allocate(layout).cast();
@@ -167,17 +168,18 @@ pub(crate) fn new_record(
     // the key and the value, each where the accessor reads it.
     unsafe {
         (&raw mut (*record.as_ptr()).header).write(Written::new(header));
-        let key = record.as_ptr().add(1).cast::<u8>();
-        key.copy_from_nonoverlapping(entry.key.as_ptr(), entry.key.len());
-        key.add(entry.key.len())
-            .copy_from_nonoverlapping(value.as_ptr(), value.len());
+        let mut next = record.as_ptr().add(1).cast::<u8>();
+        for part in parts {
+            next.copy_from_nonoverlapping(part.as_ptr(), part.len());
+            next = next.add(part.len());
+        }
     }
     (record, bytes)
 }
 
 /// The length of a key or value. The layers above limit it to far less.
-fn length(bytes: &[u8]) -> u32 {
-    let length = u32::try_from(bytes.len()).ok();
+fn length(bytes: usize) -> u32 {
+    let length = u32::try_from(bytes).ok();
     length
         .filter(|length| *length < TOMBSTONE)
         .expect("a key or value under 4 GiB")

@@ -151,7 +151,12 @@ impl MemtableWriter {
 
     /// Adds a version. It hides an earlier one with the same key and number.
     pub(crate) fn insert(&mut self, entry: KeyVersion<'_>) {
-        let bytes = self.list.insert(entry);
+        self.insert_joined(entry, &[]);
+    }
+
+    /// Does the same for a value that continues with `tail`.
+    pub(crate) fn insert_joined(&mut self, entry: KeyVersion<'_>, tail: &[u8]) {
+        let bytes = self.list.insert(entry, tail);
         self.memtable.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 

@@ -85,14 +85,15 @@ pub(crate) fn skip_list(
 }
 
 impl SkipListWriter {
-    /// Inserts a version and returns its size in bytes. It hides an earlier version with the same
-    /// key and number. Panics if the key has a newer version.
-    pub(crate) fn insert(&mut self, entry: KeyVersion<'_>) -> usize {
+    /// Inserts a version, with `tail` behind its value, and returns its size in bytes. It hides an
+    /// earlier version with the same key and number. Panics if the key has a newer version.
+    pub(crate) fn insert(&mut self, entry: KeyVersion<'_>, tail: &[u8]) -> usize {
         let target = SeekTarget::new(entry.key, entry.seq);
+        let (record, bytes) = leaf::new_record(&mut self.arena, entry, tail);
         if let Some(place) = self.place_at_end(&target) {
             // The key is new, so no bucket has it. Ascending keys would only displace others.
             assert_is_newest(place, &target, entry.key);
-            return self.insert_at(self.last, place, entry, &target).1;
+            return bytes + self.insert_at(self.last, place, record, &target).1;
         }
         let list = Arc::clone(&self.list);
         let bucket = list.index.bucket(entry.key);
@@ -107,11 +108,11 @@ impl SkipListWriter {
                 assert_is_newest(place, &target, entry.key);
                 (node, place)
             });
-        let ((record, node), bytes) = self.insert_at(node, place, entry, &target);
+        let (node, split_bytes) = self.insert_at(node, place, record, &target);
         self.finger = node;
         // SAFETY: the record is part of the list, which owns the index.
         unsafe { bucket.set(record, node) };
-        bytes
+        bytes + split_bytes
     }
 
     /// Returns the place behind the last version, if the target belongs there.
@@ -151,25 +152,23 @@ impl SkipListWriter {
             && self.list.step(self.finger, 0, target).is_none()
     }
 
-    /// Inserts a version at a place of a node's leaf. Returns its record with its node, and the
-    /// bytes that the list has grown by.
+    /// Inserts a version at a place of a node's leaf. Returns its node, and the bytes of new leaves
+    /// and nodes.
     fn insert_at(
         &mut self,
         node: NonNull<TowerNode>,
         place: LeafPlace,
-        entry: KeyVersion<'_>,
+        record: NonNull<VersionRecord>,
         target: &SeekTarget<'_>,
-    ) -> ((NonNull<VersionRecord>, NonNull<TowerNode>), usize) {
-        let (record, bytes) = leaf::new_record(&mut self.arena, entry);
+    ) -> (NonNull<TowerNode>, usize) {
         let prefix = target.prefix();
         let slot = LeafSlot { prefix, record };
         if place.order.count() == LEAF_SLOTS {
-            let (node, split_bytes) = self.split(node, place, slot, target);
-            return ((record, node), bytes + split_bytes);
+            return self.split(node, place, slot, target);
         }
         // SAFETY: the leaf belongs to the list and has a free slot, and this is its writer.
         unsafe { leaf::insert(place.leaf, place.order, place.at, slot) };
-        ((record, node), bytes)
+        (node, 0)
     }
 
     /// Splits a full leaf in two to insert a version. Returns the node of the version, and the bytes
