@@ -14,6 +14,7 @@ use super::{
     leases::LeaseChange,
     metadata, permitted_version,
     reader::{ReadCaches, View},
+    scan_turns::Slices,
     session::Admission,
     since,
     state::State,
@@ -372,8 +373,8 @@ impl Machine {
         }
         self.leave_partial_snapshot().await?;
         let (view, leases) = (View::of(&self.state), &self.state.leases);
-        let latest = Some(&self.latest);
-        match plan(&self.db, latest, view, &self.bounds, leases, txn).await {
+        let (latest, slices) = (Some(&self.latest), Slices::default());
+        match plan(&self.db, latest, view, &self.bounds, leases, txn, slices).await {
             Ok(plan) => {
                 self.write(plan.changes, plan.reply.revision).await;
                 Ok(Ok(plan.reply))

@@ -20,6 +20,7 @@ use super::{
     encode_outcome,
     reader::View,
     revision_times::RevisionTimes,
+    scan_turns::Slices,
     session::Admission,
     state::{FIRST_REVISION, State, carried_hash},
     txn::{Stop, plan},
@@ -176,7 +177,17 @@ impl Machine {
     async fn carried_txn(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
         self.leave_partial_snapshot().await?;
         let (view, leases) = (View::of(&self.state), &self.state.leases);
-        match plan(&self.db, Some(&self.latest), view, &BOUNDS, leases, txn).await {
+        match plan(
+            &self.db,
+            Some(&self.latest),
+            view,
+            &BOUNDS,
+            leases,
+            txn,
+            Slices::default(),
+        )
+        .await
+        {
             Ok(mut plan) => {
                 for (operation, change) in (0..).zip(plan.changes.values_mut()) {
                     change.operation = operation;

@@ -84,7 +84,6 @@ pub(super) async fn count(
 ) -> Result<u64, MachineError> {
     let keys_max = rare::bound("the counted keys of a turn", COUNTED_KEYS, 1) as u64;
     let (mut count, mut in_slice) = (page.count + u64::from(page.more), 0);
-    let held_bytes = page.kvs.iter().map(answer_bytes).sum();
     while cursor.reads() <= reads_max
         && let keys @ 1.. = cursor.skip(keys_max).await?
     {
@@ -92,7 +91,7 @@ pub(super) async fn count(
         in_slice += keys;
         if in_slice >= keys_max {
             in_slice = 0;
-            slices.next_holding(held_bytes).await;
+            slices.next_holding(slices.all_bytes()).await;
         }
     }
     Ok(count)

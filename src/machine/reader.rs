@@ -219,8 +219,17 @@ impl Reader {
         loop {
             let view = self.steady().await;
             check_txn(&self.db, &view, &self.caller, txn).await?;
-            let none = Leases::default();
-            let planned = plan(&self.db, None, view.clone(), &self.bounds, &none, txn).await;
+            let (none, slices) = (Leases::default(), Slices::taking(&self.turns));
+            let planned = plan(
+                &self.db,
+                None,
+                view.clone(),
+                &self.bounds,
+                &none,
+                txn,
+                slices,
+            )
+            .await;
             if self.is_valid(&view, view.compacted) {
                 return Ok(planned?.reply);
             }
@@ -335,11 +344,14 @@ impl Reader {
             Some(None) => return Ok((Page::default(), known)),
             None => {}
         }
-        let (nothing, mut slices) = (TxnOverlay::new(), Slices::taking(&self.turns));
+        let (nothing, mut slices) = (TxnOverlay::new(), Slices::restarting(&self.turns));
         let part = mvcc::part(!query.keys_only && !query.count_only);
         let (mut cursor, first, mut page) = loop {
             let mut cursor = Cursor::new(&self.db, &nothing, &keys, at, part);
-            let first = cursor.peek().await?;
+            let first = match is_range {
+                true => cursor.peek().await?,
+                false => None,
+            };
             let page = collect(&mut cursor, query, &self.bounds, &mut slices).await?;
             if !slices.is_overdrawn() {
                 break (cursor, first, page);

@@ -62,8 +62,11 @@ impl ScanTurns {
 pub(super) struct Slices<'a> {
     turns: Option<&'a ScanTurns>,
     turn: Option<ScanTurn>,
+    /// True if the scan begins again after it is [overdrawn](Self::is_overdrawn).
+    restarts: bool,
     keys: usize,
     bytes: usize,
+    all_bytes: usize,
 }
 
 impl<'a> Slices<'a> {
@@ -75,10 +78,19 @@ impl<'a> Slices<'a> {
         }
     }
 
+    /// The same for a scan that can drop what it has read, and begin again.
+    pub fn restarting(turns: &'a ScanTurns) -> Self {
+        Slices {
+            restarts: true,
+            ..Slices::taking(turns)
+        }
+    }
+
     /// Counts a key of this size. True if the slice has ended.
     pub fn ends_with(&mut self, bytes: usize) -> bool {
         self.keys += 1;
         self.bytes += bytes;
+        self.all_bytes += bytes;
         let keys_max = rare::bound("the keys of a turn", SLICE_KEYS, 1);
         let share = match self.turns.is_some() && self.turn.is_none() {
             true => FREE_SHARE,
@@ -89,7 +101,12 @@ impl<'a> Slices<'a> {
 
     /// Returns true if a scan has read more without a turn than it may hold while it waits for one.
     pub fn is_overdrawn(&self) -> bool {
-        self.turns.is_some() && self.turn.is_none() && self.bytes > held_bytes()
+        self.restarts && self.turn.is_none() && self.bytes > held_bytes()
+    }
+
+    /// The size of all keys that were counted, in bytes.
+    pub fn all_bytes(&self) -> usize {
+        self.all_bytes
     }
 
     /// Begins the next slice of a scan that holds so many bytes. With few it lets all scans that wait go first.

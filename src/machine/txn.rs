@@ -67,6 +67,7 @@ pub(super) async fn plan(
     bounds: &Bounds,
     leases: &Leases,
     txn: &Txn,
+    slices: Slices<'_>,
 ) -> Result<TxnPlan, Stop> {
     written_once(&txn.success)?;
     written_once(&txn.failure)?;
@@ -79,7 +80,7 @@ pub(super) async fn plan(
         overlay: TxnOverlay::new(),
         reply_bytes: 0,
         reads: 0,
-        slices: Slices::default(),
+        slices,
     };
     let (succeeded, results) = run.branch(txn).await?;
     let reply = Reply {

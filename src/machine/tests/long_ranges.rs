@@ -140,7 +140,15 @@ fn a_large_value_is_read_alone_without_a_turn_and_in_a_range_with_one() {
         assert!(pin!(reader.query(&single)).poll(&mut context).is_ready());
         let mut range = pin!(reader.query(&all));
         assert!(range.as_mut().poll(&mut context).is_pending());
+        let txn = always(vec![Op::Range(all.clone())]);
+        let mut in_txn = pin!(reader.transaction(&txn));
+        assert!((0..100).all(|_| in_txn.as_mut().poll(&mut context).is_pending()));
         drop(turns);
-        assert_eq!(range.await.expect("a page").1.kvs.len(), 2);
+        let page = range.await.expect("a page").1;
+        assert_eq!(page.kvs.len(), 2);
+        assert_eq!(
+            in_txn.await.expect("a reply").results,
+            [OpResult::Range(page)]
+        );
     });
 }
