@@ -18,7 +18,7 @@ use crate::{
         compaction::{CompactionAction, ExpiringKeyspace, Subcompaction, TableWriter, VersionGc},
         error::{LsmError, Result},
         iter::{MergeIter, MergeSource, RunCursor},
-        key_version::{KeyVersion, Seq, ValuePart},
+        key_version::{KeyVersion, ValuePart},
         range_tombstones::RangeTombstones,
         table::Caching,
         version::{LEVELS, LiveTable, Version},
@@ -202,8 +202,7 @@ async fn sources(inputs: &Arc<Version>, part: &Subcompaction) -> Result<Vec<Merg
             let run = inputs.skip_before(level, run, start);
             if !run.is_empty() {
                 let inputs = Arc::clone(inputs);
-                let cursor =
-                    RunCursor::seek(inputs, level, run, (start, Seq::MAX), Caching::Pass).await?;
+                let cursor = RunCursor::seek(inputs, level, run, start, Caching::Pass).await?;
                 sources.push(MergeSource::Run(Box::new(cursor)));
             }
         }

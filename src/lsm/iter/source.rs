@@ -114,17 +114,17 @@ impl MergeSource {
 }
 
 impl RunCursor {
-    /// Returns a cursor on this version of a key, or behind it. The first of these tables must
+    /// Returns a cursor on the newest version of a key, or behind it. The first of these tables must
     /// not end before the key.
     pub(crate) async fn seek(
         version: Arc<Version>,
         level: usize,
         tables: Range<usize>,
-        (key, seq): (&[u8], Seq),
+        key: &[u8],
         caching: Caching,
     ) -> Result<RunCursor> {
         let cursor = match version.level(level)[tables.clone()].first() {
-            Some(table) => Some(TableCursor::seek(table, key, seq, caching).await?),
+            Some(table) => Some(TableCursor::seek(table, key, Seq::MAX, caching).await?),
             None => None,
         };
         let mut run = RunCursor {

@@ -91,7 +91,7 @@ impl ReadView {
             let tables = self.version.skip_beyond(level, tables, end);
             if !tables.is_empty() {
                 let version = Arc::clone(&self.version);
-                let run = RunCursor::seek(version, level, tables, (key, Seq::MAX), caching).await?;
+                let run = RunCursor::seek(version, level, tables, key, caching).await?;
                 sources.push(MergeSource::Run(Box::new(run)));
             }
         }
