@@ -28,6 +28,11 @@ impl<'a> Yielder<'a> {
         self.bytes >= rare::bound("the bytes of a turn", TURN_BYTES, 256)
     }
 
+    /// The bytes of work since the last turn.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes as u64
+    }
+
     /// Ignores the rate limit from now on.
     pub(crate) fn ignore_rate(&mut self) {
         self.rate = None;

@@ -154,8 +154,12 @@ async fn merge_part(
         }
         merge.advance().await?;
         if yielder.count(bytes) {
+            let work = &db.work;
             if db.write_stall.is_on() {
                 yielder.ignore_rate();
+            } else if !work.reclaims() {
+                let written = work.counters.user_bytes.load(Ordering::Relaxed);
+                work.pace.keep(yielder.bytes(), written, &work.clock).await;
             }
             yielder.turn().await;
         }

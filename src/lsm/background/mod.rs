@@ -8,7 +8,8 @@
 //! at a time.
 //!
 //! Workers that meet a disk error retry (`retry`). Writers that are faster than flushes and
-//! compactions are slowed down, and in the end wait (`write_stall`).
+//! compactions are slowed down, and in the end wait (`write_stall`). Until then compactions leave
+//! the disk to writers (`pacing`).
 //!
 //! # Invariants
 //! 1. The committer alone changes the set of tables.
@@ -21,6 +22,7 @@ mod compact;
 mod counters;
 mod flush;
 mod job;
+mod pacing;
 mod requests;
 mod retry;
 mod scrub;

@@ -10,7 +10,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{Counters, requests::CommitRequest};
+use super::{Counters, pacing::CompactionPace, requests::CommitRequest};
 use crate::{
     env::{
         Clock, RateLimiter,
@@ -38,6 +38,8 @@ pub(crate) struct WorkState {
     pub(crate) clock: Clock,
     /// The limit on the speed of all compactions together.
     pub(crate) compaction_rate: RateLimiter,
+    /// Their speed beside writers.
+    pub(super) pace: CompactionPace,
     /// The wait before the first retry, in milliseconds.
     pub(crate) retry_ms: u64,
     /// Counters since the database was opened.
@@ -89,6 +91,7 @@ impl WorkState {
             changes,
             requests,
             compaction_rate: RateLimiter::new(clock.clone(), options.compaction_bytes_per_second),
+            pace: CompactionPace::default(),
             clock,
             retry_ms: options.retry_ms,
             counters: Counters::default(),
