@@ -1,6 +1,6 @@
 //! Iteration over keys as of one version number.
 
-use std::ops::Bound;
+use std::{borrow::Cow, ops::Bound};
 
 use bytes::Bytes;
 
@@ -22,6 +22,9 @@ use crate::{
 /// The number of versions that are skipped one by one. Behind them the iterators seek, so that a key with many
 /// versions costs no more than a few.
 const SKIPPED_MAX: u32 = 6;
+
+/// The number of keys behind one with many versions that are expected to have many, too.
+const EAGER_SEEKS: u32 = 8;
 
 /// The number of invisible versions after which a range yields. A long run of them would block its thread.
 const HIDDEN_PER_TURN: u64 = 2_048;
@@ -50,6 +53,8 @@ pub struct Range {
     part: ValuePart,
     /// The number of invisible versions that were visited.
     hidden: u64,
+    /// The number of keys that are left with a seek at once, because those before them needed one.
+    eager_seeks: u32,
     progress: RangeState,
     /// The last key that was decided on. Its other versions are skipped.
     key: Vec<u8>,
@@ -77,6 +82,7 @@ impl Range {
             is_reversed: false,
             part: ValuePart::Whole,
             hidden: 0,
+            eager_seeks: 0,
             progress: RangeState::Begun,
             key: Vec::new(),
             has_key: false,
@@ -178,9 +184,19 @@ impl Range {
             if is_decided || entry.seq > self.at {
                 skipped += 1;
                 let seq = if is_decided { 0 } else { self.at };
-                if skipped > skipped_max && entry.seq > seq {
+                let is_eager = is_decided && self.eager_seeks > 0;
+                if (skipped > skipped_max || is_eager) && entry.seq > seq {
                     skipped = 0;
-                    let key = entry.key.to_vec();
+                    self.eager_seeks = if is_eager {
+                        self.eager_seeks - 1
+                    } else {
+                        EAGER_SEEKS
+                    };
+                    let key = if is_decided {
+                        Cow::from(&self.key)
+                    } else {
+                        Cow::from(entry.key.to_vec())
+                    };
                     merge.skip_newer(&key, seq).await?;
                 } else {
                     merge.advance().await?;
