@@ -84,6 +84,15 @@ fn assert_refused(bytes: &[u8]) {
     });
 }
 
+/// Parses the value of an entry of the index; `None` if it is no list of possible lengths.
+fn block_lengths(value: &[u8]) -> Option<Vec<u64>> {
+    let (length, rest) = split_varint(value).filter(|(length, _)| *length >= 5)?;
+    match rest {
+        [] => Some(vec![length]),
+        _ => Some([vec![length], block_lengths(rest)?].concat()),
+    }
+}
+
 proptest! {
     #[test]
     fn any_bytes_are_read_or_refused(bytes: Vec<u8>, offset: u64) {
@@ -124,7 +133,7 @@ proptest! {
                 let mut value = Vec::new();
                 put_varint(&mut value, length);
                 value
-            }), 1 => prop::collection::vec(0x80..=0xff_u8, 0..4)],
+            }), 1 => prop::collection::vec(any::<u8>(), 0..4)],
             1..20,
         ),
         restart_interval in prop_oneof![4 => Just(1_usize), 1 => Just(2_usize)],
@@ -137,10 +146,9 @@ proptest! {
         }
         let mut payload = Vec::new();
         builder.finish(&mut payload);
-        let lengths = entries.values().map(|value| match split_varint(value) {
-            Some((length, [])) if length >= 5 => Some(length),
-            _ => None,
-        });
+        // The sizes of each data block and of the value blocks in front of it.
+        let lists: Vec<Option<Vec<u64>>> = entries.values().map(|value| block_lengths(value)).collect();
+        let lengths = lists.iter().map(|list| list.as_ref().map(|list| list.iter().sum::<u64>()));
         let total: Option<u64> = lengths.clone().sum();
         let data_bytes = total.unwrap_or(100) + u64::from(!is_whole);
         let index = index::BlockIndex::decode(payload.into(), data_bytes);
@@ -151,9 +159,10 @@ proptest! {
                 let target = (key.into_bytes(), Reverse(seq));
                 let slot = entries.range(..target.clone()).count();
                 prop_assert_eq!(index.find(&target.0, seq).expect("a search"), slot);
-                let offset: u64 = lengths.clone().take(slot).flatten().sum();
-                let handle = index.handle(slot);
-                prop_assert_eq!(handle.map(|handle| handle.offset), (slot < entries.len()).then_some(offset));
+                let end: u64 = lengths.clone().take(slot + 1).flatten().sum();
+                let length = lists.get(slot).and_then(|list| list.as_ref()?.last().copied());
+                let handle = index.handle(slot).map(|handle| (handle.offset, handle.length));
+                prop_assert_eq!(handle, length.map(|length| (end - length, length)));
             }
         }
     }
