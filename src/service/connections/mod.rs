@@ -8,6 +8,7 @@
 //! | frames and streams of HTTP/2 | limits that only a flood reaches | `http2` |
 //! | size of a compressed message | that of a plain one; it counts against the budget | `inflated_body` |
 //! | memory for requests and responses | a budget for the node, a quarter of it for each connection | `budget` |
+//! | output that waits for the socket | 64 KiB | `coalescing` |
 //! | time of a handshake, of headers, of a request's body | timeouts | here, `request_body` |
 //! | time of a response | none, until another response lacks the memory | `unread` |
 //!
@@ -21,6 +22,7 @@
 //! ten a minute for each port. A connection that just ends, as that of a probe does, is not refused.
 
 mod budget;
+mod coalescing;
 mod files;
 mod http2;
 mod inflated_body;
@@ -57,6 +59,7 @@ pub use self::{
 };
 use self::{
     budget::{ConnectionBudget, UsedMemory},
+    coalescing::Coalescing,
     response_body::{ResponseBody, is_plain_read},
     slots::{Activity, ConnectionSlot},
     unread::UnreadResponses,
@@ -318,16 +321,20 @@ impl<H: Handler> ServerPort<H> {
         let protocol = self.protocol();
         let (port, state) = (self.clone(), connection.clone());
         let requests = service_fn(move |request| port.execute(request, &state));
-        let mut served = pin!(protocol.serve_connection(TokioIo::new(stream), requests));
+        let stream = Coalescing::new(stream);
+        let mut served = pin!(protocol.serve_connection(TokioIo::new(stream.clone()), requests));
         let mut stopping = connection.stopping.clone();
-        select! {
-            biased;
-            _ = served.as_mut() => return,
-            _ = stopping.wait_for(|stopping| *stopping) => {}
-        }
-        served.as_mut().graceful_shutdown();
-        // Errors mean that the client has gone.
-        let _ = served.await;
+        let serve = async {
+            select! {
+                biased;
+                _ = served.as_mut() => return,
+                _ = stopping.wait_for(|stopping| *stopping) => {}
+            }
+            served.as_mut().graceful_shutdown();
+            // Errors mean that the client has gone.
+            let _ = served.await;
+        };
+        stream.drive(serve).await;
     }
 
     fn execute(

@@ -1,0 +1,233 @@
+//! Coalescing of the writes to a connection.
+//!
+//! The HTTP/2 library writes and flushes every data frame of more than 256 bytes by itself, and the trailers behind it once
+//! more. A system call costs far more than a copy of such a frame. So all that the library writes while its task is polled
+//! once is sent together when that poll ends. Nothing waits for a timer.
+
+use std::{
+    future::poll_fn,
+    io::{self, ErrorKind, IoSlice},
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Context, Poll, ready},
+};
+
+use bytes::{Buf, BytesMut};
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// The most bytes that wait. A write that would exceed it is sent at once, behind them and without a copy.
+const WAITING_BYTES_MAX: usize = 64 << 10;
+
+/// A stream whose flushes are left to [`Self::drive`]. Clones share it.
+pub(super) struct Coalescing<S>(Arc<Mutex<CoalescedStream<S>>>);
+
+struct CoalescedStream<S> {
+    stream: S,
+    /// The bytes that were accepted and not sent. An idle connection has no memory for them.
+    waiting: BytesMut,
+}
+
+impl<S> Clone for Coalescing<S> {
+    fn clone(&self) -> Self {
+        Coalescing(self.0.clone())
+    }
+}
+
+impl<S: AsyncWrite + Unpin> Coalescing<S> {
+    pub fn new(stream: S) -> Self {
+        let waiting = BytesMut::new();
+        Coalescing(Arc::new(Mutex::new(CoalescedStream { stream, waiting })))
+    }
+
+    /// Runs the only task that writes, and flushes after each of its polls. Ends early if the stream fails. The last bytes
+    /// are certain to be sent only if the task has shut the stream down.
+    pub async fn drive(&self, task: impl Future<Output = ()>) {
+        let mut task = pin!(task);
+        poll_fn(|cx| {
+            let polled = task.as_mut().poll(cx);
+            match self.0.lock().poll_send(cx) {
+                Poll::Ready(Err(_)) => Poll::Ready(()),
+                _ => polled,
+            }
+        })
+        .await;
+    }
+}
+
+impl<S: AsyncWrite + Unpin> CoalescedStream<S> {
+    /// Sends and flushes all that waits.
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.waiting.is_empty() {
+            ready!(self.poll_write_behind(cx, &[]))?;
+        }
+        self.waiting = BytesMut::new();
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    /// Writes once: the waiting bytes, and `parts` behind them. Returns the number of bytes of the parts that were taken.
+    fn poll_write_behind(
+        &mut self,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let stream = Pin::new(&mut self.stream);
+        let written = ready!(match parts {
+            [] => stream.poll_write(cx, &self.waiting),
+            _ => stream.poll_write_vectored(cx, &[&[IoSlice::new(&self.waiting)], parts].concat()),
+        })?;
+        if written == 0 {
+            return Poll::Ready(Err(ErrorKind::WriteZero.into()));
+        }
+        let earlier = written.min(self.waiting.len());
+        self.waiting.advance(earlier);
+        Poll::Ready(Ok(written - earlier))
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Coalescing<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0.lock().stream).poll_read(cx, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let mut shared = self.0.lock();
+        let bytes: usize = parts.iter().map(|part| part.len()).sum();
+        while shared.waiting.len() + bytes > WAITING_BYTES_MAX {
+            if let taken @ 1.. = ready!(shared.poll_write_behind(cx, parts))? {
+                return Poll::Ready(Ok(taken));
+            }
+        }
+        shared.waiting.reserve(bytes);
+        for part in parts {
+            shared.waiting.extend_from_slice(part);
+        }
+        Poll::Ready(Ok(bytes))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut shared = self.0.lock();
+        ready!(shared.poll_send(cx))?;
+        Pin::new(&mut shared.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use proptest::prelude::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    use super::*;
+    use crate::env::task::block_on;
+
+    /// A stream that takes everything, and records its writes.
+    #[derive(Default)]
+    struct RecordedWrites(Vec<Vec<u8>>);
+
+    impl AsyncWrite for RecordedWrites {
+        fn poll_write(
+            mut self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+            bytes: &[u8],
+        ) -> Poll<io::Result<usize>> {
+            self.0.push(bytes.to_vec());
+            Poll::Ready(Ok(bytes.len()))
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    #[test]
+    fn the_writes_of_a_poll_are_sent_together_when_it_ends() {
+        let stream = Coalescing::new(RecordedWrites::default());
+        let mut writer = stream.clone();
+        let driven = pin!(stream.drive(async move {
+            for frame in ["headers", "data", "trailers"] {
+                writer.write_all(frame.as_bytes()).await.unwrap();
+                writer.flush().await.unwrap();
+            }
+            std::future::pending().await
+        }));
+        assert!(
+            driven
+                .poll(&mut Context::from_waker(Waker::noop()))
+                .is_pending()
+        );
+        let shared = stream.0.lock();
+        assert_eq!(shared.stream.0, [b"headersdatatrailers"]);
+        assert_eq!(shared.waiting.capacity(), 0);
+    }
+
+    #[test]
+    fn a_stream_that_fails_ends_its_task() {
+        let stream = Coalescing::new(duplex(10).0);
+        let mut writer = stream.clone();
+        let driven = pin!(stream.drive(async move {
+            writer.write_all(b"to nobody").await.unwrap();
+            std::future::pending().await
+        }));
+        assert!(
+            driven
+                .poll(&mut Context::from_waker(Waker::noop()))
+                .is_ready()
+        );
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
+        #[test]
+        fn a_slow_reader_gets_all_bytes_in_order(
+            lengths in prop::collection::vec(prop_oneof![0..300_usize, 0..2 * WAITING_BYTES_MAX], 0..12),
+            socket_bytes in 500..3 * WAITING_BYTES_MAX,
+        ) {
+            let sent: Vec<u8> = (0..lengths.iter().sum()).map(|at: usize| (at % 251) as u8).collect();
+            let (near, mut far) = duplex(socket_bytes);
+            let (stream, mut received) = (Coalescing::new(near), Vec::new());
+            let (mut writer, mut rest) = (stream.clone(), &sent[..]);
+            let write = stream.drive(async {
+                for length in lengths {
+                    writer.write_all(rest.split_off(..length).unwrap()).await.unwrap();
+                    assert!(stream.0.lock().waiting.len() <= WAITING_BYTES_MAX);
+                }
+                writer.shutdown().await.unwrap();
+            });
+            block_on(async { tokio::join!(write, far.read_to_end(&mut received)).1 }).unwrap();
+            prop_assert!(received == sent);
+        }
+    }
+}
