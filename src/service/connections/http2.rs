@@ -41,6 +41,8 @@ pub(in crate::service) struct Http2Settings {
     /// Flow-control window of a connection in bytes. Half of it is the library's budget for unread small frames, which
     /// has no setting of its own.
     connection_window: u32,
+    /// The size of the largest frame that is accepted, in bytes. Each costs its sender a system call.
+    frame_bytes: u32,
     /// Interval and timeout of keep-alive pings.
     keep_alive: Duration,
 }
@@ -54,6 +56,7 @@ impl Http2Settings {
     pub const CLIENTS: Http2Settings = Http2Settings {
         stream_window: 256 << 10,
         connection_window: 32 << 20,
+        frame_bytes: 16 << 10,
         keep_alive: Duration::from_secs(30),
     };
 
@@ -62,6 +65,7 @@ impl Http2Settings {
     pub const PEERS: Http2Settings = Http2Settings {
         stream_window: 4 << 20,
         connection_window: 128 << 20,
+        frame_bytes: 256 << 10,
         keep_alive: KEEP_ALIVE,
     };
 
@@ -72,6 +76,7 @@ impl Http2Settings {
             .timer(TokioTimer::new())
             .initial_stream_window_size(self.stream_window)
             .initial_connection_window_size(self.connection_window)
+            .max_frame_size(self.frame_bytes)
             .max_concurrent_streams(STREAMS_MAX)
             .max_pending_accept_reset_streams(CANCELLED_STREAMS_MAX)
             .max_local_error_reset_streams(STREAM_ERRORS_MAX)
