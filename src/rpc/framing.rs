@@ -14,7 +14,12 @@ pub fn announced_length(data: &[u8]) -> Option<usize> {
 
 /// Encodes a message without compression. `None` if it has 4 GiB or more.
 pub fn encode(message: &impl Message) -> Option<Bytes> {
-    let length = u32::try_from(message.encoded_len()).ok()?;
+    encode_with_length(message, message.encoded_len())
+}
+
+/// Does the same for a message whose `encoded_len` is known.
+pub(crate) fn encode_with_length(message: &impl Message, length: usize) -> Option<Bytes> {
+    let length = u32::try_from(length).ok()?;
     let mut data = Vec::with_capacity(PREFIX_BYTES + length as usize);
     data.push(0);
     data.extend_from_slice(&length.to_be_bytes());

@@ -2,15 +2,17 @@
 //!
 //! Calls of the KV service, nearly all there are, bypass tonic's router. The router boxes and clones
 //! services for every call, which takes as much CPU time as the KV service itself. Reads, puts and
-//! transactions that have arrived in one piece bypass its codec as well, which treats every call as two streams. All
+//! transactions that arrive in one piece bypass its codec as well, which treats every call as two streams. All
 //! other messages, including the invalid ones, are left to tonic; compressed ones are inflated on their way to it.
 
 mod long_requests;
 
 use std::{
     convert::Infallible,
+    future::poll_fn,
     pin::{Pin, pin},
     sync::Arc,
+    task::{Context, Waker},
     time::Duration,
 };
 
@@ -133,7 +135,7 @@ impl GrpcServices {
         }
     }
 
-    /// Calls a method directly, if its message has arrived.
+    /// Calls a method once its message begins to arrive. That is often a moment after the headers.
     fn call_unary<M, R>(
         &self,
         mut request: Request<RequestBody>,
@@ -143,7 +145,28 @@ impl GrpcServices {
         M: Message + Default + 'static,
         R: Message + 'static,
     {
-        let data = request.body_mut().peek();
+        let now = &mut Context::from_waker(Waker::noop());
+        if request.body_mut().poll_arrival(now).is_ready() {
+            return self.call_arrived(request, method);
+        }
+        let services = self.clone();
+        Box::pin(async move {
+            poll_fn(|cx| request.body_mut().poll_arrival(cx)).await;
+            services.call_arrived(request, method).await
+        })
+    }
+
+    /// Calls a method directly, if the first piece of the body is its whole message.
+    fn call_arrived<M, R>(
+        &self,
+        request: Request<RequestBody>,
+        method: KvMethod<M, R>,
+    ) -> PendingResponse
+    where
+        M: Message + Default + 'static,
+        R: Message + 'static,
+    {
+        let data = request.body().peek();
         let data = data.filter(|data| data.len() <= self.message_bytes);
         let Some(message) = data.and_then(|data| framing::decode(data)) else {
             return self.call_through_tonic(request);
@@ -155,7 +178,7 @@ impl GrpcServices {
         let request = tonic::Request::from_parts(metadata, parts.extensions, message);
         let kv = self.kv.clone();
         Box::pin(async move {
-            let response = pin!(async { respond(method(&kv, request).await) });
+            let response = pin!(async { respond(method(&kv, request).await).await });
             measured.answered(cutoff.limit(response).await.unwrap_or_else(ended_early))
         })
     }

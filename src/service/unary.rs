@@ -14,7 +14,10 @@ use hyper::{
 use prost::Message;
 use tonic::{Status, body::Body, metadata::GRPC_CONTENT_TYPE};
 
-use crate::rpc::framing;
+use crate::{env::run_blocking, rpc::framing};
+
+/// The size of the largest response that is encoded on a thread of the runtime, in bytes. It takes about two milliseconds.
+const INLINE_BYTES_MAX: usize = 4 << 20;
 
 /// A message, followed by the trailers of a successful call.
 struct UnaryBody {
@@ -23,12 +26,20 @@ struct UnaryBody {
 }
 
 /// Encodes the result of a call.
-pub(super) fn respond(result: Result<tonic::Response<impl Message>, Status>) -> Response<Body> {
+pub(super) async fn respond(
+    result: Result<tonic::Response<impl Message + 'static>, Status>,
+) -> Response<Body> {
     let (metadata, message, _) = match result {
         Ok(response) => response.into_parts(),
         Err(status) => return status.into_http(),
     };
-    let Some(message) = framing::encode(&message) else {
+    let length = message.encoded_len();
+    let encode = move || framing::encode_with_length(&message, length);
+    let encoded = match length <= INLINE_BYTES_MAX {
+        true => encode(),
+        false => Box::pin(run_blocking(encode)).await.flatten(),
+    };
+    let Some(message) = encoded else {
         // Not RESOURCE_EXHAUSTED, which means "no effect": the call was executed.
         let reason = "the response exceeds 4 GiB, so the outcome is unknown: set a limit";
         return Status::unavailable(reason).into_http();

@@ -4,7 +4,7 @@ use std::{
     io,
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll, Waker, ready},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -81,7 +81,7 @@ pub(in crate::service) struct RequestBody {
     failure: Option<oneshot::Sender<Status>>,
     /// A received frame that waits for memory.
     waiting: Option<(Frame<Bytes>, MemoryRequest)>,
-    /// A frame that [`RequestBody::peek`] has received.
+    /// A frame that [`RequestBody::poll_arrival`] has received.
     peeked: Option<io::Result<Frame<Bytes>>>,
     /// Ends when the body takes too long. Created only if it does not arrive at once.
     late: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
@@ -128,12 +128,14 @@ impl RequestBody {
         }
     }
 
-    /// Returns the next data, if it has arrived, and leaves it in the body.
-    pub(in crate::service) fn peek(&mut self) -> Option<&Bytes> {
-        let mut cx = Context::from_waker(Waker::noop());
-        if let Poll::Ready(next) = Pin::new(&mut *self).poll_frame(&mut cx) {
-            self.peeked = next;
-        }
+    /// Waits until the first frame or the end has arrived. It stays in the body.
+    pub(in crate::service) fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.peeked = ready!(Pin::new(&mut *self).poll_frame(cx));
+        Poll::Ready(())
+    }
+
+    /// Returns the data that has [arrived](Self::poll_arrival), if there is any.
+    pub(in crate::service) fn peek(&self) -> Option<&Bytes> {
         self.peeked.as_ref()?.as_ref().ok()?.data_ref()
     }
 
