@@ -53,6 +53,9 @@ const FAST_SYNC_US_MAX: u64 = 500;
 /// every block of a folio for each small write and sync within it.
 const WRITE_BYTES_MAX: usize = 16 << 10;
 
+/// The bytes after which a write at an offset lets other tasks run. Megabytes of fresh pages can take tens of milliseconds.
+const TURN_BYTES: usize = 256 << 10;
+
 /// The files below one directory, which is locked for this process as long as the value exists.
 ///
 /// Writes, and reads that the page cache answers, run on the calling thread: a switch to another thread
@@ -303,7 +306,14 @@ impl File for OsFile {
     }
 
     async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()> {
-        self.named("write", self.write(offset, bytes))
+        let offsets = (offset..=u64::MAX).step_by(TURN_BYTES);
+        for (part, at) in bytes.chunks(TURN_BYTES).zip(offsets) {
+            if at > offset {
+                tokio::task::yield_now().await;
+            }
+            self.named("write", self.write(at, part))?;
+        }
+        Ok(())
     }
 
     fn write_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
