@@ -120,8 +120,12 @@ impl StatefulSet {
     /// Removes this node from the cluster if the set was scaled down and has no place for its pod any more. If that fails, the
     /// node stays for as long as its end would be that of the majority. The grace period of the pod bounds the wait.
     pub async fn leave(&self, host: &Node, gateway: &Gateway) {
-        let mut turn = Turn::new(self.ordinal);
-        while let Err(reason) = self.try_leaving(host, gateway).await {
+        let (mut turn, mut has_waited) = (Turn::new(self.ordinal), false);
+        let has_left = loop {
+            let reason = match self.try_leaving(host, gateway).await {
+                Ok(has_left) => break has_left,
+                Err(reason) => reason,
+            };
             // Pods that stop together have closed their ports for clients by now, so none counts on another one.
             let (reliance, _) = self.reliance(host, Reliance::of_loss).await;
             if turn.has_come(reliance) || gateway.status().failure.is_some() {
@@ -130,23 +134,29 @@ impl StatefulSet {
             }
             tracing::warn!("the majority may depend on this node, so it keeps voting: {reason}");
             self.clock.sleep(CHECK_PAUSE).await;
+            has_waited = true;
+        };
+        // The pod may be wanted after all. If a rollout stops it, the majority did not depend on it yet when it had its turn.
+        if has_waited && !has_left {
+            self.await_turn(host, gateway).await;
         }
     }
 
-    /// Leaves the cluster if this pod is not wanted. Errors: the reason why it may end for good as a member.
-    async fn try_leaving(&self, host: &Node, gateway: &Gateway) -> Result<(), String> {
+    /// Leaves the cluster if this pod is not wanted, and returns true then. Errors: the reason why it may end for good as a
+    /// member.
+    async fn try_leaving(&self, host: &Node, gateway: &Gateway) -> Result<bool, String> {
         let name = &self.name;
         let unknown = format!("cannot tell whether StatefulSet {name:?} was scaled down");
         let pods = match self.wanted().await {
             Ok(Some(pods)) if pods.lack(self.ordinal) => pods,
-            Ok(_) => return Ok(()),
+            Ok(_) => return Ok(false),
             Err(KubernetesError::Failed(reason)) if self.api.has_answered() => {
                 return Err(format!("{unknown}: {reason}"));
             }
             // No later request would succeed.
             Err(reason) => {
                 tracing::warn!("{unknown}, so this node stays a member: {reason}");
-                return Ok(());
+                return Ok(false);
             }
         };
         let (node, replicas) = (host.id(), pods.replicas);
@@ -168,7 +178,7 @@ impl StatefulSet {
             format!("not removed within {within:?}: run `sicli cluster remove {pod}` unless the leader does it")
         })?;
         tracing::info!("left the cluster");
-        Ok(())
+        Ok(true)
     }
 
     /// Records that the cluster has formed. Then removes members whose pods were scaled away, as long as this node leads.
