@@ -11,7 +11,6 @@ const PRODUCTION_ONLY: [&str; 39] = [
     "chrono",
     "clap",
     "clap_complete",
-    "console",
     "flate2",
     "h2",
     "hdrhistogram",
