@@ -1,8 +1,10 @@
 //! Coalescing of the writes to a connection.
 //!
 //! The HTTP/2 library writes and flushes every data frame of more than 256 bytes by itself, and the trailers behind it once
-//! more. A system call costs far more than a copy of such a frame. So all that the library writes while its task is polled
-//! once is sent together when that poll ends. Nothing waits for a timer.
+//! more. A system call costs far more than a copy of such a frame. So the flush behind a data frame is put off until the next
+//! other one, or until the poll of the connection's task ends. Nothing waits for a timer.
+//!
+//! Other flushes are not put off: their errors tell the library that a client has gone, before it executes its requests.
 
 use std::{
     future::poll_fn,
@@ -19,13 +21,15 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// The most bytes that wait. A write that would exceed it is sent at once, behind them and without a copy.
 const WAITING_BYTES_MAX: usize = 64 << 10;
 
-/// A stream whose flushes are left to [`Self::drive`]. Clones share it.
+/// A stream that puts off some flushes, at most until [`Self::drive`] makes them. Clones share it.
 pub(super) struct Coalescing<S>(Arc<Mutex<CoalescedStream<S>>>);
 
 struct CoalescedStream<S> {
     stream: S,
     /// The bytes that were accepted and not sent. An idle connection has no memory for them.
     waiting: BytesMut,
+    /// True from a write of several parts, which is a header and its data, until the next write or flush.
+    is_behind_data: bool,
 }
 
 impl<S> Clone for Coalescing<S> {
@@ -36,8 +40,11 @@ impl<S> Clone for Coalescing<S> {
 
 impl<S: AsyncWrite + Unpin> Coalescing<S> {
     pub fn new(stream: S) -> Self {
-        let waiting = BytesMut::new();
-        Coalescing(Arc::new(Mutex::new(CoalescedStream { stream, waiting })))
+        Coalescing(Arc::new(Mutex::new(CoalescedStream {
+            stream,
+            waiting: BytesMut::new(),
+            is_behind_data: false,
+        })))
     }
 
     /// Runs the only task that writes, and flushes after each of its polls. Ends early if the stream fails. The last bytes
@@ -110,6 +117,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut shared = self.0.lock();
+        shared.is_behind_data = parts.len() > 1;
         let bytes: usize = parts.iter().map(|part| part.len()).sum();
         while shared.waiting.len() + bytes > WAITING_BYTES_MAX {
             if let taken @ 1.. = ready!(shared.poll_write_behind(cx, parts))? {
@@ -127,8 +135,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         true
     }
 
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut shared = self.0.lock();
+        match std::mem::take(&mut shared.is_behind_data) {
+            true => Poll::Ready(Ok(())),
+            false => shared.poll_send(cx),
+        }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -172,12 +184,13 @@ mod tests {
     }
 
     #[test]
-    fn the_writes_of_a_poll_are_sent_together_when_it_ends() {
+    fn data_frames_are_sent_with_the_next_other_flush_or_when_the_poll_ends() {
         let stream = Coalescing::new(RecordedWrites::default());
         let mut writer = stream.clone();
         let driven = pin!(stream.drive(async move {
-            for frame in ["headers", "data", "trailers"] {
-                writer.write_all(frame.as_bytes()).await.unwrap();
+            for parts in [&["h", "1"][..], &["h", "2"], &["trailers"], &["h", "3"]] {
+                let parts = Vec::from_iter(parts.iter().map(|part| IoSlice::new(part.as_bytes())));
+                assert!(writer.write_vectored(&parts).await.unwrap() > 1);
                 writer.flush().await.unwrap();
             }
             std::future::pending().await
@@ -188,7 +201,7 @@ mod tests {
                 .is_pending()
         );
         let shared = stream.0.lock();
-        assert_eq!(shared.stream.0, [b"headersdatatrailers"]);
+        assert_eq!(shared.stream.0, [&b"h1h2trailers"[..], b"h3"]);
         assert_eq!(shared.waiting.capacity(), 0);
     }
 
