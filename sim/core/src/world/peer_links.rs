@@ -26,8 +26,9 @@ use super::World;
 /// The interval at which a node repeats its introduction to all peers, as production does by keeping its streams open.
 const INTRODUCTION_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The number of the process that has opened a stream, and the origin that it has stated.
-type StreamOpener = (u64, Option<StatedOrigin>);
+/// The number of the process that has opened a stream, and the data directory and the origin that it has stated. A late frame
+/// that arrives while a process starts has that one's number, but the data directory of the process before.
+type StreamOpener = (u64, u64, Option<StatedOrigin>);
 
 /// The outgoing side of one process.
 pub(super) struct PeerSender {
@@ -88,8 +89,9 @@ impl PeerReceiver {
     fn accept(&self, from: NodeId, process: u64, sender: &Directory) -> Result<(), PeerRejected> {
         let mut streams = self.streams.lock();
         let origin = sender.origin().borrow().stated();
-        if let Some((opener, stream)) = streams.get(&from)
-            && *opener == (process, origin)
+        let opener = (process, sender.watch().borrow().data_dir_id, origin);
+        if let Some((earlier, stream)) = streams.get(&from)
+            && *earlier == opener
             && stream.check().is_ok()
         {
             return Ok(());
@@ -102,7 +104,7 @@ impl PeerReceiver {
             reason,
             is_permanent: false,
         })?;
-        streams.insert(from, ((process, origin), stream));
+        streams.insert(from, (opener, stream));
         Ok(())
     }
 }
