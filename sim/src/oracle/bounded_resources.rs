@@ -177,7 +177,7 @@ impl BoundedResources {
                 *in_flight = in_flight.split_off(&(last + 1));
             }
             // The leader starts again at the last common entry.
-            Body::AppendRejected { .. } => in_flight.clear(),
+            Body::AppendRejected { .. } | Body::Recover { .. } => in_flight.clear(),
             _ => {}
         }
     }
