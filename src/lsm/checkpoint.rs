@@ -23,12 +23,14 @@ use crate::env::Disk;
 pub(crate) async fn checkpoint(db: &DbState, dir: &str) -> Result<Bytes> {
     let disk = db.files.disk();
     prepare(db, disk.as_ref(), dir).await?;
-    // `current` keeps the files in place.
+    // `_current` keeps the files in place.
     let CommittedState {
-        catalog, current, ..
+        catalog,
+        current: _current,
+        ..
     } = db.committed_state().await?;
-    for table in current.version.tables() {
-        let name = names::table(table.info().id);
+    for id in catalog.file_ids() {
+        let name = names::table(id);
         let from = db.files.path_of(&name);
         disk.link(&from, &names::path(dir, &name)).await?;
     }

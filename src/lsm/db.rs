@@ -242,6 +242,14 @@ impl Db {
         self.state.files.separate_values(bytes_min);
     }
 
+    /// The bytes in value files that no table refers to any more. [`Stats::level_bytes`] includes them.
+    #[doc(hidden)]
+    pub fn unused_value_bytes(&self) -> u64 {
+        let current = self.state.versions.load();
+        let files = current.version.value_files().iter();
+        files.map(|file| file.unused_bytes()).sum()
+    }
+
     /// Sets the GC watermark: the caller promises that nobody reads at a lower number any more. Of
     /// each key, versions older than the newest one at or below the watermark may then be removed;
     /// in the [expiring keyspace](Options::expiring_prefix), that one as well. It is 0 at first,

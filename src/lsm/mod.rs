@@ -50,7 +50,7 @@
 //! 5. A reader sees the state with which it began until it ends, and its files stay until then.
 //! 6. Everything to which an edit of the manifest refers is durable before the edit, names
 //!    included. Readers see a change, and files are removed, only after the edit is durable.
-//! 7. The directory contains the manifest, the tables that it lists, and leftovers of unfinished
+//! 7. The directory contains the manifest, the tables and value files that it lists, and leftovers of unfinished
 //!    work, which the next opening removes. Any other file is refused and left unchanged.
 //! 8. No byte from the disk is used before its checksum is verified. Damage is an error that names
 //!    the place.
@@ -60,7 +60,7 @@
 //! Indexes and filters stay in memory without a limit of their own: about fifty bytes for each
 //! block, and ten bits for each key. Compactions read block by block, without read-ahead. A range
 //! that passes hidden versions visits each of them instead of skipping to the end of a range
-//! tombstone. Compactions rewrite large values with their keys (`table/value_blocks.rs`).
+//! tombstone. Compactions rewrite values that are smaller than a block with their keys.
 
 mod background;
 mod batch;

@@ -97,13 +97,15 @@ async fn read_manifest(disk: &dyn Disk, dir: &str, listing: &[Name]) -> Result<(
 /// size.
 fn known_tables(files: &Files, dir: &str, catalog: &Catalog, listing: &[Name]) -> Result<Version> {
     let mut tables: Vec<(usize, Arc<LiveTable>)> = Vec::new();
-    for (id, (level, info)) in &catalog.tables {
-        if !listing.contains(&Name::Table(*id)) {
+    for id in catalog.file_ids() {
+        if !listing.contains(&Name::Table(id)) {
             return Err(LsmError::Missing {
-                table: names::path(dir, &names::table(*id)),
+                table: names::path(dir, &names::table(id)),
                 manifest: names::path(dir, names::MANIFEST),
             });
         }
+    }
+    for (level, info) in catalog.tables.values() {
         let table = files.table(info.clone());
         table.keep();
         tables.push((*level, table));
@@ -116,5 +118,6 @@ fn known_tables(files: &Files, dir: &str, catalog: &Catalog, listing: &[Name]) -
 /// The tables that the manifest does not list: leftovers of unfinished work.
 fn orphans(listing: &[Name], catalog: &Catalog) -> Vec<u64> {
     let ids = listing.iter().filter_map(|name| name.table());
-    ids.filter(|id| !catalog.tables.contains_key(id)).collect()
+    let needed = catalog.file_ids();
+    ids.filter(|id| !needed.contains(id)).collect()
 }

@@ -30,7 +30,7 @@ pub struct Stats {
     pub read_amplification_permille: u64,
     /// The number of memtables that wait for their flush.
     pub frozen: u64,
-    /// The number of tables in each level.
+    /// The number of tables in each level. Replaced tables that still hold large values count for the last one.
     pub tables: Vec<u64>,
     /// The bytes of the tables in each level.
     pub level_bytes: Vec<u64>,
@@ -115,17 +115,18 @@ impl Stats {
             load(&counters.compaction_bytes),
         );
         let (user_bytes, gets) = (load(&counters.user_bytes), load(&counters.gets));
-        let table_bytes = current.version.tables().map(|table| table.info().bytes);
+        let tables = levels(&current.version, |_| 1);
+        let level_bytes = levels(&current.version, |bytes| bytes);
         Stats {
             memtable_bytes: memtable_bytes as u64,
             memtable_size: memtable_bytes as u64,
-            num_sstables: current.version.tables().count() as u64,
+            num_sstables: tables.iter().sum(),
             write_amplification_permille: permille(flush_bytes + compaction_bytes, user_bytes),
-            space_amplification_permille: permille(table_bytes.sum(), live_bytes(&shape)),
+            space_amplification_permille: permille(level_bytes.iter().sum(), live_bytes(&shape)),
             read_amplification_permille: permille(reads.filter_checks, gets),
             frozen: current.frozen.len() as u64,
-            tables: levels(&current.version, |_| 1),
-            level_bytes: levels(&current.version, |bytes| bytes),
+            tables,
+            level_bytes,
             level_scores: scores(&shape, options),
             compaction_debt_bytes: Targets::of(&shape, options).debt(&shape),
             table_entries: total(&current.version, |table| table.entries),
@@ -180,5 +181,8 @@ fn levels(version: &Version, of: fn(u64) -> u64) -> Vec<u64> {
         let tables = version.level(level).iter();
         tables.map(|table| of(table.info().bytes)).sum()
     };
-    (0..LEVELS).map(sum).collect()
+    let mut sums: Vec<u64> = (0..LEVELS).map(sum).collect();
+    let value_files = version.value_files().iter();
+    sums[LEVELS - 1] += value_files.map(|file| of(file.bytes)).sum::<u64>();
+    sums
 }

@@ -60,15 +60,17 @@ pub async fn verify(disk: Arc<dyn Disk>, dir: &str) -> Result<VerifyReport> {
     };
     let files = Files::new(disk, dir, options, catalog.next_id, obsolete_files);
     let mut yielder = Yielder::new(None);
-    for (id, (_, info)) in &catalog.tables {
+    let mut missing = catalog.file_ids();
+    missing.retain(|id| !listing.contains(&Name::Table(*id)));
+    for id in &missing {
+        let file = names::path(dir, &names::table(*id));
+        report.find(&file, &LsmError::corrupt(&file, 0, "the file"));
+    }
+    for (_, info) in catalog.tables.values() {
         let table = files.table(info.clone());
         table.keep();
-        match listing.contains(&Name::Table(*id)) {
-            true => table.check(&mut report, &mut yielder).await,
-            false => {
-                let file = names::path(dir, &names::table(*id));
-                report.find(&file, &LsmError::corrupt(&file, 0, "the file"));
-            }
+        if !info.file_ids().any(|id| missing.contains(&id)) {
+            table.check(&mut report, &mut yielder).await;
         }
     }
     if overlaps(&catalog) {

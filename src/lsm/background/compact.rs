@@ -20,7 +20,7 @@ use crate::{
         iter::{MergeIter, MergeSource, RunCursor},
         key_version::{KeyVersion, ValuePart},
         range_tombstones::RangeTombstones,
-        table::Caching,
+        table::{Caching, ValueFiles, large_bytes},
         version::{LEVELS, LiveTable, Version},
         yielding::Yielder,
     },
@@ -146,11 +146,12 @@ async fn merge_part(
     let mut writer = TableWriter::new(Arc::clone(&db.files), level, options.table_bytes);
     writer.limit_overlap(job.grandparents());
     writer.add_range_tombstones(gc.tombstones());
+    let large_bytes = large_bytes(options);
     let mut yielder = Yielder::new(Some(&db.work.compaction_rate));
     while let Some(entry) = merge.entry().filter(|entry| !part.is_beyond(entry.key)) {
         let mut bytes = entry.bytes();
         if gc.keeps(entry) && !expiring.has_expired(entry, gc_watermark) {
-            bytes = copy(&mut merge, &mut writer).await?;
+            bytes = copy(&mut merge, &mut writer, &job.choice.kept, large_bytes).await?;
         }
         merge.advance().await?;
         if yielder.count(bytes) {
@@ -167,9 +168,24 @@ async fn merge_part(
     writer.finish().await
 }
 
-/// Writes the current version with its whole value. Returns its size in bytes.
-async fn copy(merge: &mut MergeIter, writer: &mut TableWriter) -> Result<usize> {
-    let separate = match merge.is_reference() {
+/// Writes the current version. A value of `large_bytes` or more stays where it is if its file is kept. Returns the number
+/// of bytes that were copied.
+async fn copy(
+    merge: &mut MergeIter,
+    writer: &mut TableWriter,
+    kept: &ValueFiles,
+    large_bytes: usize,
+) -> Result<usize> {
+    let reference = merge.reference().await?;
+    if let Some(value) = reference.as_ref().filter(|it| it.length >= large_bytes)
+        && let Some(file) = kept.get(value.file)
+    {
+        rare::probe("a compaction left a value in its file");
+        let entry = merge.entry().expect("there is a current version");
+        writer.add_foreign(entry, value, file).await?;
+        return Ok(entry.bytes());
+    }
+    let separate = match reference.is_some() {
         true => merge.value(ValuePart::Whole).await?,
         false => None,
     };

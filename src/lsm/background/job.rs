@@ -124,7 +124,7 @@ fn grandparents(version: &Version, choice: &Choice) -> Vec<(Bytes, u64)> {
     };
     tables
         .iter()
-        .map(|table| (table.info().properties.end.clone(), table.info().bytes))
+        .map(|table| (table.info().properties.end.clone(), table.info().weight()))
         .filter(|(end, _)| *end > choice.claim.smallest)
         .collect()
 }

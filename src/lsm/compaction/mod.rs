@@ -13,6 +13,7 @@
 //!   comes back also where nothing new arrives.
 //! * A table that has little but range tombstones sinks through the versions that they hide.
 //! * Tables of the expiring keyspace are removed without being read (`expiring`).
+//! * A table whose large values keep a sparse file in place is rewritten with them (`value_files`).
 //!
 //! A merge needs space for its output before its inputs are removed. One that does not fit is not chosen.
 //! While the disk is nearly full, tables are rewritten already if a small part of them is hidden, and
@@ -41,6 +42,7 @@ mod reclaim;
 mod subcompactions;
 mod table_writer;
 mod targets;
+mod value_files;
 mod version_gc;
 
 use std::{cmp::Reverse, ops::Range};
@@ -50,7 +52,7 @@ use bytes::Bytes;
 use super::{
     key_version::Seq,
     options::Options,
-    table::TableInfo,
+    table::{TableInfo, ValueFiles},
     version::{LEVELS, VersionShape},
 };
 pub(crate) use claim::CompactionClaim;
@@ -99,6 +101,8 @@ pub(crate) struct Choice {
     pub(crate) is_bottom: bool,
     /// The levels and keys that other compactions must not touch meanwhile.
     pub(crate) claim: CompactionClaim,
+    /// The files in which a merge leaves large values.
+    pub(crate) kept: ValueFiles,
 }
 
 /// The work of a compaction.
@@ -135,6 +139,7 @@ pub(crate) fn pick(situation: &Situation<'_>) -> Option<Choice> {
         })
         .or_else(|| situation.sweep())
         .or_else(|| situation.sink(&targets))
+        .or_else(|| situation.empty_value_files())
 }
 
 /// Returns the lowest GC watermark above this one at which one more table may be worth rewriting or
@@ -168,7 +173,7 @@ pub(crate) fn live_bytes(shape: &VersionShape<'_>) -> u64 {
         lowest.map(|table| {
             let properties = &table.properties;
             let visible = properties.keys.saturating_sub(properties.tombstones);
-            let share = u128::from(table.bytes) * u128::from(visible);
+            let share = u128::from(table.weight()) * u128::from(visible);
             (share / u128::from(properties.entries.max(1))) as u64
         })
     };
@@ -212,6 +217,7 @@ impl Situation<'_> {
                 inputs,
                 output_level: level,
                 is_bottom: true,
+                kept: ValueFiles::default(),
                 claim,
             })
         })
@@ -231,7 +237,7 @@ impl Situation<'_> {
         let free = self.shape.level(level).iter().filter(is_free);
         match level {
             0 => targets::level0_score(free.count(), self.options),
-            _ => targets.score(level, free.map(|table| table.bytes).sum()),
+            _ => targets.score(level, free.map(|table| table.weight()).sum()),
         }
     }
 
@@ -242,7 +248,7 @@ impl Situation<'_> {
         let cost = |table: &TableInfo| {
             let (smallest, end) = keys(table);
             let below = self.shape.overlap_bytes(level + 1, smallest, end);
-            below.saturating_mul(1000) / table.bytes.max(1)
+            below.saturating_mul(1000) / table.weight().max(1)
         };
         let mut by_cost: Vec<usize> = (0..tables.len()).collect();
         by_cost.sort_by_cached_key(|table| cost(tables[*table]));
@@ -286,7 +292,10 @@ impl Situation<'_> {
         }
         let overlaps = |level| !shape.overlap(level, &claim.smallest, &claim.end).is_empty();
         let is_move = output_level != upper_level && self.may_move(&inputs, output_level);
-        let bytes: u64 = tables_of(shape, &inputs).map(|table| table.bytes).sum();
+        let tables: Vec<&TableInfo> = tables_of(shape, &inputs).collect();
+        let kept = self.kept_files(&tables);
+        let weight: u64 = tables.iter().map(|table| table.weight()).sum();
+        let bytes = weight.saturating_sub(kept.used_bytes());
         if !is_move && bytes > self.room_bytes {
             return None;
         }
@@ -300,6 +309,7 @@ impl Situation<'_> {
             inputs,
             output_level,
             claim,
+            kept,
         })
     }
 

@@ -33,11 +33,11 @@ impl Situation<'_> {
     }
 
     /// True if a table should be rewritten to reclaim space.
-    fn is_wasteful(&self, table: &TableInfo) -> bool {
+    pub(super) fn is_wasteful(&self, table: &TableInfo) -> bool {
         is_wasteful(table, self.gc_watermark, self.waste_share())
     }
 
-    fn waste_share(&self) -> u64 {
+    pub(super) fn waste_share(&self) -> u64 {
         match self.reclaims {
             true => WASTE_SHARE_RECLAIMING,
             false => WASTE_SHARE,
@@ -53,10 +53,10 @@ impl Situation<'_> {
         let is_heavy =
             |table: &TableInfo| deletes_much(table, self.waste_share()) && self.is_wasteful(table);
         let base = self.shape.level(targets.base).iter();
-        let base_bytes: u64 = base.map(|table| table.bytes).sum();
+        let base_bytes: u64 = base.map(|table| table.weight()).sum();
         // Tables of level 0 are not rewritten in place.
         let is_due = |table: &TableInfo| {
-            let is_worth = self.reclaims || table.bytes * LEVEL0_SHARE > base_bytes;
+            let is_worth = self.reclaims || table.weight() * LEVEL0_SHARE > base_bytes;
             is_heavy(table) || is_worth && self.is_wasteful(table)
         };
         let level0 = level0::choose(self, targets.base, |group| {

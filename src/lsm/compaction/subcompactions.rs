@@ -33,7 +33,7 @@ pub(crate) fn split(
         .flat_map(|(level, tables)| shape.level(*level)[tables.clone()].iter().copied())
         .collect();
     tables.sort_by_key(|table| &table.properties.smallest);
-    let total: u64 = tables.iter().map(|table| table.bytes).sum();
+    let total: u64 = tables.iter().map(|table| table.weight()).sum();
     let count = (total / part_bytes.max(1)).clamp(1, parts_max as u64);
     let mut parts = Vec::new();
     let mut part = Subcompaction::default();
@@ -51,7 +51,7 @@ pub(crate) fn split(
             };
             parts.push(std::mem::replace(&mut part, next));
         }
-        before += table.bytes;
+        before += table.weight();
     }
     parts.push(part);
     parts

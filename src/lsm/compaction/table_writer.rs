@@ -7,7 +7,7 @@ use crate::lsm::{
     error::Result,
     key_version::KeyVersion,
     range_tombstones::{Fragment, RangeTombstones},
-    table::{TableBuilder, TableInfo},
+    table::{TableBuilder, TableInfo, ValueFile, ValueReference},
     version::{Files, LiveTable},
 };
 
@@ -66,15 +66,33 @@ impl TableWriter {
 
     /// Adds a version. It must follow all that were added.
     pub(crate) async fn add(&mut self, entry: KeyVersion<'_>) -> Result<()> {
-        self.begin_fragments(Some(entry.key)).await?;
-        self.cut_before(entry.key).await?;
+        let builder = self.builder_for(entry.key).await?;
+        builder.add(entry);
+        builder.drain().await
+    }
+
+    /// Does the same for a version whose value stays in a value file.
+    pub(crate) async fn add_foreign(
+        &mut self,
+        entry: KeyVersion<'_>,
+        value: &ValueReference,
+        file: ValueFile,
+    ) -> Result<()> {
+        let builder = self.builder_for(entry.key).await?;
+        builder.add_foreign(entry, value, file);
+        builder.drain().await
+    }
+
+    /// The table for the next version, which has this key.
+    async fn builder_for(&mut self, key: &[u8]) -> Result<&mut TableBuilder> {
+        self.begin_fragments(Some(key)).await?;
+        self.cut_before(key).await?;
         // A fragment that begins at this key, or was cut there just now.
-        let next = self.take_next(|next| next.start == entry.key);
+        let next = self.take_next(|next| next.start == key);
         let builder = self.builder().await?;
         next.into_iter()
             .for_each(|next| builder.add_range_tombstone(next));
-        builder.add(entry);
-        builder.drain().await
+        Ok(builder)
     }
 
     /// Completes all tables and makes them durable, names included.

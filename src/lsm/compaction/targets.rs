@@ -38,7 +38,7 @@ impl Targets {
         let bytes_of = |level: usize| -> u64 {
             let tables = shape.level(level).iter();
             let ordinary = tables.filter(|table| !expiring.holds(&table.properties));
-            ordinary.map(|table| table.bytes).sum()
+            ordinary.map(|table| table.weight()).sum()
         };
         let largest = (1..LEVELS).map(bytes_of).max();
         let mut bytes = [0; LEVELS];

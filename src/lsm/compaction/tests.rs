@@ -25,6 +25,7 @@ fn table(keys: RangeInclusive<u8>, bytes: u64) -> TableInfo {
     TableInfo {
         id: 0,
         bytes,
+        values: Default::default(),
         properties: Properties {
             entries: 10,
             keys: 10,
@@ -52,7 +53,10 @@ fn options() -> Options {
 }
 
 fn shape(levels: &Levels) -> VersionShape<'_> {
-    VersionShape::new(levels.each_ref().map(|tables| tables.iter().collect()))
+    VersionShape::new(
+        levels.each_ref().map(|tables| tables.iter().collect()),
+        ValueFiles::NONE,
+    )
 }
 
 fn choose(levels: &Levels, running: &[CompactionClaim]) -> Option<Choice> {
@@ -374,6 +378,7 @@ fn expired_tables_of_the_expiring_keyspace_are_removed_first() {
     };
     let index = |number: u8, seq_max: Seq| TableInfo {
         id: u64::from(number),
+        values: Default::default(),
         bytes: TABLE_BYTES,
         properties: Properties {
             entries: 10,

@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::source::MergeSource;
+use super::{copies::CopyBuffer, source::MergeSource};
 use crate::lsm::{
     error::Result,
     key_version::{KeyVersion, Seq, ValuePart, order},
+    table::ValueReference,
 };
 
 /// An iterator over the versions of all sources, in order. Of versions with equal key and number,
@@ -20,6 +21,8 @@ pub(crate) struct MergeIter {
     is_back: bool,
     /// The sources that have a version, as a binary heap with the first version on top.
     heap: Vec<usize>,
+    /// The memory for values from memtables.
+    values: CopyBuffer,
 }
 
 impl MergeIter {
@@ -41,6 +44,7 @@ impl MergeIter {
             sources,
             is_back,
             heap,
+            values: CopyBuffer::default(),
         };
         for place in (0..merge.heap.len() / 2).rev() {
             merge.sift_down(place);
@@ -48,21 +52,24 @@ impl MergeIter {
         merge
     }
 
-    /// The current version; `None` at the end. It may have [a reference](Self::is_reference) in place
+    /// The current version; `None` at the end. It may have [a reference](Self::reference) in place
     /// of its value.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         self.sources[*self.heap.first()?].entry()
     }
 
-    /// True if the current value is in a value block, from which [`Self::value`] reads it.
-    pub(crate) fn is_reference(&self) -> bool {
-        (self.heap.first()).is_some_and(|top| self.sources[*top].is_reference())
+    /// Returns the place of the current value if it is in a value block, from which [`Self::value`] reads it.
+    pub(crate) async fn reference(&self) -> Result<Option<ValueReference>> {
+        match self.heap.first() {
+            Some(top) => self.sources[*top].reference().await,
+            None => Ok(None),
+        }
     }
 
     /// Returns at least this part of the current value, to keep; `None` for a tombstone.
     pub(crate) async fn value(&mut self, part: ValuePart) -> Result<Option<Bytes>> {
         match self.heap.first() {
-            Some(top) => self.sources[*top].value(part).await,
+            Some(top) => self.sources[*top].value(part, &mut self.values).await,
             None => Ok(None),
         }
     }

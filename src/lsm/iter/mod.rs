@@ -13,6 +13,7 @@
 //!    meanwhile.
 //! 3. After an error an iterator fails again at every call.
 
+mod copies;
 mod merge;
 mod prefix;
 mod range;

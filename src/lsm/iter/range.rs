@@ -5,6 +5,7 @@ use std::{borrow::Cow, ops::Bound};
 use bytes::Bytes;
 
 use super::{
+    copies::CopyBuffer,
     merge::MergeIter,
     range_tombstones::RangeTombstoneIter,
     view::{ReadView, is_before},
@@ -59,6 +60,8 @@ pub struct Range {
     /// The last key that was decided on. Its other versions are skipped.
     key: Vec<u8>,
     has_key: bool,
+    /// The memory for the keys that are returned.
+    keys: CopyBuffer,
 }
 
 /// The state of a range.
@@ -86,6 +89,7 @@ impl Range {
             progress: RangeState::Begun,
             key: Vec::new(),
             has_key: false,
+            keys: CopyBuffer::default(),
         }
     }
 
@@ -144,7 +148,7 @@ impl Range {
         let (merge, _) = self.progress.reading()?;
         let seq = merge.entry().expect("the key has a version").seq;
         let value = merge.value(self.part).await?.expect("the version is a put");
-        let key = Bytes::copy_from_slice(&self.key);
+        let key = self.keys.copy(&self.key);
         Ok(Some((key, VersionedValue { seq, value })))
     }
 
@@ -248,7 +252,7 @@ impl Range {
             };
             let covering = tombstones.newest(&self.key, self.at).await?;
             if covering.is_none_or(|number| number <= seq) {
-                let key = Bytes::copy_from_slice(&self.key);
+                let key = self.keys.copy(&self.key);
                 return Ok(Some((key, VersionedValue { seq, value })));
             }
         }

@@ -4,12 +4,12 @@ use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 
-use super::reverse::ReverseRunCursor;
+use super::{copies::CopyBuffer, reverse::ReverseRunCursor};
 use crate::lsm::{
     error::Result,
     key_version::{KeyVersion, Seq, ValuePart},
     memtable::SkipListCursor,
-    table::{Caching, TableCursor},
+    table::{Caching, TableCursor, ValueReference},
     version::Version,
 };
 
@@ -58,21 +58,29 @@ impl MergeSource {
         }
     }
 
-    /// True if the value under a cursor that moves forwards is in a value block.
-    pub(crate) fn is_reference(&self) -> bool {
-        match self {
-            MergeSource::Run(run) => run.cursor.as_ref().is_some_and(TableCursor::is_reference),
-            _ => false,
+    /// Returns the place of the value under a cursor that moves forwards; `None` unless it is in a value block.
+    pub(crate) async fn reference(&self) -> Result<Option<ValueReference>> {
+        if let MergeSource::Run(run) = self
+            && let Some(cursor) = &run.cursor
+        {
+            return cursor
+                .reference(&run.version.level(run.level)[run.tables.start])
+                .await;
         }
+        Ok(None)
     }
 
     /// Returns at least this part of the value under the cursor, to keep: shared with a block, or
     /// copied from a memtable.
-    pub(crate) async fn value(&mut self, part: ValuePart) -> Result<Option<Bytes>> {
+    pub(super) async fn value(
+        &mut self,
+        part: ValuePart,
+        copies: &mut CopyBuffer,
+    ) -> Result<Option<Bytes>> {
         match self {
             MergeSource::Memory(cursor) | MergeSource::MemoryBack(cursor) => {
                 let value = cursor.entry().and_then(|entry| entry.value);
-                Ok(value.map(|value| Bytes::copy_from_slice(part.of(value))))
+                Ok(value.map(|value| copies.copy(part.of(value))))
             }
             MergeSource::Run(run) => run.value(part).await,
             MergeSource::RunBack(run) => run.value(part).await,

@@ -1,6 +1,6 @@
 //! The catalog: the result of all edits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -43,6 +43,12 @@ impl Catalog {
             self.metadata = metadata.clone();
         }
         Ok(())
+    }
+
+    /// The ids of all tables and value files.
+    pub(crate) fn file_ids(&self) -> BTreeSet<u64> {
+        let tables = self.tables.values();
+        tables.flat_map(|(_, info)| info.file_ids()).collect()
     }
 
     /// The edit that creates this catalog from an empty one.

@@ -6,6 +6,7 @@
 //! metadata = 0 u8: unchanged; or 1 u8 │ length varint │ bytes
 //! table    = level u8 │ table id varint │ length of the file varint
 //!            │ its properties, as in its properties block (`table/format.rs`)
+//!            │ in version 3, if 128 is added to the level: its large values (`table/large_values.rs`)
 //! ```
 
 use bytes::Bytes;
@@ -13,10 +14,13 @@ use bytes::Bytes;
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     lsm::{
-        table::{Properties, TableInfo},
+        table::{LargeValues, Properties, TableInfo},
         version::LEVELS,
     },
 };
+
+/// The bit in the level of a table that has large values.
+const HAS_LARGE_VALUES: u8 = 0x80;
 
 /// An atomic change of the tables and the metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,14 +82,19 @@ impl Edit {
 }
 
 fn put_table(out: &mut Vec<u8>, level: usize, info: &TableInfo) {
-    out.push(level as u8);
+    let has_large = !info.values.is_empty();
+    out.push(level as u8 | if has_large { HAS_LARGE_VALUES } else { 0 });
     put_varint(out, info.id);
     put_varint(out, info.bytes);
     info.properties.encode(out);
+    if has_large {
+        info.values.encode(out);
+    }
 }
 
 fn table(decoder: &mut Decoder) -> Result<(usize, TableInfo), DecodeError> {
-    let level = usize::from(decoder.u8("the level of a table")?);
+    let byte = decoder.u8("the level of a table")?;
+    let level = usize::from(byte & !HAS_LARGE_VALUES);
     if level >= LEVELS {
         return Err(decoder.error("a level that exists"));
     }
@@ -93,6 +102,10 @@ fn table(decoder: &mut Decoder) -> Result<(usize, TableInfo), DecodeError> {
         id: decoder.varint("the id of a table")?,
         bytes: decoder.varint("the length of a table")?,
         properties: Properties::take(decoder)?,
+        values: match byte & HAS_LARGE_VALUES {
+            0 => LargeValues::default(),
+            _ => LargeValues::take(decoder)?,
+        },
     };
     Ok((level, info))
 }

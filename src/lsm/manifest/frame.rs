@@ -7,8 +7,11 @@ use crate::codec::{self, DecodeError, Decoder};
 /// The first bytes of every manifest.
 pub(super) const MAGIC: [u8; 8] = *b"sisMANIF";
 
-/// The version of this format.
-pub(super) const VERSION: u32 = 2;
+/// The newest version of this format.
+pub(super) const VERSION: u32 = 3;
+
+/// The version of a manifest whose tables have no large values, which release 0.2 reads.
+pub(super) const PLAIN_VERSION: u32 = 2;
 
 /// The length of the header.
 pub(super) const HEADER_BYTES: usize = 24;
@@ -37,10 +40,10 @@ pub(super) struct ManifestFrame {
 }
 
 /// Appends the header of the file of this epoch.
-pub(super) fn put_header(out: &mut Vec<u8>, epoch: u64) {
+pub(super) fn put_header(out: &mut Vec<u8>, version: u32, epoch: u64) {
     let start = out.len();
     out.extend_from_slice(&MAGIC);
-    out.extend_from_slice(&VERSION.to_le_bytes());
+    out.extend_from_slice(&version.to_le_bytes());
     out.extend_from_slice(&epoch.to_le_bytes());
     put_checksum(out, start);
 }
@@ -52,7 +55,7 @@ pub(super) fn header(file: &Bytes) -> Result<u64, BadHeader> {
         return Err(decoder.error("the magic of a manifest").into());
     }
     let version = decoder.u32("the version of the manifest")?;
-    if version != VERSION {
+    if !(PLAIN_VERSION..=VERSION).contains(&version) {
         return Err(BadHeader::Version(version));
     }
     let epoch = decoder.u64("the epoch of the manifest")?;

@@ -5,7 +5,7 @@ use std::{io::ErrorKind, sync::Arc};
 use super::{
     catalog::Catalog,
     edit::Edit,
-    frame::{put_frame, put_header},
+    frame::{PLAIN_VERSION, VERSION, put_frame, put_header},
     recovery::read,
 };
 use crate::{
@@ -24,6 +24,8 @@ pub(crate) struct Manifest {
     /// The result of all edits, including one whose durability is unknown.
     catalog: Catalog,
     epoch: u64,
+    /// The version of the format in the header of the file.
+    version: u32,
     file: Arc<dyn File>,
     /// The length of the file, all of it durable.
     length: u64,
@@ -52,6 +54,7 @@ impl Manifest {
             catalog,
             epoch,
             file,
+            version: 0,
             length: 0,
             length_max: 0,
             edits_bytes_max: edits_bytes_max as u64,
@@ -79,7 +82,8 @@ impl Manifest {
         assert!(!self.is_broken, "nothing is appended after a failure");
         let applied = self.catalog.apply(edit);
         assert_eq!(applied, Ok(()), "an edit applies to the present tables");
-        let done = match self.length > self.length_max {
+        let done = match self.length > self.length_max || self.version < version_for(&self.catalog)
+        {
             // The new file contains the edit already.
             true => self.rewrite().await,
             false => self.append_frames(&edit.encode()).await,
@@ -101,6 +105,7 @@ impl Manifest {
 
     /// Records that a new file of this length was written.
     fn begin(&mut self, length: u64) {
+        self.version = version_for(&self.catalog);
         self.length = length;
         self.length_max = length + self.edits_bytes_max.max(GROWTH_FACTOR * length);
     }
@@ -124,10 +129,22 @@ impl Manifest {
     }
 }
 
+/// The oldest version of the format that can describe a catalog.
+fn version_for(catalog: &Catalog) -> u32 {
+    match catalog
+        .tables
+        .values()
+        .all(|(_, info)| info.values.is_empty())
+    {
+        true => PLAIN_VERSION,
+        false => VERSION,
+    }
+}
+
 /// The bytes of a new manifest with the contents of `catalog`.
 pub(super) fn beginning(catalog: &Catalog, epoch: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
-    put_header(&mut bytes, epoch);
+    put_header(&mut bytes, version_for(catalog), epoch);
     let at = bytes.len() as u64;
     put_frame(&mut bytes, epoch, at, 0, &catalog.to_edit().encode());
     bytes

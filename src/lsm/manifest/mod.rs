@@ -33,7 +33,7 @@
 //! 4. A damaged byte before the last mark is an error. In the last mark it has no effect.
 //!
 //! # What is left out
-//! The whole file is read into memory: it has about a hundred bytes for each table.
+//! The whole file is read into memory: it has about a hundred bytes for each table, and ten for each of its value files.
 
 mod catalog;
 mod edit;

@@ -21,6 +21,7 @@ fn edit(id: u64) -> Edit {
     let info = TableInfo {
         id,
         bytes: 1000 + id,
+        values: Default::default(),
         properties: Properties {
             entries: 10 + id,
             smallest: Bytes::from_static(b"a"),
@@ -251,7 +252,7 @@ proptest! {
                 end: end.into(),
                 ..Properties::default()
             };
-            (level, TableInfo { id, bytes, properties })
+            (level, TableInfo { id, bytes, properties, values: Default::default() })
         };
         let edit = Edit {
             next_id,

@@ -30,9 +30,16 @@ impl Blocks {
         table.block(handle, BlockKind::Data, self.count()).await
     }
 
-    /// Reads the next value block.
-    pub(super) async fn read_values(&mut self, table: &Table, handle: Handle) -> Result<Block> {
-        table.block(handle, BlockKind::Values, self.count()).await
+    /// Reads the next value block, from the file with this id.
+    pub(super) async fn read_values(
+        &mut self,
+        table: &Table,
+        file: u64,
+        handle: Handle,
+    ) -> Result<Block> {
+        table
+            .block(handle, BlockKind::Values(file), self.count())
+            .await
     }
 
     /// Counts a read, and returns its use of the cache.

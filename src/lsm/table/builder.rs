@@ -8,10 +8,11 @@ use super::{
     block::BlockBuilder,
     bloom::BloomBuilder,
     compression::{Compression, Compressor},
-    format::{Footer, Handle, PLAIN_VERSION, Properties, VERSION, seal},
+    format::{Footer, Handle, PLAIN_VERSION, Properties, VALUE_BLOCKS_VERSION, VERSION, seal},
     fragments,
+    large_values::{LargeValues, ValueFile, large_bytes},
     reader::TableInfo,
-    value_blocks::put_reference,
+    value_blocks::{ValueReference, put_reference},
 };
 use crate::{
     codec::put_varint,
@@ -63,6 +64,9 @@ pub(crate) struct TableBuilder {
     tombstones_bytes: usize,
     /// The size from which on values go into value blocks, in bytes.
     separate_bytes: usize,
+    /// The size from which on such a value has a block of its own, in bytes.
+    large_bytes: usize,
+    large_values: LargeValues,
     /// The value block that is being written.
     values: Vec<u8>,
     /// The compressor of value blocks. Keys may be worth compressing where values are not.
@@ -100,6 +104,8 @@ impl TableBuilder {
             tombstones: RangeTombstones::default(),
             tombstones_bytes: 0,
             separate_bytes: usize::MAX,
+            large_bytes: large_bytes(options),
+            large_values: LargeValues::default(),
             values: Vec::new(),
             values_compressor: Compressor::new(options.compression_of(level)),
             blocks: 0,
@@ -121,15 +127,43 @@ impl TableBuilder {
     /// Adds a version. It must follow all that were added. [`Self::drain`] must be called
     /// afterwards.
     pub(crate) fn add(&mut self, entry: KeyVersion<'_>) {
+        let separate = entry.value.filter(|it| it.len() >= self.separate_bytes);
+        let beside = entry.value.filter(|_| separate.is_none());
+        self.begin_entry(entry, beside.map_or(0, <[u8]>::len));
+        match separate {
+            Some(value) => self.add_separately(entry, value),
+            None => self.block.add(entry),
+        }
+        self.end_entry(entry);
+    }
+
+    /// Does the same for a version whose value stays in a value file.
+    pub(crate) fn add_foreign(
+        &mut self,
+        entry: KeyVersion<'_>,
+        value: &ValueReference,
+        file: ValueFile,
+    ) {
+        self.begin_entry(entry, 0);
+        value.put_foreign(&mut self.scratch);
+        self.add_reference(entry);
+        let used_bytes = value.block.length;
+        self.large_values
+            .files
+            .add(ValueFile { used_bytes, ..file });
+        self.version = VERSION;
+        self.end_entry(entry);
+    }
+
+    /// Prepares the data block for a version with so many bytes beside its key.
+    fn begin_entry(&mut self, entry: KeyVersion<'_>, value_bytes: usize) {
         let is_first = self.properties.entries == 0;
         let last = (self.last_key.as_slice(), self.last_seq);
         assert!(
             is_first || order(last, (entry.key, entry.seq)).is_lt(),
             "versions are added to a table in their order"
         );
-        let separate = entry.value.filter(|it| it.len() >= self.separate_bytes);
-        let beside = entry.value.filter(|_| separate.is_none());
-        let bytes = entry.key.len() + beside.map_or(0, <[u8]>::len);
+        let bytes = entry.key.len() + value_bytes;
         if bytes >= self.block_bytes && !self.block.is_empty() {
             self.cut_block();
         }
@@ -137,10 +171,9 @@ impl TableBuilder {
             self.add_to_index(Some(entry.key));
         }
         self.count(entry, is_first);
-        match separate {
-            Some(value) => self.add_separately(entry, value),
-            None => self.block.add(entry),
-        }
+    }
+
+    fn end_entry(&mut self, entry: KeyVersion<'_>) {
         self.last_key.clear();
         self.last_key.extend_from_slice(entry.key);
         self.last_seq = entry.seq;
@@ -151,19 +184,29 @@ impl TableBuilder {
 
     /// Adds a value to the value block, and the reference to it to the data block.
     fn add_separately(&mut self, entry: KeyVersion<'_>, value: &[u8]) {
-        if value.len() >= self.block_bytes {
+        let is_large = value.len() >= self.large_bytes;
+        if is_large {
             self.cut_values();
         }
         put_reference(&mut self.scratch, self.blocks, self.values.len(), value);
+        self.add_reference(entry);
+        self.values.extend_from_slice(value);
+        if is_large {
+            let before = self.buffer.len();
+            self.cut_values();
+            self.large_values.own_bytes += (self.buffer.len() - before) as u64;
+        } else if self.values.len() >= self.block_bytes {
+            self.cut_values();
+        }
+    }
+
+    /// Adds a version with the reference in `scratch` to the data block.
+    fn add_reference(&mut self, entry: KeyVersion<'_>) {
         self.block.add_reference(KeyVersion {
             value: Some(&self.scratch),
             ..entry
         });
         self.scratch.clear();
-        self.values.extend_from_slice(value);
-        if self.values.len() >= self.block_bytes {
-            self.cut_values();
-        }
     }
 
     /// Adds a fragment of range tombstones. It must follow all that were added.
@@ -183,10 +226,11 @@ impl TableBuilder {
         self.properties.entries > 0 && self.last_key == key
     }
 
-    /// The size of the table so far, without the blocks behind its data.
+    /// The size of the table so far, with its values in other files and without the blocks behind its data.
     pub(crate) fn bytes(&self) -> usize {
         let open = self.block.len() + self.values.len();
-        self.written as usize + self.buffer.len() + open + self.tombstones_bytes
+        let stored = self.written + self.large_values.files.used_bytes();
+        stored as usize + self.buffer.len() + open + self.tombstones_bytes
     }
 
     /// Writes finished blocks to the file if there are enough of them.
@@ -221,6 +265,7 @@ impl TableBuilder {
             id: self.id,
             bytes: self.written,
             properties: self.properties,
+            values: self.large_values,
         })
     }
 
@@ -289,7 +334,7 @@ impl TableBuilder {
         let compression = self.values_compressor.compress(&mut payload);
         self.add_listed_block(&mut payload, compression);
         self.values = payload;
-        self.version = VERSION;
+        self.version = self.version.max(VALUE_BLOCKS_VERSION);
         rare::probe("a table has a value block");
     }
 

@@ -51,9 +51,11 @@ pub struct VerifyReport {
 impl VerifyReport {
     /// Adds an error that a file caused.
     pub(crate) fn find(&mut self, file: &str, error: &LsmError) {
-        let (offset, what) = match error {
-            LsmError::Corrupt { offset, what, .. } => (*offset, format!("expected {what}")),
-            other => (0, other.to_string()),
+        let (file, offset, what) = match error {
+            LsmError::Corrupt { file, offset, what } => {
+                (file.as_str(), *offset, format!("expected {what}"))
+            }
+            other => (file, 0, other.to_string()),
         };
         let finding = Finding {
             file: file.to_owned(),
@@ -76,9 +78,11 @@ struct Check<'a> {
     last: Option<(Vec<u8>, Seq)>,
     /// The properties of the table, counted anew.
     counted: Properties,
-    /// The value block that was read last.
-    values: Option<(Handle, Block)>,
-    /// The number of value blocks that were read.
+    /// The value blocks that were read last, of a value file and of the table itself.
+    values: [Option<((u64, Handle), Block)>; 2],
+    /// The size of the blocks in value files, once for each reference.
+    foreign_bytes: u64,
+    /// The number of own value blocks that were read.
     value_blocks: usize,
 }
 
@@ -102,7 +106,8 @@ impl<'a> Check<'a> {
             tail,
             last: None,
             counted: Properties::default(),
-            values: None,
+            values: [None, None],
+            foreign_bytes: 0,
             value_blocks: 0,
         }
     }
@@ -166,20 +171,22 @@ impl<'a> Check<'a> {
         report: &mut VerifyReport,
     ) -> Result<usize> {
         let (table, before) = (self.table, report.bytes);
-        let reference = ValueReference::decode(&self.tail, reference);
-        let reference = reference.map_err(|error| table.block_error(from, error))?;
-        let handle = reference.block;
-        let block = match self.values.take().filter(|(last, _)| *last == handle) {
+        let reference = ValueReference::decode(table, &self.tail, from, reference)?;
+        let place @ (file, handle) = (reference.file, reference.block);
+        let is_own = file == table.info().id;
+        self.foreign_bytes += if is_own { 0 } else { handle.length };
+        // The values of an own block may lie between those in other files.
+        let last = &mut self.values[usize::from(is_own)];
+        let block = match last.take().filter(|(last, _)| *last == place) {
             Some((_, block)) => block,
             None => {
-                self.value_blocks += 1;
+                self.value_blocks += usize::from(is_own);
                 report.blocks += 1;
                 report.bytes += handle.length;
-                table.read_block(handle, BlockKind::Values).await?
+                table.read_block(handle, BlockKind::Values(file)).await?
             }
         };
-        let value = reference.value_in(&self.values.insert((handle, block)).1);
-        value.map_err(|error| table.block_error(handle, error))?;
+        reference.value_in(table, &last.insert((place, block)).1)?;
         Ok((report.bytes - before) as usize)
     }
 
@@ -223,7 +230,8 @@ impl<'a> Check<'a> {
         }
         self.counted
             .add_range_tombstones(self.tail.tombstones.fragments());
-        let has_read_all = self.value_blocks == self.tail.index.value_blocks();
+        let has_read_all = self.value_blocks == self.tail.index.value_blocks()
+            && self.foreign_bytes == self.table.info().values.files.used_bytes();
         match has_read_all && self.counted == self.table.info().properties {
             true => Ok(()),
             false => {

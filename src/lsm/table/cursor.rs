@@ -3,8 +3,12 @@
 use bytes::Bytes;
 
 use super::{
-    block::BlockCursor, blocks::Blocks, cache::Caching, format::Handle, reader::Table,
-    value_blocks::ValueReader,
+    block::BlockCursor,
+    blocks::Blocks,
+    cache::Caching,
+    format::Handle,
+    reader::Table,
+    value_blocks::{ValueReader, ValueReference},
 };
 use crate::lsm::{
     error::Result,
@@ -70,7 +74,7 @@ impl TableCursor {
         Ok(())
     }
 
-    /// The version under the cursor. It may have [a reference](Self::is_reference) in place of its value.
+    /// The version under the cursor. It may have [a reference](Self::reference) in place of its value.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         self.block.as_ref()?.1.entry()
     }
@@ -90,9 +94,18 @@ impl TableCursor {
         }
     }
 
-    /// True if the value under the cursor is in a value block.
-    pub(crate) fn is_reference(&self) -> bool {
-        (self.block.as_ref()).is_some_and(|(_, block)| block.is_reference())
+    /// Returns the place of the value under the cursor; `None` unless it is in a value block.
+    pub(crate) async fn reference(&self, table: &Table) -> Result<Option<ValueReference>> {
+        let block = self
+            .block
+            .as_ref()
+            .filter(|(_, block)| block.is_reference());
+        match block.and_then(|(handle, block)| Some((*handle, block.value()?))) {
+            Some((from, stored)) => {
+                ValueReference::decode(table, table.tail().await?, from, &stored.bytes).map(Some)
+            }
+            None => Ok(None),
+        }
     }
 
     /// Moves to the next version of the same block. False if there is none: [`Self::next_block`]

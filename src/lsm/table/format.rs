@@ -4,7 +4,7 @@
 //! table    = data block … data block │ filter block │ properties block │ index block
 //!            │ tombstones block │ footer
 //!            missing are the index if there are no versions, and the tombstones block if there
-//!            are no range tombstones; in version 3, value blocks may precede each data block
+//!            are no range tombstones; from version 3 on, value blocks may precede each data block
 //!
 //! block    = stored │ compression u8 │ checksum u32
 //!            stored:      the payload as it is (compression 0), or its length varint and its
@@ -26,6 +26,9 @@
 //! reference = block varint │ start varint │ length varint │ head
 //!            block:       the place of a value block among the data blocks and value blocks
 //!            head:        the first 36 bytes of the value
+//!            or, in version 4, into a value file (`large_values.rs`):
+//!            file id varint │ offset of the block varint │ 0 │ length of the block varint
+//!            │ start varint │ length varint │ head
 //!
 //! payload of a value block:  value … value
 //!
@@ -50,7 +53,7 @@
 //! footer   = offset of the filter block u64 │ lengths of filter, properties, index and tombstones
 //!            block, each u32, 0 if missing │ table id u64 │ checksum u32 │ version u32 │ magic 8 bytes
 //!            checksum:    CRC-32 of the rest of the footer
-//!            version:     3 if the table has value blocks, else 2
+//!            version:     4 if the table refers to a value file, 3 if it has value blocks, else 2
 //! ```
 
 use bytes::Bytes;
@@ -64,7 +67,10 @@ use crate::lsm::{key_version::Seq, range_tombstones::Fragment};
 pub(super) const MAGIC: [u8; 8] = *b"sisTABLE";
 
 /// The newest version of this format.
-pub(super) const VERSION: u32 = 3;
+pub(super) const VERSION: u32 = 4;
+
+/// The version of a table whose value blocks are all its own.
+pub(super) const VALUE_BLOCKS_VERSION: u32 = 3;
 
 /// The version of a table without value blocks, which release 0.2 reads.
 pub(super) const PLAIN_VERSION: u32 = 2;

@@ -6,6 +6,7 @@
 //! costs one search in the index, one read of a block, and one search in the block.
 //!
 //! Large values may be in blocks of their own (`value_blocks`). Such a value costs a second read.
+//! Its block may be in the file of an earlier table (`large_values`).
 //!
 //! *Range tombstones* are in a block of their own and are loaded with the index. The bounds of a
 //! table include them; a table may have nothing else.
@@ -43,6 +44,7 @@ mod format;
 mod fragments;
 mod handles;
 mod index;
+mod large_values;
 mod prefetch;
 mod reader;
 mod reverse;
@@ -56,8 +58,12 @@ pub use compression::Compression;
 
 pub(crate) use cursor::TableCursor;
 pub(crate) use format::Properties;
+pub(crate) use large_values::{
+    LARGE_VALUES_BOUND, LargeValues, ValueFile, ValueFiles, large_bytes,
+};
 pub(crate) use reader::{Table, TableInfo};
 pub(crate) use reverse::ReverseTableCursor;
+pub(crate) use value_blocks::ValueReference;
 
 #[cfg(test)]
 mod tests;

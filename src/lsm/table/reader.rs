@@ -1,6 +1,7 @@
 //! Reading a table: the file is opened at the first read.
 
 use std::{
+    borrow::Cow,
     result,
     sync::{Arc, OnceLock, atomic::Ordering},
 };
@@ -15,6 +16,7 @@ use super::{
     format::{BadFooter, FOOTER_BYTES, Footer, Handle, Properties, VERSION, unseal},
     fragments,
     index::BlockIndex,
+    large_values::LargeValues,
     value_blocks::ValueReader,
 };
 use crate::{
@@ -39,6 +41,21 @@ pub(crate) struct TableInfo {
     pub(crate) bytes: u64,
     /// The properties of the table.
     pub(crate) properties: Properties,
+    /// The places of its large values.
+    pub(crate) values: LargeValues,
+}
+
+impl TableInfo {
+    /// The size of the table with its values in other files, in bytes. It determines the shape of the levels.
+    pub(crate) fn weight(&self) -> u64 {
+        self.bytes + self.values.files.used_bytes()
+    }
+
+    /// The ids of all files that the table needs.
+    pub(crate) fn file_ids(&self) -> impl Iterator<Item = u64> {
+        let value_files = self.values.files.iter();
+        value_files.map(|file| file.id).chain([self.id])
+    }
 }
 
 /// A table. The first read opens its file.
@@ -57,8 +74,8 @@ pub(crate) struct Table {
 pub(super) enum BlockKind {
     /// Versions.
     Data,
-    /// Large values.
-    Values,
+    /// Large values, in the file with this id.
+    Values(u64),
 }
 
 /// The parts of an open table that stay in memory.
@@ -214,7 +231,7 @@ impl Table {
                 continue;
             }
             let block = bytes.split_to(length as usize);
-            let expanded = self.payload(&block, offset);
+            let expanded = self.payload(&block, self.info.id, offset);
             let expanded = expanded.map_err(|error| LsmError::decode(&self.path, offset, error))?;
             *payload = (offset, expanded);
             offset += u64::from(length);
@@ -230,7 +247,7 @@ impl Table {
         kind: BlockKind,
         caching: Caching,
     ) -> Result<Block> {
-        let (cache, id) = (&self.access.cache, self.info.id);
+        let (cache, id) = (&self.access.cache, self.file_of(kind));
         if let Some(block) = cache.get(id, handle.offset, caching) {
             return Ok(block);
         }
@@ -246,28 +263,49 @@ impl Table {
 
     /// Reads a block from the disk.
     pub(super) async fn read_block(&self, handle: Handle, kind: BlockKind) -> Result<Block> {
-        let file = self.access.file(self.info.id, &self.path).await?;
+        let id = self.file_of(kind);
+        let file = self.access.file(id, &self.path_of(id)).await?;
         let bytes = file.read_at(handle.offset, handle.length as usize).await?;
         let payload = match bytes.len() as u64 == handle.length {
-            true => self.payload(&bytes, handle.offset),
+            true => self.payload(&bytes, id, handle.offset),
             false => Err(short_read()),
         };
         let block = match kind {
             BlockKind::Data => payload.and_then(Block::new),
-            BlockKind::Values => payload.map(Block::without_entries),
+            BlockKind::Values(_) => payload.map(Block::without_entries),
         };
-        block.map_err(|error| self.block_error(handle, error))
+        block.map_err(|error| self.error_in(id, handle, error))
+    }
+
+    fn file_of(&self, kind: BlockKind) -> u64 {
+        match kind {
+            BlockKind::Data => self.info.id,
+            BlockKind::Values(id) => id,
+        }
+    }
+
+    /// The path of the table's own file, or of a value file.
+    fn path_of(&self, id: u64) -> Cow<'_, str> {
+        match id == self.info.id {
+            true => Cow::from(&self.path),
+            false => Cow::from(names::path(&self.access.dir, &names::table(id))),
+        }
     }
 
     /// Checks and expands a block that was read.
-    fn payload(&self, block: &Bytes, offset: u64) -> result::Result<Bytes, DecodeError> {
-        let (compression, stored) = unseal(block, self.info.id, offset)?;
+    fn payload(&self, block: &Bytes, id: u64, offset: u64) -> result::Result<Bytes, DecodeError> {
+        let (compression, stored) = unseal(block, id, offset)?;
         self.access.expander.expand(compression, stored)
     }
 
     /// Adds the location of a data block to an error.
     pub(super) fn block_error(&self, handle: Handle, error: DecodeError) -> LsmError {
-        LsmError::decode(&self.path, handle.offset, error)
+        self.error_in(self.info.id, handle, error)
+    }
+
+    /// Does the same for a block of the file with this id.
+    pub(super) fn error_in(&self, id: u64, handle: Handle, error: DecodeError) -> LsmError {
+        LsmError::decode(&self.path_of(id), handle.offset, error)
     }
 }
 

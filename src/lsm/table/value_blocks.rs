@@ -1,12 +1,9 @@
-//! Value blocks: large values are stored apart from their keys, in the same file.
+//! Value blocks: large values are stored apart from their keys.
 //!
 //! A data block then has a *reference* in place of such a value, with the value's first bytes, its *head*. Counts, lists
 //! of keys and skipped versions read data blocks alone, so their cost does not depend on the size of the values.
 //!
-//! This is the design of Pebble's value blocks. Separate files, as in WiscKey, would also spare compactions the rewriting
-//! of values, but need a garbage collection of their own. Here a table stays one immutable file that can be linked.
-
-use std::result;
+//! This is the design of Pebble's value blocks. The block is in the table's own file, or in a value file (`large_values`).
 
 use bytes::Bytes;
 
@@ -15,7 +12,7 @@ use super::{
     blocks::Blocks,
     cache::Caching,
     format::Handle,
-    reader::{Table, TableTail},
+    reader::{Table, TableInfo, TableTail},
 };
 use crate::{
     codec::{DecodeError, put_varint, split_varint},
@@ -25,12 +22,18 @@ use crate::{
     },
 };
 
+/// The third number of a reference into a value file. In other references it is the length of a value, which is never 0.
+const IN_VALUE_FILE: u64 = 0;
+
 /// The place of a value in a value block.
-pub(super) struct ValueReference {
+pub(crate) struct ValueReference {
+    /// The id of the file that has the value block.
+    pub(crate) file: u64,
     /// The location of the value block.
     pub(super) block: Handle,
     start: usize,
-    length: usize,
+    /// The length of the value.
+    pub(crate) length: usize,
     /// The first bytes of the value.
     pub(super) head: Bytes,
 }
@@ -44,40 +47,81 @@ pub(super) fn put_reference(out: &mut Vec<u8>, place: u32, start: usize, value: 
 }
 
 impl ValueReference {
-    /// Parses a reference in a table.
-    pub(super) fn decode(tail: &TableTail, bytes: &Bytes) -> result::Result<Self, DecodeError> {
+    /// Parses a reference in the data block `from` of a table.
+    pub(super) fn decode(
+        table: &Table,
+        tail: &TableTail,
+        from: Handle,
+        bytes: &Bytes,
+    ) -> Result<Self> {
         let (what, offset) = ("a reference to a value block", 0);
-        ValueReference::split(tail, bytes).ok_or(DecodeError { what, offset })
+        let reference = ValueReference::split(table.info(), tail, bytes);
+        reference.ok_or_else(|| table.block_error(from, DecodeError { what, offset }))
     }
 
-    fn split(tail: &TableTail, bytes: &Bytes) -> Option<Self> {
-        let (place, rest) = split_varint(bytes)?;
-        let (start, rest) = split_varint(rest)?;
-        let (length, head) = split_varint(rest)?;
+    fn split(table: &TableInfo, tail: &TableTail, bytes: &Bytes) -> Option<Self> {
+        let (file, block, [start, length], head) = match split_numbers(bytes)? {
+            ([file, offset, IN_VALUE_FILE], rest) => {
+                let ([length, within @ ..], head) = split_numbers(rest)?;
+                let is_inside = offset.checked_add(length)? <= table.values.files.get(file)?.bytes;
+                (
+                    file,
+                    is_inside.then_some(Handle { offset, length })?,
+                    within,
+                    head,
+                )
+            }
+            ([place, within @ ..], head) => {
+                let block = tail.index.value_handle(place.try_into().ok()?)?;
+                (table.id, block, within, head)
+            }
+        };
         Some(ValueReference {
-            block: tail.index.value_handle(place.try_into().ok()?)?,
+            file,
+            block,
             start: start.try_into().ok()?,
             length: length.try_into().ok()?,
             head: bytes.slice_ref(head),
         })
     }
 
+    /// Appends the form in which other tables refer to the value.
+    pub(super) fn put_foreign(&self, out: &mut Vec<u8>) {
+        let Handle { offset, length } = self.block;
+        let within = [self.start as u64, self.length as u64];
+        for number in [self.file, offset, IN_VALUE_FILE, length]
+            .into_iter()
+            .chain(within)
+        {
+            put_varint(out, number);
+        }
+        out.extend_from_slice(&self.head);
+    }
+
     /// Returns the value, which shares the memory of its block. Errors: the block has none there that begins with the head.
-    pub(super) fn value_in(&self, block: &Block) -> result::Result<Bytes, DecodeError> {
+    pub(super) fn value_in(&self, table: &Table, block: &Block) -> Result<Bytes> {
         let rest = block.payload().get(self.start..);
         let value = rest.and_then(|rest| rest.get(..self.length));
         let value = value.filter(|value| *ValuePart::Head.of(value) == self.head);
         let (what, offset) = ("the value that its key refers to", self.start);
-        let value = value.ok_or(DecodeError { what, offset })?;
+        let error = || table.error_in(self.file, self.block, DecodeError { what, offset });
+        let value = value.ok_or_else(error)?;
         Ok(block.payload().slice_ref(value))
     }
+}
+
+fn split_numbers(bytes: &[u8]) -> Option<([u64; 3], &[u8])> {
+    let (first, rest) = split_varint(bytes)?;
+    let (second, rest) = split_varint(rest)?;
+    let (third, rest) = split_varint(rest)?;
+    Some(([first, second, third], rest))
 }
 
 /// Reads the values of a cursor. Neighbouring keys often share a value block.
 pub(super) struct ValueReader {
     blocks: Blocks,
-    /// The value block that was read last.
-    last: Option<(Handle, Block)>,
+    /// The value block that was read last, behind its file and location.
+    last: Option<((u64, Handle), Block)>,
 }
 
 impl ValueReader {
@@ -110,17 +154,15 @@ impl ValueReader {
         reference: &Bytes,
         part: ValuePart,
     ) -> Result<Bytes> {
-        let reference = ValueReference::decode(table.tail().await?, reference);
-        let reference = reference.map_err(|error| table.block_error(from, error))?;
+        let reference = ValueReference::decode(table, table.tail().await?, from, reference)?;
         if part == ValuePart::Head {
             return Ok(reference.head);
         }
-        let handle = reference.block;
-        let block = match self.last.take().filter(|(last, _)| *last == handle) {
+        let place @ (file, handle) = (reference.file, reference.block);
+        let block = match self.last.take().filter(|(last, _)| *last == place) {
             Some((_, block)) => block,
-            None => self.blocks.read_values(table, handle).await?,
+            None => self.blocks.read_values(table, file, handle).await?,
         };
-        let value = reference.value_in(&self.last.insert((handle, block)).1);
-        value.map_err(|error| table.block_error(handle, error))
+        reference.value_in(table, &self.last.insert((place, block)).1)
     }
 }

@@ -35,7 +35,9 @@ fn writes(step: u64) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
     let mut writes: Vec<_> = (0..4).map(&mut write).collect();
     // Ascending keys whose values cannot be compressed: levels fill up, and the last tables move
     // down as they are.
-    let value = (0..120).map(|_| rng.below(256) as u8).collect();
+    // Most of them are large, and stay in value files.
+    let length = if step.is_multiple_of(5) { 120 } else { 900 };
+    let value = (0..length).map(|_| rng.below(256) as u8).collect();
     writes.push((format!("row {step:03}").into_bytes(), Some(value)));
     writes
 }
@@ -253,6 +255,8 @@ fn whenever_the_disk_stops_acknowledged_data_is_there_and_nothing_is_mixed() {
             "the manifest was rewritten"
         );
         assert_eq!(acknowledged.into_inner(), STEPS);
+        let reopened = open(&disk.restart()).await.expect("a database");
+        assert!(reopened.unused_value_bytes() > 0, "there is no value file");
         check_copies(&disk).await;
         assert_eq!(
             disk.list("copies").await.expect("copies").len(),
@@ -265,6 +269,6 @@ fn whenever_the_disk_stops_acknowledged_data_is_there_and_nothing_is_mixed() {
             noticed += u64::from(crash(operations, operations % 11).await);
         }
         // The last operations remove obsolete files, which may fail.
-        assert!(noticed + 20 > total, "{noticed} of {total}");
+        assert!(noticed + 30 > total, "{noticed} of {total}");
     });
 }

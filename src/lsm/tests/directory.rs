@@ -96,11 +96,11 @@ fn a_missing_file_is_named() {
 fn an_unknown_version_is_refused_by_name() {
     block_on(async {
         for (path, from_end, found, supported) in [
-            ("db/manifest", None, 3, 2),
-            ("db/000000000001.table", Some(11), 258, 3),
+            ("db/manifest", None, 258, 3),
+            ("db/000000000001.table", Some(11), 258, 4),
         ] {
             let (disk, _) = sample().await;
-            let offset = from_end.map_or(8, |bytes| disk.contents(path).len() - bytes);
+            let offset = from_end.map_or(9, |bytes| disk.contents(path).len() - bytes);
             // The lowest bit of a byte of the version 2.
             disk.flip_bit(path, offset);
             // A table is looked at when it is first read.

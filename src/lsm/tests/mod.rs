@@ -14,4 +14,5 @@ mod model;
 mod ranges;
 mod readers;
 mod stops;
+mod value_files;
 mod verify;

@@ -27,7 +27,7 @@ use super::{
     error::Result,
     key_version::{Seq, ValuePart},
     memtable::FoundVersion,
-    table::TableInfo,
+    table::{TableInfo, ValueFiles},
 };
 
 pub(crate) use files::Files;
@@ -46,6 +46,8 @@ pub(crate) struct Version {
     levels: [Vec<Arc<LiveTable>>; LEVELS],
     /// The tables that have range tombstones, in the same order.
     tombstoned: [Vec<Arc<LiveTable>>; LEVELS],
+    /// The value files that the tables use.
+    value_files: ValueFiles,
 }
 
 impl Version {
@@ -57,6 +59,11 @@ impl Version {
     /// The tables of a level that have range tombstones, in the order of the level.
     pub(crate) fn tombstoned(&self, level: usize) -> &[Arc<LiveTable>] {
         &self.tombstoned[level]
+    }
+
+    /// The value files that the tables use.
+    pub(crate) fn value_files(&self) -> &ValueFiles {
+        &self.value_files
     }
 
     /// All tables.
@@ -165,7 +172,10 @@ impl Version {
 
     /// The descriptions of all tables, for the choice of compactions.
     pub(crate) fn shape(&self) -> VersionShape<'_> {
-        VersionShape::new(self.levels.each_ref().map(|tables| infos(tables)))
+        VersionShape::new(
+            self.levels.each_ref().map(|tables| infos(tables)),
+            &self.value_files,
+        )
     }
 
     fn sorted(mut self) -> Version {
@@ -184,6 +194,10 @@ impl Version {
             let has_some = |table: &&Arc<LiveTable>| table.info().properties.range_tombstones > 0;
             self.tombstoned[level] = tables.iter().filter(has_some).cloned().collect();
         }
+        let uses = self
+            .tables()
+            .flat_map(|table| table.info().values.files.iter());
+        self.value_files = uses.collect();
         self
     }
 

@@ -1,7 +1,8 @@
 //! Obsolete files: tables that the manifest no longer names, whose files are removed once no reader
-//! uses them.
+//! uses them, and no other table refers to their values.
 
 use std::{
+    collections::BTreeMap,
     ops::Deref,
     sync::{
         Arc,
@@ -11,16 +12,21 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::{env::task::watch, lsm::table::Table};
+use crate::{
+    env::task::watch,
+    lsm::table::{Table, TableInfo},
+};
 
 /// The ids of tables whose files may be removed.
 pub(crate) struct ObsoleteFiles {
     ids: Mutex<Vec<u64>>,
+    /// The number of tables that need each file, by its id.
+    users: Mutex<BTreeMap<u64, usize>>,
     changes: watch::Sender<()>,
 }
 
 /// A table in use, shared by versions, readers and snapshots. If it is disposable when the last of
-/// them drops it, its file becomes obsolete.
+/// them drops it, the files that no other table needs become obsolete.
 pub(crate) struct LiveTable {
     table: Table,
     /// True while no manifest names the table.
@@ -33,6 +39,7 @@ impl ObsoleteFiles {
     pub(crate) fn new(changes: watch::Sender<()>) -> Self {
         ObsoleteFiles {
             ids: Mutex::default(),
+            users: Mutex::default(),
             changes,
         }
     }
@@ -41,6 +48,25 @@ impl ObsoleteFiles {
     pub(crate) fn push(&self, ids: impl IntoIterator<Item = u64>) {
         self.ids.lock().extend(ids);
         self.changes.send_replace(());
+    }
+
+    /// Counts a table as a user of its files.
+    fn acquire(&self, table: &TableInfo) {
+        let mut users = self.users.lock();
+        for id in table.file_ids() {
+            *users.entry(id).or_default() += 1;
+        }
+    }
+
+    /// Undoes [`Self::acquire`], and adds the files that have lost their last user.
+    fn release(&self, table: &TableInfo) {
+        let mut users = self.users.lock();
+        let is_unused = |id: &u64| {
+            let count = users.get_mut(id).expect("the table has acquired the file");
+            *count -= 1;
+            *count == 0 && users.remove(id).is_some()
+        };
+        self.push(table.file_ids().filter(is_unused));
     }
 
     /// Removes and returns all ids.
@@ -52,6 +78,7 @@ impl ObsoleteFiles {
 impl LiveTable {
     /// A new table. It is disposable until [`Self::keep`] is called.
     pub(crate) fn new(table: Table, obsolete_files: Arc<ObsoleteFiles>) -> Self {
+        obsolete_files.acquire(table.info());
         LiveTable {
             table,
             disposable: AtomicBool::new(true),
@@ -81,7 +108,7 @@ impl Deref for LiveTable {
 impl Drop for LiveTable {
     fn drop(&mut self) {
         if self.disposable.load(Ordering::Relaxed) {
-            self.obsolete_files.push([self.table.info().id]);
+            self.obsolete_files.release(self.table.info());
         }
     }
 }

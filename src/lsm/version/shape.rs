@@ -3,17 +3,22 @@
 use std::ops::Range;
 
 use super::LEVELS;
-use crate::lsm::table::TableInfo;
+use crate::lsm::table::{TableInfo, ValueFiles};
 
 /// The descriptions of all tables, level by level, each level in the order of its version.
 pub(crate) struct VersionShape<'a> {
     levels: [Vec<&'a TableInfo>; LEVELS],
+    /// The value files that they use.
+    pub(crate) value_files: &'a ValueFiles,
 }
 
 impl<'a> VersionShape<'a> {
     /// The shape of these levels.
-    pub(crate) fn new(levels: [Vec<&'a TableInfo>; LEVELS]) -> Self {
-        VersionShape { levels }
+    pub(crate) fn new(levels: [Vec<&'a TableInfo>; LEVELS], value_files: &'a ValueFiles) -> Self {
+        VersionShape {
+            levels,
+            value_files,
+        }
     }
 
     /// The tables of a level.
@@ -55,5 +60,5 @@ impl<'a> VersionShape<'a> {
 
 /// The total size of some tables, in bytes.
 fn bytes(tables: &[&TableInfo]) -> u64 {
-    tables.iter().map(|table| table.bytes).sum()
+    tables.iter().map(|table| table.weight()).sum()
 }

@@ -79,6 +79,7 @@ fn assert_refused(bytes: &[u8]) {
             id: 1,
             bytes: bytes.len() as u64,
             properties,
+            values: Default::default(),
         };
         assert!(table(&disk, info).get(b"key", 9).await.is_err());
     });
