@@ -2,13 +2,16 @@
 //!
 //! After a restart of their node or a change of leader, many watches resume at about the same revision. They catch up as a
 //! group, because they share what is read: each *segment* of the revision index is read and sorted by key once, and each
-//! version is looked up once. The first watch waits for the disk, so the others reach it and stay with it.
+//! version that several want is cached. The first watch waits for the disk, so the others reach it and stay with it.
 
 use std::{
     collections::VecDeque,
     hash::{BuildHasherDefault, DefaultHasher},
     ops::Bound,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -40,9 +43,6 @@ const SEGMENTS_MAX: usize = 256;
 /// The memory of a change or version beside its key and value, in bytes.
 const ENTRY_BYTES: usize = 64;
 
-/// Values below this size may share a much larger block, so the cache copies them.
-const COPIED_BYTES: usize = 2 << 10;
-
 /// What watches have read from the store. A revision never changes, so nothing here becomes wrong.
 pub(super) struct HistoryCache {
     segments: Mutex<Segments>,
@@ -71,6 +71,8 @@ struct Segment {
     changes: Vec<(Revision, Bytes)>,
     /// The places in `changes`, by key.
     by_key: Vec<u32>,
+    /// True for each change that a watch has read. Most have one reader, and would only churn the cache.
+    was_read: Vec<AtomicBool>,
     bytes: usize,
 }
 
@@ -166,7 +168,10 @@ impl Reader {
                 page.through = revision - 1;
                 break;
             }
-            let kv = self.version(view, &key, revision).await?;
+            let kv = match segment.was_read[place as usize].swap(true, Ordering::Relaxed) {
+                true => self.version(view, &key, revision).await?,
+                false => self.read_version(&key, revision).await?,
+            };
             let event = ChangeEvent { revision, key, kv };
             bytes += event.bytes();
             if slices.ends_with(event.bytes()) {
@@ -189,14 +194,21 @@ impl Reader {
             return Ok(kv.clone());
         }
         let key = Bytes::copy_from_slice(key);
-        let mut kv = mvcc::read(&self.db, &key, at, ValuePart::Whole).await?;
-        if let Some(kv) = kv.as_mut().filter(|kv| kv.value.len() < COPIED_BYTES) {
-            kv.value = Bytes::copy_from_slice(&kv.value);
-        }
+        let kv = self.read_version(&key, at).await?;
         if at <= view.revision && self.is_valid(view, at) {
             versions.lock().insert((at, key), kv.clone());
         }
         Ok(kv)
+    }
+
+    /// Does the same past the cache.
+    async fn read_version(
+        &self,
+        key: &Bytes,
+        at: Revision,
+    ) -> Result<Option<KeyValue>, MachineError> {
+        let kv = mvcc::read(&self.db, key, at, ValuePart::Whole).await?;
+        Ok(kv.map(mvcc::detach))
     }
 
     /// Returns a segment that has the revision `from`.
@@ -247,6 +259,7 @@ impl Reader {
         Ok(Segment {
             from,
             through,
+            was_read: changes.iter().map(|_| AtomicBool::new(false)).collect(),
             changes,
             by_key,
             bytes,

@@ -41,6 +41,8 @@ pub(super) const REVISION_INDEX: u8 = b'z';
 const ATTACHED: u8 = b'a';
 /// The format of values.
 const RECORD_FORMAT: u8 = 2;
+/// The size from which on a value takes a good part of its block, in bytes.
+const DETACHED_BYTES: usize = 2 << 10;
 
 // The head of a stored value has all but the user's value: the format, three numbers of 64 bits, and one of 32.
 const _: () = assert!(1 + 3 * VARINT_BYTES_MAX + 5 <= VALUE_HEAD_BYTES);
@@ -200,6 +202,14 @@ pub(super) fn decode_part(
         kv.value = Bytes::new();
     }
     Ok(kv)
+}
+
+/// Copies a value from the engine if it may share a much larger block, which it would keep in memory.
+pub(super) fn detach(mut kv: KeyValue) -> KeyValue {
+    if kv.value.len() < DETACHED_BYTES {
+        kv.value = Bytes::copy_from_slice(&kv.value);
+    }
+    kv
 }
 
 /// Reads a user's key as it is at a revision.
