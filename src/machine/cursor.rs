@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::{
     KeyRange, KeyValue, MachineError, RangeEnd,
+    hot_ranges::HotRange,
     mvcc::{decode_part, stored_key, stored_range, user_key},
 };
 use crate::{
@@ -22,7 +23,7 @@ use crate::{
 pub(super) type TxnOverlay = BTreeMap<Bytes, Change>;
 
 /// A change of one key.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Change {
     /// Its place among the changes of the transaction, from 0.
     pub operation: u32,
@@ -90,20 +91,47 @@ impl<'a> Cursor<'a> {
         cursor
     }
 
+    /// The keys of a range that begins within `hot`, which is at revision `at`. Only those behind it are read from the store.
+    pub fn through(
+        db: &'a Db,
+        hot: &'a HotRange,
+        keys: &KeyRange,
+        at: Revision,
+        part: ValuePart,
+    ) -> Self {
+        let mut rest = keys.clone();
+        match &hot.keys.end {
+            RangeEnd::Before(end) => rest.start = end.clone(),
+            RangeEnd::Unbounded => rest.end = RangeEnd::Before(Bytes::new()),
+            RangeEnd::Single => unreachable!("a single key passes no old version"),
+        }
+        Cursor {
+            overlay: own(&hot.kvs, keys),
+            ..Cursor::new(db, &hot.kvs, &rest, at, part)
+        }
+    }
+
     /// The number of tombstones and old versions that were passed.
     pub fn hidden(&self) -> u64 {
         self.stored.as_deref().map_or(0, lsm::Range::hidden)
     }
 
-    /// Returns the next stored key without passing it.
+    /// Returns the next key without passing it. The overlay may have deleted it.
     pub async fn peek(&mut self) -> Result<Option<Bytes>, MachineError> {
         self.fill().await?;
-        Ok(self.head.as_ref().map(|(key, _)| key.clone()))
+        let own = self
+            .overlay
+            .as_mut()
+            .and_then(Peekable::peek)
+            .map(|(key, _)| *key);
+        let stored = self.head.as_ref().map(|(key, _)| key);
+        Ok(own.into_iter().chain(stored).min().cloned())
     }
 
     /// Passes at least one key and at most `keys_max`, and returns their number; 0 at the end.
     pub async fn skip(&mut self, keys_max: u64) -> Result<u64, MachineError> {
-        let is_plain = self.head.is_none() && self.overlay.is_none();
+        let is_plain =
+            self.head.is_none() && self.overlay.as_mut().and_then(Peekable::peek).is_none();
         match self.stored.as_mut().filter(|_| is_plain) {
             Some(range) => {
                 let keys = range.skip(keys_max).await?;

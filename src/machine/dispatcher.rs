@@ -5,7 +5,7 @@
 //! grow with the number of watches that are idle or behind.
 //!
 //! The dispatcher hands out revisions, not events. The events are stored once (`events`), and a response shares their keys
-//! and values. Its encoding is then one copy into the stream's buffer, which an event that was encoded before needs too.
+//! and values.
 //!
 //! # Invariants
 //! * The watches learn of a revision before readers see it.

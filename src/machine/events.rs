@@ -104,6 +104,11 @@ impl RecentEvents {
         self.dispatcher.dispatch(changes, revision);
     }
 
+    /// True if all changes after a revision are in memory.
+    pub fn reaches(&self, revision: Revision) -> bool {
+        self.recent.read().after <= revision
+    }
+
     /// Returns the events of a range from revision `from` to `through`, of about `bytes_max` bytes. `None` if some of
     /// these revisions are not in memory.
     pub fn read(

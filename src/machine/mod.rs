@@ -33,6 +33,10 @@
 //! Each revision is matched once against the watched ranges (`dispatcher`). The watches that it concerns then read their
 //! events (`watch_set`): recent ones from memory (`events`), older ones from the store, as a group (`catch_up`).
 //!
+//! An event is stored once, but not in its encoded form. Encoding is a few numbers and one copy into the stream's buffer,
+//! which an encoded event needs too. It takes about 5 % of the CPU time with 1,000 watches of one key, headers included;
+//! a cache of encodings would add a copy for the usual event, which has one watch on a node.
+//!
 //! # Long work
 //!
 //! Scans, large deletions and catch-ups work in slices of a fraction of a millisecond (`scan_turns`, `write_batch`), so
@@ -109,7 +113,7 @@
 //!   soon (`range_summaries`).
 //! * An index of all keys in memory, as etcd has. A put reads its key first, for version and creation. That
 //!   costs a Bloom filter for a new key, a block for an old one, and nothing for one that was written recently
-//!   (`latest_keys`).
+//!   (`latest_keys`). A list seeks past the old versions of its keys, unless they were listed recently (`hot_ranges`).
 
 mod apply;
 mod audit;
@@ -127,11 +131,13 @@ mod engine_options;
 mod error;
 mod events;
 mod history;
+mod hot_ranges;
 mod import;
 mod install;
 mod key_hash;
 mod latest_keys;
 mod leases;
+mod listing;
 mod metadata;
 mod mvcc;
 mod origin;

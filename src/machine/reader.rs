@@ -4,17 +4,15 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     Bounds, Caller, ChangeEvent, ClusterSettings, EventPage, KeyRange, KeyValue, MachineError,
-    Page, Query, QueryError, RangeEnd, Reply, Txn,
+    Page, Query, QueryError, Reply, Txn,
     auth::check_txn,
     catch_up::HistoryCache,
     count_cache::CountCache,
-    cursor::{Cursor, TxnOverlay},
     events::RecentEvents,
+    hot_ranges::HotRanges,
     leases::Leases,
-    mvcc,
     origin::Origin,
-    page::{collect, count, needs_count},
-    range_summaries::{RangeSummaries, RangeSummary},
+    range_summaries::RangeSummaries,
     scan_turns::{ScanTurn, ScanTurns, Slices},
     state::State,
     txn::{Stop, plan, readable},
@@ -30,7 +28,7 @@ use crate::{
 pub struct Reader {
     pub(super) db: Db,
     pub(super) view: watch::Receiver<View>,
-    bounds: Bounds,
+    pub(super) bounds: Bounds,
     pub(super) caches: Arc<ReadCaches>,
     pub(super) turns: ScanTurns,
     pub(super) recent: RecentEvents,
@@ -39,17 +37,19 @@ pub struct Reader {
 
 /// The results of earlier reads, which all readers of a shard share.
 pub(super) struct ReadCaches {
-    counts: CountCache,
-    summaries: RangeSummaries,
+    pub counts: CountCache,
+    pub summaries: RangeSummaries,
+    pub hot: HotRanges,
     pub history: HistoryCache,
 }
 
 impl ReadCaches {
-    /// Creates empty caches, with this much memory for the history.
+    /// Creates empty caches, with this much memory for the history, and as much for hot ranges.
     pub fn new(history_bytes: usize) -> Self {
         ReadCaches {
             counts: CountCache::default(),
             summaries: RangeSummaries::default(),
+            hot: HotRanges::new(history_bytes),
             history: HistoryCache::new(history_bytes),
         }
     }
@@ -167,6 +167,12 @@ impl Reader {
         self.db.stats()
     }
 
+    /// Returns the part of the engine's files that awaits the garbage collection of large values, in bytes.
+    #[doc(hidden)]
+    pub fn unused_value_bytes(&self) -> u64 {
+        self.db.unused_value_bytes()
+    }
+
     /// Returns the damage that the storage engine has found by itself, or `None`.
     pub fn damage(&self) -> Option<String> {
         let stopped_by = self.db.error().filter(LsmError::is_damage);
@@ -199,16 +205,7 @@ impl Reader {
                 .map_err(QueryError::Refused)?;
             let page = self.page(query, at).await;
             if self.is_valid(&view, at) {
-                let (page, summary) = page?;
-                if needs_count(query, &page) {
-                    self.caches.counts.put(&query.keys, at, &page);
-                } else if page.more {
-                    self.caches.counts.pass(&query.keys, at, &page);
-                }
-                if let Some(summary) = summary {
-                    self.caches.summaries.put(&query.keys, summary);
-                }
-                return Ok((view.revision, page));
+                return Ok((view.revision, self.remember(query, at, page?)));
             }
         }
     }
@@ -327,50 +324,5 @@ impl Reader {
     #[doc(hidden)]
     pub async fn scan_turn(&self) -> ScanTurn {
         self.turns.next().await
-    }
-
-    /// Reads a page. Also returns the summary of its range if that is worth keeping.
-    async fn page(
-        &self,
-        query: &Query,
-        at: Revision,
-    ) -> Result<(Page, Option<RangeSummary>), MachineError> {
-        let is_range = query.keys.end != RangeEnd::Single;
-        let summaries = Some(&self.caches.summaries).filter(|_| is_range);
-        let known = summaries.and_then(|it| it.get(&query.keys, at, &self.recent));
-        let mut keys = query.keys.clone();
-        match known.as_ref().map(|known| &known.first) {
-            Some(Some(first)) => keys.start = first.clone(),
-            Some(None) => return Ok((Page::default(), known)),
-            None => {}
-        }
-        let (nothing, mut slices) = (TxnOverlay::new(), Slices::restarting(&self.turns));
-        let part = mvcc::part(!query.keys_only && !query.count_only);
-        let (mut cursor, first, mut page) = loop {
-            let mut cursor = Cursor::new(&self.db, &nothing, &keys, at, part);
-            let first = match is_range {
-                true => cursor.peek().await?,
-                false => None,
-            };
-            let page = collect(&mut cursor, query, &self.bounds, &mut slices).await?;
-            if !slices.is_overdrawn() {
-                break (cursor, first, page);
-            }
-            drop((cursor, page));
-            slices.next().await;
-        };
-        let mut total = known.as_ref().map(|known| known.count);
-        if needs_count(query, &page) {
-            page.count = match total.or_else(|| self.caches.counts.get(&query.keys, at)) {
-                Some(known) => known,
-                None => count(&mut cursor, &page, self.bounds.reads_max, &mut slices).await?,
-            };
-        }
-        if needs_count(query, &page) || !page.more {
-            total = Some(page.count);
-        }
-        let is_long = known.is_some() || RangeSummaries::is_long(cursor.reads() + cursor.hidden());
-        let count = total.filter(|_| is_range && is_long && query.revision == 0);
-        Ok((page, count.map(|count| RangeSummary { at, count, first })))
     }
 }

@@ -99,6 +99,11 @@ impl<'a> Slices<'a> {
         self.keys * share >= keys_max || self.bytes * share >= SLICE_BYTES
     }
 
+    /// Counts memory that the scan holds beside its keys.
+    pub fn hold(&mut self, bytes: usize) {
+        self.all_bytes += bytes;
+    }
+
     /// Returns true if a scan has read more without a turn than it may hold while it waits for one.
     pub fn is_overdrawn(&self) -> bool {
         self.restarts && self.turn.is_none() && self.bytes > held_bytes()

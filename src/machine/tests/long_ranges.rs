@@ -152,3 +152,47 @@ fn a_large_value_is_read_alone_without_a_turn_and_in_a_range_with_one() {
         );
     });
 }
+
+#[test]
+fn lists_of_overwritten_keys_agree_with_the_store_and_then_read_no_block() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        for _ in 0..10 {
+            machine.put(0..300).await;
+        }
+        machine.0.checkpoint().await.expect("a flush");
+        machine.0.db.flush().await.expect("a table");
+        let (reader, mut rng) = (machine.0.reader(), sisyphus_base::rng::Rng::new(1));
+        let blocks = || reader.stats().cache_hits + reader.stats().cache_misses;
+        let mut without_blocks = 0;
+        for _ in 0..500 {
+            let [changed, start, end, limit] = [(); 4].map(|()| rng.below(320) as usize);
+            match rng.chance(0.3) {
+                true => machine.delete(KeyRange::single(key(changed))).await,
+                false => machine.put(changed..changed + 2).await,
+            }
+            let end = match rng.chance(0.3) {
+                true => RangeEnd::Unbounded,
+                false => RangeEnd::Before(key(start + end + 1)),
+            };
+            let query = Query {
+                limit: limit as u64,
+                keys_only: rng.chance(0.3),
+                count_only: rng.chance(0.1),
+                revision: rng.below(2) * (reader.revision() - rng.below(3)),
+                ..Query::of(KeyRange {
+                    start: key(start),
+                    end,
+                })
+            };
+            let before = blocks();
+            let (_, page) = reader.query(&query).await.expect("a page");
+            without_blocks += usize::from(blocks() == before);
+            // A transaction uses no cache.
+            let txn = always(vec![Op::Range(query)]);
+            let reply = reader.transaction(&txn).await.expect("a reply");
+            assert_eq!(reply.results, [OpResult::Range(page)]);
+        }
+        assert!(without_blocks > 200, "{without_blocks}");
+    });
+}
