@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 69] = [
+pub const PROBES: [&str; 72] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -66,6 +66,9 @@ pub const PROBES: [&str; 69] = [
     "the log was opened again after the disk had been full",
     "two nodes were leader at the same time",
     "a table has a value block",
+    "a compaction left a value in its file",
+    "a sparse value file was chosen to be emptied",
+    "a list was read from a hot range",
     "a watch read its events from the store",
     "the count of a range followed from an earlier one",
     "watches shared a segment of the history",

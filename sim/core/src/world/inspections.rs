@@ -176,13 +176,15 @@ impl World {
         let most = inspected.entry(node).or_default();
         let replaced_tables = *most;
         *most = tables.max(*most);
+        // The unused part of a value file is that of a replaced table, whose removal is pending.
+        let unused = server.stale(SHARD).map_or(0, |it| it.unused_value_bytes());
         Some(Resources {
             entries: (shard.raft.last.index + 1).saturating_sub(shard.raft.first),
             log: drive.usage(LOG_DIR),
             memtables: shard.lsm.memtable_bytes,
             tables,
             replaced_tables,
-            table_bytes: shard.lsm.level_bytes.iter().sum(),
+            table_bytes: shard.lsm.level_bytes.iter().sum::<u64>() - unused,
             versions: shard.lsm.table_entries + shard.lsm.table_range_tombstones,
             store: drive.usage(STORE_DIR),
             open_files: drive.open_files(),
