@@ -19,12 +19,17 @@ pub fn encode(message: &impl Message) -> Option<Bytes> {
 
 /// Does the same for a message whose `encoded_len` is known.
 pub(crate) fn encode_with_length(message: &impl Message, length: usize) -> Option<Bytes> {
-    let length = u32::try_from(length).ok()?;
-    let mut data = Vec::with_capacity(PREFIX_BYTES + length as usize);
+    let mut data = Vec::new();
+    append(&mut data, message, u32::try_from(length).ok()?);
+    Some(data.into())
+}
+
+/// Appends a message of this `encoded_len`.
+pub(crate) fn append(data: &mut Vec<u8>, message: &impl Message, length: u32) {
+    data.reserve(PREFIX_BYTES + length as usize);
     data.push(0);
     data.extend_from_slice(&length.to_be_bytes());
-    message.encode_raw(&mut data);
-    Some(data.into())
+    message.encode_raw(data);
 }
 
 /// Decodes a message. `None` unless `data` is exactly one valid message without compression.

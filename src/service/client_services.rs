@@ -73,8 +73,9 @@ impl Ports<'_> {
         let auth = app.authenticator().clone();
         let frontend = Frontend::new(self.gateway.clone(), auth, cluster, self.node, limits)
             .with_progress_interval(self.options.api.watch_progress_interval());
-        let watches = WatchService::new(frontend.clone(), stopping.clone());
-        let watches = WatchServer::new(watches).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
+        let watches = Arc::new(WatchService::new(frontend.clone(), stopping.clone()));
+        let watch_server = WatchServer::from_arc(watches.clone())
+            .max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
         let leases = LeaseServer::new(leases).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
@@ -89,7 +90,7 @@ impl Ports<'_> {
         )))
         .add_service(MaintenanceServer::new(self.maintenance(frontend.clone())))
         .add_service(AuthServer::new(AuthService::new(frontend)))
-        .add_service(watches)
+        .add_service(watch_server)
         .add_service(leases)
         .add_service(LockServer::new(queues.clone()))
         .add_service(ElectionServer::new(queues))
@@ -98,6 +99,7 @@ impl Ports<'_> {
         let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
         let grpc = GrpcServices::new(
             kv,
+            watches,
             message_bytes,
             others,
             self.metrics.clone(),

@@ -1,11 +1,12 @@
 //! Dispatch of clients' requests: gRPC calls to their service, everything else to the HTTP API.
 //!
 //! Calls of the KV service, nearly all there are, bypass tonic's router. The router boxes and clones
-//! services for every call, which takes as much CPU time as the KV service itself. Reads, puts and
+//! services for every call, which takes as much CPU time as the KV service itself. Reads, writes and
 //! transactions that arrive in one piece bypass its codec as well, which treats every call as two streams. All
 //! other messages, including the invalid ones, are left to tonic; compressed ones are inflated on their way to it.
 
 mod long_requests;
+mod watch_stream;
 
 use std::{
     convert::Infallible,
@@ -31,7 +32,7 @@ use tonic::{
 pub(super) use self::long_requests::LongRequests;
 use super::{
     connections::{Handler, InflatedBody, PendingResponse, RequestBody, is_grpc},
-    grpc::{KvService, errors},
+    grpc::{KvService, WatchService, errors},
     http::{asked_timeout, error::HttpError},
     json::without_beta,
     metrics::{GrpcCall, Metrics},
@@ -63,6 +64,7 @@ type KvMethod<M, R> =
 #[derive(Clone)]
 pub(super) struct GrpcServices {
     kv: Arc<KvService>,
+    watches: Arc<WatchService>,
     /// The size of the largest request to the KV service, in bytes.
     message_bytes: usize,
     /// All other services.
@@ -75,6 +77,7 @@ impl GrpcServices {
     /// Creates the KV service and all `others`.
     pub fn new(
         kv: KvService,
+        watches: Arc<WatchService>,
         message_bytes: usize,
         others: Routes,
         metrics: Arc<Metrics>,
@@ -82,6 +85,7 @@ impl GrpcServices {
     ) -> Self {
         GrpcServices {
             kv: Arc::new(kv),
+            watches,
             message_bytes,
             others: others.prepare(),
             metrics,
@@ -106,6 +110,10 @@ impl GrpcServices {
                 true => KvServer::from_arc(self.kv.clone())
                     .max_decoding_message_size(self.message_bytes)
                     .call(request),
+                false if watch_stream::is_watch(&request) => {
+                    let call = watch_stream::call(self.watches.clone(), request.map(Body::new));
+                    Box::pin(async { Ok(call.await) })
+                }
                 false => Box::pin(self.others.clone().call(request.map(Body::new))),
             };
         async move {
@@ -123,6 +131,9 @@ impl GrpcServices {
             "/etcdserverpb.KV/Range" => self.call_unary(request, |kv, call| kv.range(call)),
             "/etcdserverpb.KV/Put" => self.call_unary(request, |kv, call| kv.put(call)),
             "/etcdserverpb.KV/Txn" => self.call_unary(request, |kv, call| kv.txn(call)),
+            "/etcdserverpb.KV/DeleteRange" => {
+                self.call_unary(request, |kv, call| kv.delete_range(call))
+            }
             _ => self.call_through_tonic(request),
         }
     }

@@ -17,7 +17,7 @@ use tonic::{Status, body::Body, metadata::GRPC_CONTENT_TYPE};
 use crate::{env::run_blocking, rpc::framing};
 
 /// The size of the largest response that is encoded on a thread of the runtime, in bytes. It takes about two milliseconds.
-const INLINE_BYTES_MAX: usize = 4 << 20;
+pub(super) const INLINE_BYTES_MAX: usize = 4 << 20;
 
 /// A message, followed by the trailers of a successful call.
 struct UnaryBody {

@@ -53,10 +53,15 @@ pub(super) async fn encode(
 
 /// Returns the number of events that fit into one response, at least one.
 pub(super) fn fragment_len(events: &[Event]) -> usize {
+    fitting(events, page_bytes()).max(1)
+}
+
+/// Returns the number of events that fit into so many bytes.
+pub(super) fn fitting(events: &[Event], bytes_max: usize) -> usize {
     let mut bytes = 0;
     let fits = |event: &&Event| {
         bytes += event.encoded_len();
-        bytes <= page_bytes()
+        bytes <= bytes_max
     };
-    events.iter().take_while(fits).count().max(1)
+    events.iter().take_while(fits).count()
 }

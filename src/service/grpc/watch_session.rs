@@ -13,12 +13,11 @@
 
 use std::{collections::BTreeMap, pin::pin};
 
-use prost::Message;
 use tonic::Status;
 
 use super::{
     Frontend, errors,
-    watch_events::{encode, fragment_len, page_bytes},
+    watch_events::{encode, fitting, fragment_len, page_bytes},
     watch_pace::WatchStreams,
 };
 use crate::{
@@ -265,29 +264,29 @@ impl WatchSession {
         &mut self,
         id: i64,
         revision: Revision,
-        mut events: Vec<Event>,
+        events: Vec<Event>,
         has_fragments: bool,
     ) -> Step {
-        while !events.is_empty() {
-            let count = match has_fragments {
-                true => fragment_len(&events),
-                false => events.len(),
+        let mut rest = events.into_iter();
+        while rest.len() > 0 {
+            let events: Vec<Event> = match has_fragments {
+                true => {
+                    let count = fragment_len(rest.as_slice());
+                    rest.by_ref().take(count).collect()
+                }
+                false => std::mem::take(&mut rest).collect(),
             };
-            let rest = events.split_off(count);
-            if events.iter().map(Message::encoded_len).sum::<usize>()
-                > rare::bound("a small response", SMALL_BYTES, 64)
-            {
+            if fitting(&events, rare::bound("a small response", SMALL_BYTES, 64)) < events.len() {
                 let sent = self.responses.reserve_many(self.responses.max_capacity());
                 sent.await.map_err(|_| StreamEnded)?;
             }
             self.send(WatchResponse {
                 watch_id: id,
-                fragment: !rest.is_empty(),
+                fragment: rest.len() > 0,
                 events,
                 ..self.response(revision)
             })
             .await?;
-            events = rest;
         }
         Ok(())
     }
