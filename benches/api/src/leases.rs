@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use sisyphus_proto::generated::etcdserverpb::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutRequest, RangeRequest,
-    lease_client::LeaseClient,
+    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
+    PutRequest, RangeRequest, lease_client::LeaseClient,
 };
 use tokio::sync::{
     Mutex,
@@ -17,6 +17,7 @@ use crate::{
     Figure, Result, Size, figure,
     load::{closed_loop, cost, each},
     store::{Store, prefix},
+    watches::streams,
     writes,
 };
 
@@ -93,18 +94,38 @@ pub async fn keep_alives(store: &Store, size: Size) -> Result<Vec<Figure>> {
         .into())
 }
 
+/// Creates a key with a lease.
+async fn attach(store: &Store, number: usize, lease: i64) -> Result<()> {
+    let request = PutRequest {
+        key: format!("leased/{number}").into(),
+        lease,
+        ..PutRequest::default()
+    };
+    store.kv(number).put(request).await?;
+    Ok(())
+}
+
+/// A lease with 20,000 keys is revoked, and a watch at each node receives their deletions.
+pub async fn revocation(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let (keys, id) = (20_000 * size.scale, grant(store, 0, 3_600).await?);
+    each(keys, async |number| attach(store, number, id).await).await?;
+    store.settle().await?;
+    let watches = streams(store, [3, 1], |_| "leased".to_owned()).await?;
+    let cpu = store.cpu_s();
+    LeaseClient::new(store.channel(0))
+        .lease_revoke(LeaseRevokeRequest { id })
+        .await?;
+    for mut watch in watches {
+        watch.receive(keys).await?;
+    }
+    Ok(vec![figure("CPU", "ms", (store.cpu_s() - cpu) * 1e3)])
+}
+
 /// 10,000 leases, each with a key, expire together while a client writes.
 pub async fn expiry(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let began = Instant::now();
-    let create = async |number| {
-        let request = PutRequest {
-            key: format!("leased/{number}").into(),
-            lease: grant(store, number, TTL_S as i64).await?,
-            ..PutRequest::default()
-        };
-        store.kv(number).put(request).await?;
-        Ok(())
-    };
+    let create =
+        async |number| attach(store, number, grant(store, number, TTL_S as i64).await?).await;
     each(10_000 * size.scale, create).await?;
     let load = began.elapsed();
     tokio::time::sleep(Duration::from_secs(TTL_S).saturating_sub(load)).await;

@@ -80,18 +80,28 @@ pub async fn count(store: &Store, size: Size) -> Result<Vec<Figure>> {
     ])
 }
 
-/// A list of 1,000 keys of 500 bytes that were overwritten 200,000 times in all.
+/// A list of 1,000 keys of 500 bytes that were overwritten 200,000 times in all: each time after one more put, and at ever
+/// earlier revisions, for which no earlier list is of use.
 pub async fn after_overwrites(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let key = |number: usize| format!("hot/{:04}", number % 1_000);
     store.fill(200_000 * size.scale, 500, key).await?;
-    let list = async |number| {
-        expect(
-            "keys",
-            store.range(number, prefix("hot")).await?.kvs.len(),
-            1_000,
-        )
+    let filled = store.put(0, key(0), value(0, 500)).await?;
+    let list = async |number, revision| {
+        let request = RangeRequest {
+            revision,
+            ..prefix("hot")
+        };
+        expect("keys", store.range(number, request).await?.kvs.len(), 1_000)
     };
-    Ok(vec![cost(store, "CPU", list).await?])
+    let latest = async |number| {
+        store.put(number, key(number), value(number, 500)).await?;
+        list(number, 0).await
+    };
+    let past = async |number| list(number, filled - number as i64).await;
+    Ok(vec![
+        cost(store, "CPU", latest).await?,
+        cost(store, "CPU, past revision", past).await?,
+    ])
 }
 
 /// The first of 1,000 keys, in front of which 60,000 were deleted one by one, each time after a put behind them.

@@ -12,6 +12,7 @@ mod kubernetes;
 mod leases;
 mod lists;
 mod load;
+mod probes;
 mod store;
 mod watches;
 mod writes;
@@ -23,6 +24,7 @@ use tokio::{select, signal::ctrl_c};
 
 use self::{
     cluster::{Cluster, Program},
+    probes::Probes,
     store::Store,
 };
 
@@ -48,6 +50,9 @@ struct Options {
     /// Duration of a load, in seconds
     #[arg(long, default_value_t = 30)]
     seconds: u64,
+    /// Measures the CPU time by which a node delays liveness probes; needs SISYPHUS_THREADS=1
+    #[arg(long)]
+    probes: bool,
     /// Directory in which the data directories are created
     #[arg(long, default_value = "target")]
     dir: PathBuf,
@@ -104,6 +109,7 @@ const WORKLOADS: &[(&str, Workload)] = workloads! {
     "watches of one key" => watches::notify[],
     "keep-alives, one stream" => leases::one_stream[],
     "keep-alives, 64 streams" => leases::keep_alives[],
+    "revoke a watched lease" => leases::revocation[],
     "leases expire" => leases::expiry[],
 };
 
@@ -148,6 +154,8 @@ async fn run(
     let cluster = Cluster::start(program, &options.dir)?;
     let store = Store::connect(&cluster).await?;
     let term = store.term().await?;
+    let is_probed = options.probes && matches!(program, Program::Sisyphus(_));
+    let probes = is_probed.then(|| Probes::start(&cluster));
     let mut figures = select! {
         figures = workload(&store, size) => figures?,
         _ = ctrl_c() => {
@@ -157,6 +165,9 @@ async fn run(
     };
     figures.push(figure("peak memory", "MiB", store.memory_mib()));
     figures.push(figure("elections", "", (store.term().await? - term) as f64));
+    if let Some(probes) = probes {
+        figures.extend(probes.finish()?);
+    }
     Ok(figures)
 }
 

@@ -73,7 +73,7 @@ impl Stream {
     }
 
     /// Waits for this many events.
-    async fn receive(&mut self, count: usize) -> Result<()> {
+    pub async fn receive(&mut self, count: usize) -> Result<()> {
         let mut events = 0;
         while events < count {
             events += self.next().await?.events.len();
@@ -83,7 +83,7 @@ impl Stream {
 }
 
 /// Opens streams with as many watches each, on the folders that `folder` returns for their numbers.
-async fn streams(
+pub async fn streams(
     store: &Store,
     [streams, each]: [usize; 2],
     folder: impl Fn(usize) -> String,
