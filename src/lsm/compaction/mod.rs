@@ -11,7 +11,8 @@
 //!   manifest, unless the next level is compressed in another way.
 //! * A table most of whose versions no reader can see any more is rewritten in place. So space
 //!   comes back also where nothing new arrives.
-//! * A table that has little but range tombstones sinks through the versions that they hide.
+//! * A table that has little but range tombstones sinks through the versions that they hide. So does one
+//!   with about as many keys as the tables below it, and much smaller values.
 //! * Tables of the expiring keyspace are removed without being read (`expiring`).
 //! * A table whose large values keep a sparse file in place is rewritten with them (`value_files`).
 //!
@@ -147,10 +148,11 @@ pub(crate) fn pick(situation: &Situation<'_>) -> Option<Choice> {
 pub(crate) fn next_sweep(shape: &VersionShape<'_>, options: &Options, gc_watermark: Seq) -> Seq {
     let expiring = ExpiringKeyspace::of(options);
     (0..LEVELS)
-        .flat_map(|level| shape.level(level))
-        .filter_map(|table| {
+        .flat_map(|level| shape.level(level).iter().map(move |table| (level, table)))
+        .filter_map(|(level, table)| {
             let seq_max = table.properties.seq_max;
-            let is_wasteful = is_wasteful(table, seq_max, reclaim::WASTE_SHARE);
+            let is_wasteful = is_wasteful(table, seq_max, reclaim::WASTE_SHARE)
+                || reclaim::shrinks_much(shape, level, table, reclaim::WASTE_SHARE);
             match expiring.holds(&table.properties) {
                 true => Some(seq_max + 1),
                 false => is_wasteful.then_some(seq_max),

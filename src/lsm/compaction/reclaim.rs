@@ -5,7 +5,11 @@
 //! there are few others.
 
 use super::{Choice, Situation, level0, targets::Targets};
-use crate::lsm::{key_version::Seq, table::TableInfo, version::LEVELS};
+use crate::lsm::{
+    key_version::Seq,
+    table::TableInfo,
+    version::{LEVELS, VersionShape},
+};
 
 /// A table is rewritten to reclaim space if so many times its hidden versions are all of its versions.
 pub(super) const WASTE_SHARE: u64 = 2;
@@ -15,6 +19,9 @@ const WASTE_SHARE_RECLAIMING: u64 = 16;
 
 /// A wasteful table of level 0 goes down early if so many times its size exceeds the level that is rewritten for it.
 const LEVEL0_SHARE: u64 = 4;
+
+/// Versions are much smaller than others if those have this multiple of their size.
+const SIZE_FACTOR: u64 = 4;
 
 impl Situation<'_> {
     /// A table to rewrite in place, because no reader can see most of it any more.
@@ -44,20 +51,23 @@ impl Situation<'_> {
         }
     }
 
-    /// A table that has little but range tombstones, towards the versions below that they hide from
+    /// A table that has little but range tombstones or much smaller values, towards the versions below that they hide from
     /// all readers; or a wasteful table of level 0, such as one of a few keys that were often overwritten.
     pub(super) fn sink(&self, targets: &Targets) -> Option<Choice> {
         if !self.has_room_below() {
             return None;
         }
-        let is_heavy =
-            |table: &TableInfo| deletes_much(table, self.waste_share()) && self.is_wasteful(table);
+        let is_heavy = |level: usize, table: &TableInfo| {
+            deletes_much(table, self.waste_share()) && self.is_wasteful(table)
+                || table.properties.seq_max <= self.gc_watermark
+                    && shrinks_much(&self.shape, level, table, self.waste_share())
+        };
         let base = self.shape.level(targets.base).iter();
         let base_bytes: u64 = base.map(|table| table.weight()).sum();
         // Tables of level 0 are not rewritten in place.
         let is_due = |table: &TableInfo| {
             let is_worth = self.reclaims || table.weight() * LEVEL0_SHARE > base_bytes;
-            is_heavy(table) || is_worth && self.is_wasteful(table)
+            is_heavy(0, table) || is_worth && self.is_wasteful(table)
         };
         let level0 = level0::choose(self, targets.base, |group| {
             let mut tables = group.iter().map(|table| self.shape.level(0)[*table]);
@@ -66,7 +76,7 @@ impl Situation<'_> {
         level0.or_else(|| {
             (1..LEVELS - 1).find_map(|level| {
                 let tables = self.shape.level(level).iter().enumerate();
-                let mut heavy = tables.filter(|(_, table)| is_heavy(table));
+                let mut heavy = tables.filter(|(_, table)| is_heavy(level, table));
                 heavy.find_map(|(table, _)| {
                     self.complete(vec![(level, table..table + 1)], level + 1)
                 })
@@ -81,6 +91,28 @@ fn deletes_much(table: &TableInfo, share: u64) -> bool {
     let properties = &table.properties;
     let tombstones = properties.tombstones;
     properties.range_tombstones > 0 || tombstones > 0 && share * tombstones >= properties.entries
+}
+
+/// True if a table has a key for each `share` versions below it, and those are much larger. It probably hides them, and is
+/// too small to go down for its size.
+pub(super) fn shrinks_much(
+    shape: &VersionShape<'_>,
+    level: usize,
+    table: &TableInfo,
+    share: u64,
+) -> bool {
+    let properties = &table.properties;
+    let (mut entries, mut bytes) = (0, 0);
+    for below in level + 1..LEVELS {
+        for other in
+            &shape.level(below)[shape.overlap(below, &properties.smallest, &properties.end)]
+        {
+            entries += other.properties.entries;
+            bytes += other.weight();
+        }
+    }
+    (1..=share * properties.keys).contains(&entries)
+        && bytes / entries >= SIZE_FACTOR * table.weight() / properties.entries.max(1)
 }
 
 /// True if the invisible part of a table is at least one `share`-th: tombstones, and versions that a newer one of

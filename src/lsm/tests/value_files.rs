@@ -173,3 +173,23 @@ fn the_sample_of_value_files_opens() {
         assert_agrees(&db, &expected.model, expected.seq).await;
     });
 }
+
+#[test]
+fn the_space_of_large_values_returns_when_small_ones_replace_them() {
+    for keys in [90, 900] {
+        block_on(async {
+            let mut large = LargeDb::filled(keys).await;
+            let mut batch = Batch::new();
+            large.seq += 1;
+            for key in (0..keys).map(u64::to_be_bytes) {
+                batch.put(&key, large.seq, b"x");
+                large.model.write(&key, large.seq, Some(b"x"));
+            }
+            large.db.write(&batch);
+            large.db.freeze(metadata(large.seq)).await.unwrap();
+            large.db.settle().await.unwrap();
+            let bytes = large.collect().await;
+            assert!(bytes < keys * VALUE_BYTES / 10, "{bytes}");
+        });
+    }
+}
