@@ -119,6 +119,12 @@ pub trait Disk: Send + Sync + 'static {
     async fn space(&self) -> Option<DiskSpace> {
         None
     }
+    /// Returns the first epoch of a new log or manifest, from 1 to 2^48. It differs from those of removed ones, whose
+    /// blocks a power loss may expose at the end of a new file, with valid checksums.
+    #[doc(hidden)]
+    fn first_epoch(&self) -> u64 {
+        super::machine_rng().between(1, 1 << 48)
+    }
 }
 
 /// An open file. Reads need no lock against appends, because readers only read what was appended before.

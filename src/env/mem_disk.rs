@@ -410,6 +410,11 @@ impl Disk for MemDisk {
         Ok(())
     }
 
+    /// This disk never exposes the blocks of a removed file.
+    fn first_epoch(&self) -> u64 {
+        1
+    }
+
     async fn space(&self) -> Option<DiskSpace> {
         self.state.lock().space()
     }

@@ -37,7 +37,14 @@ pub(crate) async fn checkpoint(db: &DbState, dir: &str) -> Result<Bytes> {
     disk.sync_dir(dir).await?;
     let metadata = catalog.metadata.clone();
     let edits_bytes_max = db.files.options().manifest_bytes;
-    Manifest::create(Arc::clone(disk), dir, catalog, 1, edits_bytes_max).await?;
+    Manifest::create(
+        Arc::clone(disk),
+        dir,
+        catalog,
+        disk.first_epoch(),
+        edits_bytes_max,
+    )
+    .await?;
     Ok(metadata)
 }
 

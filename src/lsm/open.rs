@@ -84,7 +84,7 @@ async fn read_manifest(disk: &dyn Disk, dir: &str, listing: &[Name]) -> Result<(
     } else if listing.iter().any(|name| name.table().is_some()) {
         return Err(LsmError::corrupt(&path, 0, "a manifest beside the tables"));
     } else {
-        (Catalog::default(), 0)
+        (Catalog::default(), disk.first_epoch() - 1)
     };
     if listing.contains(&Name::ManifestNew) {
         disk.remove(&names::path(dir, names::MANIFEST_NEW)).await?;

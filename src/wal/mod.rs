@@ -42,6 +42,7 @@
 //! * Within one opening segments are numbered upwards, and each file is used for a segment once.
 //! * An opening never recycles files of an earlier one. Its epoch is greater than that of all segments that
 //!   it has found.
+//! * A new log begins at a random epoch. After a power loss its files may show blocks of a log that was removed.
 //!
 //! If the disk is full, a file grows only by what the batch needs, and the next segment is created with
 //! nothing but its header. If not even that is possible, an error is returned.

@@ -37,7 +37,7 @@ pub(super) struct RecoveredLog {
     pub recovered: Recovered,
     /// Every segment with the length of its valid part, ascending.
     pub segments: Vec<(SegmentId, u64)>,
-    /// The greatest epoch of all files; 0 if there are none.
+    /// The greatest epoch of all files; if there are none, the one before the first.
     pub epoch: u64,
 }
 
@@ -106,7 +106,7 @@ pub(super) async fn recover(
     Ok(RecoveredLog {
         recovered,
         segments: ids.zip(ends).collect(),
-        epoch: newest.unwrap_or(0),
+        epoch: newest.unwrap_or_else(|| disk.first_epoch() - 1),
     })
 }
 

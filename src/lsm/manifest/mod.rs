@@ -9,7 +9,7 @@
 //! manifest = magic 8 bytes │ version u32 │ epoch u64 │ checksum u32 │ frame │ frame │ …
 //!            checksum: CRC-32 of the bytes before it
 //! frame    = epoch u64 │ at u64 │ synced u64 │ length u32 │ payload │ checksum u32
-//!            epoch:    that of the file; every rewrite has the next one
+//!            epoch:    that of the file; the first is random, and every rewrite has the next one
 //!            at:       the frame's own offset
 //!            synced:   the length up to which the file was durable before the frame was written
 //!            checksum: CRC-32 of all of the frame before it

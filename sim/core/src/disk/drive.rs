@@ -73,6 +73,8 @@ const LOSS: Stream = Stream::new("power loss");
 const IMAGE: Stream = Stream::new("disk image");
 /// The damaged sectors.
 const DAMAGE: Stream = Stream::new("damage");
+/// The first epochs of logs and manifests.
+const EPOCH: Stream = Stream::new("epoch");
 
 impl Drive {
     /// An empty drive for `node`.
@@ -232,6 +234,12 @@ impl Drive {
 }
 
 impl DriveInner {
+    /// Draws the first epoch of a new log or manifest.
+    pub(super) fn first_epoch(&self) -> u64 {
+        let operations = self.platter.lock().operations;
+        draw(self.seed.get(), EPOCH.of(self.node), operations).between(1, 1 << 48)
+    }
+
     /// Runs `work` on the platter. Returns `None` if the process `generation` has ended.
     pub fn with<T>(
         &self,

@@ -214,6 +214,10 @@ impl Disk for SimDisk {
         Ok(())
     }
 
+    fn first_epoch(&self) -> u64 {
+        self.session.drive.first_epoch()
+    }
+
     async fn space(&self) -> Option<DiskSpace> {
         let work = |platter: &mut Platter| Ok(platter.space());
         self.session.act("space", "", work).await.ok()?
