@@ -39,6 +39,8 @@ impl Kept {
     fn all(test: &str) -> Vec<Kept> {
         let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
         let entries = fs::read_dir(data).unwrap().map(|entry| entry.unwrap());
+        // A folder without a version in its name has the sample of one format.
+        let entries = entries.filter(|entry| entry.file_name().to_string_lossy().contains('.'));
         // The files of 0.1 need a migration, which `format1` tests.
         let releases =
             entries.filter(|entry| entry.path().is_dir() && entry.file_name() != "0.1.0");
