@@ -97,7 +97,9 @@ pub use request::{request_id, write_identity};
 pub use server::{Server, has_started};
 pub use start_error::StartError;
 #[cfg(feature = "simulated")]
-pub use stateful_set::{KubernetesServer, PeerSecrets, PlannedRollout, PrepareError, StatefulSet};
+pub use stateful_set::{
+    KubernetesServer, PeerPorts, PeerSecrets, PlannedRollout, PrepareError, StatefulSet,
+};
 
 // The names of release 0.1.
 pub use self::{

@@ -113,7 +113,7 @@ impl Server {
         };
         let certificates = Certificates::load(&config, &options.security, &clock).await?;
         let tokens = Tokens::load(&config.auth, &clock).await?;
-        let stateful_set = StatefulSet::load(&config, certificates.for_clients(), &clock).await?;
+        let stateful_set = StatefulSet::load(&config, &certificates, &clock).await?;
         let metrics = Arc::new(Metrics::new(clock.clone()));
         let disk = metrics.measure_disk(etcd_directory::open(&config, &options).await?);
         let own_disk = disk.clone();

@@ -43,12 +43,13 @@ pub use self::{
     api::KubernetesServer,
     prepare::{PlannedRollout, PrepareError},
     rollout::PeerSecrets,
+    wait::PeerPorts,
 };
 use self::{
     api::{CONFIG_MAPS, KubernetesApi, KubernetesError, STATEFUL_SETS},
     pods::{WantedPods, ordinal},
     turn::{Reliance, Turn},
-    wait::CHECK_PAUSE,
+    wait::{CHECK_PAUSE, ClientPorts},
 };
 use super::Dialer;
 use crate::{
@@ -85,6 +86,8 @@ pub struct StatefulSet {
     api: KubernetesApi,
     /// Asks the other members whether they are ready.
     dialer: Dialer,
+    /// Asks those that serve no clients any more whether they still vote.
+    peer_ports: Arc<dyn PeerPorts>,
     clock: Clock,
 }
 
@@ -95,6 +98,7 @@ impl StatefulSet {
         ordinal: u32,
         server: Arc<dyn KubernetesServer>,
         mut dialer: Dialer,
+        peer_ports: Arc<dyn PeerPorts>,
     ) -> StatefulSet {
         // The list of members needs no user.
         dialer.security.login = None;
@@ -104,6 +108,7 @@ impl StatefulSet {
             api: KubernetesApi::new(server),
             clock: dialer.clock.clone(),
             dialer,
+            peer_ports,
         }
     }
 
@@ -127,7 +132,7 @@ impl StatefulSet {
                 Err(reason) => reason,
             };
             // Pods that stop together have closed their ports for clients by now, so none counts on another one.
-            let (reliance, _) = self.reliance(host, Reliance::of_loss).await;
+            let (reliance, _) = self.reliance(host, Reliance::of_loss, |_| false).await;
             if turn.has_come(reliance) || gateway.status().failure.is_some() {
                 tracing::warn!("this node stops as a member: {reason}");
                 return;
@@ -138,7 +143,7 @@ impl StatefulSet {
         };
         // The pod may be wanted after all. If a rollout stops it, the majority did not depend on it yet when it had its turn.
         if has_waited && !has_left {
-            self.await_turn(host, gateway).await;
+            self.wait(host, gateway, turn, ClientPorts::Closed).await;
         }
     }
 

@@ -11,16 +11,15 @@ use hyper::{
 use ring::rand::{SystemRandom, generate};
 
 use super::{
-    KubernetesServer, StatefulSet,
+    KubernetesServer, PeerPorts, StatefulSet,
     api::KubernetesError,
     prepare::{PlannedRollout, PrepareError},
 };
 use crate::{
-    client::ClientSecurity,
     config::{Config, ConfigError, TlsFiles},
     env::{Clock, machine_rng, read_file},
-    rpc::tls::TlsContext,
-    service::Dialer,
+    rpc::{peers::PeerSecurity, proto::etcdserverpb::MemberListResponse, tls::TlsContext},
+    service::{Dialer, certificates::Certificates, ports::ask_peer},
     types::Endpoint,
 };
 
@@ -39,22 +38,31 @@ struct PodAccount {
 impl StatefulSet {
     /// Returns the configured StatefulSet, or `None` if the node is not in one. Errors: the node does not have the name of a pod,
     /// or the certificate of the Kubernetes API cannot be read.
-    pub async fn load(
+    pub(in crate::service) async fn load(
         config: &Config,
-        security: ClientSecurity,
+        certificates: &Certificates,
         clock: &Clock,
     ) -> Result<Option<StatefulSet>, ConfigError> {
         let Some(name) = &config.stateful_set else {
             return Ok(None);
         };
         let dialer = Dialer {
-            security,
+            security: certificates.for_clients(),
             clock: clock.clone(),
             rng: machine_rng(),
         };
         let ordinal = StatefulSet::ordinal_of(name, &config.member().name)?;
         let account = PodAccount::load(clock).await?;
-        Ok(Some(StatefulSet::new(name, ordinal, account, dialer)))
+        let peer_ports = Arc::new(certificates.peer.clone());
+        let set = StatefulSet::new(name, ordinal, account, dialer, peer_ports);
+        Ok(Some(set))
+    }
+}
+
+#[async_trait]
+impl PeerPorts for PeerSecurity {
+    async fn members(&self, address: String) -> Result<MemberListResponse, String> {
+        ask_peer(self.clone(), address, true).await
     }
 }
 

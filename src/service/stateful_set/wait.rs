@@ -2,17 +2,20 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
+
 use super::{
     StatefulSet,
     api::{KubernetesError, NAMESPACE, PODS, STATEFUL_SETS},
-    pods::WantedPods,
+    pods::{WantedPods, ordinal},
     turn::{Reliance, StopCause, Turn},
 };
 use crate::{
     cluster::Member,
-    env::task::spawn,
+    env::task::{spawn, timeout},
     gateway::{Gateway, SHARD},
     node::Node,
+    rpc::proto::etcdserverpb::MemberListResponse,
     types::NodeId,
 };
 
@@ -22,10 +25,44 @@ const READY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between two checks.
 pub(super) const CHECK_PAUSE: Duration = Duration::from_secs(2);
 
+/// The ports of the other members for their peers. A node that stops closes them last.
+#[async_trait]
+pub trait PeerPorts: Send + Sync {
+    /// Reads the members linearizably at this address. The caller sets the timeout. Errors: the cause in words.
+    async fn members(&self, address: String) -> Result<MemberListResponse, String>;
+}
+
+/// The state of this node's ports for clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClientPorts {
+    /// Other pods may count on this one.
+    Open,
+    /// Only a pod whose ports are closed too, and that has a lower ordinal, counts on this one.
+    Closed,
+}
+
 impl StatefulSet {
     /// Waits while a rollout stops this pod and the majority depends on it. The grace period of the pod bounds the wait.
     pub async fn await_turn(&self, host: &Node, gateway: &Gateway) {
-        let (mut turn, mut is_waiting) = (Turn::new(self.ordinal), false);
+        let turn = Turn::new(self.ordinal);
+        self.wait(host, gateway, turn, ClientPorts::Open).await;
+    }
+
+    /// Continues the wait for a turn.
+    ///
+    /// Pods with closed ports never become ready, so they would wait for each other. Such a pod therefore also counts on those
+    /// with higher ordinals that still vote. They do not count on it, and stay until its successor is ready.
+    pub(super) async fn wait(
+        &self,
+        host: &Node,
+        gateway: &Gateway,
+        mut turn: Turn,
+        ports: ClientPorts,
+    ) {
+        let stops_later = |member: &Member| {
+            ports == ClientPorts::Closed && ordinal(&self.name, &member.name) > Some(self.ordinal)
+        };
+        let mut is_waiting = false;
         while gateway.status().failure.is_none() {
             match self.stop_cause().await {
                 Ok(StopCause::Rollout) => {}
@@ -36,7 +73,7 @@ impl StatefulSet {
                 // An uninstallation also deletes the service account, so its requests are denied.
                 Ok(StopCause::Deletion | StopCause::Final) | Err(_) => return,
             }
-            let (reliance, unready) = self.reliance(host, Reliance::of).await;
+            let (reliance, unready) = self.reliance(host, Reliance::of, stops_later).await;
             if turn.has_come(reliance) {
                 return;
             }
@@ -70,16 +107,17 @@ impl StatefulSet {
     }
 
     /// Asks the other voters for a linearizable read. Returns the importance of this node by the rule `judge`, and the names of
-    /// those that failed.
+    /// those that failed. A voter that `stops_later` may answer at its port for peers.
     pub(super) async fn reliance(
         &self,
         host: &Node,
         judge: fn(usize, usize) -> Reliance,
+        stops_later: impl Fn(&Member) -> bool,
     ) -> (Reliance, Vec<String>) {
         let Some(others) = other_voters(host) else {
             return (Reliance::Spare, Vec::new());
         };
-        let unready = self.unready(&others).await;
+        let unready = self.unready(&others, stops_later).await;
         let names = unready.iter().map(|member| member.name.clone()).collect();
         (judge(others.len() + 1, others.len() - unready.len()), names)
     }
@@ -93,22 +131,39 @@ impl StatefulSet {
         if 2 * voters.len() < count {
             return None;
         }
-        self.unready(&voters).await.first().map(|member| member.id)
+        let unready = self.unready(&voters, |_| false).await;
+        unready.first().map(|member| member.id)
     }
 
-    /// Returns the members that serve no linearizable read.
-    async fn unready<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
+    /// Returns the members that serve no linearizable read to clients, nor to peers if they are asked there too.
+    async fn unready<'a>(
+        &self,
+        members: &'a [Member],
+        is_asked_as_peer: impl Fn(&Member) -> bool,
+    ) -> Vec<&'a Member> {
         let reads = members.iter().map(|member| {
             let addresses = Vec::from_iter(member.client.iter().map(ToString::to_string));
             let client = self.dialer.client(&addresses, READY_TIMEOUT);
-            let read = async move { client.ok()?.members().await.ok()?.header };
-            (member, spawn(read))
+            let as_client = spawn(async move { client.ok()?.members().await.ok()?.header });
+            let peer = member.peer.as_ref().filter(|_| is_asked_as_peer(member));
+            let as_peer = peer.map(ToString::to_string).map(|address| {
+                let ports = self.peer_ports.clone();
+                spawn(async move {
+                    let list = timeout(READY_TIMEOUT, ports.members(address)).await;
+                    list.ok()?.ok()?.header
+                })
+            });
+            (member, [Some(as_client), as_peer])
         });
         let mut unready = Vec::new();
-        for (member, read) in Vec::from_iter(reads) {
-            // The replacement of a lost member answers at its address before it votes.
-            let header = read.await.ok().flatten();
-            if header.is_none_or(|header| header.member_id != member.id.0) {
+        for (member, reads) in Vec::from_iter(reads) {
+            let mut is_ready = false;
+            for read in reads.into_iter().flatten() {
+                // The replacement of a lost member answers at its address before it votes.
+                let header = read.await.ok().flatten();
+                is_ready |= header.is_some_and(|header| header.member_id == member.id.0);
+            }
+            if !is_ready {
                 unready.push(member);
             }
         }

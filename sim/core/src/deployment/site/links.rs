@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use sisyphus::{
     cluster::Directory,
@@ -12,10 +13,11 @@ use sisyphus::{
     rpc::proto::etcdserverpb::{
         MemberListRequest, MemberListResponse, cluster_client::ClusterClient,
     },
+    service::PeerPorts,
     types::{Endpoint, NodeId},
 };
 
-use super::{ServingNode, Site, address_of, station};
+use super::{ServingNode, Site, peer_address_of, station};
 use crate::oracle::Violation;
 
 /// The interval at which a node opens the streams that it lacks.
@@ -121,10 +123,17 @@ impl Site {
         let url: Endpoint = address.parse().map_err(|_| "an invalid address")?;
         let node = self.nodes().find(|node| node.peer_url == url);
         let machine = node.ok_or("connection refused")?.machine;
-        let client = ClusterClient::connect(format!("http://{}", address_of(machine))).await;
+        let client = ClusterClient::connect(format!("http://{}", peer_address_of(machine))).await;
         let mut client = client.map_err(|error| error.to_string())?;
         let list = client.member_list(MemberListRequest { linearizable }).await;
         list.map(tonic::Response::into_inner)
             .map_err(|status| status.message().to_owned())
+    }
+}
+
+#[async_trait]
+impl PeerPorts for Site {
+    async fn members(&self, address: String) -> Result<MemberListResponse, String> {
+        self.ask_peer(&address, true).await
     }
 }

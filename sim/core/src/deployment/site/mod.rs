@@ -48,6 +48,9 @@ pub(super) const MACHINES: usize = 6;
 /// The port for clients.
 pub(super) const CLIENT_PORT: u16 = 2_379;
 
+/// The port at which peers ask for the members.
+const PEER_PORT: u16 = 2_380;
+
 /// The speed of all disks.
 const DISK: DiskModel = DiskModel {
     sync_us_min: 200,
@@ -121,6 +124,11 @@ pub(super) enum ProcessExit {
 /// Returns the address of a machine for clients.
 pub(super) fn address_of(machine: usize) -> SocketAddr {
     SocketAddr::new(IpAddr::from([10, 0, 0, machine as u8 + 1]), CLIENT_PORT)
+}
+
+/// Returns the address at which a machine lists the members for its peers.
+fn peer_address_of(machine: usize) -> SocketAddr {
+    SocketAddr::new(address_of(machine).ip(), PEER_PORT)
 }
 
 /// Returns the limits of all nodes. Ticks are long, because they are most of the cost of a run.

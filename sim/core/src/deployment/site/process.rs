@@ -37,7 +37,7 @@ use super::{
     ProcessExit, Site, address_of,
     ledger::{ClaimedMember, MemberObserver},
     links::{IncomingLinks, OutgoingLinks},
-    station,
+    peer_address_of, station,
 };
 use crate::{
     disk::Drive,
@@ -160,7 +160,7 @@ impl ServerProcess {
                 () = signal.notified() => return ProcessExit::Stopped,
                 started = Box::pin(self.start()) => started,
             };
-            let (running, node, clients) = match started {
+            let (running, node, [clients, peers]) = match started {
                 Ok(started) => started,
                 Err(StartError::Join { .. }) => return ProcessExit::NotJoined,
                 Err(error) => return ProcessExit::Refused(error.to_string()),
@@ -178,6 +178,7 @@ impl ServerProcess {
             let close_peers = |_| async {
                 self.site.ledger.lock().learn(&node);
                 self.site.close_peer_port(self.machine);
+                drop(peers);
             };
             Box::pin(running.stop(close_clients, close_peers)).await;
             match failed {
@@ -191,8 +192,8 @@ impl ServerProcess {
         }
     }
 
-    /// Opens the data directory, finds the member, and starts it. Also returns the task of the port for clients.
-    async fn start(&self) -> Result<(AssembledNode, Arc<ServingNode>, Tasks), StartError> {
+    /// Opens the data directory, finds the member, and starts it. Also returns the tasks of its ports.
+    async fn start(&self) -> Result<(AssembledNode, Arc<ServingNode>, [Tasks; 2]), StartError> {
         let (site, machine, mut config) = (&self.site, self.machine, self.launch.config.clone());
         let rng = draw(site.seed, START.at(machine as u64), site.now_ms());
         let (clock, drive) = (Clock::system(), site.drive(machine).clone());
@@ -266,8 +267,8 @@ impl ServerProcess {
         running
             .tasks
             .spawn(site.clone().keep_streams_open(node.clone()));
-        let clients = self.listen(&node, tokens);
-        Ok((running, node, clients))
+        let ports = self.listen(&node, tokens);
+        Ok((running, node, ports))
     }
 
     /// Determines which member the node is. Also returns true if it has received a list from the port of a peer.
@@ -311,11 +312,12 @@ impl ServerProcess {
             ordinal,
             connect(),
             dialer.clone(),
+            self.site.clone(),
         )))
     }
 
-    /// Opens the ports of a node. Returns the task of the one for clients.
-    fn listen(&self, node: &Arc<ServingNode>, tokens: Tokens) -> Tasks {
+    /// Opens the ports of a node. Returns the tasks of those for clients and for peers.
+    fn listen(&self, node: &Arc<ServingNode>, tokens: Tokens) -> [Tasks; 2] {
         let (site, machine, id) = (&self.site, self.machine, node.member.node);
         site.note(format_args!("machine {machine} serves as {id}"));
         // A founder that reaches no other one cannot know that it has lost its disk. The others must reject it.
@@ -342,16 +344,15 @@ impl ServerProcess {
         );
         let limits = &self.launch.config.limits;
         let frontend = Frontend::new(gateway, auth, node.member.cluster, id, limits);
-        let members = ClusterServer::new(ClusterService::new(frontend, node.directory.clone()));
-        let mut clients = Tasks::default();
-        clients.spawn(async move {
-            let server = tonic::transport::Server::builder().add_service(members);
-            server
-                .serve(address_of(machine))
-                .await
-                .expect("the port is free");
-        });
-        clients
+        let members = ClusterService::new(frontend, node.directory.clone());
+        [address_of(machine), peer_address_of(machine)].map(|address| {
+            let (members, mut port) = (ClusterServer::new(members.clone()), Tasks::default());
+            port.spawn(async move {
+                let server = tonic::transport::Server::builder().add_service(members);
+                server.serve(address).await.expect("the port is free");
+            });
+            port
+        })
     }
 }
 
