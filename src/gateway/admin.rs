@@ -83,7 +83,7 @@ impl Gateway {
     }
 
     /// Determines the outcome of a command whose reply was lost, from the leader or the members. Errors:
-    /// the outcome is still unknown at the deadline.
+    /// the members have not shown its effect for two election timeouts under a leader, or until the deadline.
     async fn resolve(
         &self,
         command: &AdminCommand,
@@ -96,13 +96,25 @@ impl Gateway {
         {
             return self.members_as_of(LogPosition::default(), context).await;
         }
+        // The command may have been lost with its leader. The caller needs the rest of its time to send it again.
+        let patience_us = 2 * u64::from(self.limits.election_ticks) * self.limits.tick_ms * 1_000;
+        let mut unfulfilled_since_us = None;
         loop {
             match self.roster(Consistency::Linearizable, context).await {
                 Ok(roster) if command.is_fulfilled(&roster) => return Ok(roster),
-                _ if self.pause(context).await => {}
-                _ => return Err(RequestError::Unknown(reason)),
+                Ok(roster) if !roster.membership.is_joint() => {
+                    let now_us = self.clock.now_us();
+                    if now_us - *unfulfilled_since_us.get_or_insert(now_us) >= patience_us {
+                        break;
+                    }
+                }
+                _ => unfulfilled_since_us = None,
+            }
+            if !self.pause(context).await {
+                break;
             }
         }
+        Err(RequestError::Unknown(reason))
     }
 
     /// Waits until `node` leads. False if it does not within two election timeouts, which cover the transfer
