@@ -107,7 +107,8 @@ impl HotRanges {
         Some(range)
     }
 
-    /// Returns the range that the first page of `keys` covers, if it is worth keeping after so many `hidden` versions.
+    /// Returns the range that the first page of `keys` covers, if it is worth keeping after so many `hidden` versions. A page
+    /// of the past is not, if a later one with its start is here.
     pub fn of_page(
         &self,
         keys: &KeyRange,
@@ -117,7 +118,9 @@ impl HotRanges {
         hidden: u64,
     ) -> Option<HotRange> {
         let last = page.kvs.last()?;
+        let is_later = |range: &HotRange| range.keys.start == keys.start && range.at > at;
         if !(keys_min()..=hidden as usize).contains(&page.kvs.len())
+            || self.ranges.lock().iter().any(is_later)
             || !self.admits(page.kvs.iter().map(memory).sum())
         {
             return None;

@@ -196,3 +196,36 @@ fn lists_of_overwritten_keys_agree_with_the_store_and_then_read_no_block() {
         assert!(without_blocks > 200, "{without_blocks}");
     });
 }
+
+#[test]
+fn a_list_of_the_past_does_not_displace_that_of_the_present() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        for _ in 0..10 {
+            machine.put(0..300).await;
+        }
+        machine.0.checkpoint().await.expect("a flush");
+        machine.0.db.flush().await.expect("a table");
+        let reader = machine.0.reader();
+        let blocks = || reader.stats().cache_hits + reader.stats().cache_misses;
+        let list = async |revision| {
+            let keys = KeyRange {
+                start: key(0),
+                end: RangeEnd::Before(key(300)),
+            };
+            let query = Query {
+                revision,
+                ..Query::of(keys)
+            };
+            let before = blocks();
+            reader.query(&query).await.expect("a page");
+            blocks() - before
+        };
+        let past = reader.revision();
+        machine.put(0..300).await;
+        machine.put(0..300).await;
+        assert!(list(0).await > 0);
+        assert!(list(past).await > 0);
+        assert_eq!(list(0).await, 0);
+    });
+}
