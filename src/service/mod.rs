@@ -12,7 +12,7 @@
 //! | `json` | etcd's protocol as JSON over HTTP | no |
 //! | `metrics` | Prometheus metrics | no |
 //! | `console` | a page for operators | no |
-//! | `dispatch`, `unary`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
+//! | `dispatch`, `unary`, `large_responses`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
 //! | `assembly` | the order in which the parts of a node start and stop | yes |
 //! | `server`, `listen` | a node with its peers and front ends; its sockets | no |
 //! | `options` | settings that `Config` cannot take | no |
@@ -57,6 +57,8 @@ pub mod http;
 mod join;
 #[cfg(not(feature = "simulated"))]
 mod json;
+#[cfg(not(feature = "simulated"))]
+mod large_responses;
 #[cfg(not(feature = "simulated"))]
 mod listen;
 mod log_archiver;

@@ -14,10 +14,8 @@ use hyper::{
 use prost::Message;
 use tonic::{Status, body::Body, metadata::GRPC_CONTENT_TYPE};
 
-use crate::{env::run_blocking, rpc::framing};
-
-/// The size of the largest response that is encoded on a thread of the runtime, in bytes. It takes about two milliseconds.
-pub(super) const INLINE_BYTES_MAX: usize = 4 << 20;
+use super::large_responses::{INLINE_BYTES_MAX, encode_in_turn};
+use crate::rpc::framing;
 
 /// A message, followed by the trailers of a successful call.
 struct UnaryBody {
@@ -37,7 +35,7 @@ pub(super) async fn respond(
     let encode = move || framing::encode_with_length(&message, length);
     let encoded = match length <= INLINE_BYTES_MAX {
         true => encode(),
-        false => Box::pin(run_blocking(encode)).await.flatten(),
+        false => Box::pin(encode_in_turn(encode)).await,
     };
     let Some(message) = encoded else {
         // Not RESOURCE_EXHAUSTED, which means "no effect": the call was executed.

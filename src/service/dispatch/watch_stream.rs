@@ -16,12 +16,16 @@ use sisyphus_proto::Buffered;
 use tonic::{Status, Streaming, body::Body, codec::Codec, metadata::GRPC_CONTENT_TYPE};
 
 use crate::{
-    env::{run_blocking, task::Receiver},
+    env::task::Receiver,
     rpc::{
         framing,
         proto::etcdserverpb::{WatchRequest, WatchResponse, watch_server::Watch},
     },
-    service::{connections::STREAM_MESSAGE_BYTES_MAX, grpc::WatchService, unary::INLINE_BYTES_MAX},
+    service::{
+        connections::STREAM_MESSAGE_BYTES_MAX,
+        grpc::WatchService,
+        large_responses::{INLINE_BYTES_MAX, encode_in_turn},
+    },
 };
 
 /// The most events of a response that is encoded on a thread of the runtime.
@@ -41,7 +45,7 @@ enum NextFrame {
     /// The responses that wait.
     Queued,
     /// A large response that is being encoded.
-    Encoding(Pin<Box<dyn Future<Output = Option<Option<Bytes>>> + Send>>),
+    Encoding(Pin<Box<dyn Future<Output = Option<Bytes>> + Send>>),
     /// The status of the call; `None` once it was sent.
     Trailers(Option<Status>),
 }
@@ -83,7 +87,7 @@ impl WatchBody {
                     Some(length) => framing::append(&mut data, &response, length),
                     None => {
                         let encode = move || framing::encode(&response);
-                        self.next = NextFrame::Encoding(Box::pin(run_blocking(encode)));
+                        self.next = NextFrame::Encoding(Box::pin(encode_in_turn(encode)));
                     }
                 },
                 Err(status) => self.next = NextFrame::Trailers(Some(status)),
@@ -111,7 +115,7 @@ impl hyper::body::Body for WatchBody {
         let frame = match &mut self.next {
             _ if !queued.is_empty() => Ok(Frame::data(queued.into())),
             NextFrame::Queued => return Poll::Pending,
-            NextFrame::Encoding(encoded) => match ready!(encoded.as_mut().poll(cx)).flatten() {
+            NextFrame::Encoding(encoded) => match ready!(encoded.as_mut().poll(cx)) {
                 Some(data) => {
                     self.next = NextFrame::Queued;
                     Ok(Frame::data(data))
