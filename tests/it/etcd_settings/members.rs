@@ -375,6 +375,7 @@ fn a_survivor_forces_a_new_cluster() {
         wait_for_page(&b.client, "/readyz");
         assert!(site.insist(&b.client, "get key").contains("value"));
         assert_eq!(site.insist(&b.client, "member list").lines().count(), 1);
+        survivor.logged("leads in term");
         assert_eq!(survivor.log().contains("has removed the members"), is_first);
     }
 }

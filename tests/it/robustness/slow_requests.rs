@@ -74,6 +74,10 @@ async fn many_slow_requests_do_not_flood_the_log() {
         let written = client.put("k".into(), vec![7; 4 << 20].into()).await;
         written.expect("the write succeeds");
     }
+    wait_until("a write is reported", || {
+        cluster.log(leader).contains("a write took")
+    })
+    .await;
     let log = cluster.log(leader);
     let lines = log.lines().filter(|line| line.contains("a write took"));
     let lines = lines.count();

@@ -305,11 +305,8 @@ async fn a_node_without_a_login_takes_the_place_that_an_administrator_has_prepar
     let url = format!("http://{}", cluster.peer(at));
     root.must("cluster/member/add", json!({ "peerURLs": [url] }))
         .await;
-    assert!(
-        cluster
-            .log(0)
-            .contains(&format!("began to add member \"\" at {url} user=\"root\""))
-    );
+    let audited = format!("began to add member \"\" at {url} user=\"root\"");
+    eventually(&audited, async || cluster.log(0).contains(&audited)).await;
     cluster.restart(at);
     eventually("it has introduced itself", async || {
         root.must("cluster/member/list", json!({})).await["members"][1]["name"] == "node-2"

@@ -65,7 +65,8 @@ async fn a_leader_that_pauses_fails_no_write_and_ends_no_watch() {
             "the watch has ended"
         );
     }
-    assert!(cluster.log(0).matches(" leads in term ").count() > 1);
+    let leaders = || cluster.log(0).matches(" leads in term ").count();
+    eventually("a second leader is logged", async || leaders() > 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -319,7 +319,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the log of a node.
+    /// Returns the log of a node. While the node runs, a line can appear after the response that caused it: wait for it.
     pub fn log(&self, at: usize) -> String {
         fs::read_to_string(log_file(&self.dir, self.nodes[at].id)).unwrap()
     }
