@@ -4,6 +4,9 @@
 //! A node that was disconnected while the members changed may know none of the current leaders, and accepts
 //! messages from known members only. Replication cannot reach it then, so it asks other nodes for the list. If all nodes
 //! have moved, the others also tell it their new addresses.
+//!
+//! The list is part of the state machine. A node that has lost its state has only the addresses in its configuration; if it has
+//! also moved, nobody may find it. It then asks its operator for an address ([`is_stranded`]).
 
 use std::time::Duration;
 
@@ -37,6 +40,9 @@ const DISMISSAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// A node that has received nothing from a leader for this long asks others for the members.
 const SILENCE_MS: u64 = 1_000;
+
+/// The number of attempts after which a stranded node says so. Members that know its address connect sooner.
+const STRANDED_ATTEMPTS: u32 = 4;
 
 /// Returns the configuration of the node.
 pub fn node_config(config: &Config, local: &LocalMember) -> NodeConfig {
@@ -252,8 +258,19 @@ impl MembershipSync {
     /// Asks others for the members while no leader sends messages to this node, or while a member rejects it: then its own
     /// list may be too old to tell a majority.
     async fn look_for_leader(self) {
+        let mut stranded = 0_u32;
         loop {
             self.dialer.clock.sleep(PAUSE).await;
+            stranded = match is_stranded(&self.host, &self.directory) {
+                true => stranded.saturating_add(1),
+                false => 0,
+            };
+            if stranded == STRANDED_ATTEMPTS {
+                tracing::warn!(
+                    "this node has the address of no other member, and none connects to it: keep its data, and restart \
+                     it with the client address of a member in --join"
+                );
+            }
             let behind = self.host.behind(SHARD).ok();
             let heard_ms = behind.and_then(|behind| behind.leader_heard_ms);
             let is_alone = heard_ms.is_none_or(|ms| ms > SILENCE_MS);
@@ -287,6 +304,17 @@ impl MembershipSync {
         }
         ask_members(config, &others, &self.dialer).await
     }
+}
+
+/// Returns true if the node's log has other members, and the node has the address of none of them.
+pub fn is_stranded(host: &Node, directory: &Directory) -> bool {
+    let Ok(roster) = host.pending_roster(SHARD) else {
+        return false;
+    };
+    let mut others = roster.borrow().membership.members();
+    others.remove(&host.id());
+    let peers = directory.watch().borrow().peers();
+    !others.is_empty() && !others.iter().any(|id| peers.contains_key(id))
 }
 
 /// Copies the applied and the pending members to the directory whenever they change.

@@ -93,6 +93,8 @@ pub use entry::{InitialCluster, enter};
 pub use etcd_directory::{DirectoryAccess, DirectoryOpening};
 #[cfg(not(feature = "simulated"))]
 pub use listen::{Addresses, Listeners};
+#[cfg(feature = "simulated")]
+pub use membership_sync::is_stranded;
 pub use membership_sync::{MembershipSync, cluster_view, load_members, node_config};
 pub use request::{request_id, write_identity};
 #[cfg(not(feature = "simulated"))]

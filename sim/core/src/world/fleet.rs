@@ -141,6 +141,12 @@ impl World {
         *self.fleet.lock().moves.entry(machine).or_default() += 1;
     }
 
+    /// Returns whether the machine of `node` has ever moved.
+    pub(super) fn has_moved(&self, node: NodeId) -> bool {
+        let machine = self.with_node(node, |state| state.machine);
+        self.fleet.lock().moves.contains_key(&machine)
+    }
+
     /// Returns the entry of a founder in a configuration that is written now.
     fn founder(&self, node: NodeId) -> InitialMember {
         let LaunchSpec { name, .. } = LaunchSpec::founder(node);

@@ -9,6 +9,7 @@ use std::{
 
 use parking_lot::Mutex;
 use sisyphus::{
+    cluster::Directory,
     config::Config,
     env::{Clock, task::watch},
     gateway::{Gateway, SHARD},
@@ -24,7 +25,7 @@ use sisyphus::{
         auth::{Authenticator, Passwords, Tokens},
         bootstrap, cluster_view,
         grpc::Frontend,
-        node_config,
+        is_stranded, node_config,
     },
     types::NodeId,
 };
@@ -45,6 +46,9 @@ const NODE: Stream = Stream::new("node");
 
 /// The time between two test commands of a node.
 const TEST_COMMAND_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The time after which an operator helps a node that has moved and finds no other member.
+const STRANDED_TIME: Duration = Duration::from_secs(1);
 
 /// Starts the founders of the cluster.
 pub(super) fn start_founders(world: &Arc<World>) {
@@ -115,7 +119,11 @@ impl Process {
     }
 
     async fn run(mut self) {
-        let config = self.world.config(self.node);
+        let (world, node) = (&self.world, self.node);
+        let mut config = world.config(node);
+        if world.with_node(node, |state| std::mem::take(&mut state.needs_addresses)) {
+            config.join = world.addresses_for(node);
+        }
         let disk = self.world.drives[&self.node].boot();
         // On an empty disk it would join again. The operator who removed it does not want that.
         if !self.world.is_present(self.node) && matches!(look(disk.as_ref()).await, Ok(None)) {
@@ -204,6 +212,10 @@ impl Process {
         world.net.attach(node, Arc::new(receiver));
         let clock = &self.clock;
         tasks.spawn(open_streams(directory.clone(), transport, clock.clone()));
+        if world.has_moved(node) && is_stranded(host, &directory) {
+            let world = Arc::downgrade(world);
+            tasks.spawn(help_stranded(world, host.clone(), directory.clone()));
+        }
         if host.supported_version() == TEST_VERSION {
             let world = Arc::downgrade(world);
             tasks.spawn(send_test_commands(world, host.clone(), clock.clone()));
@@ -280,5 +292,18 @@ async fn send_test_commands(world: Weak<World>, node: Node, clock: Clock) {
         let command = Command::anonymous(Request::Test(number)).encode();
         // The outcome does not matter: the oracles compare the state of all nodes.
         drop(node.write(SHARD, command, clock.now_us()).await);
+    }
+}
+
+/// Does what a stranded node asks of its operator: restarts it with the addresses of the others in `join`.
+async fn help_stranded(world: Weak<World>, host: Node, directory: Directory) {
+    tokio::time::sleep(STRANDED_TIME).await;
+    let node = host.id();
+    if let Some(world) = world.upgrade()
+        && world.is_present(node)
+        && is_stranded(&host, &directory)
+    {
+        world.with_node(node, |state| state.needs_addresses = true);
+        world.start_later(node);
     }
 }
