@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 
-use super::{ProcessExit, ServerLaunch, Site};
+use super::{MACHINES, ProcessExit, ServerLaunch, Site};
 use crate::{
     disk::Drive,
     oracle::{OracleResult, Violation},
@@ -13,7 +13,7 @@ use crate::{
 /// The interval at which a supervisor looks at the machines, in milliseconds.
 const ROUND_MS: u64 = 200;
 
-/// The longest wait for any state, in milliseconds. It covers all faults, several turns of a rollout, and two searches of
+/// The longest wait for any state, in milliseconds. It covers all faults of machines, several turns of a rollout, and two searches of
 /// the leader for members without a pod.
 const PATIENCE_MS: u64 = 240_000;
 
@@ -25,6 +25,16 @@ pub(in crate::deployment) trait Supervisor: Sized {
     /// Looks at the machines once, and starts and stops processes.
     fn supervise(&mut self) -> OracleResult;
 
+    /// Returns the time at which the supervisor's own faults end, in milliseconds. The wait for a state counts from then.
+    fn faults_end_ms(&self) -> u64 {
+        0
+    }
+
+    /// Describes the supervisor's own state, one line for each part.
+    fn describe(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Supervises until `is_reached`. Errors: a violation meanwhile, or the state `what` is not reached in time.
     async fn until(
         &mut self,
@@ -32,7 +42,7 @@ pub(in crate::deployment) trait Supervisor: Sized {
         mut is_reached: impl FnMut(&Self) -> bool,
     ) -> OracleResult {
         let site = self.site().clone();
-        let deadline = site.now_ms() + PATIENCE_MS;
+        let deadline = (site.now_ms().max(self.faults_end_ms())).saturating_add(PATIENCE_MS);
         loop {
             site.drop_remains();
             site.end_isolations();
@@ -42,18 +52,9 @@ pub(in crate::deployment) trait Supervisor: Sized {
                 return Ok(());
             }
             if site.now_ms() > deadline {
-                let roster = site.roster();
-                let names = Vec::from_iter(
-                    roster
-                        .members
-                        .iter()
-                        .map(|member| (member.id, &member.name)),
-                );
-                let what = format!(
-                    "not within {PATIENCE_MS} ms: {what}; members {names:?}, {:?}",
-                    roster.membership
-                );
-                return Err(Violation::new("LIVE", what));
+                let mut lines = vec![format!("not within {PATIENCE_MS} ms: {what}")];
+                lines.extend(self.describe().into_iter().chain(site.describe()));
+                return Err(Violation::new("LIVE", lines.join("\n")));
             }
             tokio::time::sleep(Duration::from_millis(ROUND_MS)).await;
         }
@@ -184,6 +185,36 @@ impl ServiceManager {
 }
 
 impl Site {
+    /// Describes the members and the running processes, one line each.
+    fn describe(&self) -> Vec<String> {
+        let roster = self.roster();
+        let members = roster.members.iter().map(|member| {
+            let role = match roster.membership.voters.contains(&member.id) {
+                true => "a voter",
+                false => "no voter",
+            };
+            let url = member.peer.as_ref().map(|url| format!(" at {url}"));
+            let (id, name) = (member.id, &member.name);
+            format!("member {id} ({name}) is {role}{}", url.unwrap_or_default())
+        });
+        let running = (0..MACHINES).filter(|machine| self.is_running(*machine));
+        let processes = running.map(|machine| {
+            let Some(node) = self.serving(machine) else {
+                return format!("machine {machine}: the process does not serve yet");
+            };
+            let state = match (node.is_open(), node.leader()) {
+                (false, _) => "has closed its client ports",
+                (true, None) => "has no leader",
+                _ if !self.is_ready(machine) => "is not ready",
+                _ if node.roster.borrow().members != roster.members => "has an older member list",
+                _ => "is ready",
+            };
+            let (id, url) = (node.member.node, &node.peer_url);
+            format!("machine {machine}: {id} at {url} {state}")
+        });
+        members.chain(processes).collect()
+    }
+
     /// Returns true if there is no fault, the nodes on `machines` are ready and are all members, and each of them knows all
     /// as started voters at their present URLs.
     pub fn is_settled(&self, machines: &[usize]) -> bool {

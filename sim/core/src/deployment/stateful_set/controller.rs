@@ -48,6 +48,14 @@ impl Supervisor for SetController<'_> {
         &self.site
     }
 
+    fn faults_end_ms(&self) -> u64 {
+        self.objects.lock().outage.map_or(0, |(_, end_ms)| end_ms)
+    }
+
+    fn describe(&self) -> Vec<String> {
+        self.objects.lock().describe()
+    }
+
     fn supervise(&mut self) -> OracleResult {
         let shared = self.objects.clone();
         let objects = &mut *shared.lock();

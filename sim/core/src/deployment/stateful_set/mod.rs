@@ -226,7 +226,7 @@ impl ReleaseOperator<'_> {
         let until_ms = objects.outage.map_or(0, |(_, until_ms)| until_ms);
         objects.outage = Some((
             outage,
-            until_ms.max(self.controller.site.now_ms() + outage.ms),
+            until_ms.max(self.controller.site.now_ms().saturating_add(outage.ms)),
         ));
     }
 

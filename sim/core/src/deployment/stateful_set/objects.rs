@@ -104,6 +104,20 @@ impl KubernetesObjects {
         self.pause.is_none() && (is_outdated || self.lacks(ordinal))
     }
 
+    /// Describes the set and its pods, one line each.
+    pub fn describe(&self) -> Vec<String> {
+        let (wanted, update) = (self.wanted(), self.update);
+        let founding = self.join.as_ref().map_or("not recorded", |_| "recorded");
+        let set =
+            format!("the set wants {wanted} pods of revision {update}; the founding is {founding}");
+        let pods = self.pods.iter().map(|(ordinal, pod)| {
+            let since = |deletion: PodDeletion| format!(", deleted at {} ms", deletion.signal_ms);
+            let deleted = pod.deletion.map(since).unwrap_or_default();
+            format!("pod {ordinal} has revision {}{deleted}", pod.revision)
+        });
+        std::iter::once(set).chain(pods).collect()
+    }
+
     /// Returns the contents of Secrets; `None` stands for one without a secret.
     pub fn resolve(&self, secrets: &[String]) -> Vec<Option<String>> {
         let is_empty =
