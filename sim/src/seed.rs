@@ -8,7 +8,7 @@ use crate::{
     draw::{Stream, draw},
     files,
     oracle::Violation,
-    plan::Plan,
+    plan::{Plan, from_json},
     run::{run, run_twice},
     side_run::{SideOutcome, SidePlan},
     world::RunOutcome,
@@ -111,8 +111,7 @@ impl AnyPlan {
         if fields.map_err(|error| named(error.to_string()))?.len() != 1 {
             return Ok(AnyPlan::Cluster(Box::new(Plan::load(path)?)));
         }
-        let side: SidePlan =
-            serde_json::from_str(&text).map_err(|error| named(error.to_string()))?;
+        let side: SidePlan = from_json(&text).map_err(named)?;
         side.check().map_err(named)?;
         Ok(side.into())
     }

@@ -55,7 +55,7 @@ pub(super) struct RunArgs {
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
     /// Run every seed twice and fail (DET) if the two runs differ. Default: one seed in fifty.
-    #[arg(long, conflicts_with = "side")]
+    #[arg(long)]
     twice: bool,
     /// Do not shrink the first failing plan.
     #[arg(long)]
@@ -99,7 +99,7 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
     let (interrupt, first) = (Interrupt::catch()?, seeds.start);
     let goes_on = || !interrupt.is_raised() && limit.is_none_or(|limit| started.elapsed() < limit);
     if let Some(kind) = args.side.kind() {
-        let run = run_seeds(kind, seeds, jobs, goes_on);
+        let run = run_seeds(kind, seeds, jobs, args.twice, goes_on);
         let interrupted = interrupt.release(first + run.seeds);
         let Some((plan, violation)) = &run.first_failure else {
             return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));

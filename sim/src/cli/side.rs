@@ -6,7 +6,7 @@ use crate::{
     campaign::campaign,
     oracle::Violation,
     output::outln,
-    report::{save_side_report, side_report},
+    report::{save_side_report, show_side, side_report},
     side_run::{SideKind, SidePlan},
 };
 
@@ -47,12 +47,17 @@ pub(super) fn run_seeds(
     kind: SideKind,
     seeds: Range<u64>,
     jobs: usize,
+    is_twice: bool,
     goes_on: impl Fn() -> bool,
 ) -> SideTotals {
     let bar = super::progress_bar(super::run::length(&seeds), "seeds");
     let (mut totals, mut cpu_us) = (SideTotals::default(), 0);
     let draw = |seed| kind.draw(seed);
-    campaign(seeds, jobs, draw, SidePlan::run, |plan, outcome| {
+    let run = match is_twice {
+        true => SidePlan::run_twice,
+        false => SidePlan::run,
+    };
+    campaign(seeds, jobs, draw, run, |plan, outcome| {
         bar.inc(1);
         totals.seeds += 1;
         cpu_us += outcome.cpu_us;
@@ -81,5 +86,8 @@ pub(super) fn shrink_and_save(plan: &SidePlan, violation: &Violation) -> Result<
     let (small, violation) = plan.shrink(violation);
     let report = save_side_report(&small, &violation, "min");
     let report = report.map_err(|error| format!("the shrunk plan cannot be saved: {error}"))?;
-    Ok(format!("shrunk: {report}"))
+    let [before, after] = [plan, &small].map(|plan| show_side(plan).lines().count());
+    Ok(format!(
+        "shrunk: {report}  The plan has {after} of its {before} lines left.\n"
+    ))
 }

@@ -5,7 +5,10 @@ use std::{fmt::Write, io};
 use serde_json::Value;
 
 use super::{save_file, trace_event::plain_text};
-use crate::{oracle::Violation, side_run::SidePlan};
+use crate::{
+    oracle::Violation,
+    side_run::{SideKind, SidePlan},
+};
 
 /// The number of events before the violation that are printed.
 const LAST_EVENTS: usize = 25;
@@ -44,21 +47,36 @@ pub fn save_side_report(plan: &SidePlan, violation: &Violation, name: &str) -> i
     }
     let file = format!("{}-{name}.json", plan.kind().name());
     let path = save_file(&plan.seed().to_string(), &file, &plan.to_json())?;
-    Ok(text + &format!("  Reproduce: cargo sim replay {}\n", path.display()))
+    let _ = writeln!(text, "  Reproduce: cargo sim replay {}", path.display());
+    if plan.kind() == SideKind::Deployment {
+        text += "  Add --log to see what the servers log, or --trace for all events.\n";
+    }
+    Ok(text)
 }
 
 /// Returns the plan as text: one line for each field, and for each element of a list.
 pub fn show_side(plan: &SidePlan) -> String {
     let json = serde_json::to_value(plan).expect("a plan is plain data");
-    let fields = json[plan.kind().name()].as_object().into_iter().flatten();
     let mut text = String::new();
-    for (name, value) in fields {
+    show_fields(&mut text, &json[plan.kind().name()]);
+    text
+}
+
+fn show_fields(text: &mut String, object: &Value) {
+    for (name, value) in object.as_object().into_iter().flatten() {
+        // A scenario is an object whose only field names its kind.
+        if name == "scenario"
+            && let Some((kind, fields)) = value.as_object().and_then(|kinds| kinds.iter().next())
+        {
+            let _ = writeln!(text, "{name:<10} {kind}");
+            show_fields(text, fields);
+            continue;
+        }
         let items = value.as_array().map(Vec::as_slice);
         for item in items.unwrap_or(std::slice::from_ref(value)) {
             let _ = writeln!(text, "{name:<10} {}", plain_text(&without_defaults(item)));
         }
     }
-    text
 }
 
 /// Removes the fields that are 0, false, null or empty.
@@ -72,4 +90,24 @@ fn without_defaults(value: &Value) -> Value {
     };
     let fields = (fields.iter()).map(|(name, value)| (name.clone(), without_defaults(value)));
     Value::Object(fields.filter(|(_, value)| !is_default(value)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_step_of_a_deployment_has_a_line() {
+        let mut steps = 0;
+        for plan in (0..20).map(|seed| SideKind::Deployment.draw(seed)) {
+            let text = show_side(&plan);
+            let lines = text.lines().filter(|line| line.starts_with("steps "));
+            let expected = plan.to_json().matches("after_ms").count();
+            if text.contains("stateful-set") {
+                assert_eq!(lines.count(), expected, "{text}");
+                steps += expected;
+            }
+        }
+        assert!(steps > 1);
+    }
 }

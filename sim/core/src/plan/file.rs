@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use serde::de::DeserializeOwned;
+
 use super::{
     CLIENTS_MAX, Fault, FaultKind, NODES_MAX, Plan, SPARES, Trigger, VERSION, api::ROLES_MAX,
     check_ranges,
@@ -16,18 +18,24 @@ const PHASE_MS_MAX: u64 = 3_600_000;
 /// The directories that a node may lose; the empty path stands for its disk.
 const DIRECTORIES: [&str; 3] = ["", "log", "shard-0"];
 
+/// Reads a plan of any kind, without checking it. Errors: the field and its defect.
+pub fn from_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
+    let mut reader = serde_json::Deserializer::from_str(json);
+    let plan = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
+        let path = error.path().to_string();
+        match path.as_str() {
+            "." => error.into_inner().to_string(),
+            _ => format!("`{path}`: {}", error.into_inner()),
+        }
+    })?;
+    reader.end().map_err(|error| error.to_string())?;
+    Ok(plan)
+}
+
 impl Plan {
     /// Reads a plan from JSON. Errors: the field and its defect.
     pub fn parse(json: &str) -> Result<Self, String> {
-        let mut reader = serde_json::Deserializer::from_str(json);
-        let plan: Plan = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
-            let path = error.path().to_string();
-            match path.as_str() {
-                "." => error.into_inner().to_string(),
-                _ => format!("`{path}`: {}", error.into_inner()),
-            }
-        })?;
-        reader.end().map_err(|error| error.to_string())?;
+        let plan: Plan = from_json(json)?;
         plan.check()?;
         Ok(plan)
     }
