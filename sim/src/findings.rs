@@ -45,6 +45,9 @@ pub struct RangeFindings {
     /// The number of seeds from `end` on that still have to run.
     #[serde(default)]
     pub left: u64,
+    /// The seeds of all workers.
+    #[serde(default)]
+    pub campaign: Range<u64>,
     /// The seeds that failed.
     pub failed: Vec<Finding>,
 }
@@ -74,6 +77,7 @@ impl RangeFindings {
             first: range.start,
             end: range.start,
             left: range.end - range.start,
+            campaign: range.clone(),
             failed: Vec::new(),
         };
         let path = empty.path(dir);
@@ -135,6 +139,33 @@ impl RangeFindings {
     }
 }
 
+/// Returns the seeds that belong to a campaign and have not run with its commit. `all` is ordered as by
+/// [`RangeFindings::load_all`].
+pub fn missing(all: &[RangeFindings]) -> Vec<Range<u64>> {
+    let mut missing = Vec::new();
+    for files in all.chunk_by(|one, other| one.commit == other.commit) {
+        let planned = files
+            .iter()
+            .flat_map(|file| [file.campaign.clone(), file.rest()]);
+        let mut planned = Vec::from_iter(planned);
+        planned.sort_by_key(|range| range.start);
+        let mut next = 0;
+        for range in planned {
+            next = range.start.max(next);
+            let done = files.iter().map(|file| file.first..file.end);
+            for done in done
+                .filter(|done| !done.is_empty())
+                .chain(std::iter::once(range.end..range.end))
+            {
+                let gap = next..done.start.min(range.end);
+                next = next.max(done.end.min(range.end));
+                missing.extend((!gap.is_empty()).then_some(gap));
+            }
+        }
+    }
+    missing
+}
+
 /// Returns the first failed seed of each cause, with the number of failures.
 pub fn by_cause(all: &[RangeFindings]) -> BTreeMap<&str, (&Finding, u64)> {
     let mut causes: BTreeMap<&str, (&Finding, u64)> = BTreeMap::new();
@@ -156,6 +187,7 @@ mod tests {
             first,
             end: first + 10,
             left: 0,
+            campaign: 0..20,
             failed,
         };
         let all = [
@@ -170,6 +202,24 @@ mod tests {
             .map(|(first, count)| (first.seed, *count))
             .collect();
         assert_eq!(causes, [(3, 2), (4, 1)]);
+    }
+
+    #[test]
+    fn the_seeds_of_a_worker_that_never_started_are_missing() {
+        let file = |commit: &str, first, end, left| RangeFindings {
+            commit: commit.to_owned(),
+            first,
+            end,
+            left,
+            campaign: 0..40,
+            failed: Vec::new(),
+        };
+        let some = [file("a", 10, 20, 0), file("a", 20, 25, 5)];
+        assert_eq!(missing(&some), [0..10, 25..40]);
+        let all = [file("a", 0, 20, 0), file("a", 20, 40, 0)];
+        assert_eq!(missing(&all), []);
+        let two_commits = [file("a", 0, 20, 0), file("b", 20, 40, 0)];
+        assert_eq!(missing(&two_commits), [20..40, 0..20]);
     }
 
     #[test]

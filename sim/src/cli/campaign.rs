@@ -2,7 +2,7 @@
 
 use std::{ops::Range, path::PathBuf, process::ExitCode};
 
-use super::{jobs_or_cpus, run::range};
+use super::{interrupt::Interrupt, jobs_or_cpus, run::range};
 use crate::{
     campaign::campaign,
     commit,
@@ -38,8 +38,17 @@ pub(super) struct CampaignArgs {
 /// Runs those of this worker's seeds that have not run yet, and writes the findings. A failure is a result, so the exit code is 0.
 pub(super) fn execute(args: &CampaignArgs) -> Result<ExitCode, String> {
     let seeds = part(&args.seeds, args.workers, args.worker)?;
-    let mut findings = RangeFindings::resume(&args.dir, commit::built(), &seeds)?;
+    let commit = commit::built();
+    if commit.is_empty() {
+        return Err("the commit of this program is unknown: run it in the repository, or build it with SIM_COMMIT set".to_owned());
+    }
+    let mut findings = RangeFindings::resume(&args.dir, commit, &seeds)?;
+    findings.campaign = args.seeds.clone();
     findings.save(&args.dir)?;
+    if findings.end > findings.first {
+        outln!("seeds {}..{} have run before", findings.first, findings.end);
+    }
+    let interrupt = Interrupt::catch()?;
     let bar = super::progress_bar(findings.left, "seeds");
     let mut saved = Ok(());
     let jobs = jobs_or_cpus(args.jobs);
@@ -54,24 +63,22 @@ pub(super) fn execute(args: &CampaignArgs) -> Result<ExitCode, String> {
             if let Some(violation) = outcome.violation() {
                 findings.failed.push(Finding::of(plan.seed, violation));
             }
-            if findings.left == 0
-                || outcome.violation().is_some()
-                || findings.end.is_multiple_of(SAVED_EVERY)
-            {
+            if outcome.violation().is_some() || findings.end.is_multiple_of(SAVED_EVERY) {
                 saved = findings.save(&args.dir);
             }
-            saved.is_ok()
+            saved.is_ok() && !interrupt.is_raised()
         },
     );
     bar.finish_and_clear();
     saved?;
+    findings.save(&args.dir)?;
     outln!(
         "seeds {}..{}: {} failed",
-        seeds.start,
-        seeds.end,
+        findings.first,
+        findings.end,
         findings.failed.len()
     );
-    Ok(ExitCode::SUCCESS)
+    Ok(interrupt.release(findings.end).unwrap_or(ExitCode::SUCCESS))
 }
 
 /// Returns the part of one of several workers. Errors: the worker does not exist, or has no seed.

@@ -10,7 +10,7 @@ use std::{
 use super::{jobs_or_cpus, plan_choice::PlanChoice, run::range, shrink::shrink_failure};
 use crate::{
     files,
-    findings::{RangeFindings, by_cause},
+    findings::{RangeFindings, by_cause, missing},
     output::outln,
 };
 
@@ -75,14 +75,10 @@ pub(super) fn execute(args: &GatherArgs) -> Result<ExitCode, String> {
     if let Some(path) = &args.ledger {
         add_to_ledger(path, &all)?;
     }
-    let rests = all
-        .iter()
-        .map(RangeFindings::rest)
-        .filter(|rest| !rest.is_empty());
-    let rests = Vec::from_iter(rests.map(|rest| format!("{rest:?}")));
+    let rests = Vec::from_iter(missing(&all).iter().map(|rest| format!("{rest:?}")));
     if !rests.is_empty() {
         let unfinished = format!(
-            "seeds {} have not run: start their workers again",
+            "seeds {} have not run: start their workers",
             rests.join(", ")
         );
         match causes.is_empty() {
@@ -169,6 +165,7 @@ mod tests {
                 first,
                 end,
                 left: 0,
+                campaign: first..end,
                 failed: Vec::new(),
             });
             let ranges = Vec::from_iter(ranges);
