@@ -232,6 +232,17 @@ impl Site {
         (0..MACHINES).all(|machine| self.is_up(machine) && !self.is_isolated(machine))
     }
 
+    /// Returns the time at which all crashes and isolations that have begun are over, in milliseconds.
+    pub fn healed_ms(&self) -> u64 {
+        let ends = self.machines.iter().map(|machine| {
+            let faults = machine.faults.lock();
+            faults
+                .down_until_ms
+                .max(faults.isolated_until_ms.unwrap_or(0))
+        });
+        ends.max().unwrap_or(0)
+    }
+
     /// Returns the time at which the last crash or isolation began, in milliseconds.
     pub fn last_fault_ms(&self) -> u64 {
         let times = self

@@ -13,8 +13,8 @@ use crate::{
 /// The interval at which a supervisor looks at the machines, in milliseconds.
 const ROUND_MS: u64 = 200;
 
-/// The longest wait for any state, in milliseconds. It covers all faults of machines, several turns of a rollout, and two searches of
-/// the leader for members without a pod.
+/// The longest wait for any state after the faults that have begun, in milliseconds. It covers several turns of a rollout, and two
+/// searches of the leader for members without a pod.
 const PATIENCE_MS: u64 = 240_000;
 
 /// The part of a scenario that acts by itself.
@@ -25,7 +25,7 @@ pub(in crate::deployment) trait Supervisor: Sized {
     /// Looks at the machines once, and starts and stops processes.
     fn supervise(&mut self) -> OracleResult;
 
-    /// Returns the time at which the supervisor's own faults end, in milliseconds. The wait for a state counts from then.
+    /// Returns the time at which the supervisor's own faults end, in milliseconds.
     fn faults_end_ms(&self) -> u64 {
         0
     }
@@ -42,7 +42,8 @@ pub(in crate::deployment) trait Supervisor: Sized {
         mut is_reached: impl FnMut(&Self) -> bool,
     ) -> OracleResult {
         let site = self.site().clone();
-        let deadline = (site.now_ms().max(self.faults_end_ms())).saturating_add(PATIENCE_MS);
+        let calm_ms = site.healed_ms().max(self.faults_end_ms());
+        let deadline = site.now_ms().max(calm_ms).saturating_add(PATIENCE_MS);
         loop {
             site.drop_remains();
             site.end_isolations();
