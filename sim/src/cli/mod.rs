@@ -6,7 +6,7 @@
 //! |---|---|
 //! | 0 | success |
 //! | 1 | safety violation: an oracle saw a state that must never occur |
-//! | 2 | usage error, or a file that cannot be read |
+//! | 2 | usage error, a file that cannot be read, or an incomplete campaign |
 //! | 3 | liveness violation: the cluster did not recover after all faults had ended (`LIVE`) |
 //! | 4 | a server panicked or stopped serving (`PAN`) |
 //! | 5 | non-determinism: two runs of one plan differ (`DET`) |
@@ -50,7 +50,7 @@ const EXIT_CODES: &str = "\
 Exit codes:
   0  success
   1  safety violation: an oracle saw a state that must never occur
-  2  usage error, or a file that cannot be read
+  2  usage error, a file that cannot be read, or an incomplete campaign
   3  liveness violation: the cluster did not recover after all faults had ended (LIVE)
   4  a server panicked or stopped serving (PAN)
   5  non-determinism: two runs of one plan differ (DET)

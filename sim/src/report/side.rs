@@ -79,7 +79,7 @@ fn show_fields(text: &mut String, object: &Value) {
     }
 }
 
-/// Removes the fields that are 0, false, null or empty.
+/// Removes the fields that are 0, false, null or empty. The number of a machine, a member or a pod stays.
 fn without_defaults(value: &Value) -> Value {
     let Value::Object(fields) = value else {
         return value.clone();
@@ -89,7 +89,11 @@ fn without_defaults(value: &Value) -> Value {
         is_empty || value.is_null() || *value == false || *value == 0
     };
     let fields = (fields.iter()).map(|(name, value)| (name.clone(), without_defaults(value)));
-    Value::Object(fields.filter(|(_, value)| !is_default(value)).collect())
+    let stays = |(name, value): &(String, Value)| {
+        !is_default(value)
+            || value.is_number() && ["machine", "member", "ordinal"].contains(&name.as_str())
+    };
+    Value::Object(fields.filter(stays).collect())
 }
 
 #[cfg(test)]
@@ -109,5 +113,13 @@ mod tests {
             }
         }
         assert!(steps > 1);
+    }
+
+    #[test]
+    fn a_step_on_the_first_pod_is_shown() {
+        let step =
+            serde_json::json!({ "after_ms": 0, "what": { "lose-volume": { "ordinal": 0 } } });
+        let text = plain_text(&without_defaults(&step));
+        assert_eq!(text, "what: lose-volume: ordinal: 0");
     }
 }
