@@ -25,14 +25,22 @@ use sisyphus_sim_core::{
 #[derive(Debug, Default)]
 pub(super) struct Pruning {
     keep: usize,
-    /// The author of the first file in each folder.
-    authors: BTreeMap<String, NodeId>,
+    /// The latest attempt in each folder. One that has failed leaves its folder to another writer of the same millisecond.
+    attempts: BTreeMap<String, Attempt>,
     /// The positions of all backups that were ever complete.
     completed: BTreeMap<String, LogPosition>,
     /// For each verified backup: the earlier ones of its members at that moment, with the ends of their logs.
     verified: BTreeMap<String, BTreeMap<String, Index>>,
     /// The backup that each author has verified last.
     latest: BTreeMap<NodeId, String>,
+}
+
+/// A backup, from its first file on.
+#[derive(Debug)]
+struct Attempt {
+    author: NodeId,
+    was_complete: bool,
+    is_verified: bool,
 }
 
 impl Pruning {
@@ -59,13 +67,16 @@ impl Pruning {
                 Ok(())
             }
             BackupEvent::Writes(file, new) => {
-                self.authors.entry(file.0.to_owned()).or_insert(author);
                 let at = new.manifest.as_ref().map(|it| it.contents.at);
+                self.attempt_in(file.0, author, place).was_complete |= at.is_some();
                 self.completed.extend(at.map(|at| (file.0.to_owned(), at)));
                 check_write(place, file)
             }
             BackupEvent::Deletes(file) => self.check_deletion(author, place, file),
             BackupEvent::Verified(name) => {
+                if let Some(attempt) = self.attempts.get_mut(name) {
+                    attempt.is_verified = true;
+                }
                 self.verified.insert(name.to_owned(), earlier(place, name));
                 self.latest.insert(author, name.to_owned());
                 Ok(())
@@ -76,14 +87,34 @@ impl Pruning {
         checked.map_err(|what| Violation::new("PRUN", format!("{author} {what}")))
     }
 
+    /// Returns the attempt that a write of `author` belongs to: a new one if the cluster has only claims in the folder.
+    fn attempt_in(&mut self, folder: &str, author: NodeId, place: &PlaceContents) -> &mut Attempt {
+        let own = place.files(folder).filter(|(_, file)| place.is_own(file));
+        let mut files = own.peekable();
+        if files.peek().is_some() && files.all(|(name, _)| name.starts_with(CLAIM)) {
+            self.attempts.remove(folder);
+        }
+        self.attempts.entry(folder.to_owned()).or_insert(Attempt {
+            author,
+            was_complete: false,
+            is_verified: false,
+        })
+    }
+
+    fn is_verified(&self, folder: &str) -> bool {
+        self.attempts.get(folder).is_some_and(|it| it.is_verified)
+    }
+
     fn check_deletion(
         &self,
         author: NodeId,
         place: &PlaceContents,
         (folder, name): BackupFile<'_>,
     ) -> Result<(), String> {
-        let is_author = self.authors.get(folder) == Some(&author);
-        let is_unverified = !self.verified.contains_key(folder);
+        let attempt = self.attempts.get(folder);
+        let is_author = attempt.is_some_and(|it| it.author == author);
+        let was_complete = attempt.is_some_and(|it| it.was_complete);
+        let is_unverified = !self.is_verified(folder);
         let why = match place.manifest(folder) {
             _ if !place.get((folder, name)).is_some_and(|it| place.is_own(it)) => {
                 "which this cluster has not written"
@@ -92,7 +123,7 @@ impl Pruning {
             Some(_) if name == MANIFEST && !(is_author && is_unverified) => {
                 return self.check_pruned(author, place, folder);
             }
-            None if !is_author && folder != ABANDONED && !self.completed.contains_key(folder) => {
+            None if !is_author && folder != ABANDONED && !was_complete => {
                 "of a backup that may be in progress"
             }
             _ => return Ok(()),
@@ -105,7 +136,7 @@ impl Pruning {
         let all = self.completed.iter();
         let later = all.filter(|(name, at)| (**at, name.as_str()) > (self.completed[old], old));
         let later: BTreeSet<&str> = later.map(|(name, _)| name.as_str()).collect();
-        let is_good = |name: &&str| self.verified.contains_key(*name) && place.is_intact(name);
+        let is_good = |name: &&str| self.is_verified(name) && place.is_intact(name);
         if !later.iter().any(is_good) {
             return Err(format!("deletes {old}, and no later backup is good"));
         }
