@@ -5,7 +5,8 @@
 //! | has an owner | any | | the node is that member of that cluster, whatever the configuration says |
 //! | empty | `new` | nothing, or that it has not started | it founds the cluster |
 //! | empty | `new` | that it has started, or is no member | it is refused |
-//! | empty | any | a member with its peer URL that `member add` has prepared | it takes that place |
+//! | empty | `new` | a place that `member add` has prepared for it, and a cluster id that its flags do not yield | it is refused |
+//! | empty | any | any other prepared place with its peer URL | it takes that place |
 //! | empty | `existing` | no such member | it is refused |
 //!
 //! The node knows only the peer URLs of the others, and asks them there. It publishes its name and its data directory
@@ -109,7 +110,8 @@ fn is_usable(list: &MemberListResponse) -> bool {
 }
 
 /// Asks the other founders whether this one may found the cluster. False if it has to take a prepared place instead. The
-/// lists may be stale, because there may be no leader without this node. Errors: it has started before, or was removed.
+/// lists may be stale, because there may be no leader without this node. Errors: it has started before, was removed, or
+/// was added to a cluster with other founders.
 async fn founds<F: Future<Output = ListResult> + Send + 'static>(
     config: &Config,
     ask: &impl Fn(&str, bool) -> F,
@@ -128,6 +130,10 @@ async fn founds<F: Future<Output = ListResult> + Send + 'static>(
         match members.find(|member| member.name == own.name || has_own_address(member, &own)) {
             Some(member) if member.started => return Err(has_started(config, member.id)),
             Some(member) if is_same_cluster && member.id != own.id.0 => founds = false,
+            // Only `member add` leaves the name out. Two such nodes could be the majority of a second cluster.
+            Some(member) if member.name.is_empty() && !is_same_cluster => {
+                return Err(was_added(member.id));
+            }
             None if is_same_cluster && is_usable(&list) => return Err(has_no_place(config)),
             // The streams of peers report a node of another cluster.
             _ => {}
@@ -208,6 +214,14 @@ fn has_no_place(config: &Config) -> ConfigError {
         "is not the peer URL of a member: this node was removed from the cluster, or never added";
     let peer = config.member().peer;
     ConfigError::new("initial-advertise-peer-urls", peer, problem, ADD_REMEDY)
+}
+
+fn was_added(id: u64) -> ConfigError {
+    let problem = format!(
+        "would bootstrap a second cluster, but this node's peer URL was added to a running one, as member {id:x}"
+    );
+    let remedy = "start this node with --initial-cluster-state=existing";
+    ConfigError::new("initial-cluster-state", "new", &problem, remedy)
 }
 
 fn has_started(config: &Config, id: u64) -> ConfigError {

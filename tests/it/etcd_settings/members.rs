@@ -168,7 +168,10 @@ fn founders_agree_in_any_order_and_never_return_with_an_empty_directory() {
     }
     // A joining node needs no token.
     let id = add(&site, &b.client, &format!("http://{}", a.peer), "");
-    let _again = site.start(&format!("{} --initial-cluster-token=other", states[1]));
+    listed(&site, &c.client, &format!("{id}, unstarted"));
+    let [new, existing] = states.map(|line| format!("{line} --initial-cluster-token=other"));
+    site.assert_refused(&new, "would bootstrap a second cluster");
+    let _again = site.start(&existing);
     listed(
         &site,
         &b.client,

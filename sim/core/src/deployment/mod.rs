@@ -17,7 +17,7 @@
 //! | `TURN` | no pod that a rollout or a scale-down stops takes the majority with it |
 //! | `STAY` | a member is removed only if its pod was scaled away or its volume was lost |
 //! | `ROLL` | the Job permits exactly the rollouts that can complete, and creates the cluster secret once |
-//! | `BOOT` | there is one cluster; no member returns under its id without its data; a refused start changes nothing |
+//! | `BOOT` | there is one cluster, and a node that learns of its place founds no other; no member returns under its id without its data; a refused start changes nothing |
 //! | `MIGR` | a conversion can be repeated, keeps its source, and yields the known contents or nothing that opens |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
 //! | `LIVE` | after all faults the wanted nodes, and only they, are voters and serve |

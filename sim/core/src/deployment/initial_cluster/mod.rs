@@ -198,22 +198,24 @@ impl EtcdOperator {
                     .expect_refusal(machine, launch, "its list is invalid")
                     .await?;
             }
-            // It founds another cluster, which can never elect a leader.
-            Some(AddMistake::StateNew) if list != self.founders => {
-                self.run_stray(machine, etcd_launch(machine, &name, &list, false))
-                    .await?;
+            // If it reaches nobody, it founds another cluster, which can never elect a leader.
+            Some(AddMistake::StateNew | AddMistake::StateNewIsolated) if list != self.founders => {
+                self.await_known(&list).await?;
+                if mistake == Some(AddMistake::StateNewIsolated) {
+                    self.isolate(machine);
+                }
+                let launch = etcd_launch(machine, &name, &list, false);
+                if self.run_stray(machine, launch).await? {
+                    let what = format!("{name} founds a cluster, although it is listed as added");
+                    return Err(Violation::new("BOOT", what));
+                }
             }
             _ => {}
         }
         let has_state_new = start.has_other_state && list == self.founders;
         if has_state_new {
             // Only the stale lists of the others tell it from the founder.
-            let knows = |node: Arc<ServingNode>| node.gateway.members().len() == list.len();
-            self.services
-                .until("all know the new member", |this| {
-                    this.site().nodes().all(knows)
-                })
-                .await?;
+            self.await_known(&list).await?;
         }
         self.start(machine, &list, !has_state_new, start);
         if has_state_new {
@@ -231,6 +233,22 @@ impl EtcdOperator {
             Some(added) if learner => self.insist_on(AdminCommand::Promote(added.id)).await,
             _ => Ok(()),
         }
+    }
+
+    /// Waits until all members of `list` but the new one serve, and know them all.
+    async fn await_known(&mut self, list: &PeerList) -> OracleResult {
+        let knows = |node: &Arc<ServingNode>| node.gateway.members().len() == list.len();
+        self.services
+            .until("all know the new member", |this| {
+                this.site().nodes().filter(knows).count() + 1 == list.len()
+            })
+            .await
+    }
+
+    /// Cuts a machine off while a node that starts there asks the others.
+    fn isolate(&self, machine: usize) {
+        self.site
+            .inject(&MachineFault::Isolate { machine, ms: 1_000 });
     }
 
     /// Removes the member on a machine, waits until it has stopped by itself, and empties its disk.
@@ -261,8 +279,7 @@ impl EtcdOperator {
         self.services.disable(machine);
         self.site.drive(machine).wipe();
         if is_isolated {
-            self.site
-                .inject(&MachineFault::Isolate { machine, ms: 1_000 });
+            self.isolate(machine);
         }
         if is_existing {
             let launch = etcd_launch(machine, &name, &list, true);

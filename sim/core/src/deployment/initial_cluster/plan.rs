@@ -80,6 +80,8 @@ pub(in crate::deployment) enum AddMistake {
     TakenName,
     /// It has the state `new`.
     StateNew,
+    /// It has the state `new`, and reaches no other node at first.
+    StateNewIsolated,
     /// Its list is invalid.
     FaultyList,
 }
@@ -115,6 +117,7 @@ impl InitialClusterPlan {
                         AddMistake::Early,
                         AddMistake::TakenName,
                         AddMistake::StateNew,
+                        AddMistake::StateNewIsolated,
                         AddMistake::FaultyList,
                     ];
                     let mistake = rng.chance(0.6).then(|| *rng.pick(&mistakes));
