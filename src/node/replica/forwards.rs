@@ -27,6 +27,10 @@ const PARKED_MAX: usize = 4_096;
 /// Maximum number of forwarded requests without a reply. Further requests are rejected.
 const SENT_MAX: usize = 16_384;
 
+/// The further room for the node's own commands. The requests of clients may be repeated until one of these is executed: a
+/// new cluster has no leases before its members have introduced themselves.
+const ADMIN_RESERVE: usize = 16;
+
 /// The number of forwarded requests that are remembered per sending process.
 const WINDOW: usize = 16_384;
 
@@ -123,9 +127,12 @@ impl Forwards {
         waiter: oneshot::Sender<LeaderResult>,
         now_us: u64,
     ) -> Result<Forward, oneshot::Sender<LeaderResult>> {
-        if self.sent.len() + self.held.len() >= rare::bound("forwarded requests", SENT_MAX, 2)
-            || rare::buggify("forward nothing")
-        {
+        let reserve = match request {
+            LeaderRequest::Admin(_) => ADMIN_RESERVE,
+            _ => 0,
+        };
+        let room = rare::bound("forwarded requests", SENT_MAX, 2) + reserve;
+        if self.sent.len() + self.held.len() >= room || rare::buggify("forward nothing") {
             return Err(waiter);
         }
         self.next += 1;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::{
+    cluster::AdminCommand,
     machine::{Command, Refusal, Request},
     types::LogPosition,
 };
@@ -23,6 +24,21 @@ fn a_request_without_an_answer_is_repeated_less_and_less_often() {
     assert_eq!(forwards.repeat(1, 2 * REPEAT_US), []);
     assert_eq!(forwards.repeat(1, 3 * REPEAT_US), again);
     assert_eq!(forwards.repeat(2, u64::MAX / 2), [], "that leader is gone");
+}
+
+#[test]
+fn clients_leave_room_for_the_commands_of_the_node() {
+    let mut forwards = Forwards::new(9, 0);
+    let mut accepted = |request: LeaderRequest| {
+        let mut register =
+            || forwards.register(NodeId(2), 1, request.clone(), oneshot::channel().0, 0);
+        std::iter::from_fn(|| register().ok()).count()
+    };
+    assert_eq!(accepted(LeaderRequest::Write("command".into())), SENT_MAX);
+    let command = AdminCommand::Lead(None);
+    let of_client = LeaderRequest::ClientAdmin(None, command.clone());
+    assert_eq!(accepted(of_client), 0);
+    assert_eq!(accepted(LeaderRequest::Admin(command)), ADMIN_RESERVE);
 }
 
 #[test]
