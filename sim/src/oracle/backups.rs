@@ -1,7 +1,8 @@
 //! BAK, backups:
 //! * A backup that is reported as good is whole, and has every write that was acknowledged before it began.
 //! * A node that reports or marks the archive as complete until a time has archived every write that was acknowledged before.
-//! * A node that stops gracefully archives all that it has applied, if its log reaches back and the store works.
+//! * A node that stops gracefully archives all that it has applied, if its log reaches back to the archive that it finds, and
+//!   the store works.
 //!
 //! [`restores`](super::restores) checks the contents.
 
@@ -30,6 +31,18 @@ pub(super) struct BackupPromises {
     stored: Index,
     /// The time at which a manifest was last written or deleted, in microseconds.
     changed_us: u64,
+    /// The segments that were written, the oldest first.
+    extensions: Vec<LogExtension>,
+}
+
+/// The write of a segment.
+#[derive(Debug)]
+struct LogExtension {
+    at_us: u64,
+    author: NodeId,
+    backup: String,
+    /// The end of the backup's log before it.
+    from: Index,
 }
 
 impl BackupPromises {
@@ -52,7 +65,15 @@ impl BackupPromises {
         let wrong = |what: String| Err(Violation::new("BAK", format!("{author} {what}")));
         match event {
             BackupEvent::Began => drop(self.floors.insert(author, times.acknowledged())),
-            BackupEvent::Writes((_, name), file) => {
+            BackupEvent::Writes((backup, name), file) => {
+                if segment_range(name).is_some() {
+                    self.extensions.push(LogExtension {
+                        at_us: now_us,
+                        author,
+                        backup: backup.to_owned(),
+                        from: place.reach(backup),
+                    });
+                }
                 let at = file.manifest.as_ref().map(|it| it.contents.at.index);
                 let last = at.or(segment_range(name).map(|(_, last)| last));
                 self.stored = self.stored.max(last.unwrap_or(0));
@@ -94,7 +115,8 @@ impl BackupPromises {
                     .max_by_key(|(name, it)| (it.contents.at, *name));
                 let known = latest.filter(|(_, it)| !it.contents.data_dir_ids.is_disjoint(ids));
                 if let Some((name, reach)) = known.map(|(name, _)| (name, place.reach(name)))
-                    && (first.saturating_sub(1)..applied).contains(&reach)
+                    && reach < applied
+                    && self.found_by(author, name, drained_us).unwrap_or(reach) + 1 >= first
                 {
                     return wrong(format!(
                         "stops gracefully after entry {applied}, but the log of {name} ends at {reach}"
@@ -104,5 +126,13 @@ impl BackupPromises {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Returns the end of a backup's log before another node extended it, if one has since `since_us`. `node` may have
+    /// seen only that.
+    fn found_by(&self, node: NodeId, backup: &str, since_us: u64) -> Option<Index> {
+        let mut recent = self.extensions.iter().filter(|it| it.at_us >= since_us);
+        let first = recent.find(|it| it.author != node && it.backup == backup)?;
+        Some(first.from)
     }
 }
