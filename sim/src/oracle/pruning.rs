@@ -26,7 +26,7 @@ use sisyphus_sim_core::{
 pub(super) struct Pruning {
     keep: usize,
     /// The latest attempt in each folder. One that has failed leaves its folder to another writer of the same millisecond.
-    attempts: BTreeMap<String, Attempt>,
+    attempts: BTreeMap<String, BackupAttempt>,
     /// The positions of all backups that were ever complete.
     completed: BTreeMap<String, LogPosition>,
     /// For each verified backup: the earlier ones of its members at that moment, with the ends of their logs.
@@ -37,7 +37,7 @@ pub(super) struct Pruning {
 
 /// A backup, from its first file on.
 #[derive(Debug)]
-struct Attempt {
+struct BackupAttempt {
     author: NodeId,
     was_complete: bool,
     is_verified: bool,
@@ -88,17 +88,24 @@ impl Pruning {
     }
 
     /// Returns the attempt that a write of `author` belongs to: a new one if the cluster has only claims in the folder.
-    fn attempt_in(&mut self, folder: &str, author: NodeId, place: &PlaceContents) -> &mut Attempt {
+    fn attempt_in(
+        &mut self,
+        folder: &str,
+        author: NodeId,
+        place: &PlaceContents,
+    ) -> &mut BackupAttempt {
         let own = place.files(folder).filter(|(_, file)| place.is_own(file));
         let mut files = own.peekable();
         if files.peek().is_some() && files.all(|(name, _)| name.starts_with(CLAIM)) {
             self.attempts.remove(folder);
         }
-        self.attempts.entry(folder.to_owned()).or_insert(Attempt {
-            author,
-            was_complete: false,
-            is_verified: false,
-        })
+        self.attempts
+            .entry(folder.to_owned())
+            .or_insert(BackupAttempt {
+                author,
+                was_complete: false,
+                is_verified: false,
+            })
     }
 
     fn is_verified(&self, folder: &str) -> bool {
