@@ -5,7 +5,7 @@
 //! | has an owner | any | | the node is that member of that cluster, whatever the configuration says |
 //! | empty | `new` | nothing, or that it has not started | it founds the cluster |
 //! | empty | `new` | that it has started, or is no member | it is refused |
-//! | empty | `new` | a place that `member add` has prepared for it, and a cluster id that its flags do not yield | it is refused |
+//! | empty | `new` | a nameless place that `member add` has prepared for it, and a cluster id that its flags do not yield | it is refused |
 //! | empty | any | any other prepared place with its peer URL | it takes that place |
 //! | empty | `existing` | no such member | it is refused |
 //!
