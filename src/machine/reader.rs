@@ -276,15 +276,20 @@ impl Reader {
         through: Revision,
         bytes_max: usize,
     ) -> Result<Option<EventPage>, QueryError> {
-        let view = self.view.borrow();
-        let auth = &view.settings.auth;
-        auth.check_read(&self.caller, keys).map_err(Stop::from)?;
-        drop(view);
+        self.check_watch(keys)?;
         let events = Vec::new();
         Ok(match from > through {
             true => Some(EventPage { events, through }),
             false => self.recent.read(keys, from, through, bytes_max),
         })
+    }
+
+    /// Errors: the caller may not read this range now.
+    pub(super) fn check_watch(&self, keys: &KeyRange) -> Result<(), QueryError> {
+        let view = self.view.borrow();
+        let auth = &view.settings.auth;
+        auth.check_read(&self.caller, keys).map_err(Stop::from)?;
+        Ok(())
     }
 
     /// Returns a key as it was before an event; `None` if it did not exist, or if that revision is compacted.

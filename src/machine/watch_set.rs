@@ -6,6 +6,7 @@
 //!
 //! # Invariants
 //! * The pages of a watch are complete and in order, and none goes beyond the revision of the round.
+//! * The caller may read the range of a page at the time when it is returned.
 //! * A watch has no events after its `due` revision, unless it is in the inbox.
 
 use std::{
@@ -176,7 +177,9 @@ impl WatchSet {
         }
         let read = self.catch_up.take().map(|page| {
             let id = self.behind.pop_front().expect("the page has a watch");
-            self.advance(id, page)
+            // The permissions may have changed while the page was read.
+            let permitted = self.reader.check_watch(&self.watches[&id].keys);
+            self.advance(id, permitted.and(page))
         });
         self.read_behind();
         read
@@ -193,10 +196,7 @@ impl WatchSet {
     /// Moves a watch behind its page.
     fn advance(&mut self, id: i64, mut page: PageResult) -> (i64, PageResult) {
         let watch = self.watches.get_mut(&id).expect("it was not removed");
-        // The permissions may have changed while the page was read.
-        if std::mem::take(&mut watch.is_behind) {
-            self.next_round.insert(id);
-        }
+        watch.is_behind = false;
         match &mut page {
             Ok(page) => {
                 if page.through >= watch.due {

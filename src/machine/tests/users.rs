@@ -158,6 +158,28 @@ fn readers_see_what_their_caller_may_read() {
 }
 
 #[test]
+fn a_page_of_events_is_withheld_if_the_permission_ends_while_it_is_read() {
+    block_on(async {
+        let mut bench = Bench::with_users().await;
+        let u = user("u", 9);
+        let put = Request::Txn(Txn::of(Op::put(bytes("b"), bytes("1"))));
+        bench.on_behalf(u.clone(), put).await.expect("permitted");
+        // Now the event is only in the store.
+        bench.move_by_snapshot(SNAPSHOT_CHUNK_BYTES_MIN).await;
+        let mut watches = WatchSet::new(bench.machine.reader().for_caller(u), 100);
+        watches.add(1, single("b"), 2);
+        watches.begin_round();
+        assert!(watches.next_page().is_none());
+        assert!(watches.ready().await);
+        let revoke = AuthChange::DeleteRole(name("r"));
+        bench.change(revoke).await.expect("accepted");
+        watches.begin_round();
+        let (_, page) = watches.next_page().expect("a page");
+        assert_eq!(page.expect_err("revoked").to_string(), "permission denied");
+    });
+}
+
+#[test]
 fn a_repeated_request_shows_its_answer_to_those_who_may_see_it() {
     block_on(async {
         let mut bench = Bench::with_users().await;
