@@ -117,8 +117,17 @@ impl Forwards {
         }
     }
 
-    /// Registers a request for the leader of `term`, and returns the message to it. Errors: too many requests are without
-    /// an answer; returns the waiter.
+    /// Returns false if too many requests are without an answer to register this one.
+    pub(crate) fn has_room_for(&self, request: &LeaderRequest) -> bool {
+        let reserve = match request {
+            LeaderRequest::Admin(_) => ADMIN_RESERVE,
+            _ => 0,
+        };
+        let room = rare::bound("forwarded requests", SENT_MAX, 2) + reserve;
+        self.sent.len() + self.held.len() < room && !rare::buggify("forward nothing")
+    }
+
+    /// Registers a request for the leader of `term`, and returns the message to it. There must be room for it.
     pub(crate) fn register(
         &mut self,
         leader: NodeId,
@@ -126,15 +135,7 @@ impl Forwards {
         request: LeaderRequest,
         waiter: oneshot::Sender<LeaderResult>,
         now_us: u64,
-    ) -> Result<Forward, oneshot::Sender<LeaderResult>> {
-        let reserve = match request {
-            LeaderRequest::Admin(_) => ADMIN_RESERVE,
-            _ => 0,
-        };
-        let room = rare::bound("forwarded requests", SENT_MAX, 2) + reserve;
-        if self.sent.len() + self.held.len() >= room || rare::buggify("forward nothing") {
-            return Err(waiter);
-        }
+    ) -> Forward {
         self.next += 1;
         let tag = match &request {
             LeaderRequest::Write(command) => tag_of_command(command),
@@ -153,7 +154,7 @@ impl Forwards {
         };
         let forward = sent.message(self.next, self.incarnation);
         self.sent.insert(self.next, sent);
-        Ok(forward)
+        forward
     }
 
     /// Returns the requests to the leader of `term` that are due to be repeated. The leader executes each once.

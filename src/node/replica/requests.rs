@@ -165,6 +165,10 @@ impl Replica {
         request: LeaderRequest,
         waiter: oneshot::Sender<LeaderResult>,
     ) {
+        // First, because below a client's request may take the form of the node's own commands.
+        if !self.forwards.has_room_for(&request) {
+            return self.refuse(Waiter::Local(waiter), "too many requests");
+        }
         let (term, now_us) = (self.raft.term(), self.clock.now_us());
         let request = match request {
             // The leader may not know such a request. The check of this node's front end must do.
@@ -175,13 +179,8 @@ impl Replica {
             }
             request => request,
         };
-        match self
-            .forwards
-            .register(leader, term, request, waiter, now_us)
-        {
-            Ok(forward) => self.outbox.send(leader, PeerBody::Forward(forward)),
-            Err(waiter) => self.refuse(Waiter::Local(waiter), "too many requests"),
-        }
+        let forward = (self.forwards).register(leader, term, request, waiter, now_us);
+        self.outbox.send(leader, PeerBody::Forward(forward));
     }
 
     /// Executes a request that another node forwarded to this one as the leader of a term. The message may be a

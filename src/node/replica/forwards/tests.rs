@@ -9,8 +9,7 @@ use crate::{
 
 fn register(forwards: &mut Forwards, term: Term, waiter: oneshot::Sender<LeaderResult>) -> Forward {
     let request = LeaderRequest::Write("command".into());
-    let registered = forwards.register(NodeId(2), term, request, waiter, 0);
-    registered.expect("there is room")
+    forwards.register(NodeId(2), term, request, waiter, 0)
 }
 
 #[test]
@@ -30,9 +29,12 @@ fn a_request_without_an_answer_is_repeated_less_and_less_often() {
 fn clients_leave_room_for_the_commands_of_the_node() {
     let mut forwards = Forwards::new(9, 0);
     let mut accepted = |request: LeaderRequest| {
-        let mut register =
-            || forwards.register(NodeId(2), 1, request.clone(), oneshot::channel().0, 0);
-        std::iter::from_fn(|| register().ok()).count()
+        let register = || {
+            let waiter = oneshot::channel().0;
+            let has_room = forwards.has_room_for(&request);
+            has_room.then(|| forwards.register(NodeId(2), 1, request.clone(), waiter, 0))
+        };
+        std::iter::from_fn(register).count()
     };
     assert_eq!(accepted(LeaderRequest::Write("command".into())), SENT_MAX);
     let command = AdminCommand::Lead(None);
@@ -106,7 +108,7 @@ fn forward_tagged(
     let data = Command::anonymous(Request::Compact(2)).encode_tagged(Some(tag));
     let (waiter, result) = oneshot::channel();
     let request = LeaderRequest::Write(data.clone());
-    forwards.register(NodeId(2), 1, request, waiter, 0).unwrap();
+    forwards.register(NodeId(2), 1, request, waiter, 0);
     let at = LogPosition {
         term,
         index: number,
