@@ -77,7 +77,7 @@ impl Transport for PeerSender {
         if !(world.peer_url(to)).is_some_and(|url| self.directory.connects_to(to, &url)) {
             return;
         }
-        match world.is_impersonated(to) {
+        match world.is_impersonated(to, &self.directory) {
             true => self.directory.rejected_by(to, "you were removed"),
             false => self.port.send(to, lane, frame),
         }

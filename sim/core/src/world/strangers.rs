@@ -55,10 +55,19 @@ impl World {
         }
     }
 
-    /// Returns whether something else answers at the address of `node`.
-    pub(super) fn is_impersonated(&self, node: NodeId) -> bool {
-        // The cluster may have shrunk. Then it would be a majority of the other members.
-        self.node_ids().len() > 2 && self.fleet.lock().impersonated == Some((node, true))
+    /// Returns whether something else answers `sender` at the address of `node`. Nothing does if the sender knows a
+    /// cluster of two, or is about to: there one rejection is a majority of the others, and rightly stops a node.
+    pub(super) fn is_impersonated(&self, node: NodeId, sender: &Directory) -> bool {
+        let fleet = self.fleet.lock();
+        if fleet.impersonated != Some((node, true)) {
+            return false;
+        }
+        let staying = fleet.slots.values();
+        let staying = staying.filter(|id| !fleet.leaving.contains(id));
+        let view = sender.watch();
+        let view = view.borrow();
+        let lists = [&view.agreed, &view.pending, &view.learned];
+        staying.count() > 2 && lists.iter().all(|it| it.is_empty() || it.len() > 2)
     }
 
     /// Sends forged frames to `nodes` until the fault with this index ends.
