@@ -3,7 +3,8 @@
 //! A read, an entry, a compaction or the scrub finds the damage. The replica then reports that it is not ready, and
 //! has its state replaced by a snapshot from the leader:
 //!
-//! 1. If it leads, it transfers its leadership.
+//! 1. If it leads, it transfers its leadership: first to the most suitable voter, then to each in turn. The successor
+//!    may be damaged too, and would always pass it back.
 //! 2. When another node leads, it marks its data directory and starts again (`data_dir/replacement`).
 //! 3. It starts with its log and an empty state machine, and requests a snapshot from the leader. Until that is
 //!    installed it votes and acknowledges entries, but applies none, accepts no requests as a leader, and serves
@@ -31,6 +32,8 @@ pub(crate) struct StateDamage {
     lacks_state: bool,
     /// The number of ticks until the snapshot is requested again.
     request_in: u32,
+    /// The voter to which this replica last transferred its leadership because of the damage.
+    successor: Option<NodeId>,
 }
 
 impl StateDamage {
@@ -42,6 +45,7 @@ impl StateDamage {
             lacks_state: replaces.is_some(),
             reason: watch::Sender::new(replaces),
             request_in: 0,
+            successor: None,
         }
     }
 
@@ -66,6 +70,7 @@ impl StateDamage {
             rare::probe("a damaged state machine was replaced by a snapshot");
             tracing::info!("a snapshot has replaced the damaged state");
             self.reason.send_replace(None);
+            self.successor = None;
         }
     }
 }
@@ -94,8 +99,7 @@ impl Replica {
         };
         if self.is_leader() {
             if !self.raft.is_transferring_leadership() {
-                // Fails while no other voter is up to date. The next tick tries again.
-                let _ = self.raft.transfer_leadership(None);
+                self.transfer_to_next_voter();
             }
             return;
         }
@@ -109,6 +113,17 @@ impl Replica {
         } else {
             self.damage.request_in = self.limits.election_ticks;
             self.outbox.send(leader, PeerBody::SnapshotRequest);
+        }
+    }
+
+    /// Begins a transfer of leadership. The first one fails while no other voter is active; the next tick tries again.
+    fn transfer_to_next_voter(&mut self) {
+        let voters = self.raft.membership().voters.iter().copied();
+        let others = voters.filter(|id| *id != self.outbox.node);
+        let last = self.damage.successor;
+        let next = last.and_then(|last| others.min_by_key(|id| (*id <= last, *id)));
+        if let Ok(to) = self.raft.transfer_leadership(next) {
+            self.damage.successor = Some(to);
         }
     }
 
