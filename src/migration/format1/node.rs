@@ -36,6 +36,7 @@ const RECOVERIES: &str = "RECOVERED";
 pub(super) const NAMES: &[&str] = &[
     identity::FILE,
     "IDENTITY.new",
+    "IDENTITY.tmp",
     RECOVERIES,
     "log/",
     "shard-0/",

@@ -5,6 +5,9 @@
 //! durable, the claim is *confirmed* by renaming the file. So a directory with a confirmed owner and without a log has lost the
 //! node's votes and acknowledged entries, and must not count as empty.
 //!
+//! The file gets either name only when its content is durable. After a power loss, a file that was not synced can show blocks
+//! of a removed one, and the former identity of an emptied volume has a valid checksum.
+//!
 //! ```text
 //!  0        8         12          20        28        36
 //!  +--------+---------+-----------+---------+---------+----------------+------+----------+
@@ -36,6 +39,8 @@ use crate::{
 pub(super) const FILE: &str = "IDENTITY";
 /// The name of the file until the directory is complete.
 pub(super) const PREPARED: &str = "IDENTITY.new";
+/// The name of the file until its content is durable. It is never read.
+pub(super) const DRAFT: &str = "IDENTITY.tmp";
 /// A directory that ext4 creates in the root of every volume.
 pub(super) const LOST_AND_FOUND: &str = "lost+found/";
 const MAGIC: &[u8; 8] = b"SISYPHUS";
@@ -138,7 +143,7 @@ pub async fn look(disk: &dyn Disk, ours: &[String]) -> Result<Option<Identity>, 
         return Ok(None);
     }
     match read(disk, PREPARED).await {
-        // The claim was interrupted. Nothing else exists, so the directory counts as empty.
+        // Release 0.2 wrote the file in place, and was interrupted. Nothing else exists, so the directory counts as empty.
         Err(IdentityError::Broken { .. }) if other.is_none() => Ok(None),
         identity => identity.map(Some),
     }
@@ -147,7 +152,7 @@ pub async fn look(disk: &dyn Disk, ours: &[String]) -> Result<Option<Identity>, 
 /// Returns the names in the data directory. Errors: one of them is not in `ours`.
 async fn names(disk: &dyn Disk, ours: &[String]) -> Result<Vec<String>, IdentityError> {
     let mut names = disk.list("").await?;
-    names.retain(|name| name != LOST_AND_FOUND);
+    names.retain(|name| name != LOST_AND_FOUND && name != DRAFT);
     let known = |name: &String| name == FILE || name == PREPARED || ours.contains(name);
     if let Some(name) = names.iter().find(|name| !known(name)) {
         return Err(IdentityError::Foreign(name.clone()));
@@ -209,13 +214,17 @@ async fn read(disk: &dyn Disk, name: &'static str) -> Result<Identity, IdentityE
 }
 
 async fn write(disk: &dyn Disk, identity: &Identity) -> Result<(), IdentityError> {
-    match disk.remove(PREPARED).await {
-        Err(error) if error.kind != ErrorKind::NotFound => return Err(error.into()),
-        _ => {}
-    }
-    let file = disk.create(PREPARED).await?;
+    let file = match disk.create(DRAFT).await {
+        Err(error) if error.kind == ErrorKind::AlreadyExists => {
+            disk.remove(DRAFT).await?;
+            disk.sync_dir("").await?;
+            disk.create(DRAFT).await?
+        }
+        created => created?,
+    };
     file.append(&encode(identity)).await?;
     file.sync().await?;
+    disk.rename(DRAFT, PREPARED).await?;
     Ok(disk.sync_dir("").await?)
 }
 
@@ -326,6 +335,33 @@ mod tests {
         let ours = OURS.map(str::to_owned);
         assert_eq!(look(&disk, &ours).await.unwrap(), None);
         assert_eq!(look(&disk.restart(), &ours).await.unwrap(), None);
+    }
+
+    #[tokio::test]
+    async fn a_draft_that_shows_a_former_owner_is_ignored() {
+        let disk = MemDisk::new();
+        let former = Identity {
+            node: NodeId(7),
+            ..me()
+        };
+        let draft = disk.create(DRAFT).await.unwrap();
+        draft.append(&encode(&former)).await.unwrap();
+        let ours = OURS.map(str::to_owned);
+        assert_eq!(look(&disk, &ours).await.unwrap(), None);
+        assert_eq!(start(&disk).await.unwrap(), Claim::Fresh);
+        assert_eq!(look(&disk, &ours).await.unwrap(), Some(me()));
+        assert_eq!(disk.list("").await.unwrap(), [FILE, "log/"]);
+    }
+
+    #[tokio::test]
+    async fn a_claim_that_release_0_2_left_torn_counts_as_none() {
+        let disk = MemDisk::new();
+        let torn = disk.create(PREPARED).await.unwrap();
+        torn.append(&encode(&me())[..20]).await.unwrap();
+        let ours = OURS.map(str::to_owned);
+        assert_eq!(look(&disk, &ours).await.unwrap(), None);
+        assert_eq!(start(&disk).await.unwrap(), Claim::Fresh);
+        assert_eq!(look(&disk, &ours).await.unwrap(), Some(me()));
     }
 
     #[tokio::test]

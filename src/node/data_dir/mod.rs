@@ -109,7 +109,7 @@ async fn check_log_is_there(disk: &dyn Disk) -> Result<(), StartError> {
 /// Returns true if a node, an import or a migration creates this name in a data directory. That of a directory ends in `/`.
 pub fn is_own_name(name: &str) -> bool {
     let marks = [new_state::MARK, new_state::MIGRATION_MARK];
-    let is_owner = [identity::FILE, identity::PREPARED].contains(&name);
+    let is_owner = [identity::FILE, identity::PREPARED, identity::DRAFT].contains(&name);
     is_owner || marks.contains(&name) || names().iter().any(|own| own == name)
 }
 

@@ -86,7 +86,7 @@ impl MachineFault {
 impl DiskCut {
     /// Draws a crash between a transition and its sync, and a power loss at one of the first transitions of the next process.
     pub fn draw_pair(rng: &mut Rng) -> [DiskCut; 2] {
-        [(3, false), (2, true)].map(|(most, loses_power)| DiskCut {
+        [(4, false), (2, true)].map(|(most, loses_power)| DiskCut {
             counts: CountedEvents::Transition,
             nth: rng.between(1, most),
             loses_power,
@@ -96,7 +96,7 @@ impl DiskCut {
     /// Draws a crash within the next `events`.
     pub fn draw(rng: &mut Rng, events: u64) -> DiskCut {
         let (counts, nth) = match rng.below(3) {
-            0 => (CountedEvents::Transition, rng.between(1, 3)),
+            0 => (CountedEvents::Transition, rng.between(1, 4)),
             1 => (CountedEvents::Any, log_uniform(rng, 1, events)),
             _ => (CountedEvents::Any, rng.between(1, events)),
         };
