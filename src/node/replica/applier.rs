@@ -305,6 +305,7 @@ impl Applier {
         let leases = self.machine.take_lease_changes();
         Ok(Some(StageCompletion::Installed {
             base,
+            state: self.state_hash(),
             version: self.machine.version(),
             log_time_ms: self.machine.log_time_ms(),
             leases,

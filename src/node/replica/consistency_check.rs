@@ -2,7 +2,7 @@
 //!
 //! Every replica keeps a rolling hash of the applied entries and their outcomes. After certain entries ([`is_due`]) it
 //! sends the hash to all members and compares theirs. While no entries come, it repeats its last hash, for a member that
-//! has restarted. A replica is corrupt if it differs from a quorum of voters that agree with each other. The cause does
+//! has restarted or installed a snapshot. A replica is corrupt if it differs from a quorum of voters that agree with each other. The cause does
 //! not matter: memory, disk, operator or software. The replica then quarantines itself, and never serves this state again.
 //!
 //! This also finds logs that differ in entries of equal index and term, which Raft takes for equal. They arise when a

@@ -47,7 +47,7 @@ use crate::{
         status::StatusCell,
     },
     raft::{Base, Body, Capacity, Membership, Message, Raft, Ready},
-    rpc::{LeaderResult, PeerBody},
+    rpc::{LeaderResult, PeerBody, StateHash},
     types::{Index, LogPosition, NodeId, Revision, Term},
 };
 
@@ -122,6 +122,8 @@ pub(super) enum StageCompletion {
     Installed {
         /// The last entry in the snapshot, and the membership as of that entry.
         base: Base,
+        /// The hash of the state after it.
+        state: StateHash,
         /// The cluster version as of that entry.
         version: u32,
         /// Its log time, in milliseconds.
@@ -315,10 +317,12 @@ impl Replica {
             }
             StageCompletion::Installed {
                 base,
+                state,
                 version,
                 log_time_ms,
                 leases,
             } => {
+                self.consistency.changed(state, self.clock.now_us());
                 self.take_log_time(Some(log_time_ms));
                 self.cluster_version = version;
                 self.leases.update(leases, self.clock.now_us());
