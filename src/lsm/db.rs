@@ -258,6 +258,15 @@ impl Db {
         self.state.set_gc_watermark(gc_watermark);
     }
 
+    /// Sets the [GC watermark](Self::set_gc_watermark) of an owner that keeps a history, and compacts it now and then. The
+    /// tables of level 0 up to there are merged for their space. An owner whose watermark follows its writes would pay for
+    /// that after every flush.
+    #[doc(hidden)]
+    pub fn compact_history(&self, gc_watermark: Seq) {
+        self.set_gc_watermark(gc_watermark);
+        self.state.work.set_compacted(gc_watermark);
+    }
+
     /// True if nothing below this number is left to remove: the GC watermark has reached it, and
     /// [reclaiming](Self::set_reclaiming) finds no more work.
     pub fn is_reclaimed(&self, seq: Seq) -> bool {

@@ -97,7 +97,7 @@ impl Machine {
     ) -> Result<Machine, MachineError> {
         let db = Db::open(disk, dir, options(limits)).await?;
         let state = State::decode(db.metadata()).map_err(metadata::bad_metadata)?;
-        db.set_gc_watermark(state.compacted);
+        db.compact_history(state.compacted);
         let (view, _) = watch::channel(View::of(&state));
         use_formats(&db, state.version);
         let events_bytes = limits.message_bytes_max / MESSAGES_PER_EVENTS;

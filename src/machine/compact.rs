@@ -59,7 +59,7 @@ impl Machine {
         let durable = durable.expect("every note is written by a machine");
         if durable > self.collected {
             self.collected = durable;
-            self.db.set_gc_watermark(durable);
+            self.db.compact_history(durable);
         }
     }
 }

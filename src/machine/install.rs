@@ -181,7 +181,7 @@ impl Machine {
         self.collected = state.compacted;
         self.bounds = self.first_bounds.at(state.version);
         use_formats(&self.db, state.version);
-        self.db.set_gc_watermark(state.compacted);
+        self.db.compact_history(state.compacted);
         self.recent.reset(state.revision);
         self.latest.clear();
         self.lease_changes = vec![LeaseChange::Replaced];

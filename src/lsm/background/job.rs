@@ -54,6 +54,7 @@ impl CompactionJob {
             shape: current.version.shape(),
             options,
             gc_watermark: db.versions.gc_watermark(),
+            compacted: db.work.compacted(),
             running: &claims,
             room_bytes,
             reclaims: db.work.reclaims(),

@@ -141,6 +141,7 @@ impl DbState {
             shape: current.version.shape(),
             options: self.files.options(),
             gc_watermark: self.versions.gc_watermark(),
+            compacted: self.work.compacted(),
             running: &[],
             room_bytes: u64::MAX,
             reclaims,

@@ -53,6 +53,8 @@ pub(crate) struct WorkState {
     pub(super) claims: Mutex<Vec<CompactionClaim>>,
     /// The GC watermark from which on there may be more to compact.
     next_sweep: AtomicU64,
+    /// The GC watermark of the last compaction of the history.
+    compacted: AtomicU64,
     /// True while space is reclaimed with more effort than usual.
     reclaims: AtomicBool,
     /// Damage found by the scrub, each piece once.
@@ -99,6 +101,7 @@ impl WorkState {
             failed: Mutex::default(),
             claims: Mutex::default(),
             next_sweep: AtomicU64::new(0),
+            compacted: AtomicU64::new(0),
             reclaims: AtomicBool::new(false),
             findings: Mutex::default(),
         }
@@ -170,6 +173,17 @@ impl WorkState {
     /// True while space is reclaimed with more effort than usual.
     pub(super) fn reclaims(&self) -> bool {
         self.reclaims.load(Ordering::Relaxed)
+    }
+
+    /// Records a compaction of the history, and wakes compactions.
+    pub(crate) fn set_compacted(&self, gc_watermark: Seq) {
+        self.compacted.store(gc_watermark, Ordering::SeqCst);
+        self.wake();
+    }
+
+    /// The GC watermark of the last compaction of the history.
+    pub(super) fn compacted(&self) -> Seq {
+        self.compacted.load(Ordering::SeqCst)
     }
 
     /// Sets the GC watermark at which compactions are to be woken.

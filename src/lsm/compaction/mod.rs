@@ -13,6 +13,7 @@
 //!   comes back also where nothing new arrives.
 //! * A table that has little but range tombstones sinks through the versions that they hide. So does one
 //!   with about as many keys as the tables below it, and much smaller values.
+//! * Tables of level 0 go down early once their history is compacted, unless they are small beside those below.
 //! * Tables of the expiring keyspace are removed without being read (`expiring`).
 //! * A table whose large values keep a sparse file in place is rewritten with them (`value_files`).
 //!
@@ -80,6 +81,8 @@ pub(crate) struct Situation<'a> {
     pub(crate) options: &'a Options,
     /// The GC watermark: no reader asks for an older state.
     pub(crate) gc_watermark: Seq,
+    /// The GC watermark of the last [compaction of the history](super::Db::compact_history), or 0.
+    pub(crate) compacted: Seq,
     /// The claims of compactions in progress.
     pub(crate) running: &'a [CompactionClaim],
     /// The free space on the disk in bytes.

@@ -71,7 +71,7 @@ impl Situation<'_> {
         };
         let level0 = level0::choose(self, targets.base, |group| {
             let mut tables = group.iter().map(|table| self.shape.level(0)[*table]);
-            tables.any(is_due)
+            tables.any(is_due) || self.hides_history(group, targets.base)
         });
         level0.or_else(|| {
             (1..LEVELS - 1).find_map(|level| {
@@ -82,6 +82,23 @@ impl Situation<'_> {
                 })
             })
         })
+    }
+
+    /// True if the tables of a group of level 0 whose history is compacted may hide much of each other, or of the base
+    /// level. No table knows that of itself, and without further writes level 0 never fills.
+    fn hides_history(&self, group: &[usize], base: usize) -> bool {
+        let tables = group.iter().map(|table| self.shape.level(0)[*table]);
+        let (old, young): (Vec<_>, Vec<_>) =
+            tables.partition(|table| table.properties.seq_max <= self.compacted);
+        let smallest = old.iter().map(|table| &table.properties.smallest).min();
+        let end = old.iter().map(|table| &table.properties.end).max();
+        let Some((smallest, end)) = smallest.zip(end) else {
+            return false;
+        };
+        let below = self.shape.overlap_bytes(base, smallest, end);
+        let weight = |tables: &[&TableInfo]| tables.iter().map(|it| it.weight()).sum::<u64>();
+        let share = LEVEL0_SHARE.max(self.waste_share());
+        (old.len() > 1 || below > 0) && weight(&old) * share > weight(&young) + below
     }
 }
 

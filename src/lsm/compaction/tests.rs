@@ -67,6 +67,7 @@ fn choose(levels: &Levels, running: &[CompactionClaim]) -> Option<Choice> {
         gc_watermark: 5,
         running,
         room_bytes: u64::MAX,
+        compacted: 0,
         reclaims: false,
     })
 }
@@ -96,6 +97,31 @@ fn level_0_goes_to_the_base_level_when_it_has_too_many_tables_and_not_before() {
     assert_eq!(choice.inputs, [(0, 0..1), (0, 1..2), (0, 2..3), (6, 0..1)]);
     assert_eq!((choice.output_level, choice.is_bottom), (6, true));
     assert!(choice.action != CompactionAction::Move);
+}
+
+#[test]
+fn level_0_goes_down_early_once_its_history_is_compacted() {
+    let options = options();
+    let inputs = |tables: &Levels, compacted| {
+        let situation = Situation {
+            shape: shape(tables),
+            options: &options,
+            gc_watermark: 5,
+            compacted,
+            running: &[],
+            room_bytes: u64::MAX,
+            reclaims: false,
+        };
+        pick(&situation).map(|choice| choice.inputs.len())
+    };
+    let mut tables = levels(&[(0, 1..=9), (0, 1..=9), (6, 1..=9)]);
+    assert_eq!((inputs(&tables, 4), inputs(&tables, 5)), (None, Some(3)));
+    tables[0][0].properties.seq_max = 6;
+    assert_eq!(inputs(&tables, 5), Some(3), "a later table goes along");
+    tables[6][0].bytes = 3 * TABLE_BYTES;
+    assert_eq!(inputs(&tables, 5), None, "it would cost too much");
+    let alone = levels(&[(0, 1..=9), (6, 10..=19)]);
+    assert_eq!(inputs(&alone, 5), None, "it hides nothing");
 }
 
 #[test]
@@ -398,6 +424,7 @@ fn expired_tables_of_the_expiring_keyspace_are_removed_first() {
             gc_watermark: 5,
             running,
             room_bytes: u64::MAX,
+            compacted: 0,
             reclaims: false,
         })
     };

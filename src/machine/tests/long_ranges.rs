@@ -37,6 +37,16 @@ impl LargeMachine {
             .await;
     }
 
+    /// Compacts the whole history, and idles.
+    async fn compact(&mut self) {
+        self.apply(Request::Compact(self.0.revision())).await;
+        for _ in 0..30 {
+            self.0.reclaim_space(false).await.expect("no error");
+            self.0.db.settle().await.expect("no error");
+            yield_now().await;
+        }
+    }
+
     /// Returns the first key, and the number of all.
     async fn head(&self) -> (Option<Bytes>, u64) {
         let query = Query {
@@ -103,12 +113,7 @@ fn the_space_of_hot_keys_returns_after_a_compaction() {
         machine.0.checkpoint().await.expect("a flush");
         machine.0.db.flush().await.expect("a table");
         let before = machine.0.db.stats().bytes();
-        machine.apply(Request::Compact(machine.0.revision())).await;
-        for _ in 0..30 {
-            machine.0.reclaim_space(false).await.expect("no error");
-            machine.0.db.settle().await.expect("no error");
-            yield_now().await;
-        }
+        machine.compact().await;
         let after = machine.0.db.stats().bytes();
         // The revision index keeps its table until a later revision is compacted.
         let tables = machine.0.db.stats().tables;
@@ -116,6 +121,24 @@ fn the_space_of_hot_keys_returns_after_a_compaction() {
             tables[0] == 0 && after < before * 2 / 3,
             "{before} {after} {tables:?}"
         );
+    });
+}
+
+#[test]
+fn the_space_of_keys_that_later_tables_overwrite_returns_after_a_compaction() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        for _ in 0..3 {
+            machine.put(0..1_000).await;
+            machine.0.checkpoint().await.expect("a flush");
+            machine.0.db.flush().await.expect("a table");
+        }
+        machine.0.db.settle().await.expect("no error");
+        let before = machine.0.db.stats().bytes();
+        assert_eq!(machine.0.db.stats().tables[0], 3);
+        machine.compact().await;
+        let after = machine.0.db.stats().bytes();
+        assert!(after < before / 2, "{before} {after}");
     });
 }
 

@@ -11,6 +11,7 @@ fn choose_with(levels: &Levels, room_bytes: u64) -> Option<Choice> {
         gc_watermark: 5,
         running: &[],
         room_bytes,
+        compacted: 0,
         reclaims: true,
     })
 }
