@@ -19,8 +19,11 @@ mod writes;
 
 use std::{path::PathBuf, pin::Pin, time::Duration};
 
-use clap::Parser;
-use tokio::{select, signal::ctrl_c};
+use clap::{Parser, builder::RangedU64ValueParser};
+use tokio::{
+    select,
+    signal::unix::{Signal, SignalKind, signal},
+};
 
 use self::{
     cluster::{Cluster, Program},
@@ -45,10 +48,10 @@ struct Options {
     #[arg(long, value_delimiter = ',', default_value = "")]
     only: Vec<String>,
     /// Multiples of the usual numbers of keys, changes and watches
-    #[arg(long, value_delimiter = ',', default_value = "1,10")]
+    #[arg(long, value_delimiter = ',', default_value = "1,10", value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000))]
     scale: Vec<usize>,
     /// Duration of a load, in seconds
-    #[arg(long, default_value_t = 30)]
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
     /// Measures the CPU time by which a node delays liveness probes; needs SISYPHUS_THREADS=1
     #[arg(long)]
@@ -116,6 +119,15 @@ const WORKLOADS: &[(&str, Workload)] = workloads! {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let options = Options::parse();
+    let names: Vec<&str> = WORKLOADS.iter().map(|(name, _)| *name).collect();
+    let is_unknown = |text: &&String| !names.iter().any(|name| name.contains(*text));
+    if let Some(text) = options.only.iter().find(is_unknown) {
+        return Err(format!("no workload has `{text}` in its name: {}", names.join("; ")).into());
+    }
+    let mut signals = [
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    ];
     let mut programs = vec![Program::Sisyphus(options.sisyphus.clone())];
     programs.extend(options.etcd.clone().map(Program::Etcd));
     for program in &programs {
@@ -128,7 +140,10 @@ async fn main() -> Result<()> {
         for &scale in &options.scale {
             let mut results = Vec::new();
             for program in &programs {
-                let result = run(program, &options, *workload, Size { scale, load }).await;
+                let running = run(program, &options, *workload, Size { scale, load });
+                let Some(result) = unless_signalled(running, &mut signals).await else {
+                    std::process::exit(130)
+                };
                 results.push(result.unwrap_or_else(|error| {
                     eprintln!("{name}: {program:?} failed: {error}");
                     failures += 1;
@@ -144,6 +159,19 @@ async fn main() -> Result<()> {
     }
 }
 
+/// Returns `None` at a signal, after it has dropped the work with its cluster.
+async fn unless_signalled<T>(
+    work: impl Future<Output = T>,
+    [first, second]: &mut [Signal; 2],
+) -> Option<T> {
+    select! {
+        biased;
+        _ = first.recv() => None,
+        _ = second.recv() => None,
+        result = work => Some(result),
+    }
+}
+
 /// Runs a workload on a new cluster. Adds the peak memory and the elections to its figures.
 async fn run(
     program: &Program,
@@ -156,13 +184,7 @@ async fn run(
     let term = store.term().await?;
     let is_probed = options.probes && matches!(program, Program::Sisyphus(_));
     let probes = is_probed.then(|| Probes::start(&cluster));
-    let mut figures = select! {
-        figures = workload(&store, size) => figures?,
-        _ = ctrl_c() => {
-            drop(cluster);
-            std::process::exit(130)
-        }
-    };
+    let mut figures = workload(&store, size).await?;
     figures.push(figure("peak memory", "MiB", store.memory_mib()));
     figures.push(figure("elections", "", (store.term().await? - term) as f64));
     if let Some(probes) = probes {
