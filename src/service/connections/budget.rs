@@ -10,13 +10,17 @@ pub(super) const UNCOUNTED_BYTES: usize = 64 << 10;
 /// The unit in which memory is counted, in bytes.
 const UNIT: usize = 1 << 10;
 
-/// The fraction of the budget, as a divisor, that one connection may take.
+/// The fraction of the budget, as a divisor, that one connection may take: for its watches, and again for other calls.
 const CONNECTION_SHARE: usize = 4;
+
+/// The fraction of the budget, as a divisor, that all watches may take. One write can give each of them a large response.
+const WATCHES_SHARE: usize = 2;
 
 /// The memory for large messages of all connections of a node. Clones share it.
 #[derive(Clone, Debug)]
 pub struct MemoryBudget {
     total: Arc<Semaphore>,
+    watches: Arc<Semaphore>,
     units: usize,
 }
 
@@ -25,16 +29,31 @@ pub struct MemoryBudget {
 pub(super) struct ConnectionBudget {
     total: MemoryBudget,
     share: Arc<Semaphore>,
+    watches_share: Arc<Semaphore>,
     units: usize,
 }
 
 /// Memory in use, returned when dropped.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct UsedMemory {
-    permits: [OwnedSemaphorePermit; 2],
+    permits: Vec<OwnedSemaphorePermit>,
 }
 
 impl UsedMemory {
+    /// Adds so many units of each semaphore, in this order.
+    async fn acquire<const N: usize>(
+        mut self,
+        semaphores: [Arc<Semaphore>; N],
+        units: u32,
+    ) -> Self {
+        for semaphore in semaphores {
+            let permit = semaphore.acquire_many_owned(units).await;
+            self.permits
+                .push(permit.expect("the semaphores are never closed"));
+        }
+        self
+    }
+
     /// Returns all memory beyond `bytes` to the budget.
     pub fn shrink(&mut self, bytes: usize) {
         for permit in &mut self.permits {
@@ -50,6 +69,7 @@ impl MemoryBudget {
         let units = (bytes / UNIT).max(CONNECTION_SHARE);
         MemoryBudget {
             total: Arc::new(Semaphore::new(units)),
+            watches: Arc::new(Semaphore::new(units / WATCHES_SHARE)),
             units,
         }
     }
@@ -60,6 +80,7 @@ impl MemoryBudget {
         ConnectionBudget {
             total: self.clone(),
             share: Arc::new(Semaphore::new(units)),
+            watches_share: Arc::new(Semaphore::new(units)),
             units,
         }
     }
@@ -71,16 +92,20 @@ impl MemoryBudget {
 }
 
 impl ConnectionBudget {
-    /// Takes `bytes`, or all that a connection may take if that is less. Waits until they are available; requests
-    /// are served in order.
-    pub async fn take(self, bytes: usize) -> UsedMemory {
+    /// Takes `bytes`, or all that a connection may take if that is less. Waits for the share of the connection, and returns
+    /// the wait for the memory of the node. Requests are served in order.
+    pub async fn take(self, bytes: usize) -> impl Future<Output = UsedMemory> {
         let units = self.units_for(bytes);
-        let share = self.share.acquire_many_owned(units).await;
-        let total = self.total.total.acquire_many_owned(units).await;
-        let open = "the semaphores are never closed";
-        UsedMemory {
-            permits: [share.expect(open), total.expect(open)],
-        }
+        let share = UsedMemory::default().acquire([self.share], units).await;
+        share.acquire([self.total.total], units)
+    }
+
+    /// Takes the memory for the response of a watch, with the same bound.
+    pub async fn take_for_watch(self, bytes: usize) -> UsedMemory {
+        let units = self.units_for(bytes);
+        let MemoryBudget { total, watches, .. } = self.total;
+        let semaphores = [self.watches_share, watches, total];
+        UsedMemory::default().acquire(semaphores, units).await
     }
 
     /// Takes `bytes` if they are available.
@@ -90,7 +115,7 @@ impl ConnectionBudget {
         let total = self.total.total.clone();
         let total = total.try_acquire_many_owned(units).ok()?;
         Some(UsedMemory {
-            permits: [share, total],
+            permits: vec![share, total],
         })
     }
 
@@ -110,7 +135,7 @@ mod tests {
         let (one, other) = (budget.connection(), budget.connection());
         let used = one.try_take(90 * UNIT).unwrap();
         assert!(one.try_take(20 * UNIT).is_none());
-        let mut more = block_on(other.clone().take(1_000 * UNIT));
+        let mut more = block_on(async { other.clone().take(1_000 * UNIT).await.await });
         assert_eq!(budget.used(), 190 * UNIT, "a quarter at most");
         more.shrink(10 * UNIT);
         assert_eq!(budget.used(), 100 * UNIT);

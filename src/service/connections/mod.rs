@@ -8,9 +8,10 @@
 //! | frames and streams of HTTP/2 | limits that only a flood reaches | `http2` |
 //! | size of a compressed message | that of a plain one; it counts against the budget | `inflated_body` |
 //! | memory for requests and responses | a budget for the node, a quarter of it for each connection | `budget` |
+//! | memory for responses of watches | half of that budget; they wait for it before they are encoded | `reservation` |
 //! | output that waits for the socket | 64 KiB | `coalescing` |
 //! | time of a handshake, of headers, of a request's body | timeouts | here, `request_body` |
-//! | time of a response | none, until another response lacks the memory | `unread` |
+//! | time of a response | none, until another message lacks the memory | `unread` |
 //!
 //! Messages of up to 64 KiB do not count against the budget, so that they never wait for large ones.
 //!
@@ -27,6 +28,7 @@ mod files;
 mod http2;
 mod inflated_body;
 mod request_body;
+mod reservation;
 mod response_body;
 mod slots;
 mod traffic;
@@ -60,6 +62,7 @@ pub use self::{
 use self::{
     budget::{ConnectionBudget, UsedMemory},
     coalescing::Coalescing,
+    reservation::ReservedMemory,
     response_body::{ResponseBody, is_plain_read},
     slots::{Activity, ConnectionSlot},
     unread::UnreadResponses,
@@ -73,10 +76,13 @@ pub(super) use self::{
 use crate::{
     env::{
         Clock, LogLimit,
-        task::{JoinSet, select, sleep, timeout, watch},
+        task::{JoinSet, Semaphore, select, sleep, timeout, watch},
     },
     rpc::tls::{HANDSHAKE_TIMEOUT, Security, TlsContext, explain},
-    service::auth::{CommonName, common_name},
+    service::{
+        auth::{CommonName, common_name},
+        grpc::ResponseMemory,
+    },
 };
 
 /// The first byte of a TLS connection: the type of a handshake record (RFC 8446, section 5.1).
@@ -94,7 +100,7 @@ pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + 
 /// The requests of a port.
 pub(super) trait Handler: Clone + Send + Sync + 'static {
     /// Executes a request. Its extensions contain [`Security::Tls`] if it was encrypted, and the [`CommonName`] of the
-    /// client's certificate if there is one.
+    /// client's certificate if there is one. Those of a stream contain its [`ResponseMemory`].
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
 }
 
@@ -147,6 +153,18 @@ struct RequestState {
     connection: Arc<OpenConnection>,
     /// The memory that the request's data takes.
     memory: Mutex<Option<UsedMemory>>,
+    /// The memory of the next large frame of the response, if it was reserved.
+    reserved: Mutex<Option<ReservedMemory>>,
+    /// The right to wait for that memory. Of two waits, the earlier frame might never get what a later one has taken.
+    reserving: Semaphore,
+}
+
+impl OpenConnection {
+    /// Waits for the memory of a request. One that lacks only the share of its connection closes none.
+    fn take_memory(&self, bytes: usize) -> impl Future<Output = UsedMemory> + use<> {
+        let (budget, unread) = (self.budget.clone(), self.unread.clone());
+        async move { unread.make_room_for(budget.take(bytes).await).await }
+    }
 }
 
 impl RequestState {
@@ -155,6 +173,8 @@ impl RequestState {
         Arc::new(RequestState {
             connection: connection.clone(),
             memory: Mutex::default(),
+            reserved: Mutex::default(),
+            reserving: Semaphore::new(1),
         })
     }
 }
@@ -356,6 +376,10 @@ impl<H: Handler> ServerPort<H> {
         let is_stream = is_grpc && self.streams.iter().any(|stream| path.starts_with(stream));
         let mut body = RequestBody::new(body, is_grpc, self.bodies, state.clone());
         let failure = is_stream.then(|| body.begin_stream());
+        if is_stream {
+            let memory: Arc<dyn ResponseMemory> = Arc::new(Arc::downgrade(&state));
+            parts.extensions.insert(memory);
+        }
         let response = self.handler.call(Request::from_parts(parts, body));
         async move {
             let response = response.await;

@@ -150,7 +150,7 @@ impl RequestBody {
     /// Replaces the memory of the request by `bytes`. Errors: they are not available in time.
     pub(super) async fn reserve(&mut self, bytes: usize) -> Result<(), Status> {
         drop(self.request.memory.lock().take());
-        let memory = self.request.connection.budget.clone().take(bytes);
+        let memory = self.request.connection.take_memory(bytes);
         let memory = timeout(self.rules.timeout(), memory).await;
         let memory =
             memory.map_err(|_| Status::resource_exhausted("etcdserver: too many requests"))?;
@@ -261,6 +261,9 @@ impl RequestBody {
             .get_or_insert_with(|| Box::pin(expire(timeout, stopping.clone())));
         ready!(late.as_mut().poll(cx));
         let problem = match timeout {
+            Some(timeout) if self.waiting.is_some() => format!(
+                "no memory for the request within {timeout:?}: retry, or raise `message_bytes_max`"
+            ),
             Some(timeout) => format!("the request's body did not arrive within {timeout:?}"),
             None => "the server is stopping: use another node".to_owned(),
         };
@@ -326,10 +329,7 @@ impl Body for RequestBody {
         match needed {
             None => Poll::Ready(Some(Ok(frame))),
             Some(bytes) => {
-                this.waiting = Some((
-                    frame,
-                    Box::pin(this.request.connection.budget.clone().take(bytes)),
-                ));
+                this.waiting = Some((frame, Box::pin(this.request.connection.take_memory(bytes))));
                 Pin::new(this).poll_frame(cx)
             }
         }

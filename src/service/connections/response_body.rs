@@ -13,11 +13,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use tonic::{Status, codegen::http::HeaderMap};
 
-use super::{
-    RequestState,
-    budget::{UNCOUNTED_BYTES, UsedMemory},
-    unread::UnreadResponse,
-};
+use super::{RequestState, budget::UNCOUNTED_BYTES, reservation::ReservedMemory};
 use crate::env::task::oneshot;
 
 /// The body of a response. The request is in progress as long as it exists.
@@ -38,8 +34,7 @@ pub(in crate::service) struct ResponseBody {
 /// Data that waits until the client reads, with its memory.
 struct UnsentData {
     bytes: Bytes,
-    _memory: UsedMemory,
-    unread: UnreadResponse,
+    memory: ReservedMemory,
 }
 
 /// Returns true if the gRPC method at `path` reads keys or leases once, and never has an effect.
@@ -77,7 +72,7 @@ impl ResponseBody {
         let mut rest = self.rest.take()?;
         let slice = rest.bytes.split_to(UNCOUNTED_BYTES.min(rest.bytes.len()));
         if !rest.bytes.is_empty() {
-            rest.unread.progressed();
+            rest.memory.unread.progressed();
             self.rest = Some(rest);
         }
         Some(Frame::data(slice))
@@ -149,13 +144,11 @@ impl Body for ResponseBody {
             Some(Ok(frame)) if is_large(&frame) => frame.into_data().unwrap_or_default(),
             other => return Poll::Ready(other),
         };
-        let connection = &this.request.connection;
-        match connection.budget.try_take(data.len()) {
+        match this.request.memory_for_frame(data.len()) {
             Some(memory) => {
                 this.rest = Some(UnsentData {
                     bytes: data,
-                    _memory: memory,
-                    unread: connection.unread.begin(&connection.activity),
+                    memory,
                 });
                 Poll::Ready(this.next_slice().map(Ok))
             }

@@ -1,20 +1,25 @@
 //! Large responses that clients have not read yet.
 //!
 //! A client that stops reading keeps its response in memory. That is allowed as long as there is memory for others.
-//! When there is none left, the connection whose response has stalled for longest is closed.
+//! When there is none left, the connections whose responses have stalled are closed.
 
 use std::{
     collections::BTreeMap,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use parking_lot::Mutex;
 
 use super::slots::Activity;
-use crate::env::Clock;
+use crate::env::{
+    Clock,
+    task::{select, sleep},
+};
 
 /// The time without progress after which a response counts as stalled, in microseconds.
 const STALLED_US: u64 = 5_000_000;
@@ -29,6 +34,8 @@ pub(super) struct UnreadResponses {
 #[derive(Debug, Default)]
 struct UnreadTable {
     next: u64,
+    /// No response has stalled before this time, in microseconds.
+    stall_us: u64,
     responses: BTreeMap<u64, ReadingProgress>,
 }
 
@@ -72,15 +79,36 @@ impl UnreadResponses {
         }
     }
 
-    /// Closes the connection of the response that has stalled for longest, if any has.
-    pub fn abort_stalled(&self) {
+    /// Closes the connections whose responses have stalled. Returns the time until the next one can.
+    pub fn abort_stalled(&self) -> Duration {
         let now_us = self.clock.now_us();
-        let table = self.table.lock();
-        let last_us = |progress: &&ReadingProgress| progress.last_us.load(Ordering::Relaxed);
-        let oldest = table.responses.values().min_by_key(last_us);
-        if let Some(oldest) = oldest.filter(|oldest| last_us(oldest) + STALLED_US < now_us) {
-            tracing::warn!("closed a connection whose client does not read its response");
-            oldest.connection.abort();
+        let mut table = self.table.lock();
+        if table.stall_us <= now_us {
+            let mut next_us = now_us + STALLED_US;
+            table.responses.retain(|_, progress| {
+                let stall_us = progress.last_us.load(Ordering::Relaxed) + STALLED_US;
+                if stall_us <= now_us {
+                    tracing::warn!("closed a connection whose client does not read its response");
+                    progress.connection.abort();
+                    return false;
+                }
+                next_us = next_us.min(stall_us);
+                true
+            });
+            table.stall_us = next_us;
+        }
+        Duration::from_micros(table.stall_us - now_us)
+    }
+
+    /// Waits for memory, and meanwhile closes the connections whose responses stall.
+    pub async fn make_room_for<T>(self, memory: impl Future<Output = T>) -> T {
+        let (mut memory, mut pause) = (pin!(memory), Duration::ZERO);
+        loop {
+            select! {
+                biased;
+                memory = &mut memory => return memory,
+                () = sleep(pause) => pause = self.abort_stalled(),
+            }
         }
     }
 }

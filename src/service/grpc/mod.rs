@@ -37,6 +37,8 @@ pub use kv::KvService;
 pub use lease::LeaseService;
 pub use maintenance::MaintenanceService;
 pub use watch::WatchService;
+#[cfg(not(feature = "simulated"))]
+pub(crate) use watch_events::ResponseMemory;
 pub use watch_pace::WatchStreams;
 pub use watch_session::WatchSession;
 

@@ -63,7 +63,8 @@ impl Watch for WatchService {
             self.streams.clone(),
             self.stopping.clone(),
         )?
-        .with_credentials(credentials(&request));
+        .with_credentials(credentials(&request))
+        .with_memory(request.extensions().get().cloned());
         let mut requests = request.into_inner();
         let (sender, received) = channel(rare::bound("requests of a stream", REQUESTS_AHEAD, 1));
         spawn(session.run(received));

@@ -11,13 +11,13 @@
 //! * Events of a watch are complete and ordered from its start. All of one revision are in one response, or in several
 //!   that are marked as fragments.
 
-use std::{collections::BTreeMap, pin::pin};
+use std::{collections::BTreeMap, pin::pin, sync::Arc};
 
 use tonic::Status;
 
 use super::{
     Frontend, errors,
-    watch_events::{encode, fitting, fragment_len, page_bytes},
+    watch_events::{PagePart, PageParts, ResponseMemory, fitting, fragment_len, page_bytes},
     watch_pace::WatchStreams,
 };
 use crate::{
@@ -25,7 +25,9 @@ use crate::{
         rare,
         task::{Receiver, Sender, select, sleep, watch},
     },
-    machine::{AuthError, Caller, EventPage, KeyRange, QueryError, Reader, Refusal, WatchSet},
+    machine::{
+        AuthError, Caller, EventPage, KeyRange, MachineError, QueryError, Reader, Refusal, WatchSet,
+    },
     rpc::{
         etcd::{self, WatchRange},
         proto::{
@@ -59,6 +61,7 @@ pub struct WatchSession {
     streams: WatchStreams,
     requires_leader: bool,
     responses: Sender<Result<WatchResponse, Status>>,
+    memory: Option<Arc<dyn ResponseMemory>>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -103,6 +106,7 @@ impl WatchSession {
             streams,
             requires_leader,
             responses,
+            memory: None,
             stopping,
         })
     }
@@ -113,6 +117,11 @@ impl WatchSession {
             credentials: Some(credentials),
             ..self
         }
+    }
+
+    /// Has oversized responses wait for their memory.
+    pub(super) fn with_memory(self, memory: Option<Arc<dyn ResponseMemory>>) -> WatchSession {
+        WatchSession { memory, ..self }
     }
 
     /// Serves the stream until its client has gone. One that sends no more requests still receives events.
@@ -249,25 +258,47 @@ impl WatchSession {
 
     async fn send_page(&mut self, id: i64, page: EventPage) -> Step {
         let watch = self.watches.get_mut(&id).expect("a page has a watch");
-        let events = encode(&self.reader, &watch.range, watch.has_previous, page.events).await;
-        let events = match events {
-            Ok(events) => events,
-            Err(error) => return self.fail(error.into()).await,
-        };
-        watch.is_active |= !events.is_empty();
         let has_fragments = watch.has_fragments;
-        self.send_events(id, page.through, events, has_fragments)
-            .await
+        let mut parts = PageParts::new(page, &watch.range, watch.has_previous, has_fragments);
+        watch.is_active |= !parts.is_empty();
+        let mut part = PagePart::default();
+        while !parts.is_empty() {
+            if let Err(error) = self.fill(&mut parts, &mut part).await? {
+                return self.fail(error.into()).await;
+            }
+            self.send_part(id, &mut part, has_fragments).await?;
+            if !parts.is_empty() && !part.is_fragment {
+                rare::probe("previous values divided a page of events");
+                let keys = &self.watches[&id].range.keys;
+                if let Err(error) = self.reader.settings().auth.check_read(&self.caller, keys) {
+                    self.cursors.remove(id);
+                    self.watches.remove(&id);
+                    return self.cancelled(id, 0, &errors::watch_denial(error)).await;
+                }
+            }
+        }
+        Ok(())
     }
 
-    async fn send_events(
-        &mut self,
-        id: i64,
-        revision: Revision,
-        events: Vec<Event>,
-        has_fragments: bool,
-    ) -> Step {
-        let mut rest = events.into_iter();
+    /// Reads the next part of a page. An oversized one has all the memory that it can get, until its size is known.
+    async fn fill(
+        &self,
+        parts: &mut PageParts,
+        part: &mut PagePart,
+    ) -> Result<Result<(), MachineError>, StreamEnded> {
+        loop {
+            match parts.fill(&self.reader, part).await {
+                Ok(false) => self.drain().await?,
+                result => return Ok(result.map(drop)),
+            }
+            if let Some(memory) = &self.memory {
+                memory.reserve(usize::MAX).await;
+            }
+        }
+    }
+
+    async fn send_part(&mut self, id: i64, part: &mut PagePart, has_fragments: bool) -> Step {
+        let mut rest = part.take().into_iter();
         while rest.len() > 0 {
             let events: Vec<Event> = match has_fragments {
                 true => {
@@ -277,18 +308,23 @@ impl WatchSession {
                 false => std::mem::take(&mut rest).collect(),
             };
             if fitting(&events, rare::bound("a small response", SMALL_BYTES, 64)) < events.len() {
-                let sent = self.responses.reserve_many(self.responses.max_capacity());
-                sent.await.map_err(|_| StreamEnded)?;
+                self.drain().await?;
             }
             self.send(WatchResponse {
                 watch_id: id,
-                fragment: rest.len() > 0,
+                fragment: rest.len() > 0 || part.is_fragment,
                 events,
-                ..self.response(revision)
+                ..self.response(part.revision)
             })
             .await?;
         }
         Ok(())
+    }
+
+    /// Waits until the connection has taken all responses.
+    async fn drain(&self) -> Step {
+        let taken = self.responses.reserve_many(self.responses.max_capacity());
+        taken.await.map(drop).map_err(|_| StreamEnded)
     }
 
     /// Answers a request for progress. It remains unanswered while a watch begins in the future, as far as this node

@@ -22,7 +22,7 @@ const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// Starts a node for values of 1 MiB, one of which takes all the memory that a connection may have.
-async fn node_with_little_memory() -> SingleNode {
+pub async fn node_with_little_memory() -> SingleNode {
     let dir = TempDir::new();
     let mut config = config(1, 1, dir.path());
     config.limits.value_bytes_max = 1 << 20;

@@ -20,4 +20,5 @@ pub mod node;
 mod openapi;
 mod start;
 mod users;
+mod watch_memory;
 mod whole_store;

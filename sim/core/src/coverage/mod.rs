@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 72] = [
+pub const PROBES: [&str; 73] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -69,6 +69,7 @@ pub const PROBES: [&str; 72] = [
     "a compaction left a value in its file",
     "a sparse value file was chosen to be emptied",
     "a list was read from a hot range",
+    "previous values divided a page of events",
     "a watch read its events from the store",
     "the count of a range followed from an earlier one",
     "watches shared a segment of the history",
