@@ -30,9 +30,24 @@ pub(super) const LAST_CLIENT: u64 = CLIENTS_MAX + 1;
 /// The key that is written through every node after healing; it is not part of the workload.
 const LAST_KEY: &[u8] = b"last";
 
+/// The time for all final checks, in deadlines of one of them.
+const DEADLINES_MAX: u64 = 50;
+
 impl World {
-    /// Heals a quorum or everything, checks liveness, and audits the result. Runs on a client's machine.
+    /// Runs the final checks on a client's machine. A wait that lacks a deadline ends here, so that its plan can be shrunk.
     pub(super) async fn judge(self: Arc<Self>) -> OracleResult {
+        let limit_ms = DEADLINES_MAX * self.plan.liveness_ms + self.plan.safety_ms;
+        let checks = Box::pin(self.clone().heal_and_check());
+        let verdict = tokio::time::timeout(Duration::from_millis(limit_ms), checks).await;
+        verdict.unwrap_or_else(|_| {
+            let status = self.status_line();
+            let what = format!("after all faults ended, the final checks do not end: {status}");
+            Err(Violation::new("LIVE", what))
+        })
+    }
+
+    /// Heals a quorum or everything, checks liveness, and audits the result.
+    async fn heal_and_check(self: Arc<Self>) -> OracleResult {
         let left_out = self.leave_out();
         self.end_buggify();
         self.heal();
