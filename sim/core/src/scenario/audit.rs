@@ -1,6 +1,6 @@
 //! The final audit: the history of the clients, and the contents and files of every store.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -11,6 +11,7 @@ use sisyphus::{
 };
 use sisyphus_checker::history::History;
 
+use super::liveness::POLL_MS;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted},
@@ -50,8 +51,16 @@ impl World {
     pub(super) async fn audit(&self) -> OracleResult {
         let nodes = self.node_ids();
         for node in &nodes {
-            if let Some(server) = self.server(*node) {
-                self.audit_store(*node, &server).await?;
+            while let Some(server) = self.server(*node) {
+                // A node that has found its state damaged starts again, and the reads of its former process never return.
+                tokio::select! {
+                    biased;
+                    verdict = self.audit_store(*node, &server) => {
+                        verdict?;
+                        break;
+                    }
+                    () = self.process_ended(*node) => self.await_agreement(self.deadline()).await?,
+                }
             }
         }
         let sound = nodes.into_iter().filter(|node| self.is_sound(*node));
@@ -59,6 +68,14 @@ impl World {
             self.stop_and_verify(node).await?;
         }
         Ok(())
+    }
+
+    /// Waits until the running process of `node` has ended.
+    async fn process_ended(&self, node: NodeId) {
+        let incarnation = self.incarnation(node);
+        while self.is_alive(node, incarnation) {
+            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+        }
     }
 
     /// Compares the store of `node` with the applied commands, at the latest revision and at past ones. A

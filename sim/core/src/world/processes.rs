@@ -131,14 +131,14 @@ impl World {
     }
 
     /// Returns whether this process of `node` is the running one.
-    pub(super) fn is_alive(&self, node: NodeId, incarnation: u64) -> bool {
+    pub(crate) fn is_alive(&self, node: NodeId, incarnation: u64) -> bool {
         self.with_node(node, |state| {
             state.is_up() && state.incarnation == incarnation
         })
     }
 
     /// Returns the number of the running process of `node`.
-    pub(super) fn incarnation(&self, node: NodeId) -> u64 {
+    pub(crate) fn incarnation(&self, node: NodeId) -> u64 {
         self.with_node(node, |state| state.incarnation)
     }
 
