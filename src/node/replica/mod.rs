@@ -2,7 +2,6 @@
 //! `Raft`. It passes inputs to Raft and its outputs to the other stages, and never waits for a disk or a peer.
 //!
 //! Each turn of the loop has three steps:
-//!
 //! 1. It takes inputs in the order of their urgency: ticks, completed work, messages of peers, requests.
 //! 2. It asks Raft for a `Ready` value.
 //! 3. It sends the messages and passes entries to the log writer and the applier, one batch at a time to each.
