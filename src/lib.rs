@@ -42,7 +42,7 @@
 //! 1. `src/service/grpc/kv.rs` receives the request on any node, and `src/rpc/etcd/request.rs` converts it to
 //!    a transaction.
 //! 2. `src/gateway/write.rs` checks its size, enforces its deadline, and retries it while that is safe.
-//! 3. `src/node/replica/requests.rs` proposes it if this node leads; otherwise it forwards it to the leader,
+//! 3. `src/node/replica/dispatch.rs` proposes it if this node leads; otherwise it forwards it to the leader,
 //!    which proposes it at most once (`src/node/replica/forwards.rs`).
 //! 4. `src/raft/leader.rs` appends an entry to the leader's log in memory.
 //! 5. `src/node/replica/mod.rs` takes the resulting work from Raft: it sends the entry to the followers

@@ -6,7 +6,7 @@
 //! state machine then recognises the retry and returns the original reply. A change of leader seldom leaves an outcome
 //! unknown, because every command has a tag by which this node recognises it in its log (`node/replica/forwards`).
 //!
-//! The gateway does not locate the leader. The replica loop (`node/replica/requests`) does, because it always has
+//! The gateway does not locate the leader. The replica loop (`node/replica/dispatch`) does, because it always has
 //! the latest state: it proposes a request, forwards it, or queues it until there is a leader.
 //!
 //! * `context`: the caller, the identity and the deadline of a request.

@@ -1,7 +1,7 @@
 //! Leases: keys are deleted when the lease that they are attached to ends.
 //!
 //! The state machine knows which leases exist, and for how long they were granted. It does not know when they end:
-//! the leader does, by its clock, and revokes a lease that has expired by an entry of the log (`replica/leases`).
+//! the leader does, by its clock, and revokes a lease that has expired by an entry of the log (`replica/system/leases`).
 //! So the replicas agree without comparing clocks.
 //!
 //! ```text

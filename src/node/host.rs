@@ -21,7 +21,7 @@ use crate::{
         AdminResult, Behind, Failure, LeaseResult, Observer, RaftStatus, RequestError, ShardStatus,
         SpaceStatus, StartError, Status, WriteResult,
         data_dir::removal,
-        replica::{applied_log::AppliedEntries, inbox::Inbox, requests::LocalRequest},
+        replica::{applied_log::AppliedEntries, inbox::Inbox, inputs::LocalRequest},
         status::StatusCell,
     },
     raft::RoleName,

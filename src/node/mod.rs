@@ -54,7 +54,7 @@
 //!
 //! Changes of members and leadership are forwarded like writes, at most once. The rules are a pure function in
 //! [`cluster`]. The leader plans a change only while its applied membership is the last one in the log, because
-//! a plan contains the whole list of members (`replica/admin`). The result is applied like any other entry, and published as a
+//! a plan contains the whole list of members (`replica/system/admin`). The result is applied like any other entry, and published as a
 //! [`Roster`](crate::cluster::Roster). A node that has applied its own removal stops serving. One that missed it is rejected by the
 //! other members when it connects ([`Node::dismiss`]). Either can return as a new member (`data_dir/removal`).
 //!

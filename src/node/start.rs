@@ -19,9 +19,10 @@ use crate::{
             writer::{Writer, WriterJob},
         },
         replica::{
-            Inputs, Replica, StageCompletion,
+            Replica,
             applier::Applier,
             inbox::inbox,
+            inputs::{Inputs, StageCompletion},
             open::{COMPLETIONS, ReplicaParts, WRITER_JOBS},
             outbox::Outbox,
             sent_answers::SentAnswers,
@@ -120,20 +121,9 @@ impl NodeBuilder<'_> {
             peers: received,
             requests: requested,
         };
-        self.shards.insert(
-            shard,
-            Shard {
-                requests,
-                peers,
-                board: replica.board.clone(),
-                reader: applier.machine.reader(),
-                roster: applier.roster.subscribe(),
-                pending_roster: replica.pending_roster.subscribe(),
-                low_on_space: replica.space.low_members(),
-                damage: replica.damage.reason(),
-            },
-        );
-        let outbox = replica.outbox.clone();
+        let handle = Shard::new(&replica, &applier, requests, peers);
+        self.shards.insert(shard, handle);
+        let outbox = applier.outbox.clone();
         self.written.insert(shard, (outbox, completions.clone()));
         self.pipelines.push(Pipeline {
             replica,

@@ -14,7 +14,7 @@ use crate::{
     node::{
         Event, Failure, LogStore, LogStoreError,
         log_store::reopen::LogReopener,
-        replica::{StageCompletion, outbox::Outbox},
+        replica::{inputs::StageCompletion, outbox::Outbox},
     },
     raft::{Base, Persist},
     types::ShardId,

@@ -1,6 +1,7 @@
 //! The applied part of the log, for an archive.
 
-use crate::{node::replica::Replica, raft::Entry, rpc::StateHash, types::LogPosition};
+use super::{consistency_check::ConsistencyCheck, group::Group, log_clock::LogClock};
+use crate::{raft::Entry, rpc::StateHash, types::LogPosition};
 
 /// Consecutive entries of the log that a node has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,23 +16,25 @@ pub struct AppliedEntries {
     pub log_time_ms: u64,
 }
 
-impl Replica {
+impl AppliedEntries {
     /// Returns the applied entries after a position, of at most `bytes_max` together; at least one if there are any. `None` if
     /// the log does not contain the position.
-    pub(super) fn applied_after(
-        &self,
+    pub(super) fn read(
+        group: &Group,
+        consistency: &ConsistencyCheck,
+        log_clock: &LogClock,
         after: LogPosition,
         bytes_max: usize,
     ) -> Option<AppliedEntries> {
-        let entries = self.raft.applied_after(after, bytes_max)?;
+        let entries = group.raft.applied_after(after, bytes_max)?;
         let last = after.index + entries.len() as u64;
-        let states = self.consistency.known(self.outbox.node);
+        let states = consistency.known(group.outbox.node);
         let states = states.filter(|state| after.index < state.index && state.index <= last);
         Some(AppliedEntries {
             after,
             states: states.collect(),
             entries,
-            log_time_ms: self.log_clock.now_ms(self.clock.now_us()),
+            log_time_ms: log_clock.now_ms(group.now_us()),
         })
     }
 }

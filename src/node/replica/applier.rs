@@ -17,8 +17,8 @@ use crate::{
         Event, Failure, StartError,
         data_dir::{quarantine, removal, replacement},
         replica::{
-            StageCompletion,
             consistency_check::{self, BatchHashes},
+            inputs::StageCompletion,
             membership::applied_roster,
             outbox::Outbox,
             waiter::Waiter,

@@ -26,6 +26,8 @@ pub(crate) struct CommitNotice {
     series: u32,
     /// Ends the delay.
     timer: Option<Timer>,
+    /// True if a tick has come since the last decision. Followers then learn the commit index in any case.
+    has_ticked: bool,
 }
 
 impl CommitNotice {
@@ -46,7 +48,12 @@ impl CommitNotice {
             }
             _ => {}
         }
-        is_idle && self.timer.is_none()
+        std::mem::take(&mut self.has_ticked) || is_idle && self.timer.is_none()
+    }
+
+    /// Counts a tick.
+    pub(super) fn tick(&mut self) {
+        self.has_ticked = true;
     }
 
     /// Waits for the end of a delay; for ever if there is none.

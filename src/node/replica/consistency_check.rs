@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    node::replica::{Replica, applier::ApplierJob},
+    node::replica::{applier::ApplierJob, group::Group},
     raft::{Entry, Membership, Payload},
     rpc::{PeerBody, StateHash},
     types::{Index, NodeId},
@@ -156,51 +156,46 @@ impl ConsistencyCheck {
     }
 }
 
-impl Replica {
+impl ConsistencyCheck {
     /// Publishes the hashes of a batch of entries.
-    pub(super) fn publish_states(&mut self, BatchHashes { due, last }: BatchHashes) {
-        self.consistency.changed(last, self.clock.now_us());
+    pub(super) fn publish_batch(&mut self, group: &Group, BatchHashes { due, last }: BatchHashes) {
+        self.changed(last, group.now_us());
         // Nobody would keep the earlier ones.
         for state in &due[due.len().saturating_sub(KEPT)..] {
-            self.publish_state(*state);
+            self.publish(group, *state);
         }
     }
 
     /// Publishes the hash of a state that has not changed for a while.
-    pub(super) fn tick_consistency(&mut self) {
-        if let Some(state) = self.consistency.repetition(self.clock.now_us()) {
-            self.publish_state(state);
+    pub(super) fn tick(&mut self, group: &Group) {
+        if let Some(state) = self.repetition(group.now_us()) {
+            self.publish(group, state);
         }
     }
 
     /// Sends a hash of this replica to all members, and compares it.
-    fn publish_state(&mut self, state: StateHash) {
-        let own = self.outbox.node;
-        self.consistency.note(own, state);
-        for member in self.raft.membership().members() {
-            if member != own {
-                self.outbox.send(member, PeerBody::StateHash(state));
-            }
-        }
-        self.compare(state.index);
+    fn publish(&mut self, group: &Group, state: StateHash) {
+        self.note(group.outbox.node, state);
+        group.broadcast(&PeerBody::StateHash(state));
+        self.compare(group, state.index);
     }
 
     /// Processes the hash of another replica.
-    pub(crate) fn take_state(&mut self, from: NodeId, state: StateHash) {
-        if self.raft.membership().contains(from) {
-            self.consistency.note(from, state);
-            self.compare(state.index);
+    pub(super) fn receive(&mut self, group: &Group, from: NodeId, state: StateHash) {
+        if group.raft.membership().contains(from) {
+            self.note(from, state);
+            self.compare(group, state.index);
         }
     }
 
-    fn compare(&mut self, index: Index) {
-        let (own, shard) = (self.outbox.node, self.outbox.shard);
-        let verdict = self.consistency.judge(own, index, self.raft.membership());
+    fn compare(&mut self, group: &Group, index: Index) {
+        let (own, shard) = (group.outbox.node, group.outbox.shard);
+        let verdict = self.judge(own, index, group.raft.membership());
         match verdict {
             None => {}
-            Some(Difference::Undecided) if index <= self.consistency.logged => {}
+            Some(Difference::Undecided) if index <= self.logged => {}
             Some(Difference::Undecided) => {
-                self.consistency.logged = index;
+                self.logged = index;
                 tracing::error!(
                     "{shard}: replicas differ after entry {index}, and no majority agrees"
                 );
@@ -209,8 +204,8 @@ impl Replica {
                 let what = format!(
                     "{shard}: after entry {index} this replica's state has hash {own:016x}, that of a majority {theirs:016x}"
                 );
-                if !self.applier_job(ApplierJob::Quarantine(what.clone())) {
-                    self.failure.report(what);
+                if !group.applier.offer(ApplierJob::Quarantine(what.clone())) {
+                    group.failure.report(what);
                 }
             }
         }

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::{
     env::{rare, task::oneshot},
     machine::{CommandTag, tag_of_command},
-    node::replica::{requests::LocalRequest, waiter::Waiter},
+    node::replica::{inputs::LocalRequest, waiter::Waiter},
     raft::{Entry, Payload},
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult},
     types::{Index, NodeId, Term},

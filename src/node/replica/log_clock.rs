@@ -9,7 +9,6 @@
 //! lagged far behind, for example after a restart in an idle cluster. So a new leader with such a command still to
 //! be applied continues from its stamp.
 
-use super::Replica;
 use crate::types::Term;
 
 /// One node's estimate of log time.
@@ -48,34 +47,17 @@ impl LogClock {
 
     /// Prepares the clock for the leadership of `term`, once. `unapplied_ms` returns the stamp of the last command that
     /// is not applied.
-    fn lead(&mut self, term: Term, unapplied_ms: impl FnOnce() -> Option<u64>, now_us: u64) {
+    pub(super) fn lead(
+        &mut self,
+        term: Term,
+        unapplied_ms: impl FnOnce() -> Option<u64>,
+        now_us: u64,
+    ) {
         if std::mem::replace(&mut self.led, term) != term
             && let Some(stamp_ms) = unapplied_ms()
         {
             (self.base_ms, self.since_us) = (stamp_ms, now_us);
         }
-    }
-}
-
-impl Replica {
-    /// Returns the log time, for a stamp if this node leads.
-    pub(super) fn log_time_ms(&mut self) -> u64 {
-        let (is_leader, raft, now_us) = (self.is_leader(), &self.raft, self.clock.now_us());
-        if is_leader {
-            let unapplied_ms = || raft.unapplied_log_time_ms();
-            self.log_clock.lead(raft.term(), unapplied_ms, now_us);
-        }
-        self.log_clock.now_ms(now_us)
-    }
-
-    /// Takes over the log time of the applied state, before Raft learns what is applied. Without a new stamp the clock
-    /// runs on, so that idle time counts.
-    pub(super) fn take_log_time(&mut self, applied_ms: Option<u64>) {
-        let Some(applied_ms) = applied_ms else { return };
-        // A new leader still finds these entries among those that are not applied.
-        self.log_time_ms();
-        let (now_us, is_leader) = (self.clock.now_us(), self.is_leader());
-        self.log_clock.applied(applied_ms, now_us, is_leader);
     }
 }
 

@@ -4,7 +4,7 @@
 //! instead, this replica's state is wrong. It is then quarantined, and rebuilt from the others.
 
 use crate::{
-    node::replica::{Replica, applier::ApplierJob},
+    node::replica::{applier::ApplierJob, group::Group},
     raft::{LogConflict, Message},
     types::NodeId,
 };
@@ -16,19 +16,19 @@ pub(crate) struct ReportedLosses {
     conflict: Option<LogConflict>,
 }
 
-impl Replica {
+impl ReportedLosses {
     /// Reports a change of the losses that Raft knows of, and quarantines a state that contradicts a majority.
-    pub(super) fn report_losses(&mut self) {
-        let brief = self.raft.brief();
+    pub(super) fn report(&mut self, group: &Group) {
+        let brief = group.raft.brief();
         let losses = ReportedLosses {
             recovering: brief.recovering,
             conflict: brief.conflict,
         };
-        let reported = self.losses;
+        let reported = *self;
         if losses == reported {
             return;
         }
-        let shard = self.outbox.shard;
+        let shard = group.outbox.shard;
         if losses.recovering && !reported.recovering {
             tracing::error!(
                 "{shard}: the disk has lost log entries after {}; this node does not vote until the leader has \
@@ -42,24 +42,27 @@ impl Replica {
             let text = describe(&conflict);
             if !conflict.is_outvoted {
                 tracing::error!("{shard}: {text}");
-            } else if !self.applier_job(ApplierJob::Quarantine(format!("{shard}: {text}"))) {
+            } else if !group
+                .applier
+                .offer(ApplierJob::Quarantine(format!("{shard}: {text}")))
+            {
                 // The applier is busy. The next step of Raft tries again.
                 return;
             }
         }
-        self.losses = losses;
+        *self = losses;
     }
+}
 
-    /// Reports the first message of a term that the cluster cannot have reached.
-    pub(super) fn report_if_implausible(&self, message: &Message) {
-        let Message { from, term, .. } = message;
-        if !self.raft.is_plausible(*term) && self.raft.brief().implausible_terms == 0 {
-            let (shard, own) = (self.outbox.shard, self.raft.term());
-            tracing::error!(
-                "{shard}: ignored a message from {from} of term {term}, which cannot follow {own}: the peer is \
+/// Reports the first message of a term that the cluster cannot have reached.
+pub(super) fn report_if_implausible(group: &Group, message: &Message) {
+    let Message { from, term, .. } = message;
+    if !group.raft.is_plausible(*term) && group.raft.brief().implausible_terms == 0 {
+        let (shard, own) = (group.outbox.shard, group.raft.term());
+        tracing::error!(
+            "{shard}: ignored a message from {from} of term {term}, which cannot follow {own}: the peer is \
                  defective or no member; further ones are ignored silently"
-            );
-        }
+        );
     }
 }
 

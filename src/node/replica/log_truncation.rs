@@ -9,13 +9,8 @@
 //!
 //! Entries that are not durable in the state machine are always kept: they are applied again after a crash.
 
-use crate::{
-    config::Limits,
-    env::rare,
-    node::{log_store::writer::WriterJob, replica::Replica},
-    raft::Raft,
-    types::Index,
-};
+use super::{group::Group, log_queue::LogQueue, snapshots::Transfers};
+use crate::{config::Limits, env::rare, raft::Raft, types::Index};
 
 /// The part of the log that is kept during the transfer of a snapshot, as a multiple of what is always kept. A
 /// follower that needs more will need a second snapshot.
@@ -74,38 +69,26 @@ pub(crate) fn step(first: Index, index: Index) -> Index {
     )
 }
 
-impl Replica {
-    /// Truncates the log up to the durable state, except for the entries that followers need.
-    pub(super) fn compact(&mut self) {
-        let retention = Retention::of(&self.raft, &self.limits, self.durable.index);
-        let held = self.held(retention.kept);
-        let index = retention.cut(held);
-        // Skipped while the log writer is behind: the next truncation includes this one, and batches need the
-        // room in the queue.
-        let due = is_due(&self.raft, &self.limits, index)
-            || (index >= self.raft.brief().first && rare::buggify("cut the log early"));
-        if !due || self.writer.capacity() <= self.writer.max_capacity() / 2 {
-            return;
-        }
-        let index = step(self.raft.brief().first, index);
-        if let Some(base) = self.raft.base_at(index)
-            && self
-                .writer
-                .try_send(WriterJob::Compact(self.outbox.shard, base))
-                .is_ok()
-        {
-            self.raft.compact(index);
-        }
+/// Truncates the log up to `durable`, the last entry whose effect is on disk, except for the entries that followers need.
+pub(super) fn truncate(
+    group: &mut Group,
+    log: &LogQueue,
+    transfers: &mut Transfers,
+    durable: Index,
+) {
+    let retention = Retention::of(&group.raft, &group.limits, durable);
+    let index = retention.cut(transfers.held(group, retention.kept));
+    let due = is_due(&group.raft, &group.limits, index)
+        || (index >= group.raft.brief().first && rare::buggify("cut the log early"));
+    // Skipped while the log writer is behind: the next truncation includes this one.
+    if !due || !log.accepts_truncation() {
+        return;
     }
-
-    /// Returns the index after which followers that receive a snapshot need the log.
-    fn held(&mut self, kept: Index) -> Option<Index> {
-        if self.transfers.is_empty() {
-            return None;
-        }
-        let progress = self.raft.status().progress;
-        let matched = |peer| progress.get(&peer).map_or(0, |peer| peer.matched);
-        self.transfers.held(kept, matched, self.clock.now_us())
+    let index = step(group.raft.brief().first, index);
+    if let Some(base) = group.raft.base_at(index)
+        && log.truncate(group.outbox.shard, base)
+    {
+        group.raft.compact(index);
     }
 }
 

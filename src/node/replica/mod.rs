@@ -6,202 +6,102 @@
 //! 2. It asks Raft for a `Ready` value.
 //! 3. It sends the messages and passes entries to the log writer and the applier, one batch at a time to each.
 //!
-//! The other files extend [`Replica`] by one subject each.
+//! The loop owns one component for each subject. A component keeps its state to itself, and acts through the [`Group`].
+//! Only this file knows them all, and the order in which they see an input.
+//!
+//! | subject | modules |
+//! |---|---|
+//! | the stages beside the loop | `log_queue`, `applier_queue`, `applier` |
+//! | requests | `dispatch`, `proposer`, `forwards`, `reads` |
+//! | followers | `commit_notice`, `snapshots`, `log_truncation`, `followers` |
+//! | faults of this replica | `damage`, `consistency_check`, `log_loss` |
+//! | the node's disk, and its stop | `slow_disk`, `space`, `step_down` |
+//! | the cluster as a whole | `system` |
 
 use std::time::Duration;
 
+use self::{
+    applied_log::AppliedEntries,
+    applier::ApplierJob,
+    commit_notice::CommitNotice,
+    consistency_check::ConsistencyCheck,
+    damage::StateDamage,
+    dispatch::Dispatch,
+    forwards::Forwards,
+    group::Group,
+    inputs::{Inputs, LocalRequest, StageCompletion},
+    log_loss::ReportedLosses,
+    log_queue::LogQueue,
+    progress::Progress,
+    proposer::Proposer,
+    reads::Reads,
+    slow_disk::DiskWatch,
+    snapshots::Transfers,
+    space::ClusterSpace,
+    step_down::StepDown,
+    system::SystemDuties,
+};
 use crate::{
-    cluster::Roster,
-    config::{HistoryLimit, Limits},
-    env::{
-        Clock, Timer, rare,
-        task::{Receiver, Sender, select, watch},
-    },
-    machine::{LeaseChange, Reader},
-    node::{
-        Event, Failure,
-        log_store::writer::WriterJob,
-        replica::{
-            applier::ApplierJob,
-            commit_notice::CommitNotice,
-            consistency_check::{BatchHashes, ConsistencyCheck},
-            damage::StateDamage,
-            forwards::Forwards,
-            inbox::InboxReceiver,
-            leases::LeaseTimers,
-            log_clock::LogClock,
-            log_loss::ReportedLosses,
-            membership::last_members,
-            outbox::Outbox,
-            pending::Pending,
-            reads::Reads,
-            requests::LocalRequest,
-            slow_disk::DiskWatch,
-            slow_writes::WriteTimes,
-            space::ClusterSpace,
-            step_down::StepDown,
-            waiter::Waiter,
-        },
-        snapshot::schedule::SnapshotSchedule,
-        status::StatusCell,
-    },
-    raft::{Base, Body, Capacity, Membership, Message, Raft, Ready},
-    rpc::{LeaderResult, PeerBody, StateHash},
-    types::{Index, LogPosition, NodeId, Revision, Term},
+    env::{Timer, rare, task::select},
+    node::Event,
+    raft::{Body, Capacity, Message, Ready},
+    rpc::PeerBody,
+    types::NodeId,
 };
 
-mod admin;
 pub(super) mod applied_log;
 pub(super) mod applier;
+mod applier_queue;
 mod commit_notice;
 pub(super) mod consistency_check;
 mod damage;
+mod dispatch;
 mod followers;
 mod forwards;
+mod group;
 pub(super) mod inbox;
-mod leases;
+pub(super) mod inputs;
 mod log_clock;
 mod log_loss;
+mod log_queue;
 mod log_truncation;
 pub(super) mod membership;
 pub(super) mod open;
 pub(super) mod outbox;
 mod pending;
 mod progress;
+mod proposer;
 mod reads;
-pub(super) mod requests;
 pub(super) mod sent_answers;
 mod slow_disk;
 mod slow_writes;
 mod snapshots;
 mod space;
 mod step_down;
-mod upkeep;
+mod system;
 pub(super) mod waiter;
 
 /// Maximum number of messages that are taken from each queue before Raft is asked for its output. Limits the
 /// size of a batch.
 const DRAIN_MAX: usize = 256;
 
-/// The completion of work that another stage did for the replica.
-#[derive(Debug)]
-pub(super) enum StageCompletion {
-    /// A batch of the log is durable.
-    Persisted {
-        /// Raft's number of the batch.
-        ticket: u64,
-    },
-    /// A batch of entries is applied.
-    Applied {
-        /// The index of the last applied entry.
-        applied: Index,
-        /// The last entry whose effect is durable in the state machine.
-        durable: LogPosition,
-        /// The hashes of the state machine for the consistency check.
-        states: BatchHashes,
-        /// The time that the batch waited for flushes and compactions, in microseconds.
-        stalled_us: u64,
-        /// The log time of the last entry, in milliseconds; `None` if no entry had a stamp.
-        log_time_ms: Option<u64>,
-        /// The cluster version after the last entry.
-        version: u32,
-        /// The leases that have changed.
-        leases: Vec<LeaseChange>,
-    },
-    /// The history before this revision is old enough to be compacted.
-    CompactionDue(Revision),
-    /// A file of the state machine is damaged.
-    StateDamaged {
-        /// The error, which names the file.
-        reason: String,
-        /// True if the applier has stopped at an entry.
-        is_blocked: bool,
-    },
-    /// A snapshot has replaced the state machine, durably.
-    Installed {
-        /// The last entry in the snapshot, and the membership as of that entry.
-        base: Base,
-        /// The hash of the state after it.
-        state: StateHash,
-        /// The cluster version as of that entry.
-        version: u32,
-        /// Its log time, in milliseconds.
-        log_time_ms: u64,
-        /// The leases that have changed.
-        leases: Vec<LeaseChange>,
-    },
-    /// The transfer of a snapshot has ended.
-    SnapshotSent {
-        /// The receiver.
-        peer: NodeId,
-        /// The number of the transfer.
-        id: u64,
-        /// True if the receiver has the snapshot.
-        ok: bool,
-    },
-}
-
-/// The input queues of a replica.
-pub(super) struct Inputs {
-    pub(super) completions: Receiver<StageCompletion>,
-    pub(super) peers: InboxReceiver,
-    pub(super) requests: Receiver<LocalRequest>,
-}
-
 /// The replica of one shard.
 pub(super) struct Replica {
-    pub(super) raft: Raft,
-    pub(super) outbox: Outbox,
-    pub(super) clock: Clock,
-    pub(super) limits: Limits,
-    pub(super) history: HistoryLimit,
-    /// The time of the node's clock at which history may be compacted again, in milliseconds.
-    pub(super) next_compaction_ms: u64,
-    /// The time at which the cluster version or the first revision may be proposed again, in milliseconds.
-    pub(super) next_version_ms: u64,
-    pub(super) log_clock: LogClock,
-    /// Reads the applied state.
-    pub(super) reader: Reader,
-    /// True until the applied state is known not to be sealed.
-    pub(super) may_be_sealed: bool,
-    /// The cluster version as of the last applied entry.
-    pub(super) cluster_version: u32,
-    pub(super) writer: Sender<WriterJob>,
-    pub(super) applier: Sender<ApplierJob>,
-    /// True while the log writer has a batch of this replica.
-    pub(super) writing: bool,
-    /// True while the applier has a batch of this replica.
-    pub(super) applying: bool,
-    /// True if followers should learn the commit index with the next output of Raft, because of a tick.
-    pub(super) ticked: bool,
-    pub(super) commit_notice: CommitNotice,
-    pub(super) durable: LogPosition,
-    pub(super) pending: Pending,
-    pub(super) reads: Reads,
-    pub(super) leases: LeaseTimers,
-    pub(super) forwards: Forwards,
-    pub(super) transfers: SnapshotSchedule,
-    pub(super) step_down: StepDown,
-    pub(super) disk: DiskWatch,
-    pub(super) space: ClusterSpace,
-    pub(super) damage: StateDamage,
-    pub(super) consistency: ConsistencyCheck,
-    pub(super) losses: ReportedLosses,
-    pub(super) failure: Failure,
-    pub(super) board: StatusCell,
-    /// Publishes the membership of the last entry in the log that contains a list of members.
-    pub(super) pending_roster: watch::Sender<Roster>,
-    /// The applied membership.
-    pub(super) roster: watch::Receiver<Roster>,
-    /// The last entry with a list of members that this node proposed.
-    pub(super) listed: LogPosition,
-    /// The last term that this node led, and the last commit index, as reported to the observer.
-    pub(super) seen: (Term, Index),
-    /// The last term with a known leader, and the number of such terms in this process.
-    pub(super) led: (Term, u64),
-    pub(super) write_times: WriteTimes,
-    /// The last membership that was reported to the observer.
-    pub(super) seen_members: Membership,
+    group: Group,
+    log: LogQueue,
+    proposer: Proposer,
+    forwards: Forwards,
+    reads: Reads,
+    commit_notice: CommitNotice,
+    transfers: Transfers,
+    damage: StateDamage,
+    consistency: ConsistencyCheck,
+    losses: ReportedLosses,
+    disk: DiskWatch,
+    space: ClusterSpace,
+    step_down: StepDown,
+    system: SystemDuties,
+    progress: Progress,
 }
 
 impl Replica {
@@ -210,7 +110,7 @@ impl Replica {
     pub(super) async fn run(mut self, mut inputs: Inputs) {
         let mut next_tick = self.tick_timer();
         self.advance();
-        while !self.failure.is_reported() || self.raft.is_transferring_leadership() {
+        while !self.group.failure.is_reported() || self.group.raft.is_transferring_leadership() {
             // The order of the branches: a flood of requests delays neither elections nor commits.
             select! {
                 biased;
@@ -232,7 +132,8 @@ impl Replica {
     }
 
     fn tick_timer(&self) -> Timer {
-        self.clock.timer(Duration::from_millis(self.limits.tick_ms))
+        let tick = Duration::from_millis(self.group.limits.tick_ms);
+        self.group.clock.timer(tick)
     }
 
     /// Processes the other queued messages, which then share network messages and a sync.
@@ -261,37 +162,56 @@ impl Replica {
         }
     }
 
+    fn dispatch(&mut self) -> Dispatch<'_> {
+        Dispatch {
+            group: &mut self.group,
+            proposer: &mut self.proposer,
+            forwards: &mut self.forwards,
+            space: &mut self.space,
+            system: &mut self.system,
+        }
+    }
+
     fn tick(&mut self) {
-        self.ticked = true;
-        self.raft.tick(self.clock.now_us());
-        self.tick_step_down();
-        self.watch_disk();
-        self.tick_space();
-        self.tick_damage();
-        self.tick_leases();
-        self.tick_upkeep();
-        self.tick_followers();
-        self.tick_slow_writes();
-        self.send_snapshots();
-        self.pending.sweep();
-        self.tick_forwards();
-        self.tick_consistency();
-        for id in self.reads.tick(self.limits.election_ticks) {
+        self.commit_notice.tick();
+        self.group.raft.tick(self.group.clock.now_us());
+        if self.disk.has_stalled_after_transfer() && !self.group.is_leader() {
+            self.dispatch().release_callers();
+        }
+        let group = &mut self.group;
+        self.step_down.tick(group);
+        self.disk.watch(group);
+        self.space.tick(group);
+        self.damage.tick(group);
+        self.system.tick(group, &mut self.proposer);
+        followers::publish(group, &self.progress.board);
+        self.proposer.write_times.tick(group);
+        self.transfers.begin_due(group);
+        let is_stalled = self.is_stalled();
+        self.dispatch().tick(is_stalled);
+        self.consistency.tick(&self.group);
+        for id in self.reads.tick(self.group.limits.election_ticks) {
             self.ask(id);
         }
     }
 
     fn complete(&mut self, completion: StageCompletion) {
+        let group = &mut self.group;
         match completion {
             StageCompletion::Persisted { ticket } => {
-                self.writing = false;
-                self.disk.write_ended(self.clock.now_us());
-                self.raft.persisted(ticket);
-                self.record_stored();
+                self.log.persisted();
+                self.disk.write_ended(group.now_us());
+                group.raft.persisted(ticket);
+                self.proposer.write_times.record_stored(group);
             }
-            StageCompletion::CompactionDue(revision) => self.compact_history(revision),
+            StageCompletion::CompactionDue(revision) => {
+                system::compact_history(group, &mut self.proposer, revision);
+            }
             StageCompletion::StateDamaged { reason, is_blocked } => {
-                self.state_damaged(reason, is_blocked);
+                if is_blocked {
+                    group.applier.block();
+                }
+                self.damage.found(group, reason);
             }
             StageCompletion::Applied {
                 applied,
@@ -302,17 +222,15 @@ impl Replica {
                 version,
                 leases,
             } => {
-                self.applying = false;
-                self.take_log_time(log_time_ms);
-                self.cluster_version = version;
-                self.leases.update(leases, self.clock.now_us());
-                self.durable = durable;
-                self.raft.applied(applied);
-                self.record_applied(applied, stalled_us);
+                group.applier.applied();
+                self.proposer.applied(group, log_time_ms, version);
+                self.system.leases_changed(leases, group.now_us());
+                group.raft.applied(applied);
+                (self.proposer.write_times).record_applied(group, applied, stalled_us);
                 self.reads.applied(applied);
                 self.forwards.applied(applied);
-                self.publish_states(states);
-                self.compact();
+                self.consistency.publish_batch(group, states);
+                log_truncation::truncate(group, &self.log, &mut self.transfers, durable.index);
             }
             StageCompletion::Installed {
                 base,
@@ -321,130 +239,180 @@ impl Replica {
                 log_time_ms,
                 leases,
             } => {
-                self.consistency.changed(state, self.clock.now_us());
-                self.take_log_time(Some(log_time_ms));
-                self.cluster_version = version;
-                self.leases.update(leases, self.clock.now_us());
-                self.installed(base);
+                let index = base.at.index;
+                self.consistency.changed(state, group.now_us());
+                self.proposer.applied(group, Some(log_time_ms), version);
+                self.system.leases_changed(leases, group.now_us());
+                self.damage.installed(group);
+                group.raft.install(base);
+                self.reads.applied(index);
+                self.dispatch().installed(index);
             }
             StageCompletion::SnapshotSent { peer, id, ok } => {
-                let now_us = self.clock.now_us();
-                if self.transfers.end(peer, id, ok, now_us) {
-                    self.raft.snapshot_ended(peer, ok);
-                }
+                self.transfers.ended(group, peer, id, ok);
             }
         }
     }
 
     fn receive(&mut self, from: NodeId, body: PeerBody) {
+        let group = &self.group;
         match body {
             PeerBody::Raft(message) => self.step(message),
-            PeerBody::Forward(forward) => self.take_forward(from, forward),
-            PeerBody::ForwardReply(reply) => self.take_reply(reply),
+            PeerBody::Forward(forward) => self.dispatch().forwarded(from, forward),
+            PeerBody::ForwardReply(reply) => self.dispatch().replied(reply),
             // If the queue is full, these are dropped, and the sender repeats them.
-            PeerBody::SnapshotOffer(offer) if self.leads(from, offer.term, offer.at) => {
-                self.applier_job(ApplierJob::Offer(from, offer));
+            PeerBody::SnapshotOffer(it) if group.accepts_snapshot(from, it.term, it.at) => {
+                group.applier.offer(ApplierJob::Offer(from, it));
             }
-            PeerBody::SnapshotChunk(chunk) if self.leads(from, chunk.term, chunk.at) => {
-                self.applier_job(ApplierJob::Chunk(from, chunk));
+            PeerBody::SnapshotChunk(it) if group.accepts_snapshot(from, it.term, it.at) => {
+                group.applier.offer(ApplierJob::Chunk(from, it));
             }
             PeerBody::SnapshotOffer(_) | PeerBody::SnapshotChunk(_) => {}
-            PeerBody::SnapshotAck(ack) => self.take_ack(from, ack),
-            PeerBody::SnapshotRequest => self.take_snapshot_request(from),
-            PeerBody::StateHash(state) => self.take_state(from, state),
-            PeerBody::SpaceReport(is_low) => self.take_space_report(from, is_low),
+            PeerBody::SnapshotAck(ack) => self.transfers.acknowledged(group, from, ack),
+            PeerBody::SnapshotRequest => self.transfers.requested(group, from),
+            PeerBody::StateHash(state) => self.consistency.receive(group, from, state),
+            PeerBody::SpaceReport(is_low) => self.space.receive(group, from, is_low),
         }
     }
 
     fn step(&mut self, message: Message) {
-        self.outbox.observe(Event::Received { message: &message });
-        let from = message.from;
+        let (group, board, from) = (&mut self.group, &self.progress.board, message.from);
+        group.outbox.observe(Event::Received { message: &message });
         if message.body == Body::TimeoutNow {
             self.disk.transferred();
         }
-        self.report_if_implausible(&message);
-        self.measure_round_trip(from, &message);
+        log_loss::report_if_implausible(group, &message);
+        followers::measure_round_trip(group, board, from, &message);
         // The time is read here, not at the start of the loop: lease promises begin now.
-        self.raft.step(message, self.clock.now_us());
-        self.record_commit(from);
-        if self.raft.leader() == Some(from) {
-            self.board.heard(self.clock.now_us());
+        group.raft.step(message, group.clock.now_us());
+        self.proposer.write_times.record_commit(group, from);
+        if group.raft.leader() == Some(from) {
+            board.heard(group.now_us());
+        }
+    }
+
+    /// Processes a request of a caller on this node.
+    fn request(&mut self, request: LocalRequest) {
+        let group = &mut self.group;
+        match request {
+            _ if request.is_gone() => {}
+            LocalRequest::Leader {
+                request,
+                waiter,
+                arrived_us,
+                expires_us,
+            } => (self.dispatch()).local(request, waiter, arrived_us, expires_us),
+            LocalRequest::Read { waiter } => self.reads.arrive(waiter),
+            LocalRequest::Damaged(reason) => self.damage.found(group, reason),
+            // If the queue is full, the dropped waiter tells the caller.
+            LocalRequest::Snapshot { waiter } => {
+                _ = group.applier.offer(ApplierJob::Snapshot(waiter))
+            }
+            LocalRequest::Log {
+                after,
+                bytes_max,
+                waiter,
+            } => {
+                let (hashes, clock) = (&self.consistency, self.proposer.log_clock());
+                // The caller may have gone.
+                let _ = waiter.send(AppliedEntries::read(group, hashes, clock, after, bytes_max));
+            }
+            // Callers ask again.
+            LocalRequest::ReclaimSpace => _ = group.applier.offer(ApplierJob::ReclaimSpace(true)),
+            LocalRequest::StepDown { waiter } => self.step_down.begin(group, waiter),
+        }
+    }
+
+    /// Asks Raft for the read index of a group of reads. Without a leader, `publish` asks again once there is
+    /// one.
+    fn ask(&mut self, id: u64) {
+        if self.reads.waits(id) {
+            let _ = self.group.raft.read(id);
         }
     }
 
     /// Executes everything that Raft asks for.
     fn advance(&mut self) {
-        self.record_proposed();
-        let (raft, now_us) = (self.raft.brief(), self.clock.now_us());
-        let is_idle = self.is_leader() && raft.commit == raft.last.index;
-        let is_notice_due = self.commit_notice.is_due(is_idle, now_us, &self.clock);
-        let room = Capacity {
-            persist: !self.writing && !self.spares_disk(),
-            apply_bytes: if self.applying || self.damage.cannot_apply() {
-                0
-            } else if rare::buggify("apply a single entry") {
-                1
-            } else {
-                self.limits.append_bytes_max
-            },
-            announce_commits: std::mem::take(&mut self.ticked) || is_notice_due,
-        };
-        self.group_lease_requests();
+        self.proposer.write_times.record_proposed(&self.group);
+        let room = self.capacity();
+        self.system.confirm_leader(&mut self.reads);
         if let Some(id) = self.reads.group() {
             self.ask(id);
         }
-        if self.raft.leader() != Some(self.outbox.node) {
+        if !self.group.is_leader() {
             self.transfers.clear();
         }
-        let ready = self.raft.ready(room, self.clock.now_us());
-        self.observe_progress();
+        let ready = self.group.raft.ready(room, self.group.clock.now_us());
+        self.progress.observe(&self.group);
         self.carry_out(ready);
-        self.answer_lease_requests();
+        (self.system).answer_lease_requests(&mut self.group, &mut self.proposer);
         self.publish();
+    }
+
+    /// Returns the output of Raft that the next stages can accept.
+    fn capacity(&mut self) -> Capacity {
+        let (group, raft) = (&self.group, self.group.raft.brief());
+        let is_idle = group.is_leader() && raft.commit == raft.last.index;
+        Capacity {
+            announce_commits: (self.commit_notice).is_due(is_idle, group.now_us(), &group.clock),
+            persist: self.log.accepts_batch() && !self.space.spares_disk(group),
+            apply_bytes: match group.applier.accepts_batch() {
+                false => 0,
+                true if rare::buggify("apply a single entry") => 1,
+                true => group.limits.append_bytes_max,
+            },
+        }
     }
 
     fn carry_out(&mut self, ready: Ready) {
         for message in ready.send {
-            self.outbox.send_raft(message);
+            self.group.outbox.send_raft(message);
         }
         if let Some(persist) = ready.persist {
-            self.writing = true;
-            self.disk.write_began(self.clock.now_us());
-            if let Some((since, members)) = last_members(&persist.entries) {
-                self.pending_roster.send_replace(Roster {
-                    since,
-                    membership: self.raft.membership().clone(),
-                    members,
-                });
-            }
-            // There is one batch at a time, so the queue has room unless the node is stopping.
-            let _ = self
-                .writer
-                .try_send(WriterJob::Persist(self.outbox.shard, persist));
+            self.disk.write_began(self.group.now_us());
+            self.log.persist(&self.group, persist);
         }
         if !ready.apply.is_empty() {
-            self.applying = true;
-            let batch = self.with_waiters(ready.apply);
-            let _ = self.applier.try_send(ApplierJob::Apply(batch));
+            self.dispatch().committed(ready.apply);
         }
         for (id, index) in ready.reads {
-            self.reads.confirmed(id, index, self.applied());
+            self.reads.confirmed(id, index, self.group.applied());
         }
         for id in ready.reads_lost {
             self.ask(id);
         }
         if !ready.snapshots.is_empty() {
-            let (base, now_us) = (self.raft.brief().first - 1, self.clock.now_us());
-            for peer in ready.snapshots {
-                self.transfers.want(peer, base, now_us);
-            }
-            self.send_snapshots();
+            self.transfers.wanted(&self.group, ready.snapshots);
         }
     }
 
-    /// Answers that a request did not take effect and never will.
-    pub(super) fn refuse(&self, waiter: Waiter, why: &str) {
-        self.outbox
-            .answer(waiter, LeaderResult::NotDone(why.into()));
+    /// Returns true while this replica applies no new entries.
+    fn is_stalled(&self) -> bool {
+        let group = &self.group;
+        self.space.spares_disk(group) || self.disk.has_stalled() || group.applier.cannot_apply()
+    }
+
+    /// Publishes the status, and processes queued requests after a change of leader.
+    fn publish(&mut self) {
+        let (group, is_stalled) = (&self.group, self.is_stalled());
+        let pending = self.proposer.pending.len() + self.forwards.waiting();
+        self.progress.publish(group, is_stalled, pending);
+        self.losses.report(group);
+        self.step_down.notify(group);
+        // During a transfer of leadership no node accepts commands. They wait for the next leader.
+        let (raft, term) = (&group.raft, group.raft.term());
+        let leader = raft.leader().filter(|_| !raft.is_transferring_leadership());
+        if !self.forwards.route_changed((term, leader)) {
+            return;
+        }
+        self.dispatch().release_orphans();
+        if leader.is_some() {
+            for request in self.forwards.unpark() {
+                self.request(request);
+            }
+            for id in self.reads.waiting() {
+                self.ask(id);
+            }
+        }
     }
 }

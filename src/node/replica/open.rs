@@ -12,34 +12,37 @@ use crate::{
     node::{
         Environment, Event, Failure, LogStore, NodeConfig, SpaceStatus, StartError,
         data_dir::{removal, replacement, shard_dir},
+        host::Shard,
         log_store::writer::WriterJob,
         replica::{
             Replica,
             applier::{Applier, ApplierJob},
+            applier_queue::ApplierQueue,
             commit_notice::CommitNotice,
             consistency_check::ConsistencyCheck,
             damage::StateDamage,
             forwards::Forwards,
-            leases::LeaseTimers,
-            log_clock::LogClock,
+            group::Group,
+            inbox::Inbox,
+            inputs::LocalRequest,
             log_loss::ReportedLosses,
+            log_queue::LogQueue,
             membership::{applied_roster, last_members},
             outbox::Outbox,
-            pending::Pending,
+            progress::Progress,
+            proposer::Proposer,
             reads::Reads,
             slow_disk::DiskWatch,
-            slow_writes::WriteTimes,
+            snapshots::Transfers,
             space::ClusterSpace,
             step_down::StepDown,
+            system::SystemDuties,
         },
-        snapshot::{
-            schedule::SnapshotSchedule,
-            sender::{TransferResources, WINDOW_CHUNKS},
-        },
+        snapshot::sender::{TransferResources, WINDOW_CHUNKS},
         status::StatusCell,
     },
     raft::{self, Base, HardState, Membership, Persist, Raft, Restored},
-    types::{LogPosition, ShardId},
+    types::ShardId,
 };
 
 /// Maximum number of queued jobs for the log writer per shard: one batch and some truncations.
@@ -107,7 +110,6 @@ impl ReplicaParts<'_> {
         let (applier, jobs) = channel::<ApplierJob>(APPLIER_JOBS);
         let mut applier_task = self.applier(machine, jobs);
         applier_task.log_base = log_base;
-        let durable = applier_task.machine.applied();
         let forwards = Forwards::new(incarnation, restored.hard_state.term);
         let raft = Raft::new(
             self.raft_config(),
@@ -120,55 +122,32 @@ impl ReplicaParts<'_> {
             membership: raft.membership().clone(),
             members: pending.1,
         };
-        let replica = Replica {
-            forwards,
-            transfers: SnapshotSchedule::new(incarnation),
-            durable,
+        let group = Group {
             raft,
             outbox: self.outbox,
+            applier: ApplierQueue::new(applier, replaces.is_some()),
             clock: self.environment.clock.clone(),
             limits: limits.clone(),
-            history: self.config.history,
-            next_compaction_ms: 0,
-            next_version_ms: 0,
-            log_clock: LogClock::new(
-                applier_task.machine.log_time_ms(),
-                self.environment.clock.now_us(),
-            ),
-            reader: applier_task.machine.reader(),
-            may_be_sealed: true,
-            cluster_version: applier_task.machine.version(),
-            writer: self.writer,
-            applier,
-            writing: false,
-            applying: false,
-            ticked: false,
-            commit_notice: CommitNotice::default(),
-            pending: Pending::default(),
-            reads: Reads::default(),
-            leases: LeaseTimers::new(applier_task.machine.take_lease_changes()),
-            step_down: StepDown::default(),
-            disk: DiskWatch::new(limits.election_ticks),
-            space: ClusterSpace::new(
-                self.config.node,
-                self.space,
-                self.environment.clock.now_us(),
-            ),
-            damage: StateDamage::new(applier_task.machine.reader(), replaces),
-            consistency: ConsistencyCheck::new(
-                applier_task.state_hash(),
-                self.environment.clock.now_us(),
-            ),
-            losses: ReportedLosses::default(),
             failure: self.failure,
-            board: StatusCell::new(origin, self.environment.clock.now_us()),
-            pending_roster: watch::Sender::new(pending_roster),
-            roster: applier_task.roster.subscribe(),
-            listed: LogPosition::default(),
-            seen: (0, 0),
-            led: (0, 0),
-            write_times: WriteTimes::new(limits.slow_request_ms, self.environment.clock.clone()),
-            seen_members: Membership::default(),
+        };
+        let (now_us, state) = (group.now_us(), applier_task.state_hash());
+        let (machine, roster) = (&mut applier_task.machine, applier_task.roster.subscribe());
+        let replica = Replica {
+            log: LogQueue::new(self.writer, pending_roster),
+            proposer: Proposer::new(&group, machine),
+            forwards,
+            reads: Reads::default(),
+            commit_notice: CommitNotice::default(),
+            transfers: Transfers::new(incarnation),
+            damage: StateDamage::new(machine.reader(), replaces),
+            consistency: ConsistencyCheck::new(state, now_us),
+            losses: ReportedLosses::default(),
+            disk: DiskWatch::new(limits.election_ticks),
+            space: ClusterSpace::new(self.config.node, self.space, now_us),
+            step_down: StepDown::default(),
+            system: SystemDuties::new(machine, roster, self.config.history),
+            progress: Progress::new(StatusCell::new(origin, now_us)),
+            group,
         };
         Ok((replica, applier_task))
     }
@@ -288,6 +267,27 @@ impl ReplicaParts<'_> {
             applied: machine.applied(),
             hash: machine.hash(),
         });
+    }
+}
+
+impl Shard {
+    /// Connects the node's handle to a replica and its applier, whose queues have these inputs.
+    pub(crate) fn new(
+        replica: &Replica,
+        applier: &Applier,
+        requests: Sender<LocalRequest>,
+        peers: Inbox,
+    ) -> Self {
+        Shard {
+            requests,
+            peers,
+            board: replica.progress.board.clone(),
+            reader: applier.machine.reader(),
+            roster: applier.roster.subscribe(),
+            pending_roster: replica.log.pending_roster(),
+            low_on_space: replica.space.low_members(),
+            damage: replica.damage.reason(),
+        }
     }
 }
 

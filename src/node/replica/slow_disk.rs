@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     config::Limits,
-    node::replica::Replica,
+    node::replica::group::Group,
     raft::{PeerStatus, ReplicaStatus},
     types::NodeId,
 };
@@ -163,35 +163,32 @@ impl DiskWatch {
     }
 }
 
-impl Replica {
+impl DiskWatch {
     /// Counts a tick. Transfers leadership if this node's disk stalls and another one does not, and warns if disks
     /// are too slow for the configured timeouts.
-    pub(crate) fn watch_disk(&mut self) {
-        let shard = self.outbox.shard;
-        let (brief, now_us) = (self.raft.brief(), self.clock.now_us());
-        self.disk.tick();
-        if let Some(warning) = self
-            .disk
-            .warning(brief.election_ticks, &self.limits, now_us)
-        {
+    pub(super) fn watch(&mut self, group: &mut Group) {
+        let shard = group.outbox.shard;
+        let (brief, now_us) = (group.raft.brief(), group.now_us());
+        self.tick();
+        if let Some(warning) = self.warning(brief.election_ticks, &group.limits, now_us) {
             tracing::warn!("{shard}: {warning}");
         }
-        let leads = brief.leader == Some(self.outbox.node);
-        if !leads || !self.writing || self.raft.is_transferring_leadership() {
+        let leads = brief.leader == Some(group.outbox.node);
+        if !leads || !self.is_writing || group.raft.is_transferring_leadership() {
             return;
         }
         let ReplicaStatus {
             progress, durable, ..
-        } = self.raft.status();
-        let voters = &self.raft.membership().voters;
+        } = group.raft.status();
+        let voters = &group.raft.membership().voters;
         let is_ahead = |(id, peer): &(&NodeId, &PeerStatus)| {
             voters.contains(id) && peer.active && peer.matched > durable
         };
         let ahead = progress.iter().filter(is_ahead).map(|(id, _)| *id);
-        if let Some(to) = self.disk.successor(ahead)
-            && self.raft.transfer_leadership(Some(to)).is_ok()
+        if let Some(to) = self.successor(ahead)
+            && group.raft.transfer_leadership(Some(to)).is_ok()
         {
-            self.disk.transferred();
+            self.transferred();
             tracing::warn!(
                 "{shard}: the disk has stalled; transferring leadership to {to}, whose disk is faster"
             );

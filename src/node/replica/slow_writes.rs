@@ -11,7 +11,7 @@
 
 use std::{collections::VecDeque, fmt};
 
-use super::Replica;
+use super::group::Group;
 use crate::{
     env::{Clock, LogLimit, rare},
     raft::Membership,
@@ -201,55 +201,55 @@ impl fmt::Display for SlowWrite {
     }
 }
 
-impl Replica {
+impl WriteTimes {
     /// Records what this turn has proposed.
-    pub(super) fn record_proposed(&mut self) {
-        let last = self.raft.brief().last.index;
-        if !self.is_leader() {
-            self.write_times.clear(last);
-        } else if last > self.write_times.last {
-            self.write_times.proposed(last, self.clock.now_us());
+    pub(super) fn record_proposed(&mut self, group: &Group) {
+        let last = group.raft.brief().last.index;
+        if !group.is_leader() {
+            self.clear(last);
+        } else if last > self.last {
+            self.proposed(last, group.now_us());
         }
     }
 
     /// Records what this node's disk has stored.
-    pub(super) fn record_stored(&mut self) {
-        let durable = self.raft.brief().durable;
-        self.write_times.stored(durable, self.clock.now_us());
-        self.record_commit(self.outbox.node);
+    pub(super) fn record_stored(&mut self, group: &Group) {
+        let durable = group.raft.brief().durable;
+        self.stored(durable, group.now_us());
+        self.record_commit(group, group.outbox.node);
     }
 
     /// Records the commit index after a message from `by`, or after a sync of this node.
-    pub(super) fn record_commit(&mut self, by: NodeId) {
-        let commit = self.raft.commit();
-        if commit != self.write_times.commit {
-            self.write_times.committed(commit, by, self.clock.now_us());
+    pub(super) fn record_commit(&mut self, group: &Group, by: NodeId) {
+        let commit = group.raft.commit();
+        if commit != self.commit {
+            self.committed(commit, by, group.now_us());
         }
     }
 
     /// Reports the slowest write up to `applied`, if it was slow. The state machine has waited for `stalled_us`
     /// meanwhile.
-    pub(super) fn record_applied(&mut self, applied: Index, stalled_us: u64) {
-        let now_us = self.clock.now_us();
-        if let Some(times) = self.write_times.applied(applied, now_us) {
-            self.report_slow(times, now_us, Some(stalled_us));
+    pub(super) fn record_applied(&mut self, group: &Group, applied: Index, stalled_us: u64) {
+        let now_us = group.now_us();
+        if let Some(times) = self.applied(applied, now_us) {
+            self.report_slow(group, times, now_us, Some(stalled_us));
         }
     }
 
     /// Reports writes that have waited for a long time.
-    pub(super) fn tick_slow_writes(&mut self) {
-        let now_us = self.clock.now_us();
-        if let Some(times) = self.write_times.waiting(now_us) {
-            self.report_slow(times, now_us, None);
+    pub(super) fn tick(&mut self, group: &Group) {
+        let now_us = group.now_us();
+        if let Some(times) = self.waiting(now_us) {
+            self.report_slow(group, times, now_us, None);
         }
     }
 
-    fn report_slow(&self, times: BatchTimes, now_us: u64, stalled_us: Option<u64>) {
-        let Some(suppressed) = self.write_times.limit.permit() else {
+    fn report_slow(&self, group: &Group, times: BatchTimes, now_us: u64, stalled_us: Option<u64>) {
+        let Some(suppressed) = self.limit.permit() else {
             return;
         };
-        let progress = self.raft.status().progress;
-        let Membership { voters, .. } = self.raft.membership();
+        let progress = group.raft.status().progress;
+        let Membership { voters, .. } = group.raft.membership();
         let lacks = |id: &NodeId| {
             progress
                 .get(id)
@@ -257,12 +257,12 @@ impl Replica {
         };
         let slow = SlowWrite {
             times,
-            node: self.outbox.node,
+            node: group.outbox.node,
             now_us,
             stalled_us,
             lacking: voters.iter().copied().filter(lacks).collect(),
         };
-        tracing::warn!("{}: {slow}{suppressed}", self.outbox.shard);
+        tracing::warn!("{}: {slow}{suppressed}", group.outbox.shard);
     }
 }
 

@@ -1,69 +1,88 @@
-//! The replica's part in snapshot transfers: it starts them, passes on their messages, and continues the log
-//! after an installed snapshot.
+//! The leader's part in snapshot transfers: it starts them, passes on their messages, and keeps the log that follows them.
 
+use super::{applier::ApplierJob, group::Group};
 use crate::{
-    env::rare,
-    node::replica::{Replica, applier::ApplierJob},
-    raft::{Base, PeerState, PeerStatus},
-    rpc::{LeaderResult, SnapshotAck},
-    types::{LogPosition, NodeId, Term},
+    node::snapshot::schedule::SnapshotSchedule,
+    raft::{PeerState, PeerStatus},
+    rpc::SnapshotAck,
+    types::{Index, LogPosition, NodeId},
 };
 
-impl Replica {
-    /// Returns true if `from` leads the current term of this node, and can have a snapshot as of `at`. Others are
-    /// ignored, so that the state machine never contains entries of a later term.
-    pub(super) fn leads(&self, from: NodeId, term: Term, at: LogPosition) -> bool {
-        term == self.raft.term() && self.raft.leader() == Some(from) && at.term <= term
+/// The snapshots that a replica sends.
+pub(super) struct Transfers {
+    schedule: SnapshotSchedule,
+}
+
+impl Transfers {
+    /// Creates the transfers of a process. Their numbers follow from its `incarnation`.
+    pub fn new(incarnation: u64) -> Self {
+        let schedule = SnapshotSchedule::new(incarnation);
+        Transfers { schedule }
     }
 
-    pub(super) fn take_ack(&mut self, from: NodeId, ack: SnapshotAck) {
-        let raft = &self.raft;
-        // Where the log is truncated, both have applied the same entries.
-        let follows = |at: LogPosition| raft.base_at(at.index).is_none_or(|base| base.at == at);
-        let now_us = self.clock.now_us();
-        self.transfers.acknowledged(from, ack, follows, now_us);
+    /// Schedules snapshots for followers whose entries are not in the log any more.
+    pub fn wanted(&mut self, group: &Group, peers: Vec<NodeId>) {
+        let (base, now_us) = (group.raft.brief().first - 1, group.now_us());
+        for peer in peers {
+            self.schedule.want(peer, base, now_us);
+        }
+        self.begin_due(group);
     }
 
-    /// Processes the installation of a snapshot. Requests whose entries are in the snapshot are answered with an
-    /// unknown outcome.
-    pub(super) fn installed(&mut self, base: Base) {
-        let at = base.at;
-        self.durable = at;
-        self.damage.repaired();
-        self.raft.install(base);
-        self.reads.applied(at.index);
-        self.forwards.applied(at.index);
-        self.stop_tracing();
-        for waiter in self.pending.up_to(at.index) {
-            rare::probe("a pending request was covered by a snapshot");
-            self.outbox.answer(
-                waiter,
-                LeaderResult::Unknown("its effect arrived in a snapshot".into()),
-            );
+    /// Schedules a snapshot for a follower whose state machine is empty.
+    pub fn requested(&mut self, group: &Group, from: NodeId) {
+        if group.is_leader() && group.raft.membership().contains(from) {
+            let base = group.raft.brief().first - 1;
+            self.schedule.ask(from, base, group.now_us());
         }
     }
 
     /// Begins the transfers that are due. If the applier is busy, the next tick tries again.
-    pub(super) fn send_snapshots(&mut self) {
-        if self.transfers.is_empty() || self.damage.cannot_apply() {
+    pub fn begin_due(&mut self, group: &Group) {
+        if self.schedule.is_empty() || group.applier.cannot_apply() {
             return;
         }
-        let progress = self.raft.status().progress;
-        for peer in self.transfers.due(self.clock.now_us()) {
+        let progress = group.raft.status().progress;
+        for peer in self.schedule.due(group.now_us()) {
             let lacks = |peer: &PeerStatus| peer.state == PeerState::Snapshot;
-            if !self.transfers.is_asked(peer) && !progress.get(&peer).is_some_and(lacks) {
+            if !self.schedule.is_asked(peer) && !progress.get(&peer).is_some_and(lacks) {
                 // The follower has caught up in another way.
-                self.transfers.unwant(peer);
-            } else if self.applier.capacity() > 1 {
-                let (term, applied) = (self.raft.term(), self.raft.brief().applied);
-                let outgoing = self.transfers.begin(peer, term, applied);
-                self.applier_job(ApplierJob::SendSnapshot(outgoing));
+                self.schedule.unwant(peer);
+            } else if group.applier.has_room() {
+                let (term, applied) = (group.raft.term(), group.raft.brief().applied);
+                let outgoing = self.schedule.begin(peer, term, applied);
+                group.applier.offer(ApplierJob::SendSnapshot(outgoing));
             }
         }
     }
 
-    /// Queues a job that can be postponed, and leaves room for a batch of entries. False if the queue is full.
-    pub(super) fn applier_job(&self, job: ApplierJob) -> bool {
-        self.applier.capacity() > 1 && self.applier.try_send(job).is_ok()
+    /// Passes the acknowledgement of a receiver to its transfer.
+    pub fn acknowledged(&mut self, group: &Group, from: NodeId, ack: SnapshotAck) {
+        let raft = &group.raft;
+        // Where the log is truncated, both have applied the same entries.
+        let follows = |at: LogPosition| raft.base_at(at.index).is_none_or(|base| base.at == at);
+        (self.schedule).acknowledged(from, ack, follows, group.now_us());
+    }
+
+    /// Records the end of the transfer `id`. `ok` is true if the peer has the snapshot.
+    pub fn ended(&mut self, group: &mut Group, peer: NodeId, id: u64, ok: bool) {
+        if self.schedule.end(peer, id, ok, group.now_us()) {
+            group.raft.snapshot_ended(peer, ok);
+        }
+    }
+
+    /// Ends all transfers, because this replica does not lead.
+    pub fn clear(&mut self) {
+        self.schedule.clear();
+    }
+
+    /// Returns the index after which followers that receive a snapshot need the log, if it is before `kept`.
+    pub fn held(&mut self, group: &Group, kept: Index) -> Option<Index> {
+        if self.schedule.is_empty() {
+            return None;
+        }
+        let progress = group.raft.status().progress;
+        let matched = |peer| progress.get(&peer).map_or(0, |peer| peer.matched);
+        self.schedule.held(kept, matched, group.now_us())
     }
 }

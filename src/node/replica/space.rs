@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::{Replica, applier::ApplierJob};
+use super::{applier::ApplierJob, group::Group};
 use crate::{
     env::{rare, task::watch},
     machine::stores_values,
@@ -109,14 +109,14 @@ impl ClusterSpace {
     }
 }
 
-impl Replica {
+impl ClusterSpace {
     /// Returns true if this replica leads and must refuse a command for lack of space.
-    pub(super) fn lacks_space_for(&mut self, command: &Bytes) -> bool {
-        if self.space.own.borrow().is_low != self.space.reported_low {
+    pub(super) fn refuses(&mut self, group: &mut Group, command: &Bytes) -> bool {
+        if self.own.borrow().is_low != self.reported_low {
             // Many puts can arrive before the next tick.
-            self.tick_space();
+            self.tick(group);
         }
-        let lacks_space = self.space.is_short && self.is_leader() && stores_values(command);
+        let lacks_space = self.is_short && group.is_leader() && stores_values(command);
         if lacks_space {
             rare::probe("a put was refused because the disks were nearly full");
         }
@@ -125,62 +125,56 @@ impl Replica {
 
     /// Returns true while this follower writes nothing to its log, to keep the rest of its reserve. Without a
     /// leader its vote may be needed.
-    pub(super) fn spares_disk(&self) -> bool {
-        let has_leader = self.raft.leader().is_some() && !self.is_leader();
-        self.space.is_exhausted && !self.space.is_short && has_leader
+    pub(super) fn spares_disk(&self, group: &Group) -> bool {
+        let has_leader = group.raft.leader().is_some() && !group.is_leader();
+        self.is_exhausted && !self.is_short && has_leader
     }
 
     /// Processes the report of a member.
-    pub(super) fn take_space_report(&mut self, from: NodeId, is_low: bool) {
-        let at_us = self.clock.now_us();
-        self.space
-            .others
-            .insert(from, SpaceReport { is_low, at_us });
-        self.space.update(self.raft.membership(), at_us);
+    pub(super) fn receive(&mut self, group: &Group, from: NodeId, is_low: bool) {
+        let at_us = group.now_us();
+        self.others.insert(from, SpaceReport { is_low, at_us });
+        self.update(group.raft.membership(), at_us);
     }
 
     /// Reports this node's space when it is time to, and acts on a lack of it.
-    pub(super) fn tick_space(&mut self) {
-        let now_us = self.clock.now_us();
+    pub(super) fn tick(&mut self, group: &mut Group) {
+        let now_us = group.now_us();
         let SpaceStatus {
             is_low,
             is_exhausted,
             ..
-        } = *self.space.own.borrow();
-        self.space.is_exhausted = is_exhausted;
-        if now_us < self.space.next_report_us && is_low == self.space.reported_low {
+        } = *self.own.borrow();
+        self.is_exhausted = is_exhausted;
+        if now_us < self.next_report_us && is_low == self.reported_low {
             return;
         }
-        self.space.next_report_us = now_us + REPORT_INTERVAL_US;
-        self.space.reported_low = is_low;
-        self.space.update(self.raft.membership(), now_us);
-        for member in self.raft.membership().members() {
-            if member != self.outbox.node {
-                self.outbox.send(member, PeerBody::SpaceReport(is_low));
-            }
-        }
+        self.next_report_us = now_us + REPORT_INTERVAL_US;
+        self.reported_low = is_low;
+        self.update(group.raft.membership(), now_us);
+        group.broadcast(&PeerBody::SpaceReport(is_low));
         // If the queue is full, the next report repeats this.
-        self.applier_job(ApplierJob::ReclaimSpace(is_low));
-        if is_low && self.is_leader() && !self.raft.is_transferring_leadership() {
-            self.yield_to_space(now_us);
+        group.applier.offer(ApplierJob::ReclaimSpace(is_low));
+        if is_low && group.is_leader() && !group.raft.is_transferring_leadership() {
+            self.yield_to_space(group, now_us);
         }
     }
 
     /// Transfers leadership to the most up-to-date voter that has space, if there is one.
-    fn yield_to_space(&mut self, now_us: u64) {
-        let progress = self.raft.status().progress;
-        let voters = &self.raft.membership().voters;
+    fn yield_to_space(&self, group: &mut Group, now_us: u64) {
+        let progress = group.raft.status().progress;
+        let voters = &group.raft.membership().voters;
         let is_fit = |id: &NodeId| {
-            let has_reported = self.space.others.contains_key(id);
-            voters.contains(id) && has_reported && self.space.has_space(*id, now_us)
+            let has_reported = self.others.contains_key(id);
+            voters.contains(id) && has_reported && self.has_space(*id, now_us)
         };
         let active = progress.iter().filter(|(_, peer)| peer.active);
         let fit = active.filter(|(id, _)| is_fit(id));
         let best = fit.max_by_key(|(_, peer)| peer.matched).map(|(id, _)| *id);
         if let Some(to) = best
-            && self.raft.transfer_leadership(Some(to)).is_ok()
+            && group.raft.transfer_leadership(Some(to)).is_ok()
         {
-            let shard = self.outbox.shard;
+            let shard = group.outbox.shard;
             tracing::warn!("{shard}: the disk is nearly full; transferring leadership to {to}");
         }
     }

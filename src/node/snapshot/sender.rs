@@ -28,7 +28,7 @@ use crate::{
     machine::{MachineError, Snapshot},
     node::{
         Event,
-        replica::{StageCompletion, outbox::Outbox},
+        replica::{inputs::StageCompletion, outbox::Outbox},
     },
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
     types::{LogPosition, NodeId, Revision, Term},

@@ -5,7 +5,7 @@ use crate::{
         Clock, Disk, MemDisk,
         task::{block_on, yield_now},
     },
-    node::{replica::StageCompletion, snapshot::sender},
+    node::{replica::inputs::StageCompletion, snapshot::sender},
     rpc::{PeerBody, SnapshotWord},
 };
 

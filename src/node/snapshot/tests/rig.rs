@@ -16,8 +16,8 @@ use crate::{
     node::{
         Failure,
         replica::{
-            StageCompletion,
             applier::{Applier, ApplierJob},
+            inputs::StageCompletion,
             outbox::Outbox,
             sent_answers::SentAnswers,
         },

@@ -4,7 +4,7 @@
 //! ends those that have passed theirs by entries of the log.
 //!
 //! No lease ends early:
-//! * A keep-alive is answered after the leader was confirmed (`reads`), which happened after the request arrived. A later
+//! * A keep-alive is answered after the leader was confirmed (`lease_requests`), which happened after the request arrived. A later
 //!   leader was therefore elected after that, and starts with the whole duration.
 //! * A leader that was deposed cannot commit the end of a lease.
 //!
@@ -14,10 +14,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Replica, requests::RequestStep, waiter::Waiter};
 use crate::{
-    env::{rare, task::oneshot},
+    env::rare,
     machine::{Command, GrantedLease, LeaseChange, Request},
+    node::replica::{
+        group::Group,
+        proposer::{Proposer, RequestStep},
+    },
     rpc::{LeaderResult, LeaseRequest, LeaseTime},
     types::Term,
 };
@@ -34,12 +37,6 @@ const CHECKPOINT_INTERVAL_S: usize = 300;
 /// The most leases in one record.
 const CHECKPOINT_LEASES_MAX: usize = 1_000;
 
-/// The most requests that wait for a confirmation of the leader.
-const REQUESTS_MAX: usize = 16_384;
-
-/// Requests that share a confirmation of the leader.
-type RequestGroup = Vec<(LeaseRequest, Waiter)>;
-
 /// The leases and their deadlines.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTimers {
@@ -50,10 +47,6 @@ pub(crate) struct LeaseTimers {
     led: Term,
     /// The time of the next record, in microseconds.
     next_checkpoint_us: u64,
-    /// The requests since the last turn of the replica loop.
-    arrived: RequestGroup,
-    /// Requests that wait until the leader is confirmed, in groups.
-    asked: Vec<(oneshot::Receiver<()>, RequestGroup)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -139,7 +132,7 @@ impl LeaseTimers {
     }
 
     /// Gives all leases new deadlines if this node has begun to lead. `term` is 0 if it does not lead.
-    fn lead(&mut self, term: Term, now_us: u64) {
+    pub(super) fn lead(&mut self, term: Term, now_us: u64) {
         if std::mem::replace(&mut self.led, term) == term || term == 0 {
             return;
         }
@@ -192,128 +185,68 @@ impl LeaseTimers {
     }
 }
 
-impl Replica {
-    /// Takes a request about leases. It is answered once the leader is confirmed.
-    pub(super) fn take_lease_request(&mut self, request: LeaseRequest, waiter: Waiter) {
-        if self.damage.cannot_apply() {
-            return self.refuse(waiter, "the state of the leader is damaged");
-        }
-        let waiting: usize = self.leases.asked.iter().map(|(_, group)| group.len()).sum();
-        match waiting + self.leases.arrived.len()
-            < rare::bound("requests about leases", REQUESTS_MAX, 1)
-        {
-            true => self.leases.arrived.push((request, waiter)),
-            false => self.refuse(waiter, "too many requests"),
-        }
-    }
-
-    /// Has the leader confirmed for the requests that have arrived. To be called before the reads are grouped.
-    pub(super) fn group_lease_requests(&mut self) {
-        if !self.leases.arrived.is_empty() {
-            let (waiter, confirmed) = oneshot::channel();
-            self.reads.arrive(waiter);
-            let group = std::mem::take(&mut self.leases.arrived);
-            self.leases.asked.push((confirmed, group));
-        }
-    }
-
-    /// Answers the requests for which the leader was confirmed.
-    pub(super) fn answer_lease_requests(&mut self) {
-        let term = match self.is_leader() {
-            true => self.raft.term(),
-            false => 0,
-        };
-        self.leases.lead(term, self.clock.now_us());
-        for (mut confirmed, group) in std::mem::take(&mut self.leases.asked) {
-            match confirmed.try_recv() {
-                Err(oneshot::error::TryRecvError::Empty) if term > 0 => {
-                    self.leases.asked.push((confirmed, group));
-                }
-                Ok(()) if term > 0 => {
-                    for (request, waiter) in group {
-                        self.answer_lease_request(request, waiter);
-                    }
-                }
-                _ => {
-                    for (_, waiter) in group {
-                        self.refuse(waiter, "the leader could not be confirmed");
-                    }
-                }
-            }
-        }
-    }
-
-    fn answer_lease_request(&mut self, request: LeaseRequest, waiter: Waiter) {
-        let now_us = self.clock.now_us();
-        let result = match request {
-            LeaseRequest::List => {
-                LeaderResult::Leases(self.leases.leases.keys().copied().collect())
-            }
+impl LeaseTimers {
+    /// Answers a request as a confirmed leader. Errors: the id of a lease that cannot be renewed before the record of its
+    /// remaining time is removed.
+    pub(super) fn answer(
+        &mut self,
+        request: LeaseRequest,
+        now_us: u64,
+    ) -> Result<LeaderResult, i64> {
+        Ok(match request {
+            LeaseRequest::List => LeaderResult::Leases(self.leases.keys().copied().collect()),
             LeaseRequest::TimeToLive(id) => {
-                LeaderResult::Lease(self.leases.find(id).map(|timer| LeaseTime {
+                LeaderResult::Lease(self.find(id).map(|timer| LeaseTime {
                     granted_s: timer.lease.ttl_s,
                     remaining_s: timer.deadline_us.saturating_sub(now_us) / SECOND_US,
                 }))
             }
-            LeaseRequest::KeepAlive(id) => match self.leases.find(id) {
+            LeaseRequest::KeepAlive(id) => match self.find(id) {
                 None => LeaderResult::Lease(None),
                 Some(timer) if timer.lease.remaining_s > 0 || timer.proposed_records > 0 => {
-                    return self.reset_lease(id, waiter);
+                    return Err(id);
                 }
                 Some(timer) => {
-                    self.leases.start(id, timer.lease, now_us);
+                    self.start(id, timer.lease, now_us);
                     LeaderResult::Lease(Some(LeaseTime {
                         granted_s: timer.lease.ttl_s,
                         remaining_s: timer.lease.ttl_s,
                     }))
                 }
             },
-        };
-        self.outbox.answer(waiter, result);
+        })
     }
 
-    /// Removes the record of a lease's remaining time. The sender repeats the keep-alive after that.
-    fn reset_lease(&mut self, id: i64, waiter: Waiter) {
-        let request = Request::LeaseCheckpoint(vec![(id, 0)]);
-        match self.propose(Command::anonymous(request).encode()) {
-            RequestStep::Proposed(at) => self.pending.insert(at, waiter),
-            _ => self.refuse(waiter, "too many requests"),
-        }
-    }
-
-    /// Ends the leases that have expired, and records the remaining times of others.
-    pub(super) fn tick_leases(&mut self) {
-        let now_us = self.clock.now_us();
-        if !self.is_leader() || self.leases.led != self.raft.term() || self.damage.cannot_apply() {
+    /// Ends the leases that have expired, and records the remaining times of others. For the leader.
+    pub(super) fn tick(&mut self, group: &mut Group, proposer: &mut Proposer) {
+        let now_us = group.now_us();
+        if self.led != group.raft.term() || !group.has_applied_own_term() {
             return;
         }
-        if !self.has_applied_own_term() {
-            return;
-        }
-        for id in self.leases.ended(now_us) {
-            let request = Command::of_cluster(Request::LeaseRevoke(id), self.cluster_version);
-            if !matches!(self.propose(request.encode()), RequestStep::Proposed(_)) {
+        for id in self.ended(now_us) {
+            let request = Command::of_cluster(Request::LeaseRevoke(id), proposer.cluster_version());
+            let RequestStep::Proposed(_) = proposer.propose(group, request.encode()) else {
                 return;
-            }
+            };
             rare::probe("a lease expired");
-            self.leases.ending(id);
+            self.ending(id);
         }
-        if now_us >= self.leases.next_checkpoint_us {
-            self.leases.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
-            self.record_leases(now_us);
+        if now_us >= self.next_checkpoint_us {
+            self.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
+            self.record(group, proposer, now_us);
         }
     }
 
     /// Proposes a record of remaining times. If that is not possible now, the next record contains more.
-    fn record_leases(&mut self, now_us: u64) {
-        let remaining = self.leases.to_record(now_us);
+    fn record(&mut self, group: &mut Group, proposer: &mut Proposer, now_us: u64) {
+        let remaining = self.to_record(now_us);
         if remaining.is_empty() {
             return;
         }
         let command = Command::anonymous(Request::LeaseCheckpoint(remaining.clone()));
-        if let RequestStep::Proposed(_) = self.propose(command.encode()) {
+        if let RequestStep::Proposed(_) = proposer.propose(group, command.encode()) {
             for (id, _) in remaining {
-                self.leases.recording(id, 1);
+                self.recording(id, 1);
             }
         }
     }

@@ -1,0 +1,81 @@
+//! The Raft group as one replica takes part in it. Every other component of the replica reads it, and acts through it.
+
+use super::{applier_queue::ApplierQueue, outbox::Outbox, waiter::Waiter};
+use crate::{
+    config::Limits,
+    env::Clock,
+    node::Failure,
+    raft::Raft,
+    rpc::{LeaderResult, PeerBody},
+    types::{Index, LogPosition, NodeId, Term},
+};
+
+/// Raft, and the ways from it to the peers, the state machine and the node.
+pub(super) struct Group {
+    /// The protocol's state.
+    pub raft: Raft,
+    /// Sends to peers and callers.
+    pub outbox: Outbox,
+    /// The input of the applier.
+    pub applier: ApplierQueue,
+    /// The node's clock.
+    pub clock: Clock,
+    /// The node's limits.
+    pub limits: Limits,
+    /// Ends the node's service.
+    pub failure: Failure,
+}
+
+impl Group {
+    /// Returns the time of the node's monotonic clock, in microseconds.
+    pub fn now_us(&self) -> u64 {
+        self.clock.now_us()
+    }
+
+    /// Returns true if this replica leads.
+    pub fn is_leader(&self) -> bool {
+        self.raft.leader() == Some(self.outbox.node)
+    }
+
+    /// Returns true if an entry of this term is applied, and so all that earlier leaders have committed.
+    pub fn has_applied_own_term(&self) -> bool {
+        let applied = self.raft.base_at(self.raft.brief().applied);
+        applied.is_some_and(|applied| applied.at.term == self.raft.term())
+    }
+
+    /// Returns the last entry that reads can rely on. Raft does not know that the state machine was replaced by an
+    /// empty one.
+    pub fn applied(&self) -> Index {
+        match self.applier.lacks_state() {
+            true => 0,
+            false => self.raft.brief().applied,
+        }
+    }
+
+    /// Returns true if `from` leads the current term of this node, and can have a snapshot as of `at`. Others are
+    /// ignored, so that the state machine never contains entries of a later term.
+    pub fn accepts_snapshot(&self, from: NodeId, term: Term, at: LogPosition) -> bool {
+        term == self.raft.term() && self.raft.leader() == Some(from) && at.term <= term
+    }
+
+    /// Sends a message to all other members.
+    pub fn broadcast(&self, body: &PeerBody) {
+        for member in self.raft.membership().members() {
+            if member != self.outbox.node {
+                self.outbox.send(member, body.clone());
+            }
+        }
+    }
+
+    /// Answers that a request did not take effect and never will.
+    pub fn refuse(&self, waiter: Waiter, why: &str) {
+        self.outbox
+            .answer(waiter, LeaderResult::NotDone(why.into()));
+    }
+
+    /// Answers that a request may take effect.
+    pub fn abandon(&self, waiter: Waiter, why: &str) {
+        self.outbox
+            .answer(waiter, LeaderResult::Unknown(why.into()));
+    }
+}

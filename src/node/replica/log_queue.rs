@@ -1,0 +1,69 @@
+//! The replica's end of the log writer's queue. The log writer has one batch of each replica at a time.
+
+use super::{group::Group, membership::last_members};
+use crate::{
+    cluster::Roster,
+    env::task::{Sender, watch},
+    node::log_store::writer::WriterJob,
+    raft::{Base, Persist},
+    types::ShardId,
+};
+
+/// The input of the log writer, as one replica uses it.
+pub(super) struct LogQueue {
+    jobs: Sender<WriterJob>,
+    /// True while the log writer has a batch of this replica.
+    is_busy: bool,
+    /// Publishes the membership of the last entry in the log that contains a list of members.
+    pending_roster: watch::Sender<Roster>,
+}
+
+impl LogQueue {
+    /// Creates the queue of a log whose last membership is `pending_roster`.
+    pub fn new(jobs: Sender<WriterJob>, pending_roster: Roster) -> Self {
+        LogQueue {
+            jobs,
+            is_busy: false,
+            pending_roster: watch::Sender::new(pending_roster),
+        }
+    }
+
+    /// Returns a receiver of the last membership in the log.
+    pub fn pending_roster(&self) -> watch::Receiver<Roster> {
+        self.pending_roster.subscribe()
+    }
+
+    /// Returns true if the log writer can take a batch now.
+    pub fn accepts_batch(&self) -> bool {
+        !self.is_busy
+    }
+
+    /// Passes on a batch.
+    pub fn persist(&mut self, group: &Group, persist: Persist) {
+        self.is_busy = true;
+        if let Some((since, members)) = last_members(&persist.entries) {
+            self.pending_roster.send_replace(Roster {
+                since,
+                membership: group.raft.membership().clone(),
+                members,
+            });
+        }
+        // There is one batch at a time, so the queue has room unless the node is stopping.
+        let _ = (self.jobs).try_send(WriterJob::Persist(group.outbox.shard, persist));
+    }
+
+    /// Records that the batch is durable.
+    pub fn persisted(&mut self) {
+        self.is_busy = false;
+    }
+
+    /// Returns true if a truncation leaves enough room in the queue for batches.
+    pub fn accepts_truncation(&self) -> bool {
+        self.jobs.capacity() > self.jobs.max_capacity() / 2
+    }
+
+    /// Has the entries up to `base` removed. False if the queue is full.
+    pub fn truncate(&self, shard: ShardId, base: Base) -> bool {
+        self.jobs.try_send(WriterJob::Compact(shard, base)).is_ok()
+    }
+}

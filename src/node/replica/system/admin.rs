@@ -1,0 +1,170 @@
+//! Administrative commands on the leader: changes of members and leadership.
+
+use crate::{
+    cluster::{AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Roster, plan},
+    env::task::watch,
+    machine::{Caller, Command, Reader, Request},
+    node::replica::{
+        group::Group,
+        proposer::{Proposer, RequestStep},
+    },
+    raft::{MembershipError, PeerState, ReplicaStatus, TransferError},
+    rpc::LeaderResult,
+    types::{LogPosition, NodeId},
+};
+
+/// The reason for postponing a command while the applied membership is not the last one in the log.
+const CHANGE_IN_PROGRESS: &str = "another change of members is in progress";
+
+/// The state that the leader plans changes of members with.
+pub(super) struct Admin {
+    /// Reads the applied users.
+    reader: Reader,
+    /// The applied membership.
+    roster: watch::Receiver<Roster>,
+    /// The last entry with a list of members that this node proposed.
+    listed: LogPosition,
+}
+
+impl Admin {
+    /// Creates the state of a replica that has proposed nothing.
+    pub(super) fn new(reader: Reader, roster: watch::Receiver<Roster>) -> Self {
+        Admin {
+            reader,
+            roster,
+            listed: LogPosition::default(),
+        }
+    }
+
+    /// Executes the command of a caller, if this node leads, and logs it for auditors.
+    pub(super) fn execute(
+        &mut self,
+        group: &mut Group,
+        proposer: &mut Proposer,
+        command: AdminCommand,
+        caller: &Caller,
+    ) -> RequestStep {
+        if !group.is_leader() {
+            return RequestStep::NotLeader(group.raft.leader());
+        }
+        let (user, text) = (caller.name(), command.to_string());
+        let step = match command {
+            // Until then it may not know the latest users.
+            _ if *caller != Caller::Cluster && !group.has_applied_own_term() => {
+                RequestStep::Busy("the leader has just been elected")
+            }
+            _ if self.reader.settings().auth.check_root(caller).is_err() => {
+                let raft = group.raft.brief();
+                match raft.applied < raft.commit {
+                    // Another node may have applied the permission already.
+                    true => RequestStep::Busy("the leader has not applied the latest users"),
+                    false => rejected(AdminErrorKind::Denied, "permission denied"),
+                }
+            }
+            AdminCommand::Lead(to) => transfer_leadership(group, to),
+            command => self.change_membership(group, proposer, command),
+        };
+        match &step {
+            RequestStep::Settled(LeaderResult::Rejected(_)) if *caller == Caller::Cluster => {}
+            RequestStep::Settled(LeaderResult::Rejected(error)) => {
+                tracing::warn!(target: "audit", user, "refused to {text}: {error}");
+            }
+            RequestStep::Proposed(_) | RequestStep::Settled(_) => {
+                tracing::info!(target: "audit", user, "began to {text}");
+            }
+            RequestStep::NotLeader(_) | RequestStep::Busy(_) => {}
+        }
+        step
+    }
+
+    fn change_membership(
+        &mut self,
+        group: &mut Group,
+        proposer: &mut Proposer,
+        command: AdminCommand,
+    ) -> RequestStep {
+        let status = group.raft.status();
+        if !self.roster_is_latest(group, &status) {
+            return RequestStep::Busy(CHANGE_IN_PROGRESS);
+        }
+        let planned = plan(
+            command,
+            &leader_view(&status, &self.roster.borrow(), proposer.cluster_version()),
+        );
+        let taken = match planned {
+            Ok(plan) => propose_plan(group, proposer, plan),
+            Err(error) => RequestStep::Settled(LeaderResult::Rejected(error)),
+        };
+        if let RequestStep::Proposed(at) = taken {
+            self.listed = at;
+        }
+        taken
+    }
+
+    /// Returns true if the applied list of members is the last one in the log. A plan contains the whole list,
+    /// so it would revert changes that it does not know. Lists of earlier leaders are applied once an entry of
+    /// this term is.
+    fn roster_is_latest(&self, group: &Group, status: &ReplicaStatus) -> bool {
+        let of_this_term = group.has_applied_own_term();
+        let listed = self.listed.term < status.term || self.listed.index <= status.applied;
+        of_this_term && listed && self.roster.borrow().membership == *group.raft.membership()
+    }
+}
+
+fn transfer_leadership(group: &mut Group, to: Option<NodeId>) -> RequestStep {
+    let own = group.outbox.node;
+    if to == Some(own) && group.raft.leader() == to {
+        return RequestStep::Settled(LeaderResult::Transferring(own));
+    }
+    match group.raft.transfer_leadership(to) {
+        Ok(to) => RequestStep::Settled(LeaderResult::Transferring(to)),
+        Err(TransferError::NotLeader { leader }) => RequestStep::NotLeader(leader),
+        Err(TransferError::Busy(_)) => RequestStep::Busy("leadership is being transferred"),
+        Err(error @ TransferError::NoVoter(_)) => {
+            rejected(AdminErrorKind::BadTransferee, error.to_string())
+        }
+        Err(error @ TransferError::NoSuccessor) => rejected(
+            AdminErrorKind::Unhealthy,
+            format!("unhealthy cluster: {error}"),
+        ),
+    }
+}
+
+fn propose_plan(group: &mut Group, proposer: &mut Proposer, plan: MembershipPlan) -> RequestStep {
+    let MembershipPlan { changes, members } = plan;
+    if changes.is_empty() {
+        return proposer.propose(
+            group,
+            Command::anonymous(Request::Members(members)).encode(),
+        );
+    }
+    let at = group.raft.propose_membership(&changes, members.encode());
+    match at {
+        Ok(at) => RequestStep::Proposed(at),
+        Err(MembershipError::NotLeader { leader }) => RequestStep::NotLeader(leader),
+        Err(MembershipError::Busy) => RequestStep::Busy(CHANGE_IN_PROGRESS),
+        Err(MembershipError::Unsound(why)) => rejected(AdminErrorKind::Impossible, why),
+    }
+}
+
+fn rejected(kind: AdminErrorKind, text: impl Into<String>) -> RequestStep {
+    RequestStep::Settled(LeaderResult::Rejected(AdminError::new(kind, text)))
+}
+
+fn leader_view<'a>(
+    status: &ReplicaStatus,
+    roster: &'a Roster,
+    cluster_version: u32,
+) -> LeaderView<'a> {
+    let peers = status.progress.iter();
+    let active = peers.clone().filter(|(_, peer)| peer.active);
+    let replicating = peers.filter(|(_, peer)| peer.state == PeerState::Replicate);
+    LeaderView {
+        roster,
+        active: active.map(|(id, _)| *id).chain([status.id]).collect(),
+        lag: replicating
+            .map(|(id, peer)| (*id, status.last.index.saturating_sub(peer.matched)))
+            .collect(),
+        cluster_version,
+    }
+}

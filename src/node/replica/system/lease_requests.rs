@@ -1,0 +1,91 @@
+//! Keep-alives and questions about leases. The leader answers them from its timers, after a quorum has confirmed that it leads.
+
+use super::leases::LeaseTimers;
+use crate::{
+    env::{rare, task::oneshot},
+    machine::{Command, Request},
+    node::replica::{
+        group::Group,
+        proposer::{Proposer, RequestStep},
+        reads::Reads,
+        waiter::Waiter,
+    },
+    rpc::LeaseRequest,
+};
+
+/// The most requests that wait for a confirmation of the leader.
+const REQUESTS_MAX: usize = 16_384;
+
+/// Requests that share a confirmation of the leader.
+type RequestBatch = Vec<(LeaseRequest, Waiter)>;
+
+/// The requests about leases that are not answered.
+#[derive(Debug, Default)]
+pub(super) struct LeaseRequests {
+    /// The requests since the last turn of the replica loop.
+    arrived: RequestBatch,
+    /// The batches that wait until the leader is confirmed.
+    asked: Vec<(oneshot::Receiver<()>, RequestBatch)>,
+}
+
+impl LeaseRequests {
+    /// Adds a request, or refuses it.
+    pub fn take(&mut self, group: &Group, request: LeaseRequest, waiter: Waiter) {
+        if group.applier.cannot_apply() {
+            return group.refuse(waiter, "the state of the leader is damaged");
+        }
+        let waiting: usize = self.asked.iter().map(|(_, batch)| batch.len()).sum();
+        match waiting + self.arrived.len() < rare::bound("requests about leases", REQUESTS_MAX, 1) {
+            true => self.arrived.push((request, waiter)),
+            false => group.refuse(waiter, "too many requests"),
+        }
+    }
+
+    /// Makes a batch of the requests that have arrived, which waits like one read.
+    pub fn confirm_leader(&mut self, reads: &mut Reads) {
+        if !self.arrived.is_empty() {
+            let (waiter, confirmed) = oneshot::channel();
+            reads.arrive(waiter);
+            let batch = std::mem::take(&mut self.arrived);
+            self.asked.push((confirmed, batch));
+        }
+    }
+
+    /// Answers the batches for which the leader was confirmed, and refuses those for which it cannot be.
+    pub fn answer(&mut self, group: &mut Group, proposer: &mut Proposer, timers: &mut LeaseTimers) {
+        let term = match group.is_leader() {
+            true => group.raft.term(),
+            false => 0,
+        };
+        timers.lead(term, group.now_us());
+        for (mut confirmed, batch) in std::mem::take(&mut self.asked) {
+            match confirmed.try_recv() {
+                Err(oneshot::error::TryRecvError::Empty) if term > 0 => {
+                    self.asked.push((confirmed, batch));
+                }
+                Ok(()) if term > 0 => {
+                    for (request, waiter) in batch {
+                        match timers.answer(request, group.now_us()) {
+                            Ok(result) => group.outbox.answer(waiter, result),
+                            Err(recorded) => remove_record(group, proposer, recorded, waiter),
+                        }
+                    }
+                }
+                _ => {
+                    for (_, waiter) in batch {
+                        group.refuse(waiter, "the leader could not be confirmed");
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Removes the record of a lease's remaining time. The sender repeats the keep-alive after that.
+fn remove_record(group: &mut Group, proposer: &mut Proposer, id: i64, waiter: Waiter) {
+    let request = Request::LeaseCheckpoint(vec![(id, 0)]);
+    match proposer.propose(group, Command::anonymous(request).encode()) {
+        RequestStep::Proposed(at) => proposer.pending.insert(at, waiter),
+        _ => group.refuse(waiter, "too many requests"),
+    }
+}

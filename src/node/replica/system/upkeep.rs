@@ -1,0 +1,141 @@
+//! Duties of a leader that no client asks for: the compaction of old revisions, the cluster version, and the first revision
+//! after a restore.
+
+use crate::{
+    cluster::Roster,
+    config::HistoryLimit,
+    env::{rare, task::watch},
+    machine::{Command, Reader, Request, permitted_version},
+    node::replica::{applier::ApplierJob, group::Group, proposer::Proposer},
+    types::Revision,
+};
+
+/// A history of some duration is compacted in so many steps.
+const COMPACTION_STEPS: u64 = 64;
+/// The longest time between two compactions, in milliseconds.
+const COMPACTION_INTERVAL_MS_MAX: u64 = 60_000;
+/// The time between two compactions of a history that is limited by revisions, in milliseconds.
+const COMPACTION_INTERVAL_MS: u64 = 1_000;
+
+/// The time between two attempts to raise the cluster version, in milliseconds.
+const VERSION_INTERVAL_MS: u64 = 500;
+
+/// The times at which these duties are due.
+pub(super) struct Upkeep {
+    /// Reads the applied state.
+    reader: Reader,
+    /// The applied membership.
+    roster: watch::Receiver<Roster>,
+    history: HistoryLimit,
+    /// The time of the node's clock at which history may be compacted again, in milliseconds.
+    next_compaction_ms: u64,
+    /// The time at which the cluster version or the first revision may be proposed again, in milliseconds.
+    next_version_ms: u64,
+    /// True until the applied state is known not to be sealed.
+    may_be_sealed: bool,
+}
+
+impl Upkeep {
+    /// Creates the duties of a replica that starts. All are due.
+    pub(super) fn new(
+        reader: Reader,
+        roster: watch::Receiver<Roster>,
+        history: HistoryLimit,
+    ) -> Self {
+        Upkeep {
+            reader,
+            roster,
+            history,
+            next_compaction_ms: 0,
+            next_version_ms: 0,
+            may_be_sealed: true,
+        }
+    }
+
+    /// Performs the duties that are due. For the leader.
+    pub(super) fn tick(&mut self, group: &mut Group, proposer: &mut Proposer) {
+        let now_ms = group.now_us() / 1_000;
+        match self.is_sealed() {
+            true => self.unseal(group, proposer, now_ms),
+            false => self.raise_version(group, proposer, now_ms),
+        }
+        self.find_compaction(group, proposer, now_ms);
+    }
+
+    /// Returns true while the state is a restored one whose revision no leader has chosen.
+    pub(super) fn is_sealed(&mut self) -> bool {
+        // An empty state may still be replaced by a sealed one, but its node cannot lead before.
+        self.may_be_sealed = self.may_be_sealed && self.reader.is_sealed();
+        self.may_be_sealed
+    }
+
+    /// Proposes the first revision of a restored cluster. Only the first such entry has an effect.
+    fn unseal(&mut self, group: &mut Group, proposer: &mut Proposer, now_ms: u64) {
+        if now_ms >= self.next_version_ms {
+            self.next_version_ms = now_ms + VERSION_INTERVAL_MS;
+            let revision = group.clock.wall_ms().saturating_mul(1_000);
+            proposer.propose(
+                group,
+                Command::anonymous(Request::Unseal(revision)).encode(),
+            );
+        }
+    }
+
+    /// Proposes the newest cluster version that the members permit, if it is higher than today's. A member
+    /// that is down counts with its last announcement.
+    fn raise_version(&mut self, group: &mut Group, proposer: &mut Proposer, now_ms: u64) {
+        if now_ms < self.next_version_ms {
+            return;
+        }
+        let supported = permitted_version(&self.roster.borrow().members);
+        if supported > proposer.cluster_version() && !self.awaits_announcement(group) {
+            self.next_version_ms = now_ms + VERSION_INTERVAL_MS;
+            proposer.propose(
+                group,
+                Command::anonymous(Request::ClusterVersion(supported)).encode(),
+            );
+        }
+    }
+
+    /// Returns true if a member replicates and has not announced its version yet, which may be an older one.
+    fn awaits_announcement(&self, group: &Group) -> bool {
+        let roster = self.roster.borrow();
+        let version_of = |id| roster.members.get(id).map(|it| it.supported_version);
+        let mut peers = group.raft.status().progress.into_iter();
+        peers.any(|(id, peer)| peer.active && peer.matched > 0 && version_of(id) == Some(0))
+    }
+
+    /// Lets the applier look for history to compact, when it is time to.
+    fn find_compaction(&mut self, group: &mut Group, proposer: &mut Proposer, now_ms: u64) {
+        if now_ms < self.next_compaction_ms {
+            return;
+        }
+        let interval_ms = match self.history {
+            HistoryLimit::Forever => return,
+            HistoryLimit::Revisions(_) => rare::bound(
+                "the interval of compactions",
+                COMPACTION_INTERVAL_MS as usize,
+                20,
+            ) as u64,
+            HistoryLimit::Duration { ms } => {
+                (ms / COMPACTION_STEPS).min(COMPACTION_INTERVAL_MS_MAX)
+            }
+        };
+        self.next_compaction_ms = now_ms + interval_ms;
+        let log_time_ms = proposer.log_time_ms(group);
+        group
+            .applier
+            .offer(ApplierJob::FindCompaction { log_time_ms });
+    }
+}
+
+/// Proposes to compact the history before `revision`.
+pub(in crate::replica) fn compact_history(
+    group: &mut Group,
+    proposer: &mut Proposer,
+    revision: Revision,
+) {
+    // If it cannot be proposed now, the next look finds the same or more.
+    let command = Command::of_cluster(Request::Compact(revision), proposer.cluster_version());
+    proposer.propose(group, command.encode());
+}
