@@ -21,6 +21,7 @@ use super::{
     open::open,
     options::Options,
     restore::Restore,
+    shared::SharedResources,
     stats::Stats,
     table::{Finding, VerifyReport},
     verify::verify_open,
@@ -47,8 +48,19 @@ impl Db {
         dir: &str,
         options: Options,
     ) -> impl Future<Output = Result<Db>> + Send {
+        Db::open_sharing(disk, dir, options, SharedResources::default())
+    }
+
+    /// Does the same for a database that shares its memory and its background work with others.
+    #[doc(hidden)]
+    pub fn open_sharing(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        options: Options,
+        resources: SharedResources,
+    ) -> impl Future<Output = Result<Db>> + Send {
         boxed(async move {
-            let (state, tasks) = open(disk, dir, options).await?;
+            let (state, tasks) = open(disk, dir, options, &resources).await?;
             Ok(Db {
                 state,
                 _tasks: Arc::new(tasks),
@@ -82,9 +94,8 @@ impl Db {
     pub fn apply<'a>(&self, mutations: impl Iterator<Item = Mutation<'a>>) -> bool {
         let mut writer = self.state.versions.writer();
         let bytes: usize = mutations.map(|mutation| writer.apply(mutation)).sum();
-        let counter = &self.state.work.counters.user_bytes;
-        counter.fetch_add(bytes as u64, Ordering::Relaxed);
-        writer.bytes() >= self.state.files.options().memtable_bytes
+        self.state.work.count_written(bytes);
+        writer.bytes() >= self.memtable_bytes()
     }
 
     /// Writes one version, as [`Self::write`] does. Its value has two parts, which are copied only once; `None` is a
@@ -96,15 +107,25 @@ impl Db {
         let entry = KeyVersion { key, seq, value };
         self.state.versions.writer().insert_joined(entry, tail);
         let bytes = entry.bytes() + tail.len();
-        let counter = &self.state.work.counters.user_bytes;
-        counter.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.state.work.count_written(bytes);
         bytes
     }
 
     /// True if the active memtable is full and should be frozen.
     pub fn wants_freeze(&self) -> bool {
-        let active = self.state.versions.load().active.bytes();
-        active >= self.state.files.options().memtable_bytes || rare::buggify("freeze early")
+        self.is_memtable_full() || rare::buggify("freeze early")
+    }
+
+    /// True if the active memtable has [its size](Self::memtable_bytes).
+    #[doc(hidden)]
+    pub fn is_memtable_full(&self) -> bool {
+        self.state.versions.load().active.bytes() >= self.memtable_bytes()
+    }
+
+    /// The size at which a memtable is full, in bytes. It falls when another database begins to share the memory.
+    #[doc(hidden)]
+    pub fn memtable_bytes(&self) -> usize {
+        self.state.versions.memtable_bytes()
     }
 
     /// Freezes the active memtable and starts a new one. The old one becomes durable together with

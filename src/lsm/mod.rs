@@ -77,6 +77,7 @@ mod open;
 mod options;
 mod range_tombstones;
 mod restore;
+mod shared;
 mod stats;
 mod table;
 mod verify;
@@ -96,6 +97,8 @@ pub use iter::{DbSnapshot, Entries, OwnedEntry, Range, VersionedValue, prefix_bo
 pub use key_version::{KeyVersion, SEQ_MAX, Seq, VALUE_HEAD_BYTES, ValuePart};
 pub use options::Options;
 pub use restore::Restore;
+#[doc(hidden)]
+pub use shared::SharedResources;
 pub use stats::Stats;
 pub use table::{Compression, Finding, VerifyReport};
 pub use verify::verify;

@@ -8,6 +8,7 @@ use super::{
     manifest::{self, Catalog, Manifest},
     names::{self, Name},
     options::Options,
+    shared::SharedResources,
     version::{Files, LiveTable, ObsoleteFiles, Version},
 };
 use crate::env::{
@@ -21,6 +22,7 @@ pub(crate) async fn open(
     disk: Arc<dyn Disk>,
     dir: &str,
     options: Options,
+    resources: &SharedResources,
 ) -> Result<(Arc<DbState>, Tasks)> {
     create_dir(disk.as_ref(), dir).await?;
     let listing = list(disk.as_ref(), dir).await?;
@@ -32,10 +34,12 @@ pub(crate) async fn open(
     let changes = watch::Sender::new(());
     let obsolete_files = Arc::new(ObsoleteFiles::new(changes.clone()));
     let edits_bytes_max = options.manifest_bytes;
+    let share = resources.join(&options);
     let files = Files::new(
         Arc::clone(&disk),
         dir,
         options,
+        share,
         catalog.next_id,
         obsolete_files,
     );

@@ -81,7 +81,7 @@ pub struct Stats {
     pub cache_hits: u64,
     /// The number of blocks that they read from the disk.
     pub cache_misses: u64,
-    /// The memory of all cached blocks, in bytes.
+    /// The memory of all cached blocks, in bytes; also those of databases that share the cache.
     pub cache_bytes: u64,
     /// The number of filter lookups.
     pub filter_checks: u64,
@@ -90,7 +90,7 @@ pub struct Stats {
     /// The number of false positives: the filter did not exclude the key, and the table had nothing
     /// of it to show to the reader.
     pub filter_false: u64,
-    /// The number of open table files.
+    /// The number of open table files; also those of databases that share the limit.
     pub open_files: u64,
 }
 

@@ -10,6 +10,7 @@ use super::{
     names::{self, Name},
     open::list,
     options::Options,
+    shared::Share,
     table::{TableInfo, VerifyReport},
     version::{Files, LEVELS, ObsoleteFiles, Version},
     yielding::Yielder,
@@ -58,7 +59,8 @@ pub async fn verify(disk: Arc<dyn Disk>, dir: &str) -> Result<VerifyReport> {
         cache_bytes: 0,
         ..Options::default()
     };
-    let files = Files::new(disk, dir, options, catalog.next_id, obsolete_files);
+    let share = Share::alone(&options);
+    let files = Files::new(disk, dir, options, share, catalog.next_id, obsolete_files);
     let mut yielder = Yielder::new(None);
     let mut missing = catalog.file_ids();
     missing.retain(|id| !listing.contains(&Name::Table(*id)));

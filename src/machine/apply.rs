@@ -5,10 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    Bounds, Command, MachineError, Members, Outcome, Reader, Refusal, Reply, Request, Txn, VERSION,
+    Bounds, Command, MachineError, MachineResources, Members, Outcome, Reader, Refusal, Reply,
+    Request, Txn,
     command::{is_carried_over, version_of_command},
     encode_outcome,
-    engine_options::{options, use_formats},
+    engine_options::use_formats,
     events::RecentEvents,
     latest_keys::LatestKeys,
     leases::LeaseChange,
@@ -22,15 +23,11 @@ use super::{
 };
 use crate::{
     codec::DecodeError,
-    config::Limits,
-    env::{Disk, rare, task::watch},
+    env::{rare, task::watch},
     lsm::Db,
     raft::{Entry, Membership, NewMembership, Payload},
     types::{LogPosition, RequestId, Revision},
 };
-
-/// The memory for watches is this part of that for messages: for recent changes, and as much for those that catch up.
-const MESSAGES_PER_EVENTS: usize = 16;
 
 /// Applies the log of one shard. There is one for a shard, and it has one owner; any number of
 /// [`Reader`]s read what it has applied.
@@ -68,7 +65,13 @@ pub struct Machine {
     /// The number of changes that were written since the applier has yielded for them.
     pub(super) unyielded: usize,
     /// The caches that all readers share.
-    caches: Arc<ReadCaches>,
+    pub(super) caches: Arc<ReadCaches>,
+    /// The resources that it shares with the other machines of its node.
+    pub(super) resources: MachineResources,
+    /// The number of machines for which the caches have their size.
+    pub(super) machines: usize,
+    /// The memory for recent changes of all those machines, in bytes.
+    pub(super) all_events_bytes: usize,
 }
 
 impl Drop for Machine {
@@ -78,53 +81,6 @@ impl Drop for Machine {
 }
 
 impl Machine {
-    /// Opens the machine whose data is in `dir`, as the last durable flush left it; an empty
-    /// directory is a machine that has applied nothing. The log is to be applied again from
-    /// [`applied`](Machine::applied) on.
-    pub async fn open(
-        disk: Arc<dyn Disk>,
-        dir: &str,
-        limits: &Limits,
-    ) -> Result<Machine, MachineError> {
-        Machine::open_bounded(disk, dir, limits, Bounds::new()).await
-    }
-
-    pub(super) async fn open_bounded(
-        disk: Arc<dyn Disk>,
-        dir: &str,
-        limits: &Limits,
-        bounds: Bounds,
-    ) -> Result<Machine, MachineError> {
-        let db = Db::open(disk, dir, options(limits)).await?;
-        let state = State::decode(db.metadata()).map_err(metadata::bad_metadata)?;
-        db.compact_history(state.compacted);
-        let (view, _) = watch::channel(View::of(&state));
-        use_formats(&db, state.version);
-        let events_bytes = limits.message_bytes_max / MESSAGES_PER_EVENTS;
-        let recent = RecentEvents::new(events_bytes);
-        recent.reset(state.revision);
-        Ok(Machine {
-            durable: db.durable_metadata(),
-            supported: VERSION,
-            frozen: state.applied,
-            frozen_compacted: state.compacted,
-            awaits_flush: 0,
-            collected: state.compacted,
-            bounds: bounds.at(state.version),
-            first_bounds: bounds,
-            recent,
-            latest: LatestKeys::new(),
-            received: 0,
-            restarts: 0,
-            lease_changes: state.leases.all().collect(),
-            unyielded: 0,
-            caches: Arc::new(ReadCaches::new(events_bytes)),
-            db,
-            state,
-            view,
-        })
-    }
-
     /// The last entry that was applied.
     pub fn applied(&self) -> LogPosition {
         self.state.applied
@@ -190,6 +146,7 @@ impl Machine {
             self.bounds,
             self.recent.clone(),
             self.caches.clone(),
+            self.resources.turns.clone(),
         )
     }
 

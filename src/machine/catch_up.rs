@@ -107,6 +107,13 @@ impl HistoryCache {
             versions: Mutex::new(versions),
         }
     }
+
+    /// Empties the cache, and gives it another size.
+    pub fn resize(&self, bytes_max: usize) {
+        let empty = HistoryCache::new(bytes_max);
+        *self.segments.lock() = empty.segments.into_inner();
+        *self.versions.lock() = empty.versions.into_inner();
+    }
 }
 
 impl Segments {

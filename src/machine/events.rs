@@ -44,8 +44,6 @@ pub struct EventPage {
 #[derive(Clone)]
 pub(super) struct RecentEvents {
     recent: Arc<RwLock<Recent>>,
-    /// The largest size of the changes in bytes.
-    bytes_max: usize,
     /// The watches, which learn of each revision before readers see it.
     pub dispatcher: Dispatcher,
 }
@@ -56,6 +54,8 @@ struct Recent {
     /// The number of changes.
     events: usize,
     bytes: usize,
+    /// The largest size of the changes in bytes.
+    bytes_max: usize,
     /// All changes after this revision are there.
     after: Revision,
 }
@@ -71,9 +71,12 @@ struct RevisionEvents {
 impl RecentEvents {
     /// Creates an empty memory for changes of this size.
     pub fn new(bytes_max: usize) -> Self {
-        RecentEvents {
-            recent: Arc::default(),
+        let recent = Recent {
             bytes_max,
+            ..Recent::default()
+        };
+        RecentEvents {
+            recent: Arc::new(recent.into()),
             dispatcher: Dispatcher::default(),
         }
     }
@@ -85,10 +88,19 @@ impl RecentEvents {
     }
 
     fn forget(&self, after: Revision) {
-        *self.recent.write() = Recent {
+        let mut recent = self.recent.write();
+        *recent = Recent {
             after,
+            bytes_max: recent.bytes_max,
             ..Recent::default()
         };
+    }
+
+    /// Changes the size of the memory.
+    pub fn resize(&self, bytes_max: usize) {
+        let mut recent = self.recent.write();
+        recent.bytes_max = bytes_max;
+        recent.trim(RECENT_MAX);
     }
 
     /// Adds the changes of the next revision, and wakes the watches that they concern.
@@ -97,9 +109,8 @@ impl RecentEvents {
         if changes.len() > events_max {
             self.forget(revision);
         } else {
-            let bytes_max = rare::bound("the size of recent changes", self.bytes_max, 256);
             let added = RevisionEvents::new(changes, revision);
-            self.recent.write().add(added, events_max, bytes_max);
+            self.recent.write().add(added, events_max);
         }
         self.dispatcher.dispatch(changes, revision);
     }
@@ -142,11 +153,17 @@ impl RecentEvents {
 }
 
 impl Recent {
-    /// Adds a revision, and removes the oldest ones until the rest is within the limits.
-    fn add(&mut self, added: RevisionEvents, events_max: usize, bytes_max: usize) {
+    /// Adds a revision, and makes room for it.
+    fn add(&mut self, added: RevisionEvents, events_max: usize) {
         self.events += added.events.len();
         self.bytes += added.bytes;
         self.revisions.push_back(added);
+        self.trim(events_max);
+    }
+
+    /// Removes the oldest revisions until the rest is within the limits.
+    fn trim(&mut self, events_max: usize) {
+        let bytes_max = rare::bound("the size of recent changes", self.bytes_max, 256);
         while (self.events > events_max || self.bytes > bytes_max)
             && let Some(oldest) = self.revisions.pop_front()
         {

@@ -3,7 +3,13 @@
 //! A list of such keys seeks past their old versions, in every memtable and table. So a page that has passed more old
 //! versions than it has keys stays in memory. A later read that begins within it costs only the changes since.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -37,7 +43,7 @@ const ENTRY_BYTES: usize = 384;
 pub(super) struct HotRanges {
     /// The ranges, the one that was used last at the back.
     ranges: Mutex<VecDeque<HotRange>>,
-    bytes_max: usize,
+    bytes_max: AtomicUsize,
 }
 
 /// All keys of a range at a revision. Clones share them.
@@ -56,7 +62,18 @@ impl HotRanges {
     /// Creates an empty cache of this size.
     pub fn new(bytes_max: usize) -> Self {
         let ranges = Mutex::default();
+        let bytes_max = bytes_max.into();
         HotRanges { ranges, bytes_max }
+    }
+
+    /// Empties the cache, and gives it another size.
+    pub fn resize(&self, bytes_max: usize) {
+        self.bytes_max.store(bytes_max, Ordering::Relaxed);
+        self.ranges.lock().clear();
+    }
+
+    fn bytes_max(&self) -> usize {
+        self.bytes_max.load(Ordering::Relaxed)
     }
 
     /// Returns a range with which a long list begins, as it is at a revision. `None` if there is no earlier one, or the
@@ -151,14 +168,14 @@ impl HotRanges {
     }
 
     fn admits(&self, bytes: usize) -> bool {
-        bytes <= self.bytes_max / RANGE_SHARE
+        bytes <= self.bytes_max() / RANGE_SHARE
     }
 
     /// Adds a range unless it is too large, and removes the oldest ones until the rest is within the limits.
     fn push(&self, ranges: &mut VecDeque<HotRange>, range: HotRange) {
         ranges.extend(Some(range).filter(|range| self.admits(range.bytes)));
         let mut bytes: usize = ranges.iter().map(|range| range.bytes).sum();
-        while (bytes > self.bytes_max || ranges.len() > rare::bound("hot ranges", RANGES, 1))
+        while (bytes > self.bytes_max() || ranges.len() > rare::bound("hot ranges", RANGES, 1))
             && let Some(oldest) = ranges.pop_front()
         {
             bytes -= oldest.bytes;

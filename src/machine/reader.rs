@@ -53,6 +53,12 @@ impl ReadCaches {
             history: HistoryCache::new(history_bytes),
         }
     }
+
+    /// Empties these two caches, and gives them another size.
+    pub fn resize(&self, history_bytes: usize) {
+        self.hot.resize(history_bytes);
+        self.history.resize(history_bytes);
+    }
 }
 
 /// The state that readers see.
@@ -101,6 +107,7 @@ impl Reader {
         bounds: Bounds,
         recent: RecentEvents,
         caches: Arc<ReadCaches>,
+        turns: ScanTurns,
     ) -> Self {
         let bounds = Bounds {
             // Nobody waits for a reader.
@@ -117,7 +124,7 @@ impl Reader {
             view,
             bounds,
             caches,
-            turns: ScanTurns::default(),
+            turns,
             recent,
             caller: Caller::Cluster,
         }

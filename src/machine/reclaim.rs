@@ -13,6 +13,7 @@ impl Machine {
     /// Removes deleted keys and compacted revisions from the disk where they are most of a table, or wherever
     /// they are if `is_urgent`. To be called twice a second: nothing else does this while there are no writes.
     pub async fn reclaim_space(&mut self, is_urgent: bool) -> Result<(), MachineError> {
+        self.keep_to_share().await?;
         self.db.set_reclaiming(is_urgent);
         self.collect_garbage();
         // Nothing may be removed before the compaction of the history is on disk.
@@ -28,7 +29,15 @@ impl Machine {
                     FLUSH_AFTER as usize,
                     1,
                 ) as u32;
-        if is_due && self.db.make_room(Duration::ZERO).await? {
+        if is_due {
+            self.checkpoint_if_room().await?;
+        }
+        Ok(())
+    }
+
+    /// Begins a flush, unless too many are under way.
+    pub(super) async fn checkpoint_if_room(&mut self) -> Result<(), MachineError> {
+        if self.db.make_room(Duration::ZERO).await? {
             self.checkpoint().await?;
         }
         Ok(())

@@ -28,7 +28,7 @@ const FREE_SHARE: usize = 8;
 /// The most bytes that a scan holds while it waits for a turn.
 const HELD_BYTES: usize = 64 << 10;
 
-/// The turns of all scans of a shard's readers. Clones share them.
+/// The turns of all scans of a node's readers. Clones share them.
 #[derive(Clone)]
 pub(super) struct ScanTurns {
     permits: Arc<Semaphore>,

@@ -4,6 +4,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use super::{
     job::CompactionJob,
+    pool::WorkKind,
     requests::VersionChange,
     retry::Attempts,
     state::{DbState, guarded},
@@ -57,7 +58,14 @@ pub(super) async fn run(db: Arc<DbState>) {
 async fn perform(db: &Arc<DbState>, job: Arc<CompactionJob>) -> Result<()> {
     let removed: Vec<u64> = job.inputs.tables().map(|table| table.info().id).collect();
     let tables = match job.choice.action {
-        CompactionAction::Merge => merge(db, &job).await?,
+        CompactionAction::Merge => {
+            let kind = match job.inputs.level(0).is_empty() {
+                true => WorkKind::OtherCompaction,
+                false => WorkKind::Level0Compaction,
+            };
+            let _slot = db.slot(kind).await?;
+            merge(db, &job).await?
+        }
         CompactionAction::Move => job.inputs.tables().cloned().collect(),
         CompactionAction::Expire => Vec::new(),
     };
@@ -147,7 +155,7 @@ async fn merge_part(
     writer.limit_overlap(job.grandparents());
     writer.add_range_tombstones(gc.tombstones());
     let large_bytes = large_bytes(options);
-    let mut yielder = Yielder::new(Some(&db.work.compaction_rate));
+    let mut yielder = Yielder::new(Some(&db.work.pool.compaction_rate));
     while let Some(entry) = merge.entry().filter(|entry| !part.is_beyond(entry.key)) {
         let mut bytes = entry.bytes();
         if gc.keeps(entry) && !expiring.has_expired(entry, gc_watermark) {
@@ -159,8 +167,7 @@ async fn merge_part(
             if db.write_stall.is_on() {
                 yielder.ignore_rate();
             } else if !work.reclaims() {
-                let written = work.counters.user_bytes.load(Ordering::Relaxed);
-                work.pace.keep(yielder.bytes(), written, &work.clock).await;
+                work.pool.keep_pace(yielder.bytes(), &work.clock).await;
             }
             yielder.turn().await;
         }

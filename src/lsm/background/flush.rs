@@ -4,6 +4,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use super::{
     job::{Claimed, claim_last_level},
+    pool::WorkKind,
     requests::VersionChange,
     retry::Attempts,
     state::DbState,
@@ -70,6 +71,7 @@ async fn flush(db: &Arc<DbState>, frozen: &FrozenMemtable, generation: u64) -> R
 /// Writes what must be kept of a memtable: one table, and one more for each border of the expiring
 /// keyspace that it crosses.
 async fn write(db: &DbState, frozen: &FrozenMemtable) -> Result<Vec<Arc<LiveTable>>> {
+    let _slot = db.slot(WorkKind::Flush).await?;
     let sets = frozen.memtable.tombstones().sets();
     let tombstones = RangeTombstones::merge(sets.iter().map(Arc::as_ref));
     let expiring = ExpiringKeyspace::of(db.files.options());

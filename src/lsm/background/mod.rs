@@ -9,7 +9,7 @@
 //!
 //! Workers that meet a disk error retry (`retry`). Writers that are faster than flushes and
 //! compactions are slowed down, and in the end wait (`write_stall`). Until then compactions leave
-//! the disk to writers (`pacing`).
+//! the disk to writers (`pacing`). Databases that share a disk also share these limits (`pool`).
 //!
 //! # Invariants
 //! 1. The committer alone changes the set of tables.
@@ -23,6 +23,7 @@ mod counters;
 mod flush;
 mod job;
 mod pacing;
+mod pool;
 mod requests;
 mod retry;
 mod scrub;
@@ -47,6 +48,7 @@ use write_stall::WriteStall;
 pub use write_stall::StallCounts;
 
 pub(crate) use counters::Counters;
+pub(crate) use pool::WorkerPool;
 pub(crate) use requests::{CommittedState, VersionChange};
 pub(crate) use state::DbState;
 
@@ -60,11 +62,13 @@ pub(crate) fn start(
 ) -> (Arc<DbState>, Tasks) {
     let options = files.options().clone();
     let (requests, receiver) = channel(REQUESTS_MAX);
+    let share = Arc::clone(files.share());
+    let pool = share.workers(&options);
     let db = Arc::new(DbState {
         files: Arc::new(files),
-        versions: VersionSet::new(version, options.memtable_bytes, metadata),
+        versions: VersionSet::new(version, options.memtable_bytes, share, metadata),
         write_stall: WriteStall::default(),
-        work: Arc::new(WorkState::new(&options, changes, requests)),
+        work: Arc::new(WorkState::new(&options, pool, changes, requests)),
     });
     db.update_write_stall();
     let mut tasks = Tasks::default();
@@ -75,8 +79,7 @@ pub(crate) fn start(
         tasks.spawn_background(guarded(clone(), compact::run(clone())));
     }
     if options.scrub_bytes_per_second > 0 {
-        let rate = options.scrub_bytes_per_second;
-        tasks.spawn_background(guarded(clone(), scrub::run(clone(), rate)));
+        tasks.spawn_background(guarded(clone(), scrub::run(clone())));
     }
     (db, tasks)
 }

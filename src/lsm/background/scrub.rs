@@ -8,7 +8,7 @@ use std::{
 
 use super::state::DbState;
 use crate::{
-    env::{RateLimiter, task::select},
+    env::task::select,
     lsm::{
         table::{Finding, VerifyReport},
         version::LiveTable,
@@ -20,8 +20,7 @@ use crate::{
 const PASS_PAUSE: Duration = Duration::from_millis(200);
 
 /// Checks one table after another, from old to new, and starts again at the end.
-pub(super) async fn run(db: Arc<DbState>, bytes_per_second: u64) {
-    let rate = RateLimiter::new(db.work.clock.clone(), bytes_per_second);
+pub(super) async fn run(db: Arc<DbState>) {
     let mut changes = db.work.changes.subscribe();
     let mut last_id = 0;
     loop {
@@ -32,7 +31,7 @@ pub(super) async fn run(db: Arc<DbState>, bytes_per_second: u64) {
                 // A removed table keeps its space for as long as it is checked.
                 select! {
                     biased;
-                    () = scrub(&db, &table, &rate) => {}
+                    () = scrub(&db, &table) => {}
                     _ = changes.wait_for(|()| !is_live(&db, last_id)) => {}
                 }
             }
@@ -61,9 +60,9 @@ fn is_live(db: &DbState, id: u64) -> bool {
     current.version.tables().any(|table| table.info().id == id)
 }
 
-async fn scrub(db: &DbState, table: &LiveTable, rate: &RateLimiter) {
+async fn scrub(db: &DbState, table: &LiveTable) {
     let mut report = VerifyReport::default();
-    let mut yielder = Yielder::new(Some(rate));
+    let mut yielder = Yielder::new(Some(&db.work.pool.scrub_rate));
     table.check(&mut report, &mut yielder).await;
     let counters = &db.work.counters;
     counters.scrubbed_tables.fetch_add(1, Ordering::Relaxed);

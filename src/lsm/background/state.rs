@@ -90,7 +90,13 @@ impl DbState {
         let options = self.files.options();
         let clock = &self.work.clock;
         self.write_stall
-            .delay(written, current, options, clock)
+            .delay(
+                written,
+                current,
+                options,
+                self.versions.memtable_bytes(),
+                clock,
+            )
             .await;
     }
 

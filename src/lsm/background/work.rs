@@ -3,17 +3,17 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        OnceLock,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
 use parking_lot::Mutex;
 
-use super::{Counters, pacing::CompactionPace, requests::CommitRequest};
+use super::{Counters, WorkerPool, requests::CommitRequest};
 use crate::{
     env::{
-        Clock, RateLimiter,
+        Clock,
         task::{Sender, watch},
     },
     lsm::{
@@ -36,10 +36,8 @@ pub(crate) struct WorkState {
     pub(crate) requests: Sender<CommitRequest>,
     /// The source of time for waits.
     pub(crate) clock: Clock,
-    /// The limit on the speed of all compactions together.
-    pub(crate) compaction_rate: RateLimiter,
-    /// Their speed beside writers.
-    pub(super) pace: CompactionPace,
+    /// The limits of the work.
+    pub(super) pool: Arc<WorkerPool>,
     /// The wait before the first retry, in milliseconds.
     pub(crate) retry_ms: u64,
     /// Counters since the database was opened.
@@ -85,6 +83,7 @@ impl WorkState {
     /// The state of work that has not begun. `changes` and `requests` lead to its tasks.
     pub(super) fn new(
         options: &Options,
+        pool: Arc<WorkerPool>,
         changes: watch::Sender<()>,
         requests: Sender<CommitRequest>,
     ) -> Self {
@@ -92,8 +91,7 @@ impl WorkState {
         WorkState {
             changes,
             requests,
-            compaction_rate: RateLimiter::new(clock.clone(), options.compaction_bytes_per_second),
-            pace: CompactionPace::default(),
+            pool,
             clock,
             retry_ms: options.retry_ms,
             counters: Counters::default(),
@@ -105,6 +103,12 @@ impl WorkState {
             reclaims: AtomicBool::new(false),
             findings: Mutex::default(),
         }
+    }
+
+    /// Counts the bytes of a write.
+    pub(crate) fn count_written(&self, bytes: usize) {
+        (self.counters.user_bytes).fetch_add(bytes as u64, Ordering::Relaxed);
+        self.pool.count_written(bytes as u64);
     }
 
     /// Wakes all workers and everyone who waits for them.

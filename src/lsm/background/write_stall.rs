@@ -154,17 +154,22 @@ impl WriteStall {
     }
 
     /// Delays a writer as the pressure demands: mostly not at all. `written` counts the bytes that
-    /// were written since the database was opened.
+    /// were written since the database was opened. A memtable is full at `memtable_bytes`.
     pub(crate) async fn delay(
         &self,
         written: u64,
         current: impl FnOnce() -> Arc<SuperVersion>,
         options: &Options,
+        memtable_bytes: usize,
         clock: &Clock,
     ) {
         let bytes = written.saturating_sub(self.written_before.swap(written, Ordering::Relaxed));
         let pressure = match self.is_on() {
-            true => (*self.tables.lock()).max(pressure_of_memtables(&current(), options)),
+            true => (*self.tables.lock()).max(pressure_of_memtables(
+                &current(),
+                options,
+                memtable_bytes,
+            )),
             false => None,
         };
         let Some(Pressure { permille, reason }) = pressure else {
@@ -182,10 +187,14 @@ impl WriteStall {
 }
 
 /// The pressure of the active memtable, if it is the last for which there is room.
-fn pressure_of_memtables(current: &SuperVersion, options: &Options) -> Option<Pressure> {
+fn pressure_of_memtables(
+    current: &SuperVersion,
+    options: &Options,
+    memtable_bytes: usize,
+) -> Option<Pressure> {
     let is_last = current.frozen.len() >= options.frozen_max;
     let bytes = 1 + current.active.bytes() as u64;
-    let permille = permille(bytes, 0, options.memtable_bytes as u64)?;
+    let permille = permille(bytes, 0, memtable_bytes as u64)?;
     is_last.then_some(Pressure {
         permille,
         reason: StallReason::Memtables,

@@ -5,26 +5,45 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use super::{cache::BlockCache, compression::Expander, handles::Handles, prefetch::PrefetchBudget};
+use super::{
+    block::Block,
+    cache::{BlockCache, Caching},
+    compression::Expander,
+    handles::Handles,
+    prefetch::PrefetchBudget,
+};
 use crate::{
     env::{Disk, File},
-    lsm::{error::Result, options::Options},
+    lsm::{error::Result, options::Options, shared::Share},
 };
 
-/// Open files, cached blocks, and counters of reads.
+/// The number of a database, and the id of one of its files.
+pub(super) type FileKey = (u64, u64);
+
+/// Cached blocks and open files, of one database or several.
+pub(crate) struct ReadPools {
+    cache: BlockCache,
+    handles: Handles,
+}
+
+/// The access of one database to open files and cached blocks, and its counters of reads.
 pub(crate) struct TableAccess {
+    disk: Arc<dyn Disk>,
+    /// The number of the database.
+    database: u64,
+    pools: Arc<ReadPools>,
+    /// The reads of users that found their block in the cache.
+    hits: AtomicU64,
+    /// Those that did not.
+    misses: AtomicU64,
     /// The directory of the tables.
     pub(super) dir: String,
-    /// The cache of blocks.
-    pub(super) cache: BlockCache,
     /// The decompressor.
     pub(super) expander: Expander,
     /// The results of filter lookups.
     pub(super) filters: FilterCounters,
     /// The number of keys that may be prefetched.
     pub(crate) prefetches: PrefetchBudget,
-    /// The open files.
-    pub(super) handles: Handles,
 }
 
 /// Counters of the results of filter lookups.
@@ -57,45 +76,95 @@ pub(crate) struct ReadCounts {
     pub(crate) open_files: u64,
 }
 
+impl ReadPools {
+    /// Creates empty pools of the sizes in these options.
+    pub(crate) fn new(options: &Options) -> Self {
+        ReadPools {
+            cache: BlockCache::new(options.cache_bytes, options.block_bytes),
+            handles: Handles::new(options.open_files_max),
+        }
+    }
+}
+
+impl Drop for TableAccess {
+    fn drop(&mut self) {
+        self.forget_all();
+    }
+}
+
 impl TableAccess {
     /// The resources for the tables in `dir`.
-    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &str, options: &Options) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &str, share: &Share) -> Self {
         TableAccess {
+            disk,
+            database: share.number,
+            pools: Arc::clone(&share.reads),
+            hits: AtomicU64::new(0),
+            misses: AtomicU64::new(0),
             dir: dir.to_owned(),
-            cache: BlockCache::new(options.cache_bytes, options.block_bytes),
             expander: Expander::default(),
             filters: FilterCounters::default(),
             prefetches: PrefetchBudget::default(),
-            handles: Handles::new(disk, options.open_files_max),
         }
     }
 
     /// Returns the file of a table, which has this path.
     pub(super) async fn file(&self, id: u64, path: &str) -> Result<Arc<dyn File>> {
-        Ok(self.handles.file(id, path).await?)
+        let (handles, key) = (&self.pools.handles, (self.database, id));
+        Ok(handles.file(self.disk.as_ref(), key, path).await?)
+    }
+
+    /// Returns the file of a table if it is open. That does not count as a use.
+    pub(super) fn open_file(&self, id: u64) -> Option<Arc<dyn File>> {
+        self.pools.handles.peek((self.database, id))
+    }
+
+    /// Returns the block at `offset` of table `id`, or `None` if it is not cached.
+    pub(super) fn cached(&self, id: u64, offset: u64, caching: Caching) -> Option<Block> {
+        let found = self.pools.cache.get(((self.database, id), offset), caching);
+        if caching == Caching::Fill {
+            let counter = match found {
+                Some(_) => &self.hits,
+                None => &self.misses,
+            };
+            counter.fetch_add(1, Ordering::Relaxed);
+        }
+        found
+    }
+
+    /// Adds a block that was read to the cache.
+    pub(super) fn cache(&self, id: u64, offset: u64, block: &Block) {
+        (self.pools.cache).insert(((self.database, id), offset), block);
     }
 
     /// Closes the files of tables that are about to be removed, and removes their blocks from the
     /// cache.
     pub(crate) fn forget(&self, mut ids: Vec<u64>) {
-        ids.iter().for_each(|id| self.handles.close(*id));
+        let ReadPools { cache, handles } = &*self.pools;
+        ids.iter()
+            .for_each(|id| handles.close((self.database, *id)));
         ids.sort_unstable();
-        self.cache.forget(&ids);
+        cache.forget(|(database, id)| database == self.database && ids.binary_search(&id).is_ok());
+    }
+
+    /// Does the same for all tables.
+    fn forget_all(&self) {
+        self.pools.handles.close_all(self.database);
+        (self.pools.cache).forget(|(database, _)| database == self.database);
     }
 
     /// The present counts.
     pub(crate) fn counts(&self) -> ReadCounts {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let (cache_hits, cache_misses) = self.cache.hits_and_misses();
         let filter_useful = load(&self.filters.excluded);
         ReadCounts {
-            cache_hits,
-            cache_misses,
-            cache_bytes: self.cache.bytes(),
+            cache_hits: load(&self.hits),
+            cache_misses: load(&self.misses),
+            cache_bytes: self.pools.cache.bytes(),
             filter_checks: filter_useful + load(&self.filters.passed),
             filter_useful,
             filter_false: load(&self.filters.false_positives),
-            open_files: self.handles.count() as u64,
+            open_files: self.pools.handles.count() as u64,
         }
     }
 }

@@ -1,16 +1,13 @@
 //! The cache of blocks.
 
-use std::{
-    hash::{BuildHasher, Hasher},
-    sync::atomic::{AtomicU64, Ordering},
-};
+use std::hash::{BuildHasher, Hasher};
 
 use quick_cache::{
     OptionsBuilder, Weighter,
     sync::{Cache, DefaultLifecycle},
 };
 
-use super::block::Block;
+use super::{access::FileKey, block::Block};
 
 /// The number of shards of the cache, each with a lock of its own. It is fixed, so that the
 /// contents of the cache do not depend on the machine.
@@ -30,21 +27,19 @@ pub(crate) enum Caching {
     Pass,
 }
 
-/// The blocks of all tables of a database, uncompressed and checked. A block must be read twice
+/// The blocks of all tables of some databases, uncompressed and checked. A block must be read twice
 /// before it displaces others, so that long scans do not fill the cache (`quick_cache` uses
 /// CLOCK-Pro; Jiang and others, 2005).
 ///
-/// Ids of tables are never reused, so the blocks of removed tables cannot be found any more. They
+/// Keys of files are never reused, so the blocks of removed tables cannot be found any more. They
 /// are [removed](Self::forget) with the files, since they would otherwise keep their memory until
 /// others need it.
 pub(super) struct BlockCache {
     blocks: Option<Cache<BlockKey, Block, ByBytes, Spread, Lifecycle>>,
-    hits: AtomicU64,
-    misses: AtomicU64,
 }
 
-/// The id of a table, and the offset of a block in it.
-type BlockKey = (u64, u64);
+/// A file, and the offset of a block in it.
+type BlockKey = (FileKey, u64);
 
 type Lifecycle = DefaultLifecycle<BlockKey, Block>;
 
@@ -71,47 +66,29 @@ impl BlockCache {
         };
         BlockCache {
             blocks: (bytes > 0).then(cache),
-            hits: AtomicU64::new(0),
-            misses: AtomicU64::new(0),
         }
     }
 
-    /// Returns the block at `offset` of table `id`, or `None` if it is not cached.
-    pub(super) fn get(&self, id: u64, offset: u64, caching: Caching) -> Option<Block> {
-        let blocks = self.blocks.as_ref();
+    /// Returns a block, or `None` if it is not cached.
+    pub(super) fn get(&self, key: BlockKey, caching: Caching) -> Option<Block> {
         match caching {
-            Caching::Fill => {
-                let found = blocks.and_then(|blocks| blocks.get(&(id, offset)));
-                let counter = if found.is_some() {
-                    &self.hits
-                } else {
-                    &self.misses
-                };
-                counter.fetch_add(1, Ordering::Relaxed);
-                found
-            }
-            Caching::Pass => blocks?.peek(&(id, offset)),
+            Caching::Fill => self.blocks.as_ref()?.get(&key),
+            Caching::Pass => self.blocks.as_ref()?.peek(&key),
         }
     }
 
     /// Adds a block that was read.
-    pub(super) fn insert(&self, id: u64, offset: u64, block: &Block) {
+    pub(super) fn insert(&self, key: BlockKey, block: &Block) {
         if let Some(blocks) = &self.blocks {
-            blocks.insert((id, offset), block.clone());
+            blocks.insert(key, block.clone());
         }
     }
 
-    /// Removes the blocks of these tables, whose ids ascend.
-    pub(super) fn forget(&self, tables: &[u64]) {
+    /// Removes the blocks of the files that are obsolete.
+    pub(super) fn forget(&self, is_obsolete: impl Fn(FileKey) -> bool) {
         if let Some(blocks) = &self.blocks {
-            blocks.retain(|(id, _), _| tables.binary_search(id).is_err());
+            blocks.retain(|(file, _), _| !is_obsolete(*file));
         }
-    }
-
-    /// The number of reads of users that found their block in the cache, and of those that did not.
-    pub(super) fn hits_and_misses(&self) -> (u64, u64) {
-        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        (load(&self.hits), load(&self.misses))
     }
 
     /// The memory of all cached blocks, in bytes.

@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 
+use super::access::FileKey;
 use crate::env::{Disk, DiskResult, File};
 
 /// A bounded set of open files. Files are opened when they are needed, and the least recently used
 /// one is closed first. A reader keeps its file open as long as it reads.
 pub(super) struct Handles {
-    disk: Arc<dyn Disk>,
     /// The most files that are kept open; at least one.
     max: usize,
     // Locked to look up, add and remove handles, and for nothing else.
@@ -19,30 +19,34 @@ pub(super) struct Handles {
 #[derive(Default)]
 struct Open {
     /// The open files by the ids of their tables, each with the time of its last use.
-    files: BTreeMap<u64, (Arc<dyn File>, u64)>,
+    files: BTreeMap<FileKey, (Arc<dyn File>, u64)>,
     /// The ids by the time of last use.
-    uses: BTreeMap<u64, u64>,
+    uses: BTreeMap<u64, FileKey>,
     /// The number of uses so far, which serves as a clock.
     now: u64,
 }
 
 impl Handles {
     /// An empty set for at most `max` files.
-    pub(super) fn new(disk: Arc<dyn Disk>, max: usize) -> Self {
+    pub(super) fn new(max: usize) -> Self {
         Handles {
-            disk,
             max: max.max(1),
             open: Mutex::default(),
         }
     }
 
     /// Returns the file of table `id`, which has this path.
-    pub(super) async fn file(&self, id: u64, path: &str) -> DiskResult<Arc<dyn File>> {
+    pub(super) async fn file(
+        &self,
+        disk: &dyn Disk,
+        id: FileKey,
+        path: &str,
+    ) -> DiskResult<Arc<dyn File>> {
         if let Some(file) = self.open.lock().touch(id) {
             return Ok(file);
         }
         // Two concurrent callers both open it; one handle is kept.
-        let file = self.disk.open(path).await?;
+        let file = disk.open(path).await?;
         let closed = self.open.lock().insert(id, Arc::clone(&file), self.max);
         // Closing may take time, so it is not done under the lock.
         drop(closed);
@@ -50,15 +54,28 @@ impl Handles {
     }
 
     /// Returns the file of table `id` if it is open. That does not count as a use.
-    pub(super) fn peek(&self, id: u64) -> Option<Arc<dyn File>> {
+    pub(super) fn peek(&self, id: FileKey) -> Option<Arc<dyn File>> {
         let open = self.open.lock();
         open.files.get(&id).map(|(file, _)| Arc::clone(file))
     }
 
     /// Closes the file of an obsolete table.
-    pub(super) fn close(&self, id: u64) {
+    pub(super) fn close(&self, id: FileKey) {
         let closed = self.open.lock().remove(id);
         drop(closed);
+    }
+
+    /// Closes all files of a database.
+    pub(super) fn close_all(&self, database: u64) {
+        let keys = (database, 0)..=(database, u64::MAX);
+        let ids: Vec<FileKey> = self
+            .open
+            .lock()
+            .files
+            .range(keys)
+            .map(|(id, _)| *id)
+            .collect();
+        ids.into_iter().for_each(|id| self.close(id));
     }
 
     /// The number of open files.
@@ -69,7 +86,7 @@ impl Handles {
 
 impl Open {
     /// Returns the file if it is open, and marks it as the most recently used.
-    fn touch(&mut self, id: u64) -> Option<Arc<dyn File>> {
+    fn touch(&mut self, id: FileKey) -> Option<Arc<dyn File>> {
         self.now += 1;
         let (file, used) = self.files.get_mut(&id)?;
         self.uses.remove(used);
@@ -79,7 +96,7 @@ impl Open {
     }
 
     /// Adds a file that was just opened. Returns a file to close.
-    fn insert(&mut self, id: u64, file: Arc<dyn File>, max: usize) -> Option<Arc<dyn File>> {
+    fn insert(&mut self, id: FileKey, file: Arc<dyn File>, max: usize) -> Option<Arc<dyn File>> {
         let twice = self.remove(id);
         self.now += 1;
         self.files.insert(id, (file, self.now));
@@ -91,7 +108,7 @@ impl Open {
         self.files.remove(&oldest).map(|(file, _)| file)
     }
 
-    fn remove(&mut self, id: u64) -> Option<Arc<dyn File>> {
+    fn remove(&mut self, id: FileKey) -> Option<Arc<dyn File>> {
         let (file, used) = self.files.remove(&id)?;
         self.uses.remove(&used);
         Some(file)

@@ -50,7 +50,7 @@ mod reader;
 mod reverse;
 mod value_blocks;
 
-pub(crate) use access::TableAccess;
+pub(crate) use access::{ReadPools, TableAccess};
 pub(crate) use builder::TableBuilder;
 pub(crate) use cache::Caching;
 pub use check::{Finding, VerifyReport};

@@ -42,8 +42,8 @@ impl Table {
         let block = tail.and_then(|tail| tail.index.handle(tail.index.find(key, SEQ_MAX).ok()?));
         let (access, id) = (&self.access, self.info().id);
         if let Some(block) = block
-            && access.cache.get(id, block.offset, Caching::Pass).is_none()
-            && let Some(file) = access.handles.peek(id)
+            && access.cached(id, block.offset, Caching::Pass).is_none()
+            && let Some(file) = access.open_file(id)
         {
             file.prefetch(block.offset, block.length);
         }

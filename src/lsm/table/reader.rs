@@ -247,15 +247,15 @@ impl Table {
         kind: BlockKind,
         caching: Caching,
     ) -> Result<Block> {
-        let (cache, id) = (&self.access.cache, self.file_of(kind));
-        if let Some(block) = cache.get(id, handle.offset, caching) {
+        let id = self.file_of(kind);
+        if let Some(block) = self.access.cached(id, handle.offset, caching) {
             return Ok(block);
         }
         // Boxed, as every wait for a disk: it would enlarge the futures of all callers, though most
         // blocks are in the cache.
         let block = Box::pin(self.read_block(handle, kind)).await?;
         if caching == Caching::Fill {
-            cache.insert(id, handle.offset, &block);
+            self.access.cache(id, handle.offset, &block);
             self.access.prefetches.refill();
         }
         Ok(block)

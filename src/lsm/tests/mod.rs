@@ -13,6 +13,7 @@ mod faults;
 mod model;
 mod ranges;
 mod readers;
+mod sharing;
 mod stops;
 mod value_files;
 mod verify;

@@ -12,6 +12,7 @@ use crate::{
         error::Result,
         names,
         options::Options,
+        shared::Share,
         table::{Table, TableAccess, TableBuilder, TableInfo},
     },
 };
@@ -23,6 +24,7 @@ pub(crate) struct Files {
     options: Options,
     /// Open files and cached blocks, shared by all tables.
     access: Arc<TableAccess>,
+    share: Arc<Share>,
     next_id: AtomicU64,
     /// The size from which on values go into value blocks, in bytes.
     separate_bytes: AtomicUsize,
@@ -35,11 +37,13 @@ impl Files {
         disk: Arc<dyn Disk>,
         dir: &str,
         options: Options,
+        share: Share,
         next_id: u64,
         obsolete_files: Arc<ObsoleteFiles>,
     ) -> Self {
         Files {
-            access: Arc::new(TableAccess::new(Arc::clone(&disk), dir, &options)),
+            access: Arc::new(TableAccess::new(Arc::clone(&disk), dir, &share)),
+            share: Arc::new(share),
             disk,
             dir: dir.to_owned(),
             options,
@@ -52,6 +56,11 @@ impl Files {
     /// The options of the database.
     pub(crate) fn options(&self) -> &Options {
         &self.options
+    }
+
+    /// The place of the database among those that share resources.
+    pub(crate) fn share(&self) -> &Arc<Share> {
+        &self.share
     }
 
     /// The id of the next table; all tables so far have lower ids.

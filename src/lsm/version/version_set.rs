@@ -15,6 +15,7 @@ use crate::{
     lsm::{
         key_version::Seq,
         memtable::{Memtable, MemtableWriter},
+        shared::Share,
     },
 };
 
@@ -26,8 +27,9 @@ pub(crate) struct VersionSet {
     writer: Mutex<MemtableWriter>,
     /// The number of the next memtable.
     next_memtable: AtomicU64,
-    /// The size at which a memtable is full, in bytes.
-    memtable_bytes: usize,
+    /// The size of a full memtable of each database that has a `share`, together, in bytes.
+    all_memtables_bytes: usize,
+    share: Arc<Share>,
     /// The GC watermark: no reader asks for an older state.
     gc_watermark: AtomicU64,
     /// The owner's metadata of the newest durable flush or restore.
@@ -36,8 +38,13 @@ pub(crate) struct VersionSet {
 
 impl VersionSet {
     /// The version set of a database that was opened with these tables and this metadata.
-    pub(crate) fn new(version: Version, memtable_bytes: usize, metadata: Bytes) -> Self {
-        let (writer, active) = Memtable::create(0, memtable_bytes);
+    pub(crate) fn new(
+        version: Version,
+        all_memtables_bytes: usize,
+        share: Arc<Share>,
+        metadata: Bytes,
+    ) -> Self {
+        let (writer, active) = Memtable::create(0, share.of(all_memtables_bytes));
         let first = SuperVersion {
             active,
             frozen: Vec::new(),
@@ -48,10 +55,16 @@ impl VersionSet {
             current: RwLock::new(Arc::new(first)),
             writer: Mutex::new(writer),
             next_memtable: AtomicU64::new(1),
-            memtable_bytes,
+            all_memtables_bytes,
+            share,
             gc_watermark: AtomicU64::new(0),
             metadata: watch::Sender::new(metadata),
         }
+    }
+
+    /// The size at which a memtable is full, in bytes.
+    pub(crate) fn memtable_bytes(&self) -> usize {
+        self.share.of(self.all_memtables_bytes)
     }
 
     /// Returns the current super-version. What it refers to stays in place while the caller holds
@@ -129,6 +142,6 @@ impl VersionSet {
 
     fn new_memtable(&self) -> (MemtableWriter, Arc<Memtable>) {
         let number = self.next_memtable.fetch_add(1, Ordering::Relaxed);
-        Memtable::create(number, self.memtable_bytes)
+        Memtable::create(number, self.memtable_bytes())
     }
 }

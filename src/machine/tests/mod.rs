@@ -158,9 +158,15 @@ impl Bench {
 }
 
 async fn open(disk: &MemDisk, limits: &Limits) -> Machine {
-    Machine::open_bounded(Arc::new(disk.clone()), "m", limits, Bounds::test_min())
-        .await
-        .expect("opened")
+    Machine::open_bounded(
+        Arc::new(disk.clone()),
+        "m",
+        limits,
+        Default::default(),
+        Bounds::test_min(),
+    )
+    .await
+    .expect("opened")
 }
 
 async fn chunks(machine: &Machine, bytes_max: usize) -> Vec<Bytes> {

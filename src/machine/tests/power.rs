@@ -42,7 +42,13 @@ async fn calm() -> Bench {
 /// Applies the log until the disk fails. Answers up to where the log was said to be needless.
 async fn run_into_failure(disk: &MemDisk, log: &[Applied]) -> LogPosition {
     let (limits, bounds) = (tiny(), Bounds::test_min());
-    let opening = Machine::open_bounded(Arc::new(disk.clone()), "m", &limits, bounds);
+    let opening = Machine::open_bounded(
+        Arc::new(disk.clone()),
+        "m",
+        &limits,
+        Default::default(),
+        bounds,
+    );
     let Ok(mut machine) = opening.await else {
         return LogPosition::default();
     };

@@ -24,7 +24,14 @@ type Versions = BTreeMap<(Vec<u8>, Reverse<Seq>), Vec<u8>>;
 fn files() -> Arc<Files> {
     let obsolete_files = Arc::new(ObsoleteFiles::new(watch::Sender::new(())));
     let disk = Arc::new(MemDisk::new());
-    Arc::new(Files::new(disk, "", Options::test_min(), 1, obsolete_files))
+    Arc::new(Files::new(
+        disk,
+        "",
+        Options::test_min(),
+        crate::shared::Share::alone(&Options::test_min()),
+        1,
+        obsolete_files,
+    ))
 }
 
 fn tombstones(ranges: &[(String, String, Seq)]) -> RangeTombstones {

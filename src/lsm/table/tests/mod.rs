@@ -69,7 +69,11 @@ async fn build_separating(
 }
 
 fn table(disk: &MemDisk, info: TableInfo) -> Table {
-    let access = TableAccess::new(Arc::new(disk.clone()), "", &Options::test_min());
+    let access = TableAccess::new(
+        Arc::new(disk.clone()),
+        "",
+        &crate::shared::Share::alone(&Options::test_min()),
+    );
     Table::new(Arc::new(access), info)
 }
 

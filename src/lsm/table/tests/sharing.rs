@@ -1,6 +1,7 @@
 //! The resources that tables share: open files, and the cache of blocks.
 
 use super::*;
+use crate::lsm::shared::Share;
 use crate::lsm::table::{access::ReadCounts, block::Block};
 
 fn many(count: u64) -> Versions {
@@ -11,7 +12,11 @@ fn many(count: u64) -> Versions {
 /// Tables of the same contents under other names, and what they share.
 async fn copies(count: u64, options: &Options) -> (MemDisk, Vec<Table>) {
     let disk = MemDisk::new();
-    let access = Arc::new(TableAccess::new(Arc::new(disk.clone()), "", options));
+    let access = Arc::new(TableAccess::new(
+        Arc::new(disk.clone()),
+        "",
+        &Share::alone(options),
+    ));
     let mut tables = Vec::new();
     for id in 1..=count {
         let file = disk.create(&format!("{id:012}.table")).await;
@@ -136,9 +141,9 @@ fn the_cache_stays_within_its_limit_and_a_scan_does_not_displace_frequent_blocks
     let cache = cache::BlockCache::new(1 << 20, 1 << 10);
     let block = block();
     let read = |offset: u64| {
-        let found = cache.get(1, offset, Caching::Fill).is_some();
+        let found = cache.get(((0, 1), offset), Caching::Fill).is_some();
         if !found {
-            cache.insert(1, offset, &block);
+            cache.insert(((0, 1), offset), &block);
         }
         assert!(cache.bytes() <= 1 << 20);
         found
@@ -169,7 +174,11 @@ fn passing_readers_leave_no_blocks_and_long_scans_few() {
             ..Options::test_min()
         };
         let (disk, info) = build(&many(2000), 0).await;
-        let access = Arc::new(TableAccess::new(Arc::new(disk.clone()), "", &options));
+        let access = Arc::new(TableAccess::new(
+            Arc::new(disk.clone()),
+            "",
+            &Share::alone(&options),
+        ));
         let table = Table::new(Arc::clone(&access), info);
         let first = TableCursor::first(&table, Caching::Pass)
             .await
@@ -181,7 +190,11 @@ fn passing_readers_leave_no_blocks_and_long_scans_few() {
         assert_eq!(rest_back(&table, last).await.len(), 2000);
         assert_eq!(access.counts().cache_bytes, 0);
         for is_back in [false, true] {
-            let access = Arc::new(TableAccess::new(Arc::new(disk.clone()), "", &options));
+            let access = Arc::new(TableAccess::new(
+                Arc::new(disk.clone()),
+                "",
+                &Share::alone(&options),
+            ));
             let table = Table::new(Arc::clone(&access), table.info().clone());
             if is_back {
                 let last = ReverseTableCursor::last(&table, Caching::Fill).await;

@@ -1,0 +1,41 @@
+//! The resources that the state machines of a node share.
+
+use super::{Machine, MachineError, scan_turns::ScanTurns};
+use crate::lsm::SharedResources;
+
+/// The memory, the background work and the turns of scans of any number of state machines. Their limits hold for all
+/// together. Clones share them.
+#[derive(Clone, Default)]
+pub struct MachineResources {
+    pub(super) engine: SharedResources,
+    pub(super) turns: ScanTurns,
+}
+
+impl MachineResources {
+    /// Returns the number of open state machines, or 1 if there is none.
+    pub fn machines(&self) -> usize {
+        self.engine.databases()
+    }
+}
+
+impl Machine {
+    /// Returns the size at which this machine's memtable is full, in bytes.
+    #[doc(hidden)]
+    pub fn memtable_bytes(&self) -> usize {
+        self.db.memtable_bytes()
+    }
+
+    /// Adapts the memory of this machine to the number of machines. An idle one would keep what it has.
+    pub(super) async fn keep_to_share(&mut self) -> Result<(), MachineError> {
+        let machines = self.resources.machines();
+        if std::mem::replace(&mut self.machines, machines) != machines {
+            let events_bytes = self.all_events_bytes / machines;
+            self.recent.resize(events_bytes);
+            self.caches.resize(events_bytes);
+        }
+        if self.db.is_memtable_full() {
+            self.checkpoint_if_room().await?;
+        }
+        Ok(())
+    }
+}
