@@ -364,6 +364,23 @@ impl Db {
         self.state.work.error()
     }
 
+    /// Closes the database for all clones, without a flush. When this returns, its files may be removed, and another database
+    /// may be opened in its directory. Reads that need a table fail with [`LsmError::Closed`].
+    #[doc(hidden)]
+    pub async fn close(&self) {
+        let DbState { files, work, .. } = &*self.state;
+        work.stop();
+        files.access().close();
+        files.share().release();
+        work.ended().await;
+    }
+
+    /// True once the database is [closed](Self::close).
+    #[doc(hidden)]
+    pub fn is_closed(&self) -> bool {
+        self.state.work.is_closed()
+    }
+
     /// True if the background work has stopped for good. The contents can still be read; nothing
     /// more becomes durable until the database is opened again.
     pub fn has_stopped(&self) -> bool {

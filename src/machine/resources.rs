@@ -1,6 +1,6 @@
 //! The resources that the state machines of a node share.
 
-use super::{Machine, MachineError, scan_turns::ScanTurns};
+use super::{Machine, MachineError, Reader, scan_turns::ScanTurns};
 use crate::lsm::SharedResources;
 
 /// The memory, the background work and the turns of scans of any number of state machines. Their limits hold for all
@@ -18,7 +18,22 @@ impl MachineResources {
     }
 }
 
+impl Reader {
+    /// Closes the state machine for its owner and all readers, and returns its resources. Its files may be removed as soon as
+    /// its owner has ended.
+    #[doc(hidden)]
+    pub async fn close_machine(&self) {
+        self.db.close().await;
+    }
+}
+
 impl Machine {
+    /// Returns true once a reader has [closed](Reader::close_machine) the machine.
+    #[doc(hidden)]
+    pub fn is_closed(&self) -> bool {
+        self.db.is_closed()
+    }
+
     /// Returns the size at which this machine's memtable is full, in bytes.
     #[doc(hidden)]
     pub fn memtable_bytes(&self) -> usize {

@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-/// Serves requests until one fails.
+/// Serves requests until one fails, or the database is closed.
 pub(super) async fn run(
     db: Arc<DbState>,
     mut manifest: Manifest,
@@ -28,6 +28,7 @@ pub(super) async fn run(
     while let Some(request) = requests.recv().await {
         let (change, done) = match request {
             CommitRequest::Change { change, done } => (change, done),
+            CommitRequest::Close => return,
             CommitRequest::Read { done } => {
                 let state = CommittedState {
                     catalog: manifest.catalog().clone(),

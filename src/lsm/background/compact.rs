@@ -116,11 +116,15 @@ async fn merge(db: &Arc<DbState>, job: &Arc<CompactionJob>) -> Result<Vec<Arc<Li
         .iter()
         .map(|part| spawn_part(db, job, part.clone(), &mut tasks))
         .collect();
-    let mut tables = merge_part(db, job, first).await?;
+    let mut merged = merge_part(db, job, first).await;
     for other in others {
-        tables.extend(other.await.unwrap_or(Err(LsmError::Panicked))?);
+        // After a close they end by themselves, and leave no operation under way.
+        if merged.is_ok() || db.work.is_closed() {
+            let part = other.await.unwrap_or(Err(LsmError::Panicked));
+            merged = merged.and_then(|tables| Ok([tables, part?].concat()));
+        }
     }
-    Ok(tables)
+    merged
 }
 
 fn spawn_part(

@@ -49,6 +49,8 @@ pub(crate) enum VersionChange {
 
 /// A request to the committer.
 pub(crate) enum CommitRequest {
+    /// Ends the committer.
+    Close,
     /// Makes a change durable and then visible.
     Change {
         /// The change.

@@ -23,7 +23,7 @@ const PASS_PAUSE: Duration = Duration::from_millis(200);
 pub(super) async fn run(db: Arc<DbState>) {
     let mut changes = db.work.changes.subscribe();
     let mut last_id = 0;
-    loop {
+    while !db.work.is_closed() {
         changes.borrow_and_update();
         match next(&db, last_id) {
             Some(table) => {
@@ -32,7 +32,7 @@ pub(super) async fn run(db: Arc<DbState>) {
                 select! {
                     biased;
                     () = scrub(&db, &table) => {}
-                    _ = changes.wait_for(|()| !is_live(&db, last_id)) => {}
+                    _ = changes.wait_for(|()| db.work.is_closed() || !is_live(&db, last_id)) => {}
                 }
             }
             None if last_id > 0 => {
@@ -64,6 +64,9 @@ async fn scrub(db: &DbState, table: &LiveTable) {
     let mut report = VerifyReport::default();
     let mut yielder = Yielder::new(Some(&db.work.pool.scrub_rate));
     table.check(&mut report, &mut yielder).await;
+    if db.work.is_closed() {
+        return;
+    }
     let counters = &db.work.counters;
     counters.scrubbed_tables.fetch_add(1, Ordering::Relaxed);
     counters

@@ -176,17 +176,25 @@ impl DbState {
 
 /// Runs background work. A panic in it stops the engine like any other failure, so that nobody
 /// waits for the task for ever.
-pub(super) async fn guarded(db: Arc<DbState>, work: impl Future<Output = ()>) {
-    let _guard = PanicGuard(db);
-    work.await;
+pub(super) fn guarded(
+    db: Arc<DbState>,
+    work: impl Future<Output = ()>,
+) -> impl Future<Output = ()> {
+    db.work.task_begins();
+    let guard = TaskGuard(db);
+    async move {
+        let _guard = guard;
+        work.await;
+    }
 }
 
-struct PanicGuard(Arc<DbState>);
+struct TaskGuard(Arc<DbState>);
 
-impl Drop for PanicGuard {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.work.fail(LsmError::Panicked);
         }
+        self.0.work.task_ended();
     }
 }

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
 };
 
@@ -44,6 +44,10 @@ pub(crate) struct WorkState {
     pub(crate) counters: Counters,
     /// The error that stopped the background work for good; empty while it runs.
     failure: OnceLock<LsmError>,
+    /// True once the database is closed.
+    is_closed: AtomicBool,
+    /// The number of background tasks that have not ended.
+    tasks: AtomicUsize,
     /// The workers that wait to retry.
     failed: Mutex<BTreeMap<Worker, FailedWork>>,
     /// The claims of compactions in progress. Held to choose and to begin a compaction, or to end
@@ -96,6 +100,8 @@ impl WorkState {
             retry_ms: options.retry_ms,
             counters: Counters::default(),
             failure: OnceLock::new(),
+            is_closed: AtomicBool::new(false),
+            tasks: AtomicUsize::new(0),
             failed: Mutex::default(),
             claims: Mutex::default(),
             next_sweep: AtomicU64::new(0),
@@ -122,6 +128,41 @@ impl WorkState {
             tracing::error!(%error, "storage engine stopped: background work failed");
         }
         self.wake();
+    }
+
+    /// Stops the background work, because the database is closed.
+    pub(crate) fn stop(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        // An earlier failure is kept.
+        let _ = self.failure.set(LsmError::Closed);
+        self.wake();
+    }
+
+    /// Waits until all tasks have ended after [`Self::stop`]. None is aborted, because its last operation could reach the disk
+    /// later.
+    pub(crate) async fn ended(&self) {
+        let mut changes = self.changes.subscribe();
+        // The committer may have ended already.
+        let _ = self.requests.send(CommitRequest::Close).await;
+        while self.tasks.load(Ordering::SeqCst) > 0 && changes.changed().await.is_ok() {}
+    }
+
+    /// True once the database is closed.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::SeqCst)
+    }
+
+    /// Counts a background task that is about to start.
+    pub(super) fn task_begins(&self) {
+        self.tasks.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Counts one that has ended.
+    pub(super) fn task_ended(&self) {
+        self.tasks.fetch_sub(1, Ordering::SeqCst);
+        if self.is_closed() {
+            self.wake();
+        }
     }
 
     /// True once the background work has stopped for good.

@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU64, Ordering},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use super::{
@@ -14,7 +14,11 @@ use super::{
 };
 use crate::{
     env::{Disk, File},
-    lsm::{error::Result, options::Options, shared::Share},
+    lsm::{
+        error::{LsmError, Result},
+        options::Options,
+        shared::Share,
+    },
 };
 
 /// The number of a database, and the id of one of its files.
@@ -32,6 +36,8 @@ pub(crate) struct TableAccess {
     /// The number of the database.
     database: u64,
     pools: Arc<ReadPools>,
+    /// True once the directory may belong to another database.
+    is_closed: AtomicBool,
     /// The reads of users that found their block in the cache.
     hits: AtomicU64,
     /// Those that did not.
@@ -99,6 +105,7 @@ impl TableAccess {
             disk,
             database: share.number,
             pools: Arc::clone(&share.reads),
+            is_closed: AtomicBool::new(false),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
             dir: dir.to_owned(),
@@ -111,7 +118,19 @@ impl TableAccess {
     /// Returns the file of a table, which has this path.
     pub(super) async fn file(&self, id: u64, path: &str) -> Result<Arc<dyn File>> {
         let (handles, key) = (&self.pools.handles, (self.database, id));
-        Ok(handles.file(self.disk.as_ref(), key, path).await?)
+        let file = handles.file(self.disk.as_ref(), key, path).await;
+        // Afterwards: the path may have come to name a table of the next database meanwhile.
+        if self.is_closed.load(Ordering::SeqCst) {
+            handles.close(key);
+            return Err(LsmError::Closed);
+        }
+        Ok(file?)
+    }
+
+    /// Refuses all further reads from the disk, and gives up open files and cached blocks.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        self.forget_all();
     }
 
     /// Returns the file of a table if it is open. That does not count as a use.

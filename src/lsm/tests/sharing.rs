@@ -5,8 +5,8 @@ use std::{ops::Bound, sync::Arc};
 use super::model::{all_of, metadata};
 use crate::{
     env::{
-        MemDisk,
-        task::{block_on, spawn},
+        Disk, MemDisk,
+        task::{block_on, spawn, yield_now},
     },
     lsm::*,
 };
@@ -45,7 +45,7 @@ async fn fill(db: Db, byte: u8) {
 async fn assert_contents(db: &Db, byte: u8) {
     let found = all_of(db.range(ALL, SEQ_MAX)).await.expect("all keys");
     assert_eq!(found.len() as u64, KEYS);
-    assert!(found.iter().all(|(_, _, value)| value[..] == [byte; 40]));
+    assert!(found.iter().all(|(_, _, value)| *value == Some(vec![byte; 40])));
 }
 
 #[test]
@@ -80,7 +80,60 @@ fn the_memory_of_memtables_is_divided_among_the_open_databases() {
         first.write(&batch);
         assert_eq!((first.memtable_bytes(), first.wants_freeze()), (all, false));
         let second = open(&disk, "b", &resources).await;
-        assert_eq!((first.memtable_bytes(), first.wants_freeze()), (all / 2, true));
+        assert_eq!(
+            (first.memtable_bytes(), first.wants_freeze()),
+            (all / 2, true)
+        );
         assert_eq!(second.memtable_bytes(), all / 2);
+        second.close().await;
+        second.close().await;
+        assert_eq!(first.memtable_bytes(), all);
     });
+}
+
+#[test]
+fn a_closed_database_does_not_read_the_tables_of_its_successor() {
+    block_on(async {
+        let (disk, resources) = (MemDisk::new(), SharedResources::default());
+        let old = open(&disk, "db", &resources).await;
+        fill(old.clone(), 1).await;
+        assert_contents(&old, 1).await;
+        old.close().await;
+        assert_eq!((old.stats().cache_bytes, old.stats().open_files), (0, 0));
+        for name in disk.list("db").await.expect("a listing") {
+            disk.remove(&format!("db/{name}")).await.expect("a removal");
+        }
+        let new = open(&disk, "db", &resources).await;
+        fill(new.clone(), 2).await;
+        let read = all_of(old.range(ALL, SEQ_MAX)).await;
+        assert!(matches!(read, Err(LsmError::Closed)), "{read:?}");
+        assert_contents(&new, 2).await;
+    });
+}
+
+#[test]
+fn a_database_that_is_closed_at_any_moment_leaves_the_disk_alone_and_opens_again() {
+    for turns in 0..300 {
+        block_on(async {
+            let (disk, resources) = (MemDisk::new(), SharedResources::default());
+            let db = open(&disk, "db", &resources).await;
+            let mut batch = Batch::new();
+            (0..KEYS).for_each(|key| batch.put(&key.to_be_bytes(), 1, &[1; 40]));
+            for _ in 0..4 {
+                db.write(&batch);
+                db.freeze(metadata(1)).await.expect("a freeze");
+            }
+            for _ in 0..turns {
+                yield_now().await;
+            }
+            db.close().await;
+            let operations = disk.operations();
+            for _ in 0..100 {
+                yield_now().await;
+            }
+            assert_eq!(disk.operations(), operations, "closed after {turns} turns");
+            assert!(db.damage().is_empty());
+            assert_contents(&open(&disk, "db", &resources).await, 1).await;
+        });
+    }
 }
