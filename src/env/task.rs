@@ -10,7 +10,7 @@ pub use tokio::{
     select,
     sync::{
         Notify, OwnedSemaphorePermit, Semaphore,
-        mpsc::{Receiver, Sender, channel, error::TrySendError},
+        mpsc::{Receiver, Sender, WeakSender, channel, error::TrySendError},
         oneshot,
     },
     task::yield_now,
@@ -133,10 +133,25 @@ impl Tasks {
         self.handles.retain(|handle| !handle.is_finished());
         self.handles.push(spawn(future));
     }
+
+    /// Ends the tasks at their next await.
+    #[doc(hidden)]
+    pub fn abort(&self) {
+        self.handles.iter().for_each(JoinHandle::abort);
+    }
+
+    /// Waits until all tasks have ended.
+    #[doc(hidden)]
+    pub async fn join(mut self) {
+        for handle in &mut self.handles {
+            // An aborted task has ended as well.
+            let _ = handle.await;
+        }
+    }
 }
 
 impl Drop for Tasks {
     fn drop(&mut self) {
-        self.handles.iter().for_each(JoinHandle::abort);
+        self.abort();
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Machine, MachineError};
-use crate::env::rare;
+use crate::{env::rare, types::Index};
 
 /// The number of calls after which a compaction of the history is flushed, even if the memtable is nearly empty.
 /// A busy store flushes more often by itself.
@@ -33,6 +33,15 @@ impl Machine {
             self.checkpoint_if_room().await?;
         }
         Ok(())
+    }
+
+    /// Begins a flush that contains the entry at `index`, unless there is one, or too many are under way.
+    #[doc(hidden)]
+    pub async fn checkpoint_through(&mut self, index: Index) -> Result<(), MachineError> {
+        match self.frozen.index < index {
+            true => self.checkpoint_if_room().await,
+            false => Ok(()),
+        }
     }
 
     /// Begins a flush, unless too many are under way.

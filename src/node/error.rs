@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use super::{IdentityError, LogStoreError};
+use super::{IdentityError, LogStoreError, shard::SYSTEM};
 use crate::{
     cluster::AdminError,
     env::DiskError,
@@ -106,10 +106,7 @@ pub enum StartError {
     #[error("the data directory is empty: there is no node to continue with; correct `data_dir`")]
     NothingToRecover,
     /// The node cannot be the only voter.
-    #[error(
-        "{shard}: node {node} cannot be the only voter: it does not vote, or has lost log entries; \
-         select another survivor"
-    )]
+    #[error("{shard}: node {node} cannot be the only voter: {}", why_not_alone(*.shard))]
     CannotRecover {
         /// The shard.
         shard: ShardId,
@@ -132,4 +129,12 @@ pub enum StartError {
          of all nodes"
     )]
     Dismissed(String),
+}
+
+/// Returns the reason why a survivor cannot continue alone with a shard, and the remedy.
+fn why_not_alone(shard: ShardId) -> &'static str {
+    match shard {
+        SYSTEM => "it does not vote, or has lost log entries; select another survivor",
+        _ => "the shards of one node do not end at one revision; restore a backup",
+    }
 }

@@ -1,37 +1,35 @@
 //! The handle of a running node.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    borrow::Cow,
+    collections::BTreeMap,
     fmt::Display,
     sync::{Arc, atomic::AtomicU64},
 };
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use crate::{
     cluster::{AdminCommand, Members, Roster},
     config::{HistoryLimit, Limits},
     env::{
         Clock, Disk, Inbound, LogLimit, Transport,
-        task::{Sender, Tasks, oneshot, watch},
+        task::{Semaphore, Tasks, oneshot, watch},
     },
     machine::{self, Caller, ClusterSettings, MachineError},
     node::{
-        AdminResult, Behind, Failure, LeaseResult, Observer, RaftStatus, RequestError, ShardStatus,
-        SpaceStatus, StartError, Status, WriteResult,
+        AdminResult, Behind, Failure, LeaseResult, Observer, RaftStatus, RequestError, SpaceStatus,
+        StartError, Status, WriteResult,
         data_dir::removal,
-        replica::{applied_log::AppliedEntries, inbox::Inbox, inputs::LocalRequest},
-        status::StatusCell,
+        replica::{applied_log::AppliedEntries, inputs::LocalRequest, open::ReplicaTasks},
+        resources::NodeResources,
+        shard::{SYSTEM, Shard},
     },
-    raft::RoleName,
     rng::Rng,
     rpc::{self, LeaderRequest, LeaderResult, LeaseRequest},
     types::{LogPosition, NodeId, ShardId, Term},
 };
-
-/// All shards; there is one so far.
-pub(super) const SHARDS: [ShardId; 1] = [ShardId(0)];
 
 /// The configuration of a node.
 #[derive(Clone, Debug)]
@@ -89,22 +87,24 @@ pub(super) struct NodeShared {
     /// The limit on log messages about invalid frames.
     pub(super) warnings: LogLimit,
     pub(super) space: watch::Receiver<SpaceStatus>,
-    pub(super) shards: BTreeMap<ShardId, Shard>,
+    /// The replica of the system group.
+    pub(super) system: Arc<Shard>,
+    /// The replicas of data shards.
+    pub(super) data: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
+    /// The right to start or remove one of those.
+    pub(super) change_turn: Semaphore,
     /// The origin in the tags of this process, and the number of those so far.
     pub(super) tags: (u64, AtomicU64),
-    pub(super) tasks: Mutex<Option<Tasks>>,
+    /// `None` once the node has stopped.
+    pub(super) tasks: Mutex<Option<NodeTasks>>,
 }
 
-/// The connections from a node's handle to the tasks of a shard.
-pub(super) struct Shard {
-    pub(super) requests: Sender<LocalRequest>,
-    pub(super) peers: Inbox,
-    pub(super) board: StatusCell,
-    pub(super) reader: machine::Reader,
-    pub(super) roster: watch::Receiver<Roster>,
-    pub(super) pending_roster: watch::Receiver<Roster>,
-    pub(super) low_on_space: watch::Receiver<BTreeSet<NodeId>>,
-    pub(super) damage: watch::Receiver<Option<String>>,
+/// The parts of a node that end when it stops.
+pub(super) struct NodeTasks {
+    pub(super) replicas: BTreeMap<ShardId, ReplicaTasks>,
+    /// The tasks that belong to no replica.
+    pub(super) common: Tasks,
+    pub(super) resources: Arc<NodeResources>,
 }
 
 impl Node {
@@ -193,13 +193,20 @@ impl Node {
     /// Transfers the leadership of all shards that this node leads to other nodes, as far as possible, and waits
     /// until they lead. Callers may stop waiting at any time.
     pub async fn step_down(&self) {
-        for shard in self.inner.shards.keys() {
+        let mut transfers = Vec::new();
+        for shard in self.shards() {
             let (waiter, done) = oneshot::channel();
-            let request = LocalRequest::StepDown { waiter };
-            if self.request(*shard, request).await.is_ok() {
-                // An error means that the node is stopping already.
-                let _ = done.await;
+            if self
+                .send(&shard, LocalRequest::StepDown { waiter })
+                .await
+                .is_ok()
+            {
+                transfers.push(done);
             }
+        }
+        for done in transfers {
+            // An error means that the replica is stopping already.
+            let _ = done.await;
         }
     }
 
@@ -207,9 +214,11 @@ impl Node {
     /// of its state machine.
     pub async fn fresh(&self, shard: ShardId) -> Result<machine::Reader, RequestError> {
         let (waiter, fresh) = oneshot::channel();
-        self.request(shard, LocalRequest::Read { waiter }).await?;
+        // The reader must be that of the same replica. Another one may have taken its place by then, and be empty.
+        let replica = self.shard(shard)?;
+        self.send(&replica, LocalRequest::Read { waiter }).await?;
         match fresh.await {
-            Ok(()) => self.stale(shard),
+            Ok(()) => Ok(replica.reader.clone()),
             Err(_) => Err(self.gone(RequestError::Unavailable("too many reads".into()))),
         }
     }
@@ -279,59 +288,44 @@ impl Node {
 
     /// Returns the shard's current term as far as this node knows; 0 for an unknown shard.
     pub fn term(&self, shard: ShardId) -> Term {
-        let shard = self.inner.shards.get(&shard);
+        let shard = self.replica(shard);
         shard.map_or(0, |shard| shard.board.read().term)
     }
 
     /// Returns the cluster version as this node knows it.
     pub fn cluster_version(&self, shard: ShardId) -> u32 {
-        let shard = self.inner.shards.get(&shard);
+        let shard = self.replica(shard);
         shard.map_or(1, |shard| shard.reader.cluster_version())
     }
 
     /// Returns the settings of the cluster as this node knows them.
     pub fn settings(&self, shard: ShardId) -> Arc<ClusterSettings> {
-        let shard = self.inner.shards.get(&shard);
+        let shard = self.replica(shard);
         shard.map_or_else(Arc::default, |shard| shard.reader.settings())
     }
 
     /// Returns the shard's leader as far as this node knows.
     pub fn leader(&self, shard: ShardId) -> Option<NodeId> {
-        let shard = self.inner.shards.get(&shard)?;
+        let shard = self.replica(shard)?;
         shard.board.read().leader
     }
 
     /// Returns the status of the node and its shards.
     pub fn status(&self) -> Status {
         let NodeConfig { cluster, node, .. } = &self.inner.config;
-        let shards = self.inner.shards.iter().map(|(id, shard)| ShardStatus {
-            shard: *id,
-            roster: shard.roster.borrow().clone(),
-            followers: match shard.board.read().role {
-                RoleName::Leader => shard.board.followers().clone(),
-                _ => BTreeMap::new(),
-            },
-            raft: shard.board.read(),
-            revision: shard.reader.revision(),
-            compacted: shard.reader.compacted(),
-            low_on_space: shard.low_on_space.borrow().clone(),
-            alarms: shard.reader.settings().alarms.clone(),
-            damage: shard.damage.borrow().clone(),
-            lsm: shard.reader.stats(),
-        });
         Status {
             cluster: *cluster,
             node: *node,
             failure: self.inner.failure.reason(),
             is_fatal: self.inner.failure.is_fatal(),
             disk: *self.inner.space.borrow(),
-            shards: shards.collect(),
+            shards: self.shards().iter().map(|shard| shard.status()).collect(),
         }
     }
 
     /// Returns the Raft status of a shard, which is the cheap part of the status. `None` for an unknown shard.
     pub fn standing(&self, shard: ShardId) -> Option<RaftStatus> {
-        let shard = self.inner.shards.get(&shard)?;
+        let shard = self.replica(shard)?;
         Some(shard.board.read())
     }
 
@@ -368,11 +362,19 @@ impl Node {
     }
 
     async fn request(&self, shard: ShardId, request: LocalRequest) -> Result<(), RequestError> {
-        if let Some(reason) = self.inner.failure.reason() {
-            return Err(RequestError::Failed(reason));
-        }
-        let sent = self.shard(shard)?.requests.send(request).await;
+        self.send(&*self.shard(shard)?, request).await
+    }
+
+    async fn send(&self, shard: &Shard, request: LocalRequest) -> Result<(), RequestError> {
+        self.check_serving()?;
+        let sent = shard.requests.send(request).await;
         sent.map_err(|_| self.gone(RequestError::Unavailable("this node is stopping".into())))
+    }
+
+    /// Errors: the failure of the node.
+    pub(super) fn check_serving(&self) -> Result<(), RequestError> {
+        let failure = self.inner.failure.reason();
+        failure.map_or(Ok(()), |reason| Err(RequestError::Failed(reason)))
     }
 
     /// Returns the error of a request whose replica has ended: the failure, if there is one.
@@ -383,9 +385,24 @@ impl Node {
             .map_or(otherwise, RequestError::Failed)
     }
 
-    pub(super) fn shard(&self, shard: ShardId) -> Result<&Shard, RequestError> {
+    /// Returns this node's replica of a shard. That of the system group is reached without a lock.
+    fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
+        match shard {
+            SYSTEM => Some(Cow::Borrowed(&self.inner.system)),
+            _ => self.inner.data.read().get(&shard).cloned().map(Cow::Owned),
+        }
+    }
+
+    pub(super) fn shard(&self, shard: ShardId) -> Result<Cow<'_, Arc<Shard>>, RequestError> {
         let unknown = || RequestError::Invalid(format!("there is no shard {shard}"));
-        self.inner.shards.get(&shard).ok_or_else(unknown)
+        self.replica(shard).ok_or_else(unknown)
+    }
+
+    /// Returns all replicas, that of the system group first.
+    fn shards(&self) -> Vec<Arc<Shard>> {
+        let data = self.inner.data.read();
+        let all = [&self.inner.system].into_iter().chain(data.values());
+        all.cloned().collect()
     }
 }
 
@@ -409,7 +426,7 @@ impl Inbound for Node {
         if (envelope.cluster, envelope.to, envelope.from) != (cluster, node, from) {
             return self.drop_frame(from, &"it names another sender or receiver");
         }
-        if let Some(shard) = self.inner.shards.get(&envelope.shard) {
+        if let Some(shard) = self.replica(envelope.shard) {
             shard.peers.put(from, envelope.body, frame_bytes);
         }
     }

@@ -23,12 +23,27 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `node`, `start` | the handle of a node; its start |
+//! | `host`, `start` | the handle of a node; its start |
+//! | `shard`, `data_replicas`, `resources` | the handle of a replica; its start and removal; the resources of all replicas |
 //! | `replica` | the replica loop, the applier, and the state of requests in progress |
 //! | `log_store` | the Raft logs of all shards, and the log writer |
 //! | `snapshot` | sending and receiving snapshots |
 //! | `data_dir` | the owner of the data directory, quarantine, and forcing a new cluster |
 //! | `disk_space` | the free space on the disk, and its reserve |
+//!
+//! # The node and its groups
+//!
+//! Every node has a replica of shard 0, the *system group*. It may also have replicas of *data shards*, which start and are
+//! removed while it runs.
+//!
+//! | owner | duties |
+//! |---|---|
+//! | the node | the log on disk, the free space, its failure and quarantine, one budget of memory and background work |
+//! | each replica | Raft, forwarding, reads, snapshots, log truncation, the consistency check, its damaged tables |
+//! | the system group | members, leases, the cluster version, compactions (`replica/system`), and the reports of free space |
+//!
+//! The memory of Raft's logs, of memtables and of watches is divided into equal parts, because a hash spreads the keys evenly
+//! (`replica/budget`). Only a removal from the system group ends the node's service.
 //!
 //! # Invariants
 //!
@@ -60,11 +75,14 @@
 //!
 //! # Left out
 //!
-//! * Several shards. All parts use a shard id, but one shard is started.
+//! * The use of data shards. The server starts none: it has no order of revisions across groups yet, and no changes of their
+//!   members. The simulation runs them beside the system group.
+//! * The repair of one replica while the others run. A node with damaged tables starts again, because only a start reads the log.
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
 
 mod data_dir;
+mod data_replicas;
 mod disk_space;
 mod error;
 mod failure;
@@ -74,7 +92,9 @@ mod internals;
 mod log_store;
 mod observe;
 mod replica;
+mod resources;
 mod result;
+mod shard;
 mod snapshot;
 mod start;
 mod status;

@@ -32,6 +32,13 @@ impl Raft {
         Raft { shared, role }
     }
 
+    /// Changes [`RaftConfig::uncommitted_bytes_max`] and [`RaftConfig::inflight_bytes_max`]. Entries beyond them stay.
+    #[doc(hidden)]
+    pub fn limit_memory(&mut self, uncommitted_bytes_max: usize, inflight_bytes_max: usize) {
+        self.shared.config.uncommitted_bytes_max = uncommitted_bytes_max;
+        self.shared.config.inflight_bytes_max = inflight_bytes_max;
+    }
+
     /// Advances the timers by one tick. `now_us` is this replica's clock after it.
     pub fn tick(&mut self, now_us: u64) {
         self.shared.update_clock(now_us);

@@ -45,7 +45,11 @@ async fn fill(db: Db, byte: u8) {
 async fn assert_contents(db: &Db, byte: u8) {
     let found = all_of(db.range(ALL, SEQ_MAX)).await.expect("all keys");
     assert_eq!(found.len() as u64, KEYS);
-    assert!(found.iter().all(|(_, _, value)| *value == Some(vec![byte; 40])));
+    assert!(
+        found
+            .iter()
+            .all(|(_, _, value)| *value == Some(vec![byte; 40]))
+    );
 }
 
 #[test]

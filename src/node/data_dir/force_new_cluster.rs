@@ -27,8 +27,8 @@ use crate::{
         data_dir::{
             LOG_DIR, identity::write_identity, look, quarantine, removal, replacement, shard_dir,
         },
-        host::SHARDS,
-        replica::{membership::last_members, open::reconcile},
+        replica::{membership::last_members, recovery::reconcile},
+        shard::SYSTEM,
     },
     raft::{Entry, HardState, Membership, Payload, Persist, Restored},
     rng::Rng,
@@ -60,7 +60,7 @@ pub struct Recovery {
 /// Makes the node that owns the data directory the only voter of its shards. Unless `confirmed`, only returns
 /// the effect and writes nothing: necessary repairs are made in memory. The node must not be running.
 ///
-/// Errors: the node does not vote, has lost log entries, was removed, or is quarantined.
+/// Errors: the node does not vote, has lost log entries, was removed, is quarantined, or has data shards.
 pub async fn force_new_cluster(
     disk: Arc<dyn Disk>,
     limits: &Limits,
@@ -78,40 +78,36 @@ pub async fn force_new_cluster(
         return Err(StartError::Removed(node.0));
     }
     let quarantined = quarantine::reason(&disk).await?;
-    let damaged = replacement::reason(&disk).await?;
+    let damaged = replacement::reason(&disk, SYSTEM).await?;
     if let Some(reason) = quarantined.or(damaged) {
         return Err(StartError::WrongSurvivor(reason));
     }
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
-    let mut recoveries = Vec::new();
-    for shard in SHARDS {
-        let opened = Machine::open(disk.clone(), &shard_dir(shard), limits).await;
-        let machine = opened.map_err(|error| StartError::Machine { shard, error })?;
-        let restored = logs.remove(&shard).unwrap_or_default();
-        let restored = reconcile(shard, restored, &machine, &mut store)?;
-        let pending = last_members(&restored.entries);
-        let survivor = Survivor {
-            shard,
-            node,
-            members: pending.map_or_else(|| machine.members().clone(), |(_, members)| members),
-            restored,
-        };
-        let (recovery, batch) = survivor.alone()?;
-        store.append(shard, &batch);
-        recoveries.push(recovery);
-    }
+    super::check_unsharded(&logs, node)?;
+    let shard = SYSTEM;
+    let opened = Machine::open(disk.clone(), &shard_dir(shard), limits).await;
+    let machine = opened.map_err(|error| StartError::Machine { shard, error })?;
+    let restored = logs.remove(&shard).unwrap_or_default();
+    let restored = reconcile(shard, restored, &machine, &mut store)?;
+    let pending = last_members(&restored.entries);
+    let survivor = Survivor {
+        shard,
+        node,
+        members: pending.map_or_else(|| machine.members().clone(), |(_, members)| members),
+        restored,
+    };
+    let (recovery, batch) = survivor.alone()?;
+    store.append(shard, &batch);
     if confirmed {
         // Before the change itself: a record of a change that was not made is harmless.
-        for recovery in &recoveries {
-            record(&disk, &line(recovery, identity.data_dir_id, clock)).await?;
-        }
+        record(&disk, &line(&recovery, identity.data_dir_id, clock)).await?;
         store.commit().await?;
         // After it: the old cluster would reject the node with another id.
         identity.data_dir_id =
             Rng::new(identity.data_dir_id ^ clock.wall_ms()).between(1, u64::MAX);
         write_identity(disk.as_ref(), &identity).await?;
     }
-    Ok(recoveries)
+    Ok(vec![recovery])
 }
 
 /// Returns true if a crash has interrupted [`force_new_cluster`] on this data directory: it still has an id that the record

@@ -171,11 +171,21 @@ pub async fn claim(
     identity: Identity,
     ours: &[String],
 ) -> Result<Claim, IdentityError> {
+    let (claim, _) = claim_and_list(disk, identity, ours).await?;
+    Ok(claim)
+}
+
+/// Does the same, and also returns the names that were in the directory.
+pub async fn claim_and_list(
+    disk: &dyn Disk,
+    identity: Identity,
+    ours: &[String],
+) -> Result<(Claim, Vec<String>), IdentityError> {
     let names = names(disk, ours).await?;
     let has = |wanted: &str| names.iter().any(|name| name == wanted);
     if has(FILE) {
         check(read(disk, FILE).await?, identity)?;
-        return Ok(Claim::Standing);
+        return Ok((Claim::Standing, names));
     }
     match names.iter().find(|name| *name != PREPARED) {
         // No other file is created before the prepared file is durable.
@@ -183,7 +193,7 @@ pub async fn claim(
         Some(_) if has(PREPARED) => check(read(disk, PREPARED).await?, identity)?,
         Some(name) => return Err(IdentityError::Nameless(name.clone())),
     }
-    Ok(Claim::Fresh)
+    Ok((Claim::Fresh, names))
 }
 
 /// Records, durably, that a claimed data directory is complete.

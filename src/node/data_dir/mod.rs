@@ -3,6 +3,7 @@
 //! * [`identity`]: the cluster and the node that own the directory.
 //! * [`quarantine`]: a state that differs from a majority's is never served again. It is rebuilt once.
 //! * [`replacement`]: a state machine whose files are damaged is replaced by a snapshot.
+//! * [`replicas`]: the data shards that a node has, and those that it has left.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
 //! * [`force_new_cluster`]: the last resort of an operator if the majority is permanently lost.
 //! * [`survivor`]: the data of such a node is read for a backup, with its whole log.
@@ -17,6 +18,7 @@ mod new_state;
 pub(super) mod quarantine;
 pub(super) mod removal;
 pub(super) mod replacement;
+pub(super) mod replicas;
 pub(super) mod restore;
 pub(super) mod survivor;
 
@@ -25,9 +27,12 @@ use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
 use self::identity::Claim;
 use crate::{
     env::{Disk, DiskError},
-    node::{Identity, LogStore, NodeConfig, StartError, host::SHARDS},
+    node::{
+        Identity, LogStore, NodeConfig, StartError,
+        shard::{SYSTEM, data_shards},
+    },
     raft::Restored,
-    types::ShardId,
+    types::{NodeId, ShardId},
 };
 
 /// The directory of the Raft log.
@@ -47,14 +52,14 @@ pub async fn look(disk: &dyn Disk) -> Result<Option<Identity>, StartError> {
     owner.map_err(new_state::explain)
 }
 
-/// Opens the data directory of a node, or creates it if it is empty. Returns the log store and the logs that it
-/// contains.
+/// Opens the data directory of a node, or creates it if it is empty. Returns the log store and the logs of its
+/// replicas.
 pub(super) async fn open(
     config: &NodeConfig,
     disk: &Arc<dyn Disk>,
 ) -> Result<(LogStore, BTreeMap<ShardId, Restored>), StartError> {
-    let claim = identity::claim(disk.as_ref(), owner(config), &names()).await;
-    let claim = claim.map_err(new_state::explain)?;
+    let claim = identity::claim_and_list(disk.as_ref(), owner(config), &names()).await;
+    let (claim, present) = claim.map_err(new_state::explain)?;
     match claim {
         Claim::Standing => check_log_is_there(disk.as_ref()).await?,
         Claim::Fresh => {
@@ -62,17 +67,32 @@ pub(super) async fn open(
             removal::complete(disk).await?;
         }
     }
-    let machines: Vec<String> = SHARDS.map(shard_dir).into();
+    let shards = [SYSTEM]
+        .into_iter()
+        .chain(replicas::with_directory(&present));
+    let machines: Vec<String> = shards.map(shard_dir).collect();
     let is_quarantined = quarantine::keep_evidence(disk, &machines).await?;
     let segment_bytes = config.limits.segment_bytes;
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, segment_bytes).await?;
     if is_quarantined {
         quarantine::begin_anew(disk, &mut store, &mut logs, &machines).await?;
     }
+    replicas::recover(disk, &present, &mut store, &mut logs).await?;
     if claim == Claim::Fresh {
         identity::confirm(disk.as_ref()).await?;
     }
     Ok((store, logs))
+}
+
+/// Checks that a node has the whole data of its cluster, so that it can continue alone.
+fn check_unsharded(logs: &BTreeMap<ShardId, Restored>, node: NodeId) -> Result<(), StartError> {
+    match logs.keys().find(|shard| **shard != SYSTEM) {
+        Some(&shard) => Err(StartError::CannotRecover {
+            shard,
+            node: node.0,
+        }),
+        None => Ok(()),
+    }
 }
 
 /// Returns the node as the owner of its data directory.
@@ -115,14 +135,20 @@ pub fn is_own_name(name: &str) -> bool {
 
 /// The names of all files and directories that a node creates in its data directory.
 fn names() -> Vec<String> {
-    let shards = SHARDS.iter().map(|shard| format!("{}/", shard_dir(*shard)));
+    let shards = [SYSTEM].into_iter().chain(data_shards());
     shards
+        .flat_map(|shard| {
+            [
+                format!("{}/", shard_dir(shard)),
+                replacement::mark_name(shard),
+            ]
+        })
+        .chain(data_shards().map(replicas::mark_name))
         .chain([LOG_DIR, quarantine::EVIDENCE, replacement::OLD_FILES].map(|dir| format!("{dir}/")))
         .chain(
             [
                 quarantine::FILE,
                 removal::MARK,
-                replacement::MARK,
                 force_new_cluster::RECORD,
                 SCRATCH_FILE,
             ]

@@ -17,7 +17,7 @@ use crate::{
     config::Limits,
     env::Disk,
     machine::MachineError,
-    node::{LogStore, NodeConfig, StartError, host::SHARDS},
+    node::{LogStore, NodeConfig, StartError, shard::SYSTEM},
     raft::{Base, HardState, Persist},
     types::ShardId,
 };
@@ -29,7 +29,7 @@ pub(super) const MARK: &str = "IMPORTING";
 pub(super) const MIGRATION_MARK: &str = "MIGRATING";
 
 /// The shard that receives the data.
-const SHARD: ShardId = SHARDS[0];
+const SHARD: ShardId = SYSTEM;
 
 /// An empty data directory that belongs to a founder.
 pub(super) struct NewDataDir {

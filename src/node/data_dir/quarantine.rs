@@ -6,6 +6,8 @@
 //! incomplete. Raft therefore neither lets the node vote nor counts its acknowledgements until the leader has
 //! sent it a snapshot and a log (`raft`: "Promises and the disk"). Nothing of the old state is served.
 //!
+//! All replicas of the node are rebuilt, whichever was wrong: they have shared its memory and its log.
+//!
 //! Every step is durable before the next, and the mark is removed last. So after a crash at any point, the next
 //! start repeats all steps. If there is evidence of an earlier quarantine, the machine itself is suspect: the
 //! node does not start, and must be replaced.

@@ -12,7 +12,7 @@ use crate::{
     config::Limits,
     env::{Disk, Overlay},
     machine::Machine,
-    node::{Identity, LogStore, StartError, host::SHARDS, replica::open::reconcile},
+    node::{Identity, LogStore, StartError, replica::recovery::reconcile, shard::SYSTEM},
 };
 
 /// Returns the owner of a data directory, and its state after the last entry of its log. Nothing is written to `disk`.
@@ -24,10 +24,11 @@ pub async fn read_survivor(
 ) -> Result<(Identity, Machine), StartError> {
     let disk: Arc<dyn Disk> = Arc::new(Overlay::new(disk));
     let owner = usable_owner(&disk).await?;
-    let shard = SHARDS[0];
+    let shard = SYSTEM;
     let failed = |error| StartError::Machine { shard, error };
     // The log first: a running node only cuts it behind a state that is durable.
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
+    super::check_unsharded(&logs, owner.node)?;
     let opened = Machine::open(disk, &shard_dir(shard), limits).await;
     let mut machine = opened.map_err(failed)?;
     let log = logs.remove(&shard).unwrap_or_default();
@@ -61,7 +62,7 @@ async fn usable_owner(disk: &Arc<dyn Disk>) -> Result<Identity, StartError> {
         return Err(StartError::Removed(owner.node.0));
     }
     let quarantined = quarantine::reason(disk).await?;
-    if let Some(reason) = quarantined.or(replacement::reason(disk).await?) {
+    if let Some(reason) = quarantined.or(replacement::reason(disk, SYSTEM).await?) {
         return Err(StartError::WrongSurvivor(reason));
     }
     super::check_log_is_there(disk.as_ref()).await?;

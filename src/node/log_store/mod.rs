@@ -20,7 +20,8 @@
 //! * If the last batch contains entries and is corrupted, they are lost without notice, because the log then ends before it. The
 //!   same is true for a vote if both its records are corrupted, which takes two bad blocks, and nothing was written after them.
 //! * Valid entries after the corruption are not distinguished from lost ones. The leader sends them again.
-//! * If there are several shards, and no record of one is left, this is not detected.
+//! * Entries are never copied to a newer segment, because a batch that is torn would end their log early. So a shard that cannot
+//!   apply its entries, for lack of a quorum, keeps all later segments.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +34,7 @@ use thiserror::Error;
 use crate::{
     env::Disk,
     raft::{Base, Membership, Persist, Restored},
-    types::ShardId,
+    types::{Index, ShardId},
     wal::{LocatedRecord, Recovered, SegmentId, Wal, WalError},
 };
 
@@ -234,6 +235,56 @@ impl LogStore {
             damaged: true,
             ..Restored::default()
         })
+    }
+
+    /// Returns the log of a shard that has no entries. If it has no log, creates one that begins with `founders`, durably.
+    pub(crate) async fn create(
+        &mut self,
+        shard: ShardId,
+        founders: &Membership,
+    ) -> Result<Restored, LogStoreError> {
+        if !self.shards.contains_key(&shard) {
+            let base = Base {
+                membership: founders.clone(),
+                ..Base::default()
+            };
+            let founding = Persist {
+                reset: Some(base),
+                ..Persist::default()
+            };
+            self.append(shard, &founding);
+            self.commit().await?;
+        }
+        let head = self.shards[&shard].head();
+        assert_eq!(
+            head.last.index, 0,
+            "{shard}: a replica that does not run has entries"
+        );
+        Ok(Restored {
+            hard_state: head.hard_state,
+            base: head.base,
+            damaged: head.damaged,
+            ..Restored::default()
+        })
+    }
+
+    /// Discards the entries of a replica that is removed, as [`Self::forget`] does. Has no effect on a log without any.
+    pub(crate) async fn discard(&mut self, shard: ShardId) -> Result<(), LogStoreError> {
+        match self.shards.get(&shard).filter(|tail| tail.last.index > 0) {
+            Some(tail) => self
+                .forget(shard, tail.base.membership.clone())
+                .await
+                .map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the shards with entries before the newest `segments`, each with the last such entry. A shard that has the store
+    /// to itself holds nothing back.
+    pub(crate) fn pinned(&self, segments: u64) -> impl Iterator<Item = (ShardId, Index)> {
+        let oldest = SegmentId(self.wal.segment().0.saturating_sub(segments));
+        let shards = self.shards.iter().filter(|_| self.shards.len() > 1);
+        shards.filter_map(move |(shard, tail)| Some((*shard, tail.last_before(oldest)?)))
     }
 
     /// Makes everything appended durable with one sync, and a second one if a term or vote has changed. After an

@@ -120,6 +120,13 @@ impl Tail {
         Ok(())
     }
 
+    /// Returns the last needed entry in a segment before this one.
+    pub(super) fn last_before(&self, segment: SegmentId) -> Option<Index> {
+        self.first_segment().filter(|first| *first < segment)?;
+        let later = self.spans.iter().find(|span| span.segment >= segment);
+        Some(later.map_or(self.last.index, |span| span.first - 1))
+    }
+
     /// Returns the oldest segment with a needed entry.
     pub(super) fn first_segment(&self) -> Option<SegmentId> {
         self.spans.front().map(|span| span.segment)
@@ -149,6 +156,8 @@ mod tests {
             let segment = SegmentId(1 + index / 4);
             tail.put(at(index), segment).unwrap();
         }
+        let last_before = |segment| tail.last_before(SegmentId(segment));
+        assert_eq!([1, 2, 3].map(last_before), [None, Some(3), Some(6)]);
         // From here on the second segment has no valid entry.
         tail.put(at(2), SegmentId(3)).unwrap();
         assert_eq!(tail.first_segment(), Some(SegmentId(1)));

@@ -3,43 +3,100 @@
 //!
 //! If the disk is full the log writer waits for space (`reopen`). The replica then treats the disk as stalled: it
 //! transfers its leadership, and the node acknowledges nothing.
+//!
+//! The few entries of an idle shard would keep all later segments, however much the others have truncated. So the writer tells
+//! each replica which of its entries are in old segments, and the replica flushes and truncates them (`replica/log_truncation`).
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
 use crate::{
+    config::Limits,
     env::{
         rare,
-        task::{Receiver, Sender},
+        task::{Receiver, Sender, oneshot},
     },
     node::{
-        Event, Failure, LogStore, LogStoreError,
+        Event, Failure, LOG_DIR, LogStore, LogStoreError,
         log_store::reopen::LogReopener,
-        replica::{inputs::StageCompletion, outbox::Outbox},
+        replica::{applier::LOG_PER_MEMTABLE, inputs::StageCompletion, outbox::Outbox},
+        resources::NodeResources,
+        shard::DATA_SHARDS_MAX,
     },
-    raft::{Base, Persist},
+    raft::{Base, Membership, Persist, Restored},
     types::ShardId,
 };
 
+/// A truncation is queued while there are fewer jobs than this for each replica.
+pub(crate) const JOBS_PER_REPLICA: usize = 2;
+
+/// Maximum number of queued jobs. Beyond those, each replica has room for a batch and for a truncation that races with others.
+/// The last job starts or removes a replica.
+pub(crate) const QUEUE_JOBS: usize = (JOBS_PER_REPLICA + 2) * (DATA_SHARDS_MAX as usize + 1) + 1;
+
 /// A job for the log writer.
-#[derive(Debug)]
 pub(crate) enum WriterJob {
     /// Makes a batch durable, then notifies its replica.
     Persist(ShardId, Persist),
     /// Removes the entries up to this base.
     Compact(ShardId, Base),
+    /// Returns the empty log of a replica that is to start. A new one begins with these founders.
+    Create(ShardId, Membership, oneshot::Sender<Restored>),
+    /// Adds a replica to notify.
+    Attach(WriterLink),
+    /// Discards the entries of a replica that has stopped, durably.
+    Discard(ShardId, oneshot::Sender<()>),
+}
+
+/// The way from the log writer to a replica.
+pub(crate) struct WriterLink {
+    pub outbox: Outbox,
+    /// The replica has at most one batch in progress, so there is always room in this queue.
+    pub completions: Sender<StageCompletion>,
+    /// The last entry of the replica that keeps an old segment.
+    pub pinned: Arc<AtomicU64>,
 }
 
 /// The log writer. It owns the log store, whose file is the only one that is synced on the path of a write.
 pub(crate) struct Writer {
-    pub(crate) store: LogStore,
-    pub(crate) jobs: Receiver<WriterJob>,
-    /// The replicas to notify. Each has at most one batch in progress, so there is always room in its queue.
-    pub(crate) shards: BTreeMap<ShardId, (Outbox, Sender<StageCompletion>)>,
-    pub(crate) failure: Failure,
-    pub(crate) reopener: LogReopener,
+    store: LogStore,
+    jobs: Receiver<WriterJob>,
+    replicas: BTreeMap<ShardId, WriterLink>,
+    /// The number of full segments that are not old.
+    recent_segments: u64,
+    failure: Failure,
+    reopener: LogReopener,
 }
 
 impl Writer {
+    /// Creates the writer of a node, without replicas.
+    pub(crate) fn new(node: &NodeResources, store: LogStore, jobs: Receiver<WriterJob>) -> Self {
+        let limits = &node.config.limits;
+        Writer {
+            store,
+            jobs,
+            replicas: BTreeMap::new(),
+            recent_segments: recent_segments(limits),
+            failure: node.failure.clone(),
+            reopener: LogReopener {
+                disk: node.environment.disk.clone(),
+                clock: node.environment.clock.clone(),
+                dir: LOG_DIR,
+                segment_bytes: limits.segment_bytes,
+            },
+        }
+    }
+
+    /// Adds a replica to notify.
+    pub(crate) fn attach(&mut self, link: WriterLink) {
+        self.replicas.insert(link.outbox.shard, link);
+    }
+
     /// Runs until the replicas have ended or the disk fails. After a failed write or sync nothing is acknowledged
     /// any more, and the node fails, unless the disk was only full.
     pub(crate) async fn run(mut self) {
@@ -60,10 +117,14 @@ impl Writer {
 
     async fn write(&mut self, batch: Vec<WriterJob>) -> Result<(), LogStoreError> {
         let (mut written, mut cuts) = (Vec::new(), Vec::new());
+        let (mut created, mut discarded) = (Vec::new(), Vec::new());
         for job in batch {
             match job {
                 WriterJob::Persist(shard, persist) => written.push((shard, persist)),
                 WriterJob::Compact(shard, base) => cuts.push((shard, base)),
+                WriterJob::Create(shard, founders, done) => created.push((shard, founders, done)),
+                WriterJob::Attach(link) => self.attach(link),
+                WriterJob::Discard(shard, done) => discarded.push((shard, done)),
             }
         }
         if !written.is_empty() {
@@ -74,9 +135,50 @@ impl Writer {
         }
         for (shard, base) in cuts {
             if let Err(error) = self.store.compact(shard, base).await {
+                self.reopener.reopen(&mut self.store, error, 0, 0).await?;
                 // The next truncation includes the others.
-                return self.reopener.reopen(&mut self.store, error, 0, 0).await;
+                break;
             }
+        }
+        // The callers may have gone.
+        for (shard, founders, done) in created {
+            let _ = done.send(self.create(shard, &founders).await?);
+        }
+        for (shard, done) in discarded {
+            self.discard(shard).await?;
+            let _ = done.send(());
+        }
+        for (shard, index) in self.store.pinned(self.recent_segments) {
+            if let Some(replica) = self.replicas.get(&shard) {
+                replica.pinned.store(index, Ordering::Relaxed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the empty log of a shard, as soon as there is space for it.
+    async fn create(
+        &mut self,
+        shard: ShardId,
+        founders: &Membership,
+    ) -> Result<Restored, LogStoreError> {
+        let (store, mut attempts) = (&mut self.store, 0);
+        loop {
+            match store.create(shard, founders).await {
+                Ok(restored) => return Ok(restored),
+                Err(error) => self.reopener.reopen(store, error, attempts, 0).await?,
+            }
+            attempts += 1;
+        }
+    }
+
+    /// Discards the entries of a shard, as soon as there is space to record that.
+    async fn discard(&mut self, shard: ShardId) -> Result<(), LogStoreError> {
+        self.replicas.remove(&shard);
+        let (store, mut attempts) = (&mut self.store, 0);
+        while let Err(error) = store.discard(shard).await {
+            self.reopener.reopen(store, error, attempts, 0).await?;
+            attempts += 1;
         }
         Ok(())
     }
@@ -98,7 +200,11 @@ impl Writer {
     }
 
     fn announce(&self, shard: ShardId, persist: Persist) {
-        let (outbox, done) = &self.shards[&shard];
+        let WriterLink {
+            outbox,
+            completions,
+            ..
+        } = &self.replicas[&shard];
         let Persist {
             ticket,
             hard_state,
@@ -112,8 +218,14 @@ impl Writer {
             entries: &entries,
         });
         // A closed channel means that the node is stopping.
-        let _ = done.try_send(StageCompletion::Persisted { ticket });
+        let _ = completions.try_send(StageCompletion::Persisted { ticket });
     }
+}
+
+/// Returns the number of segments that a single busy shard needs: for its entries between two flushes, and for its followers.
+fn recent_segments(limits: &Limits) -> u64 {
+    let bytes = (LOG_PER_MEMTABLE * limits.memtable_bytes) as u64 + limits.log_bytes_kept;
+    bytes.div_ceil(limits.segment_bytes as u64)
 }
 
 /// Returns the size of a batch's commands in bytes.

@@ -36,7 +36,7 @@ use crate::{
 /// The log is truncated only after a flush. Entries without changes, such as reads and rejected commands, do not
 /// fill the memtable and cause none. So a checkpoint is made after this multiple of the memtable size in log
 /// bytes.
-const LOG_PER_MEMTABLE: usize = 2;
+pub(crate) const LOG_PER_MEMTABLE: usize = 2;
 
 /// The estimated size of an entry in the log without its command, in bytes.
 const ENTRY_OVERHEAD: usize = 64;
@@ -59,6 +59,8 @@ pub(crate) enum ApplierJob {
     Offer(NodeId, SnapshotOffer),
     /// Processes a chunk of a snapshot.
     Chunk(NodeId, SnapshotChunk),
+    /// Begins to flush the entries up to this index, and reports those that are durable already.
+    Flush(Index),
     /// Reclaims the space of deleted keys and compacted revisions; with more effort if true.
     ReclaimSpace(bool),
     /// Quarantines the state machine, for this reason.
@@ -76,7 +78,6 @@ pub(crate) struct Applier {
     pub(crate) failure: Failure,
     /// True if the node starts again as a new member when it was removed.
     pub(crate) returns: bool,
-    pub(crate) memtable_bytes: usize,
     pub(crate) history: HistoryLimit,
     pub(crate) incoming: Option<IncomingSnapshot>,
     /// The log begins after this index. A snapshot that ends before it cannot be used.
@@ -115,6 +116,10 @@ impl Applier {
                     let _ = waiter.send(self.machine.snapshot());
                     Ok(None)
                 }
+                ApplierJob::Flush(index) => {
+                    let begun = self.machine.checkpoint_through(index).await;
+                    begun.map(|()| Some(StageCompletion::Durable(self.machine.durable().index)))
+                }
                 ApplierJob::ReclaimSpace(is_urgent) => {
                     let reclaimed = self.machine.reclaim_space(is_urgent).await;
                     reclaimed.map(|()| None)
@@ -126,6 +131,8 @@ impl Applier {
                 // A closed channel means that the node is stopping.
                 Ok(Some(completion)) => drop(done.send(completion).await),
                 Ok(None) => {}
+                // The replica is being removed.
+                Err(_) if self.machine.is_closed() => return,
                 Err(error @ MachineError::VersionTooOld { .. }) => {
                     return self.failure.suspend(error.to_string());
                 }
@@ -210,7 +217,7 @@ impl Applier {
 
     /// Has the state machine replaced at the next start, and ends the node's service.
     async fn replace_state(&self, why: String) {
-        match replacement::mark(&self.disk, &why).await {
+        match replacement::mark(&self.disk, self.outbox.shard, &why).await {
             Ok(()) => self.failure.restart(why),
             Err(error) => self.failure.report(format!("{why}; {error}")),
         }
@@ -254,7 +261,7 @@ impl Applier {
             self.show_members(at).await;
         }
         self.log_bytes += entry.payload.data().len() + ENTRY_OVERHEAD;
-        let is_due = self.log_bytes > LOG_PER_MEMTABLE * self.memtable_bytes;
+        let is_due = self.log_bytes > LOG_PER_MEMTABLE * self.machine.memtable_bytes();
         if is_due || rare::buggify("make a checkpoint early") {
             self.log_bytes = 0;
             return self.machine.checkpoint().await;
@@ -289,7 +296,7 @@ impl Applier {
             return Ok(None);
         };
         if std::mem::take(&mut self.log_base) > 0
-            && let Err(error) = replacement::complete(&self.disk).await
+            && let Err(error) = replacement::complete(&self.disk, self.outbox.shard).await
         {
             // The next start requests another snapshot.
             tracing::warn!("cannot remove the damaged files: {error}");

@@ -24,7 +24,8 @@ pub(super) struct Dispatch<'a> {
     pub proposer: &'a mut Proposer,
     pub forwards: &'a mut Forwards,
     pub space: &'a mut ClusterSpace,
-    pub system: &'a mut SystemDuties,
+    /// `None` in a data shard.
+    pub system: Option<&'a mut SystemDuties>,
 }
 
 impl Dispatch<'_> {
@@ -37,10 +38,10 @@ impl Dispatch<'_> {
         expires_us: u64,
     ) {
         if let LeaderRequest::Lease(request) = request
-            && self.group.is_leader()
+            && let Some(system) = self.system.as_mut().filter(|_| self.group.is_leader())
         {
             let waiter = Waiter::Local(waiter);
-            return self.system.take_lease_request(self.group, request, waiter);
+            return system.take_lease_request(self.group, request, waiter);
         }
         match self.take(request.clone()) {
             RequestStep::NotLeader(Some(leader)) => self.forward(leader, request, waiter),
@@ -57,26 +58,36 @@ impl Dispatch<'_> {
     /// Executes a request, if this node leads.
     fn take(&mut self, request: LeaderRequest) -> RequestStep {
         let (group, proposer) = (&mut *self.group, &mut *self.proposer);
-        match request {
+        let mut is_sealed = || {
+            self.system
+                .as_mut()
+                .is_some_and(|system| system.is_sealed())
+        };
+        let (command, caller) = match request {
             _ if group.is_leader() && group.applier.cannot_apply() => {
-                RequestStep::Busy("the state of the leader is damaged, and another node will lead")
+                let why = "the state of the leader is damaged, and another node will lead";
+                return RequestStep::Busy(why);
             }
-            LeaderRequest::Write(_) if group.is_leader() && self.system.is_sealed() => {
-                RequestStep::Busy("the restored cluster has not chosen its revision yet")
+            LeaderRequest::Write(_) if group.is_leader() && is_sealed() => {
+                return RequestStep::Busy("the restored cluster has not chosen its revision yet");
             }
             LeaderRequest::Write(command) if self.space.refuses(group, &command) => {
-                RequestStep::Settled(LeaderResult::NoSpace)
+                return RequestStep::Settled(LeaderResult::NoSpace);
             }
-            LeaderRequest::Write(command) => proposer.propose(group, command),
-            LeaderRequest::Admin(command) => {
-                (self.system).admin(group, proposer, command, &Caller::Cluster)
-            }
-            LeaderRequest::ClientAdmin(user, command) => {
-                let caller = user.map_or(Caller::Anonymous, Caller::User);
-                self.system.admin(group, proposer, command, &caller)
-            }
+            LeaderRequest::Write(command) => return proposer.propose(group, command),
             // Leaders answer them later.
-            LeaderRequest::Lease(_) => RequestStep::NotLeader(group.raft.leader()),
+            LeaderRequest::Lease(_) if group.is_system() => {
+                return RequestStep::NotLeader(group.raft.leader());
+            }
+            LeaderRequest::Lease(_) => return RequestStep::Busy("shard 0 has the leases"),
+            LeaderRequest::Admin(command) => (command, Caller::Cluster),
+            LeaderRequest::ClientAdmin(user, command) => {
+                (command, user.map_or(Caller::Anonymous, Caller::User))
+            }
+        };
+        match &mut self.system {
+            Some(system) => system.admin(group, proposer, command, &caller),
+            None => RequestStep::Busy("shard 0 has the members"),
         }
     }
 
@@ -153,9 +164,9 @@ impl Dispatch<'_> {
             return self.group.refuse(waiter, "the leader changed");
         }
         if let LeaderRequest::Lease(request) = request
-            && self.group.is_leader()
+            && let Some(system) = self.system.as_mut().filter(|_| self.group.is_leader())
         {
-            return self.system.take_lease_request(self.group, request, waiter);
+            return system.take_lease_request(self.group, request, waiter);
         }
         let step = self.take(request);
         self.conclude(step, waiter, self.group.now_us());

@@ -4,7 +4,7 @@ use super::{applier_queue::ApplierQueue, outbox::Outbox, waiter::Waiter};
 use crate::{
     config::Limits,
     env::Clock,
-    node::Failure,
+    node::{Failure, shard::SYSTEM},
     raft::Raft,
     rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Term},
@@ -20,7 +20,7 @@ pub(super) struct Group {
     pub applier: ApplierQueue,
     /// The node's clock.
     pub clock: Clock,
-    /// The node's limits.
+    /// The node's limits, with this replica's part of the log that is kept.
     pub limits: Limits,
     /// Ends the node's service.
     pub failure: Failure,
@@ -30,6 +30,11 @@ impl Group {
     /// Returns the time of the node's monotonic clock, in microseconds.
     pub fn now_us(&self) -> u64 {
         self.clock.now_us()
+    }
+
+    /// Returns true for the system group.
+    pub fn is_system(&self) -> bool {
+        self.outbox.shard == SYSTEM
     }
 
     /// Returns true if this replica leads.

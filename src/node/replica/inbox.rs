@@ -1,5 +1,5 @@
-//! The queue of peer messages for a replica. It has a maximum number of messages and a maximum size, and drops
-//! further messages like a network.
+//! The queue of peer messages for a replica. It has a maximum number of messages, and the queues of a node have a maximum
+//! size together. Further messages are dropped, as by a network.
 
 use std::sync::{
     Arc,
@@ -22,55 +22,59 @@ const FRAMES_MAX: usize = 4_096;
 /// to one node (`limits.inflight_bytes_max`, the windows of snapshots).
 const BYTES_MAX: usize = 64 << 20;
 
-struct QueuedMessage {
-    from: NodeId,
-    body: PeerBody,
-    frame_bytes: usize,
+/// The size of the messages in all queues of a node. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct InboxBytes(Arc<AtomicUsize>);
+
+/// The size of one message, which counts until this is dropped.
+struct CountedBytes {
+    all: InboxBytes,
+    bytes: usize,
 }
+
+type QueuedMessage = (NodeId, PeerBody, CountedBytes);
 
 /// The input of the queue.
 pub(crate) struct Inbox {
     messages: Sender<QueuedMessage>,
-    /// The size of all queued messages.
-    bytes: Arc<AtomicUsize>,
+    bytes: InboxBytes,
 }
 
 /// The output of the queue.
 pub(crate) struct InboxReceiver {
     messages: Receiver<QueuedMessage>,
-    bytes: Arc<AtomicUsize>,
 }
 
-pub(crate) fn inbox() -> (Inbox, InboxReceiver) {
-    let (sender, receiver) = channel(rare::bound("frames from peers", FRAMES_MAX, 16));
-    let bytes = Arc::new(AtomicUsize::new(0));
-    let inbox = Inbox {
-        messages: sender,
-        bytes: bytes.clone(),
-    };
-    let messages = InboxReceiver {
-        messages: receiver,
-        bytes,
-    };
-    (inbox, messages)
+/// Creates a queue whose messages count in `bytes`.
+pub(crate) fn inbox(bytes: InboxBytes) -> (Inbox, InboxReceiver) {
+    let (messages, receiver) = channel(rare::bound("frames from peers", FRAMES_MAX, 16));
+    (
+        Inbox { messages, bytes },
+        InboxReceiver { messages: receiver },
+    )
+}
+
+impl Drop for CountedBytes {
+    fn drop(&mut self) {
+        self.all.0.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }
 
 impl Inbox {
     /// Queues a message that arrived in a frame of `frame_bytes`. The message may keep the whole frame in
     /// memory.
     pub(crate) fn put(&self, from: NodeId, body: PeerBody, frame_bytes: usize) {
-        let waiting = self.bytes.fetch_add(frame_bytes, Ordering::Relaxed);
-        let message = QueuedMessage {
-            from,
-            body,
-            frame_bytes,
+        let waiting = self.bytes.0.fetch_add(frame_bytes, Ordering::Relaxed);
+        let counted = CountedBytes {
+            all: self.bytes.clone(),
+            bytes: frame_bytes,
         };
         // A single message always fits, whatever its size.
         let has_room = waiting == 0
             || waiting + frame_bytes
                 <= rare::bound("the size of frames from peers", BYTES_MAX, 16384);
-        if !has_room || self.messages.try_send(message).is_err() {
-            self.bytes.fetch_sub(frame_bytes, Ordering::Relaxed);
+        if has_room {
+            let _ = self.messages.try_send((from, body, counted));
         }
     }
 }
@@ -78,19 +82,14 @@ impl Inbox {
 impl InboxReceiver {
     /// Returns the oldest message, or waits for one. `None` if the node has ended.
     pub(crate) async fn recv(&mut self) -> Option<(NodeId, PeerBody)> {
-        let message = self.messages.recv().await?;
-        Some(self.open(message))
+        let (from, body, _) = self.messages.recv().await?;
+        Some((from, body))
     }
 
     /// Returns the oldest message, if there is one.
     pub(crate) fn try_recv(&mut self) -> Option<(NodeId, PeerBody)> {
-        let message = self.messages.try_recv().ok()?;
-        Some(self.open(message))
-    }
-
-    fn open(&self, message: QueuedMessage) -> (NodeId, PeerBody) {
-        self.bytes.fetch_sub(message.frame_bytes, Ordering::Relaxed);
-        (message.from, message.body)
+        let (from, body, _) = self.messages.try_recv().ok()?;
+        Some((from, body))
     }
 }
 
@@ -107,7 +106,7 @@ mod tests {
 
     #[test]
     fn frames_beyond_the_bytes_are_dropped_until_others_are_taken() {
-        let (inbox, mut messages) = inbox();
+        let (inbox, mut messages) = inbox(InboxBytes::default());
         for _ in 0..3 {
             inbox.put(PEER, body(), BYTES_MAX / 2);
         }
@@ -121,8 +120,20 @@ mod tests {
     }
 
     #[test]
+    fn the_queues_of_a_node_share_their_size_and_one_that_ends_gives_up_its_part() {
+        let bytes = InboxBytes::default();
+        let ((first, ending), (second, mut messages)) = (inbox(bytes.clone()), inbox(bytes));
+        first.put(PEER, body(), BYTES_MAX);
+        second.put(PEER, body(), 1);
+        assert_eq!(messages.try_recv(), None);
+        drop(ending);
+        second.put(PEER, body(), BYTES_MAX);
+        assert_eq!(messages.try_recv(), Some((PEER, body())));
+    }
+
+    #[test]
     fn frames_beyond_their_number_are_dropped() {
-        let (inbox, mut messages) = inbox();
+        let (inbox, mut messages) = inbox(InboxBytes::default());
         for _ in 0..FRAMES_MAX + 10 {
             inbox.put(PEER, body(), 1);
         }

@@ -1,12 +1,17 @@
 //! The replica's end of the log writer's queue. The log writer has one batch of each replica at a time.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
 use super::{group::Group, membership::last_members};
 use crate::{
     cluster::Roster,
     env::task::{Sender, watch},
-    node::log_store::writer::WriterJob,
+    node::log_store::writer::{JOBS_PER_REPLICA, WriterJob},
     raft::{Base, Persist},
-    types::ShardId,
+    types::{Index, ShardId},
 };
 
 /// The input of the log writer, as one replica uses it.
@@ -14,6 +19,8 @@ pub(super) struct LogQueue {
     jobs: Sender<WriterJob>,
     /// True while the log writer has a batch of this replica.
     is_busy: bool,
+    /// The last entry that keeps an old segment, as the log writer reports it.
+    pinned: Arc<AtomicU64>,
     /// Publishes the membership of the last entry in the log that contains a list of members.
     pending_roster: watch::Sender<Roster>,
 }
@@ -24,6 +31,7 @@ impl LogQueue {
         LogQueue {
             jobs,
             is_busy: false,
+            pinned: Arc::default(),
             pending_roster: watch::Sender::new(pending_roster),
         }
     }
@@ -57,9 +65,19 @@ impl LogQueue {
         self.is_busy = false;
     }
 
-    /// Returns true if a truncation leaves enough room in the queue for batches.
-    pub fn accepts_truncation(&self) -> bool {
-        self.jobs.capacity() > self.jobs.max_capacity() / 2
+    /// Returns the place in which the log writer reports [`Self::pinned`].
+    pub fn pinned_cell(&self) -> Arc<AtomicU64> {
+        self.pinned.clone()
+    }
+
+    /// Returns the last entry that keeps an old segment of the shared log; 0 if there has been none.
+    pub fn pinned(&self) -> Index {
+        self.pinned.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if a truncation leaves enough room in the queue for the batches of so many replicas.
+    pub fn accepts_truncation(&self, replicas: usize) -> bool {
+        self.jobs.max_capacity() - self.jobs.capacity() < JOBS_PER_REPLICA * replicas
     }
 
     /// Has the entries up to `base` removed. False if the queue is full.

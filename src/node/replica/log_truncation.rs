@@ -7,9 +7,12 @@
 //!        │ next     │ snapshot│ by entries and by bytes             │
 //! ```
 //!
-//! Entries that are not durable in the state machine are always kept: they are applied again after a crash.
+//! Entries that are not durable in the state machine are always kept: they are applied again after a crash. Entries
+//! that keep old segments of the shared log are flushed early, and not kept for followers that lag (`log_store/writer`).
 
-use super::{group::Group, log_queue::LogQueue, snapshots::Transfers};
+use super::{
+    applier::ApplierJob, budget::Budget, group::Group, log_queue::LogQueue, snapshots::Transfers,
+};
 use crate::{config::Limits, env::rare, raft::Raft, types::Index};
 
 /// The part of the log that is kept during the transfer of a snapshot, as a multiple of what is always kept. A
@@ -69,19 +72,36 @@ pub(crate) fn step(first: Index, index: Index) -> Index {
     )
 }
 
+/// Returns the last applied entry that keeps an old segment, if there is one.
+fn pinned(group: &Group, log: &LogQueue) -> Option<Index> {
+    let pinned = Some(log.pinned()).filter(|pinned| *pinned > 0)?;
+    Some(pinned.min(group.applied())).filter(|index| *index >= group.raft.brief().first)
+}
+
+/// Has the applier flush the entries that keep old segments. If it is busy, the next tick tries again.
+pub(super) fn flush_pinned(group: &Group, log: &LogQueue) {
+    if let Some(index) = pinned(group, log) {
+        group.applier.offer(ApplierJob::Flush(index));
+    }
+}
+
 /// Truncates the log up to `durable`, the last entry whose effect is on disk, except for the entries that followers need.
 pub(super) fn truncate(
     group: &mut Group,
     log: &LogQueue,
     transfers: &mut Transfers,
+    budget: &Budget,
     durable: Index,
 ) {
-    let retention = Retention::of(&group.raft, &group.limits, durable);
+    let mut retention = Retention::of(&group.raft, &group.limits, durable);
+    let pinned = pinned(group, log);
+    retention.kept = retention.kept.max(pinned.unwrap_or(0));
     let index = retention.cut(transfers.held(group, retention.kept));
     let due = is_due(&group.raft, &group.limits, index)
+        || pinned.is_some_and(|pinned| pinned <= index)
         || (index >= group.raft.brief().first && rare::buggify("cut the log early"));
     // Skipped while the log writer is behind: the next truncation includes this one.
-    if !due || !log.accepts_truncation() {
+    if !due || !log.accepts_truncation(budget.replicas()) {
         return;
     }
     let index = step(group.raft.brief().first, index);

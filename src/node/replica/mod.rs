@@ -15,7 +15,7 @@
 //! | requests | `dispatch`, `proposer`, `forwards`, `reads` |
 //! | followers | `commit_notice`, `snapshots`, `log_truncation`, `followers` |
 //! | faults of this replica | `damage`, `consistency_check`, `log_loss` |
-//! | the node's disk, and its stop | `slow_disk`, `space`, `step_down` |
+//! | the node's memory, its disk and its stop | `budget`, `slow_disk`, `space`, `step_down` |
 //! | the cluster as a whole | `system` |
 
 use std::time::Duration;
@@ -23,6 +23,7 @@ use std::time::Duration;
 use self::{
     applied_log::AppliedEntries,
     applier::ApplierJob,
+    budget::Budget,
     commit_notice::CommitNotice,
     consistency_check::ConsistencyCheck,
     damage::StateDamage,
@@ -46,12 +47,13 @@ use crate::{
     node::Event,
     raft::{Body, Capacity, Message, Ready},
     rpc::PeerBody,
-    types::NodeId,
+    types::{Index, NodeId},
 };
 
 pub(super) mod applied_log;
 pub(super) mod applier;
 mod applier_queue;
+mod budget;
 mod commit_notice;
 pub(super) mod consistency_check;
 mod damage;
@@ -72,11 +74,12 @@ mod pending;
 mod progress;
 mod proposer;
 mod reads;
+pub(super) mod recovery;
 pub(super) mod sent_answers;
 mod slow_disk;
 mod slow_writes;
 mod snapshots;
-mod space;
+pub(super) mod space;
 mod step_down;
 mod system;
 pub(super) mod waiter;
@@ -88,6 +91,7 @@ const DRAIN_MAX: usize = 256;
 /// The replica of one shard.
 pub(super) struct Replica {
     group: Group,
+    budget: Budget,
     log: LogQueue,
     proposer: Proposer,
     forwards: Forwards,
@@ -100,7 +104,8 @@ pub(super) struct Replica {
     disk: DiskWatch,
     space: ClusterSpace,
     step_down: StepDown,
-    system: SystemDuties,
+    /// `None` in a data shard.
+    system: Option<SystemDuties>,
     progress: Progress,
 }
 
@@ -168,7 +173,7 @@ impl Replica {
             proposer: &mut self.proposer,
             forwards: &mut self.forwards,
             space: &mut self.space,
-            system: &mut self.system,
+            system: self.system.as_mut(),
         }
     }
 
@@ -179,11 +184,15 @@ impl Replica {
             self.dispatch().release_callers();
         }
         let group = &mut self.group;
+        self.budget.tick(group);
         self.step_down.tick(group);
         self.disk.watch(group);
         self.space.tick(group);
         self.damage.tick(group);
-        self.system.tick(group, &mut self.proposer);
+        if let Some(system) = &mut self.system {
+            system.tick(group, &mut self.proposer);
+        }
+        log_truncation::flush_pinned(group, &self.log);
         followers::publish(group, &self.progress.board);
         self.proposer.write_times.tick(group);
         self.transfers.begin_due(group);
@@ -204,6 +213,7 @@ impl Replica {
                 group.raft.persisted(ticket);
                 self.proposer.write_times.record_stored(group);
             }
+            StageCompletion::Durable(index) => self.truncate(index),
             StageCompletion::CompactionDue(revision) => {
                 system::compact_history(group, &mut self.proposer, revision);
             }
@@ -224,13 +234,15 @@ impl Replica {
             } => {
                 group.applier.applied();
                 self.proposer.applied(group, log_time_ms, version);
-                self.system.leases_changed(leases, group.now_us());
+                if let Some(system) = &mut self.system {
+                    system.leases_changed(leases, group.now_us());
+                }
                 group.raft.applied(applied);
                 (self.proposer.write_times).record_applied(group, applied, stalled_us);
                 self.reads.applied(applied);
                 self.forwards.applied(applied);
                 self.consistency.publish_batch(group, states);
-                log_truncation::truncate(group, &self.log, &mut self.transfers, durable.index);
+                self.truncate(durable.index);
             }
             StageCompletion::Installed {
                 base,
@@ -242,7 +254,9 @@ impl Replica {
                 let index = base.at.index;
                 self.consistency.changed(state, group.now_us());
                 self.proposer.applied(group, Some(log_time_ms), version);
-                self.system.leases_changed(leases, group.now_us());
+                if let Some(system) = &mut self.system {
+                    system.leases_changed(leases, group.now_us());
+                }
                 self.damage.installed(group);
                 group.raft.install(base);
                 self.reads.applied(index);
@@ -252,6 +266,11 @@ impl Replica {
                 self.transfers.ended(group, peer, id, ok);
             }
         }
+    }
+
+    fn truncate(&mut self, durable: Index) {
+        let (group, transfers) = (&mut self.group, &mut self.transfers);
+        log_truncation::truncate(group, &self.log, transfers, &self.budget, durable);
     }
 
     fn receive(&mut self, from: NodeId, body: PeerBody) {
@@ -335,7 +354,9 @@ impl Replica {
     fn advance(&mut self) {
         self.proposer.write_times.record_proposed(&self.group);
         let room = self.capacity();
-        self.system.confirm_leader(&mut self.reads);
+        if let Some(system) = &mut self.system {
+            system.confirm_leader(&mut self.reads);
+        }
         if let Some(id) = self.reads.group() {
             self.ask(id);
         }
@@ -345,7 +366,9 @@ impl Replica {
         let ready = self.group.raft.ready(room, self.group.clock.now_us());
         self.progress.observe(&self.group);
         self.carry_out(ready);
-        (self.system).answer_lease_requests(&mut self.group, &mut self.proposer);
+        if let Some(system) = &mut self.system {
+            system.answer_lease_requests(&mut self.group, &mut self.proposer);
+        }
         self.publish();
     }
 

@@ -17,13 +17,13 @@ const ANSWERS_MAX: usize = 4_096;
 /// Their size in bytes.
 const ANSWERS_BYTES_MAX: usize = 4 << 20;
 
-/// The number of processes of which it is known that answers to them were dropped.
-const ORIGINS_MAX: usize = 256;
+/// The number of replicas of which it is known that answers to them were dropped.
+const ORIGINS_MAX: usize = 4_096;
 
 /// A request of another node: the node, the incarnation of its process, and the number of the request.
 pub(super) type RequestKey = (NodeId, u64, u64);
 
-/// The last answers of a replica as encoded frames. Clones share them.
+/// The last answers of a node's replicas as encoded frames. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SentAnswers(Arc<Mutex<Answers>>);
 

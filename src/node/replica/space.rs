@@ -1,7 +1,8 @@
 //! The free space on the disks of all members, and its consequences.
 //!
 //! Every member reports to the others twice a second whether the reserve of its disk is in use
-//! (`node/disk_space`). A member that is silent counts as one without space, since it stores nothing.
+//! (`node/disk_space`). A member that is silent counts as one without space, since it stores nothing. The system group, which
+//! has all nodes, carries the reports. Each group draws its own conclusions from them:
 //!
 //! * If a quorum has space, all requests are accepted. A leader without space transfers its leadership, because
 //!   clients depend on its state machine. A follower that has nearly used up its reserve stops writing to its log.
@@ -9,9 +10,13 @@
 //! * Otherwise the leader refuses puts. Deletions, compactions and membership changes continue on the reserves.
 //!   The last bytes of all members are used for them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::{applier::ApplierJob, group::Group};
 use crate::{
@@ -35,7 +40,7 @@ pub(crate) struct ClusterSpace {
     /// The space on this node's disk.
     own: watch::Receiver<SpaceStatus>,
     /// The last reports of the others.
-    others: BTreeMap<NodeId, SpaceReport>,
+    others: SpaceReports,
     /// The time at which this process started. Members that have not reported since then are not silent at first.
     since_us: u64,
     /// The time of the next report.
@@ -50,6 +55,25 @@ pub(crate) struct ClusterSpace {
     low: watch::Sender<BTreeSet<NodeId>>,
 }
 
+/// The last reports of the other nodes, for all replicas of this one. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct SpaceReports(Arc<Mutex<BTreeMap<NodeId, SpaceReport>>>);
+
+impl SpaceReports {
+    fn get(&self, id: NodeId) -> Option<SpaceReport> {
+        self.0.lock().get(&id).copied()
+    }
+
+    fn insert(&self, id: NodeId, report: SpaceReport) {
+        self.0.lock().insert(id, report);
+    }
+
+    /// Forgets the nodes that have left the cluster.
+    fn retain(&self, cluster: &Membership) {
+        self.0.lock().retain(|id, _| cluster.contains(*id));
+    }
+}
+
 /// A report of a member.
 #[derive(Clone, Copy, Debug)]
 struct SpaceReport {
@@ -59,11 +83,16 @@ struct SpaceReport {
 
 impl ClusterSpace {
     /// Creates the state of a process that started at `now_us`.
-    pub(super) fn new(node: NodeId, own: watch::Receiver<SpaceStatus>, now_us: u64) -> Self {
+    pub(super) fn new(
+        node: NodeId,
+        own: watch::Receiver<SpaceStatus>,
+        others: SpaceReports,
+        now_us: u64,
+    ) -> Self {
         ClusterSpace {
             node,
             own,
-            others: BTreeMap::new(),
+            others,
             since_us: now_us,
             next_report_us: now_us,
             reported_low: false,
@@ -81,13 +110,13 @@ impl ClusterSpace {
     fn is_low(&self, id: NodeId) -> bool {
         match id == self.node {
             true => self.own.borrow().is_low,
-            false => self.others.get(&id).is_some_and(|report| report.is_low),
+            false => self.others.get(id).is_some_and(|report| report.is_low),
         }
     }
 
     /// Returns true if a member can store more without its reserve.
     fn has_space(&self, id: NodeId, now_us: u64) -> bool {
-        let heard_us = match self.others.get(&id) {
+        let heard_us = match self.others.get(id) {
             _ if id == self.node => now_us,
             Some(report) => report.at_us,
             None => self.since_us,
@@ -97,7 +126,6 @@ impl ClusterSpace {
 
     /// Evaluates the reports under the present membership.
     fn update(&mut self, membership: &Membership, now_us: u64) {
-        self.others.retain(|id, _| membership.contains(*id));
         let members = membership.members().into_iter();
         let low: BTreeSet<NodeId> = members.filter(|id| self.is_low(*id)).collect();
         // Silence alone is no reason: then no write is possible, or none needs the silent member.
@@ -133,7 +161,10 @@ impl ClusterSpace {
     /// Processes the report of a member.
     pub(super) fn receive(&mut self, group: &Group, from: NodeId, is_low: bool) {
         let at_us = group.now_us();
-        self.others.insert(from, SpaceReport { is_low, at_us });
+        if group.is_system() {
+            self.others.insert(from, SpaceReport { is_low, at_us });
+            self.others.retain(group.raft.membership());
+        }
         self.update(group.raft.membership(), at_us);
     }
 
@@ -152,7 +183,10 @@ impl ClusterSpace {
         self.next_report_us = now_us + REPORT_INTERVAL_US;
         self.reported_low = is_low;
         self.update(group.raft.membership(), now_us);
-        group.broadcast(&PeerBody::SpaceReport(is_low));
+        if group.is_system() {
+            self.others.retain(group.raft.membership());
+            group.broadcast(&PeerBody::SpaceReport(is_low));
+        }
         // If the queue is full, the next report repeats this.
         group.applier.offer(ApplierJob::ReclaimSpace(is_low));
         if is_low && group.is_leader() && !group.raft.is_transferring_leadership() {
@@ -165,7 +199,7 @@ impl ClusterSpace {
         let progress = group.raft.status().progress;
         let voters = &group.raft.membership().voters;
         let is_fit = |id: &NodeId| {
-            let has_reported = self.others.contains_key(id);
+            let has_reported = self.others.get(*id).is_some();
             voters.contains(id) && has_reported && self.has_space(*id, now_us)
         };
         let active = progress.iter().filter(|(_, peer)| peer.active);
@@ -195,7 +229,7 @@ mod tests {
             ..SpaceStatus::default()
         };
         let (_status, own) = watch::channel(own);
-        let mut space = ClusterSpace::new(NodeId(1), own, 0);
+        let mut space = ClusterSpace::new(NodeId(1), own, SpaceReports::default(), 0);
         for (id, is_low) in (2..).map(NodeId).zip(&nodes[1..]) {
             let at_us = if is_low.is_some() { NOW_US } else { 0 };
             let is_low = is_low.unwrap_or(false);
@@ -220,7 +254,7 @@ mod tests {
     #[test]
     fn members_that_have_not_reported_yet_are_not_silent_after_a_start() {
         let (_status, own) = watch::channel(SpaceStatus::default());
-        let mut space = ClusterSpace::new(NodeId(1), own, NOW_US);
+        let mut space = ClusterSpace::new(NodeId(1), own, SpaceReports::default(), NOW_US);
         let report = SpaceReport {
             is_low: true,
             at_us: NOW_US,

@@ -135,7 +135,6 @@ impl Receiving {
             failure: Failure::default(),
             returns: false,
             history: HistoryLimit::Forever,
-            memtable_bytes: limits().memtable_bytes,
             incoming: None,
             log_base: 0,
             log_bytes: 0,

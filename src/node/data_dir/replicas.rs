@@ -1,0 +1,88 @@
+//! The replicas of data shards in a data directory.
+//!
+//! A node has a replica of each shard that has a log and no mark `LEFT-N`. Each step is durable before the next:
+//!
+//! | change | steps |
+//! |---|---|
+//! | start | the mark is removed, the log is created unless it exists, the state machine is created |
+//! | removal | the mark is created, the entries are discarded, the state machine is removed |
+//!
+//! The log keeps the term and the vote for good, and counts as one that has lost entries. So a replica that returns neither
+//! votes twice in a term, nor helps to elect a leader that lacks what it once acknowledged. After a crash, the next start of the
+//! node completes the removal of all marked replicas.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{
+    LOG_DIR,
+    files::{create_mark, files, read_mark, remove_files},
+    replacement, shard_dir,
+};
+use crate::{
+    env::{Disk, DiskResult},
+    node::{LogStore, LogStoreError, StartError, shard::data_shards},
+    raft::Restored,
+    types::ShardId,
+};
+
+/// Returns the name of the file that marks a replica as removed.
+pub(super) fn mark_name(shard: ShardId) -> String {
+    format!("LEFT-{}", shard.0)
+}
+
+/// Marks a replica as removed, durably.
+pub(crate) async fn mark(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()> {
+    create_mark(disk, &mark_name(shard), "").await
+}
+
+/// Returns true if a replica is marked as removed.
+pub(crate) async fn has_left(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<bool> {
+    // An earlier attempt may have failed between a change of the mark and its sync.
+    disk.sync_dir("").await?;
+    Ok(read_mark(disk, &mark_name(shard)).await?.is_some())
+}
+
+/// Removes the mark of a replica whose data is gone, durably.
+pub(crate) async fn unmark(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()> {
+    disk.remove(&mark_name(shard)).await?;
+    disk.sync_dir("").await
+}
+
+/// Removes the state machine of a marked replica, with any damaged predecessor.
+pub(crate) async fn remove_state(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()> {
+    remove_files(disk, &shard_dir(shard)).await?;
+    replacement::complete(disk, shard).await
+}
+
+/// Returns the data shards that have a directory among these names.
+pub(super) fn with_directory(names: &[String]) -> impl Iterator<Item = ShardId> {
+    data_shards().filter(|shard| names.contains(&format!("{}/", shard_dir(*shard))))
+}
+
+/// Completes the removal of the replicas that have a mark among `names`, and takes them out of `logs`. Errors: a state machine has
+/// no log, so that its replica's votes are lost.
+pub(super) async fn recover(
+    disk: &Arc<dyn Disk>,
+    names: &[String],
+    store: &mut LogStore,
+    logs: &mut BTreeMap<ShardId, Restored>,
+) -> Result<(), StartError> {
+    for shard in with_directory(names).filter(|shard| !logs.contains_key(shard)) {
+        if !files(disk, &shard_dir(shard)).await?.is_empty() {
+            return Err(StartError::Log(LogStoreError::Corrupt {
+                shard,
+                file: LOG_DIR.to_owned(),
+                offset: 0,
+                what: "no record of this shard is left; replace this node",
+            }));
+        }
+    }
+    for shard in data_shards().filter(|shard| names.contains(&mark_name(*shard))) {
+        // The process that created the mark may have ended before its sync.
+        disk.sync_dir("").await?;
+        store.discard(shard).await?;
+        remove_state(disk, shard).await?;
+        logs.remove(&shard);
+    }
+    Ok(())
+}

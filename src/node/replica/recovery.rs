@@ -1,0 +1,216 @@
+//! The recovery of a replica: opens its state machine, and makes it and the log consistent with each other.
+
+use crate::{
+    cluster::{ClusterOrigin, Members},
+    env::rare,
+    machine::Machine,
+    node::{
+        LogStore, NodeConfig, StartError,
+        data_dir::{removal, replacement, shard_dir},
+        resources::NodeResources,
+        shard::SYSTEM,
+    },
+    raft::{Base, HardState, Membership, Persist, Restored},
+    types::ShardId,
+};
+
+/// The durable state with which a replica starts.
+pub(crate) struct RecoveredShard {
+    pub(super) shard: ShardId,
+    pub(super) restored: Restored,
+    pub(super) machine: Machine,
+    /// The damage for which the state machine is empty, and awaits a snapshot.
+    pub(super) replaces: Option<String>,
+}
+
+impl RecoveredShard {
+    /// Recovers a replica whose log the log store has restored. Changes of the log become durable with the next commit.
+    pub(crate) async fn open(
+        node: &NodeResources,
+        shard: ShardId,
+        restored: Restored,
+        store: &mut LogStore,
+    ) -> Result<Self, StartError> {
+        let restored = match shard {
+            SYSTEM => found(&node.config.founders, restored, store),
+            _ => restored,
+        };
+        let mut recovered = RecoveredShard::create(node, shard, restored).await?;
+        let (restored, machine) = (&mut recovered.restored, &recovered.machine);
+        if machine.members().was_removed(node.config.node) {
+            let error = StartError::Removed(node.config.node.0);
+            if node.config.returns {
+                removal::mark(&node.environment.disk, &error.to_string()).await?;
+            }
+            return Err(error);
+        }
+        match recovered.replaces {
+            // Raft continues with its log. The replica withholds the entries until it has a snapshot.
+            Some(_) => restored.applied = restored.base.at.index,
+            None => *restored = reconcile(shard, std::mem::take(restored), machine, store)?,
+        }
+        Ok(recovered)
+    }
+
+    /// Opens the state machine beside a log, which is all that a replica without entries needs.
+    pub(crate) async fn create(
+        node: &NodeResources,
+        shard: ShardId,
+        restored: Restored,
+    ) -> Result<Self, StartError> {
+        let (mut machine, replaces) = open_machine(node, shard, &restored).await?;
+        machine.set_supported(node.config.supported_version);
+        if restored.base.at.index == 0 {
+            // Only the system group has the names and addresses of nodes.
+            let names = match shard {
+                SYSTEM => &node.config.founders,
+                _ => &Members::default(),
+            };
+            machine.found(&restored.base.membership, names);
+        }
+        Ok(RecoveredShard {
+            shard,
+            restored,
+            machine,
+            replaces,
+        })
+    }
+
+    /// Returns what the data directory tells about the data with which the cluster began.
+    pub(super) fn origin(&self, config: &NodeConfig) -> ClusterOrigin {
+        let (log, machine) = (&self.restored, &self.machine);
+        let has_whole_log = log.base.at.index == 0 && !log.entries.is_empty();
+        if machine.applied().index > 0 || has_whole_log {
+            ClusterOrigin::of_state(machine.reader().origin())
+        } else if log.hard_state.term == 0 && !config.founders.is_empty() {
+            ClusterOrigin::of_empty_founder()
+        } else {
+            ClusterOrigin::default()
+        }
+    }
+}
+
+/// Opens the state machine. If its files are damaged, moves them aside, opens an empty one, and returns the
+/// damage that a snapshot must repair.
+async fn open_machine(
+    node: &NodeResources,
+    shard: ShardId,
+    log: &Restored,
+) -> Result<(Machine, Option<String>), StartError> {
+    let (disk, limits) = (&node.environment.disk, &node.config.limits);
+    let dir = shard_dir(shard);
+    let open = || Machine::open_sharing(disk.clone(), &dir, limits, node.machines.clone());
+    let failed = |error| StartError::Machine { shard, error };
+    let mut damage = replacement::set_aside(disk, shard).await?;
+    let opened = match open().await {
+        Err(error) if error.is_damaged_file() && has_other_voters(log) => {
+            tracing::error!("{shard}: {error}; replacing the state by a snapshot");
+            replacement::mark(disk, shard, &error.to_string()).await?;
+            damage = replacement::set_aside(disk, shard).await?;
+            open().await
+        }
+        opened => opened,
+    };
+    let machine = opened.map_err(failed)?;
+    if damage.is_some() && log.base.at.index == 0 {
+        tracing::info!("{shard}: the log contains everything that the damaged state did");
+        replacement::complete(disk, shard).await?;
+        damage = None;
+    }
+    Ok((machine, damage))
+}
+
+/// Sets the founding membership if the log begins without one. This is the case in a new cluster, and if the
+/// log was corrupted there. A node that joins begins without a membership, and receives it with the log.
+fn found(founders: &Members, restored: Restored, store: &mut LogStore) -> Restored {
+    let Base { at, membership } = &restored.base;
+    if at.index > 0 || !membership.is_empty() || founders.is_empty() {
+        return restored;
+    }
+    let base = Base {
+        membership: Membership::of_voters(founders.iter().map(|member| member.id)),
+        ..Base::default()
+    };
+    // The record would end a log that has entries. The configuration provides the membership at every start.
+    if restored.entries.is_empty() {
+        let persist = Persist {
+            reset: Some(base.clone()),
+            ..Persist::default()
+        };
+        store.append(SYSTEM, &persist);
+    }
+    Restored { base, ..restored }
+}
+
+/// Returns true if another node can have the state that this log belongs to.
+fn has_other_voters(log: &Restored) -> bool {
+    let mut entries = log.entries.iter().rev();
+    let newest = entries.find_map(|entry| entry.payload.membership());
+    newest.unwrap_or(&log.base.membership).voters.len() > 1
+}
+
+/// Makes the log consistent with the state machine, durably.
+///
+/// The state machine is ahead of the log if the node crashed between the installation of a snapshot and the
+/// truncation of the log. The log is kept if it contains the last applied entry. Otherwise it is discarded: it
+/// is the log of a deposed leader or ends before the snapshot, and none of its entries that the state machine
+/// lacks was committed.
+pub(crate) fn reconcile(
+    shard: ShardId,
+    restored: Restored,
+    machine: &Machine,
+    store: &mut LogStore,
+) -> Result<Restored, StartError> {
+    let applied = machine.applied();
+    let Restored {
+        base: Base { at: base, .. },
+        ref entries,
+        hard_state,
+        damaged,
+        ..
+    } = restored;
+    if applied.index < base.index {
+        return Err(StartError::Gap {
+            shard,
+            base,
+            applied,
+        });
+    }
+    let through = match applied.index - base.index {
+        0 => Some(base),
+        ahead => entries.get(ahead as usize - 1).map(|entry| entry.at),
+    };
+    if through == Some(applied) {
+        return Ok(Restored {
+            applied: applied.index,
+            ..restored
+        });
+    }
+    // The snapshot may have become durable before its term did. The node has sent no message in that term, so it
+    // has not voted.
+    let hard_state = match hard_state.term < applied.term {
+        true => HardState {
+            term: applied.term,
+            vote: None,
+        },
+        false => hard_state,
+    };
+    let base = Base {
+        at: applied,
+        membership: machine.membership().clone(),
+    };
+    rare::probe("a node restarted with a state machine ahead of its log");
+    let persist = Persist {
+        hard_state: Some(hard_state),
+        reset: Some(base.clone()),
+        ..Persist::default()
+    };
+    store.append(shard, &persist);
+    Ok(Restored {
+        hard_state,
+        base,
+        entries: Vec::new(),
+        applied: applied.index,
+        damaged,
+    })
+}

@@ -1,0 +1,64 @@
+//! The resources that the replicas of a node share. The node's limits hold for all of them together.
+
+use std::sync::{Arc, atomic::AtomicU64};
+
+use crate::{
+    env::{
+        RateLimiter,
+        task::{WeakSender, watch},
+    },
+    machine::MachineResources,
+    node::{
+        Environment, Failure, NodeConfig, SpaceStatus,
+        log_store::writer::WriterJob,
+        replica::{inbox::InboxBytes, sent_answers::SentAnswers, space::SpaceReports},
+    },
+};
+
+/// Everything that a replica needs from its node.
+pub(super) struct NodeResources {
+    pub config: NodeConfig,
+    pub environment: Environment,
+    pub failure: Failure,
+    /// The input of the log writer, which ends with the last replica.
+    pub writer: WeakSender<WriterJob>,
+    /// The space on this node's disk.
+    pub space: watch::Receiver<SpaceStatus>,
+    /// The space on the disks of the other nodes.
+    pub space_reports: SpaceReports,
+    /// The cache, the memory of memtables and watches, and the background work.
+    pub machines: MachineResources,
+    /// The size of the messages that wait for replicas.
+    pub inbox_bytes: InboxBytes,
+    /// The last answers to other nodes.
+    pub answers: SentAnswers,
+    /// The rate of all snapshots that are sent.
+    pub snapshot_rate: Arc<RateLimiter>,
+    /// The number of replicas of data shards that this process has started.
+    pub starts: AtomicU64,
+}
+
+impl NodeResources {
+    /// Creates the resources of a node that has no replica yet.
+    pub fn new(
+        config: NodeConfig,
+        environment: Environment,
+        writer: WeakSender<WriterJob>,
+        space: watch::Receiver<SpaceStatus>,
+    ) -> Self {
+        let bytes_per_second = config.limits.snapshot_bytes_per_second;
+        NodeResources {
+            snapshot_rate: RateLimiter::new(environment.clock.clone(), bytes_per_second).into(),
+            config,
+            environment,
+            failure: Failure::default(),
+            writer,
+            space,
+            space_reports: SpaceReports::default(),
+            machines: MachineResources::default(),
+            inbox_bytes: InboxBytes::default(),
+            answers: SentAnswers::default(),
+            starts: AtomicU64::new(0),
+        }
+    }
+}
