@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use sisyphus::rng::Rng;
 
 use super::{
+    groups::GroupsPlan,
     initial_cluster::InitialClusterPlan,
     site::MACHINES,
     stateful_set::{REPLICAS_MAX, StatefulSetPlan},
@@ -19,6 +20,12 @@ const SHARE: Stream = Stream::new("deployment share");
 
 /// The contents of plans.
 const PLAN: Stream = Stream::new("deployment plan");
+
+/// The plans with several groups.
+const GROUPS: Stream = Stream::new("deployment of groups");
+
+/// One in so many plans has several groups.
+const PLANS_PER_GROUPS: u64 = 8;
 
 /// One in so many seeds has a plan.
 const SEEDS_PER_PLAN: u64 = 3;
@@ -43,6 +50,8 @@ pub(super) enum DeploymentScenario {
     StatefulSet(StatefulSetPlan),
     /// Machines with etcd's flags.
     InitialCluster(InitialClusterPlan),
+    /// Nodes with several Raft groups.
+    Groups(GroupsPlan),
     /// Directories of release 0.1.
     Migration(MigrationPlan),
     /// Directories of etcd's restore.
@@ -73,6 +82,9 @@ impl DeploymentPlan {
             seed,
             is_unusual: rng.chance(0.5),
             scenario: match rng.below(20) {
+                _ if draw(seed, GROUPS, 0).below(PLANS_PER_GROUPS) == 0 => {
+                    DeploymentScenario::Groups(GroupsPlan::draw(rng))
+                }
                 0..8 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
                 8..14 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),
                 14..17 => DeploymentScenario::Migration(MigrationPlan::draw(rng)),
@@ -97,6 +109,7 @@ impl DeploymentPlan {
             {
                 Err(format!("`founders` must have 1 to {MACHINES} entries"))
             }
+            DeploymentScenario::Groups(plan) => plan.check(),
             _ => Ok(()),
         }
     }
@@ -108,6 +121,7 @@ impl DeploymentPlan {
             let was_there = match &mut plan.scenario {
                 DeploymentScenario::StatefulSet(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::InitialCluster(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Groups(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Migration(plan) => remove(&mut plan.attempts, at),
                 DeploymentScenario::Adoption(plan) => remove(&mut plan.attempts, at),
             };

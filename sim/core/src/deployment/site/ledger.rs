@@ -5,12 +5,14 @@ use std::{collections::BTreeMap, sync::Weak};
 use bytes::Bytes;
 use sisyphus::{
     cluster::Roster,
+    gateway::SHARD,
     node::{Event, Observer},
     types::{Index, NodeId, Revision, ShardId, Term},
 };
 
 use super::{ServingNode, Site};
 use crate::{
+    deployment::groups::GroupLedger,
     draw::mix,
     oracle::{OracleResult, Violation},
 };
@@ -39,6 +41,8 @@ pub(in crate::deployment) struct SiteLedger {
     pub(super) writes: Vec<(Bytes, Revision)>,
     /// The term, the last applied entry and the last entry that each member found at its first start.
     pub found: BTreeMap<NodeId, (Term, Index, Index)>,
+    /// The past of the data shards.
+    groups: GroupLedger,
     /// True once a majority has lost its data.
     pub is_majority_lost: bool,
 }
@@ -107,11 +111,17 @@ impl SiteLedger {
 }
 
 impl Observer for MemberObserver {
-    fn event(&self, node: NodeId, _: ShardId, event: Event<'_>) {
+    fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
         let Some(site) = self.site.upgrade() else {
             return;
         };
+        if let Event::Applied { hash, .. } = event {
+            site.mix_in(mix(node.0 ^ mix(site.now_ms())) ^ hash);
+        }
         match event {
+            _ if shard != SHARD => {
+                site.report(site.ledger.lock().groups.observe(node, shard, event))
+            }
             Event::Restored {
                 hard_state,
                 base,
@@ -128,7 +138,6 @@ impl Observer for MemberObserver {
                 site.report(site.ledger.lock().elected(self.member, term));
             }
             Event::Applied { at, hash, .. } => {
-                site.mix_in(mix(node.0 ^ mix(site.now_ms())) ^ hash);
                 site.report(site.ledger.lock().applied(node, at.index, hash));
             }
             _ => {}

@@ -246,6 +246,12 @@ impl Site {
         node.expect("machines are never deleted").spawn(task);
     }
 
+    /// Starts a task on the machine that never fails.
+    pub fn spawn_outside(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let node = self.handle.get_node(self.background);
+        node.expect("machines are never deleted").spawn(task);
+    }
+
     /// Asks the process of a machine to stop, if there is one.
     pub fn terminate(&self, machine: usize) {
         let signal = self.machines[machine].state.lock().signal.clone();

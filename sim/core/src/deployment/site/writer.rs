@@ -27,10 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the client. It writes until the run ends.
 pub(in crate::deployment) fn start_writer(site: &Arc<Site>) {
-    let background = site.handle.get_node(site.background);
-    background
-        .expect("machines are never deleted")
-        .spawn(write(site.clone()));
+    site.spawn_outside(write(site.clone()));
 }
 
 async fn write(site: Arc<Site>) {
