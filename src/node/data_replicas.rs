@@ -165,3 +165,6 @@ fn interrupted() -> RequestError {
 fn failed<E: Display>(shard: ShardId) -> impl Fn(E) -> RequestError {
     move |error| RequestError::Unknown(format!("{shard}: {error}; repeat the request"))
 }
+
+#[cfg(test)]
+mod tests;

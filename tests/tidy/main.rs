@@ -133,6 +133,19 @@ fn files_have_few_lines() {
 }
 
 #[test]
+fn only_the_replica_loop_has_all_components_of_a_replica() {
+    let extending = sources(&["src"])
+        .into_iter()
+        .filter(|(file, text)| file.contains("node/replica/") && text.contains("impl Replica {"))
+        .map(|(file, _)| file)
+        .filter(|file| !file.ends_with("replica/mod.rs"));
+    none(
+        &extending.collect::<Vec<_>>(),
+        "a subject of a replica is a component with its own state, which acts through the group",
+    );
+}
+
+#[test]
 fn every_folder_documents_its_design() {
     let undocumented = sources(&["src", "checker", "client", "proto", "sim"])
         .into_iter()
