@@ -10,7 +10,7 @@ use std::{
 use crate::Result;
 
 /// The number of nodes.
-const NODES: usize = 3;
+pub const NODES: usize = 3;
 
 /// A server.
 #[derive(Clone, Debug)]

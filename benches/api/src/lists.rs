@@ -5,7 +5,9 @@ use sisyphus_proto::generated::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 
 use crate::{
     Figure, Result, Size,
-    load::{closed_loop, cost, each, expect, scatter},
+    cluster::NODES,
+    figure,
+    load::{background_work, closed_loop, cost, each, expect, scatter},
     store::{Store, prefix, value},
 };
 
@@ -45,6 +47,7 @@ pub async fn short(store: &Store, size: Size) -> Result<Vec<Figure>> {
 }
 
 /// The count and the first 500 of 60,000 keys of 3 kB, each after a put into the range. A new range has not been read before.
+/// The first count on a node also finds its caches cold.
 pub async fn count(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let keys = 60_000 * size.scale;
     let key = |number: usize| format!("pods/{:08}", number % keys);
@@ -70,7 +73,15 @@ pub async fn count(store: &Store, size: Size) -> Result<Vec<Figure>> {
         limit: 500,
         ..prefix("pods")
     };
+    let background = background_work(store).await?;
+    let cpu = store.cpu_s();
+    for node in 0..NODES {
+        read(node, count.clone()).await?;
+    }
+    let first_ms = (store.cpu_s() - cpu) * 1e3 / NODES as f64;
     Ok(vec![
+        background,
+        figure("CPU, first count", "ms", first_ms),
         cost(store, "CPU, count", async |n| read(n, count.clone()).await).await?,
         cost(store, "CPU, first page", async |n| {
             read(n, page.clone()).await
@@ -99,6 +110,7 @@ pub async fn after_overwrites(store: &Store, size: Size) -> Result<Vec<Figure>> 
     };
     let past = async |number| list(number, filled - number as i64).await;
     Ok(vec![
+        background_work(store).await?,
         cost(store, "CPU", latest).await?,
         cost(store, "CPU, past revision", past).await?,
     ])

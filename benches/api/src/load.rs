@@ -15,6 +15,13 @@ const FILL_CLIENTS: usize = 256;
 /// The duration in which the cost of one operation is measured.
 const REPEAT_TIME: Duration = Duration::from_secs(3);
 
+/// Servers are idle if they use less than this part of a core for this time.
+const IDLE_CORES: f64 = 0.1;
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest wait for that.
+const IDLE_WAIT_MAX: Duration = Duration::from_secs(300);
+
 /// Maps numbers to numbers that look random (the finaliser of SplitMix64).
 pub fn scatter(number: usize) -> u64 {
     let mut bits = (number as u64).wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -83,6 +90,23 @@ pub async fn cost(
     let repeat = async |_, number| operation(number).await;
     let [.., cpu] = closed_loop(store, 1, REPEAT_TIME, repeat).await?;
     Ok(figure(name, "ms", cpu.value / 1e3))
+}
+
+/// Waits until the servers have ended the background work for earlier writes, which would count as the cost of the next reads.
+/// Returns its CPU time.
+pub async fn background_work(store: &Store) -> Result<Figure> {
+    store.settle().await?;
+    let (began, cpu) = (Instant::now(), store.cpu_s());
+    let mut busy_cpu = cpu;
+    while began.elapsed() < IDLE_WAIT_MAX {
+        tokio::time::sleep(IDLE_INTERVAL).await;
+        let now = store.cpu_s();
+        if now - busy_cpu < IDLE_CORES * IDLE_INTERVAL.as_secs_f64() {
+            return Ok(figure("CPU until idle", "s", now - cpu));
+        }
+        busy_cpu = now;
+    }
+    Err(format!("the servers are still busy {IDLE_WAIT_MAX:?} after the last write").into())
 }
 
 /// Errors: a store has answered wrongly.
