@@ -2,7 +2,7 @@
 # Compares three sisyphus processes with three etcd processes on this machine, workload by workload, at one size and at
 # ten times that size. Prints a table with the ratios. Further arguments go to the program (see --help).
 #
-#   benches/workloads.sh                          builds what it needs, then takes about an hour
+#   benches/workloads.sh                          builds what it needs, then takes about 90 minutes
 #   benches/workloads.sh --only watch --scale 1
 #   ETCD=/opt/etcd/etcd BIN=target/dist benches/workloads.sh    without building
 set -euo pipefail
