@@ -18,10 +18,10 @@ use super::{background::WorkerPool, options::Options, table::ReadPools};
 
 /// The resources of any number of databases. The options of the first one determine their sizes. Clones share them.
 #[derive(Clone, Default)]
-pub struct SharedResources(Arc<Resources>);
+pub struct SharedResources(Arc<SharedPools>);
 
 #[derive(Default)]
-struct Resources {
+struct SharedPools {
     reads: OnceLock<Arc<ReadPools>>,
     workers: OnceLock<Arc<WorkerPool>>,
     /// The number of open databases.

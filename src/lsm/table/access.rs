@@ -134,7 +134,7 @@ impl TableAccess {
     }
 
     /// Returns the file of a table if it is open. That does not count as a use.
-    pub(super) fn open_file(&self, id: u64) -> Option<Arc<dyn File>> {
+    pub(super) fn peek_file(&self, id: u64) -> Option<Arc<dyn File>> {
         self.pools.handles.peek((self.database, id))
     }
 

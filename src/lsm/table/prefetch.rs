@@ -43,7 +43,7 @@ impl Table {
         let (access, id) = (&self.access, self.info().id);
         if let Some(block) = block
             && access.cached(id, block.offset, Caching::Pass).is_none()
-            && let Some(file) = access.open_file(id)
+            && let Some(file) = access.peek_file(id)
         {
             file.prefetch(block.offset, block.length);
         }

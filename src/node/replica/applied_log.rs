@@ -1,6 +1,6 @@
 //! The applied part of the log, for an archive.
 
-use super::{consistency_check::ConsistencyCheck, group::Group, log_clock::LogClock};
+use super::{consistency_check::ConsistencyCheck, group::RaftGroup, log_clock::LogClock};
 use crate::{raft::Entry, rpc::StateHash, types::LogPosition};
 
 /// Consecutive entries of the log that a node has applied.
@@ -20,7 +20,7 @@ impl AppliedEntries {
     /// Returns the applied entries after a position, of at most `bytes_max` together; at least one if there are any. `None` if
     /// the log does not contain the position.
     pub(super) fn read(
-        group: &Group,
+        group: &RaftGroup,
         consistency: &ConsistencyCheck,
         log_clock: &LogClock,
         after: LogPosition,

@@ -1,6 +1,6 @@
 //! A replica's part of the memory that its node has for Raft's logs. All replicas have equal parts.
 
-use super::group::Group;
+use super::group::RaftGroup;
 use crate::{config::Limits, machine::MachineResources};
 
 /// The limits of a node, and the number of replicas among which they are divided.
@@ -28,7 +28,7 @@ impl Budget {
     }
 
     /// Changes the limits of the group if replicas have come or gone. A single entry may exceed each of them.
-    pub fn tick(&mut self, group: &mut Group) {
+    pub fn tick(&mut self, group: &mut RaftGroup) {
         let replicas = self.resources.machines();
         if std::mem::replace(&mut self.replicas, replicas) == replicas {
             return;

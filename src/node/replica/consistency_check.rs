@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    node::replica::{applier::ApplierJob, group::Group},
+    node::replica::{applier::ApplierJob, group::RaftGroup},
     raft::{Entry, Membership, Payload},
     rpc::{PeerBody, StateHash},
     types::{Index, NodeId},
@@ -158,7 +158,11 @@ impl ConsistencyCheck {
 
 impl ConsistencyCheck {
     /// Publishes the hashes of a batch of entries.
-    pub(super) fn publish_batch(&mut self, group: &Group, BatchHashes { due, last }: BatchHashes) {
+    pub(super) fn publish_batch(
+        &mut self,
+        group: &RaftGroup,
+        BatchHashes { due, last }: BatchHashes,
+    ) {
         self.changed(last, group.now_us());
         // Nobody would keep the earlier ones.
         for state in &due[due.len().saturating_sub(KEPT)..] {
@@ -167,28 +171,28 @@ impl ConsistencyCheck {
     }
 
     /// Publishes the hash of a state that has not changed for a while.
-    pub(super) fn tick(&mut self, group: &Group) {
+    pub(super) fn tick(&mut self, group: &RaftGroup) {
         if let Some(state) = self.repetition(group.now_us()) {
             self.publish(group, state);
         }
     }
 
     /// Sends a hash of this replica to all members, and compares it.
-    fn publish(&mut self, group: &Group, state: StateHash) {
+    fn publish(&mut self, group: &RaftGroup, state: StateHash) {
         self.note(group.outbox.node, state);
         group.broadcast(&PeerBody::StateHash(state));
         self.compare(group, state.index);
     }
 
     /// Processes the hash of another replica.
-    pub(super) fn receive(&mut self, group: &Group, from: NodeId, state: StateHash) {
+    pub(super) fn receive(&mut self, group: &RaftGroup, from: NodeId, state: StateHash) {
         if group.raft.membership().contains(from) {
             self.note(from, state);
             self.compare(group, state.index);
         }
     }
 
-    fn compare(&mut self, group: &Group, index: Index) {
+    fn compare(&mut self, group: &RaftGroup, index: Index) {
         let (own, shard) = (group.outbox.node, group.outbox.shard);
         let verdict = self.judge(own, index, group.raft.membership());
         match verdict {

@@ -12,7 +12,7 @@
 //!
 //! A node that is the only voter continues with what it can read, and stops at an entry that it cannot apply.
 
-use super::{applier::ApplierJob, group::Group};
+use super::{applier::ApplierJob, group::RaftGroup};
 use crate::{
     env::{rare, task::watch},
     machine::Reader,
@@ -49,7 +49,7 @@ impl StateDamage {
     }
 
     /// Records that a snapshot has replaced the state machine.
-    pub fn installed(&mut self, group: &mut Group) {
+    pub fn installed(&mut self, group: &mut RaftGroup) {
         if group.applier.installed() {
             rare::probe("a damaged state machine was replaced by a snapshot");
             tracing::info!("a snapshot has replaced the damaged state");
@@ -59,7 +59,7 @@ impl StateDamage {
     }
 
     /// Records damage of the state machine.
-    pub fn found(&mut self, group: &Group, reason: String) {
+    pub fn found(&mut self, group: &RaftGroup, reason: String) {
         let shard = group.outbox.shard;
         if self.reason.borrow().is_none() {
             tracing::error!("{shard}: {reason}; replacing the state by a snapshot from the leader");
@@ -71,7 +71,7 @@ impl StateDamage {
     }
 
     /// Takes the next step towards a new state, if this one is damaged.
-    pub fn tick(&mut self, group: &mut Group) {
+    pub fn tick(&mut self, group: &mut RaftGroup) {
         let Some(reason) = self.reason.borrow().clone() else {
             if let Some(found) = self.reader.damage() {
                 self.found(group, found);
@@ -98,7 +98,7 @@ impl StateDamage {
     }
 
     /// Begins a transfer of leadership. The first one fails while no other voter is active; the next tick tries again.
-    fn transfer_to_next_voter(&mut self, group: &mut Group) {
+    fn transfer_to_next_voter(&mut self, group: &mut RaftGroup) {
         let voters = group.raft.membership().voters.iter().copied();
         let others = voters.filter(|id| *id != group.outbox.node);
         let last = self.successor;

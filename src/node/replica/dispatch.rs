@@ -3,7 +3,7 @@
 
 use super::{
     forwards::Forwards,
-    group::Group,
+    group::RaftGroup,
     inputs::LocalRequest,
     proposer::{Proposer, RequestStep},
     space::ClusterSpace,
@@ -20,7 +20,7 @@ use crate::{
 
 /// The components of a replica that such a request passes, borrowed for one input.
 pub(super) struct Dispatch<'a> {
-    pub group: &'a mut Group,
+    pub group: &'a mut RaftGroup,
     pub proposer: &'a mut Proposer,
     pub forwards: &'a mut Forwards,
     pub space: &'a mut ClusterSpace,

@@ -1,7 +1,7 @@
 //! The leader's view of the other members, for monitoring: which of them answer, how far they are behind, and the
 //! round trips of heartbeats.
 
-use super::group::Group;
+use super::group::RaftGroup;
 use crate::{
     node::status::StatusCell,
     raft::{Message, ReplicaStatus},
@@ -12,7 +12,7 @@ use crate::{
 const SILENT_TIMEOUTS: u32 = 4;
 
 /// Publishes the view, if this node leads.
-pub(super) fn publish(group: &Group, board: &StatusCell) {
+pub(super) fn publish(group: &RaftGroup, board: &StatusCell) {
     if !group.is_leader() {
         return;
     }
@@ -36,7 +36,7 @@ pub(super) fn publish(group: &Group, board: &StatusCell) {
 
 /// Measures the round trip that ends with `message`, if it answers a heartbeat.
 pub(super) fn measure_round_trip(
-    group: &Group,
+    group: &RaftGroup,
     board: &StatusCell,
     from: NodeId,
     message: &Message,

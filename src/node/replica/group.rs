@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Raft, and the ways from it to the peers, the state machine and the node.
-pub(super) struct Group {
+pub(super) struct RaftGroup {
     /// The protocol's state.
     pub raft: Raft,
     /// Sends to peers and callers.
@@ -26,7 +26,7 @@ pub(super) struct Group {
     pub failure: Failure,
 }
 
-impl Group {
+impl RaftGroup {
     /// Returns the time of the node's monotonic clock, in microseconds.
     pub fn now_us(&self) -> u64 {
         self.clock.now_us()

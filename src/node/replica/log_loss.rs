@@ -4,7 +4,7 @@
 //! instead, this replica's state is wrong. It is then quarantined, and rebuilt from the others.
 
 use crate::{
-    node::replica::{applier::ApplierJob, group::Group},
+    node::replica::{applier::ApplierJob, group::RaftGroup},
     raft::{LogConflict, Message},
     types::NodeId,
 };
@@ -18,7 +18,7 @@ pub(crate) struct ReportedLosses {
 
 impl ReportedLosses {
     /// Reports a change of the losses that Raft knows of, and quarantines a state that contradicts a majority.
-    pub(super) fn report(&mut self, group: &Group) {
+    pub(super) fn report(&mut self, group: &RaftGroup) {
         let brief = group.raft.brief();
         let losses = ReportedLosses {
             recovering: brief.recovering,
@@ -55,7 +55,7 @@ impl ReportedLosses {
 }
 
 /// Reports the first message of a term that the cluster cannot have reached.
-pub(super) fn report_if_implausible(group: &Group, message: &Message) {
+pub(super) fn report_if_implausible(group: &RaftGroup, message: &Message) {
     let Message { from, term, .. } = message;
     if !group.raft.is_plausible(*term) && group.raft.brief().implausible_terms == 0 {
         let (shard, own) = (group.outbox.shard, group.raft.term());

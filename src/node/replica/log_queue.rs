@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use super::{group::Group, membership::last_members};
+use super::{group::RaftGroup, membership::last_members};
 use crate::{
     cluster::Roster,
     env::task::{Sender, watch},
@@ -47,7 +47,7 @@ impl LogQueue {
     }
 
     /// Passes on a batch.
-    pub fn persist(&mut self, group: &Group, persist: Persist) {
+    pub fn persist(&mut self, group: &RaftGroup, persist: Persist) {
         self.is_busy = true;
         if let Some((since, members)) = last_members(&persist.entries) {
             self.pending_roster.send_replace(Roster {

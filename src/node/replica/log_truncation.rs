@@ -11,7 +11,8 @@
 //! that keep old segments of the shared log are flushed early, and not kept for followers that lag (`log_store/writer`).
 
 use super::{
-    applier::ApplierJob, budget::Budget, group::Group, log_queue::LogQueue, snapshots::Transfers,
+    applier::ApplierJob, budget::Budget, group::RaftGroup, log_queue::LogQueue,
+    snapshots::Transfers,
 };
 use crate::{config::Limits, env::rare, raft::Raft, types::Index};
 
@@ -73,13 +74,13 @@ pub(crate) fn step(first: Index, index: Index) -> Index {
 }
 
 /// Returns the last applied entry that keeps an old segment, if there is one.
-fn pinned(group: &Group, log: &LogQueue) -> Option<Index> {
+fn pinned(group: &RaftGroup, log: &LogQueue) -> Option<Index> {
     let pinned = Some(log.pinned()).filter(|pinned| *pinned > 0)?;
     Some(pinned.min(group.applied())).filter(|index| *index >= group.raft.brief().first)
 }
 
 /// Has the applier flush the entries that keep old segments. If it is busy, the next tick tries again.
-pub(super) fn flush_pinned(group: &Group, log: &LogQueue) {
+pub(super) fn flush_pinned(group: &RaftGroup, log: &LogQueue) {
     if let Some(index) = pinned(group, log) {
         group.applier.offer(ApplierJob::Flush(index));
     }
@@ -87,7 +88,7 @@ pub(super) fn flush_pinned(group: &Group, log: &LogQueue) {
 
 /// Truncates the log up to `durable`, the last entry whose effect is on disk, except for the entries that followers need.
 pub(super) fn truncate(
-    group: &mut Group,
+    group: &mut RaftGroup,
     log: &LogQueue,
     transfers: &mut Transfers,
     budget: &Budget,

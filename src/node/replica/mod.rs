@@ -6,7 +6,7 @@
 //! 2. It asks Raft for a `Ready` value.
 //! 3. It sends the messages and passes entries to the log writer and the applier, one batch at a time to each.
 //!
-//! The loop owns one component for each subject. A component keeps its state to itself, and acts through the [`Group`].
+//! The loop owns one component for each subject. A component keeps its state to itself, and acts through the [`RaftGroup`].
 //! Only this file knows them all, and the order in which they see an input.
 //!
 //! | subject | modules |
@@ -29,11 +29,11 @@ use self::{
     damage::StateDamage,
     dispatch::Dispatch,
     forwards::Forwards,
-    group::Group,
+    group::RaftGroup,
     inputs::{Inputs, LocalRequest, StageCompletion},
     log_loss::ReportedLosses,
     log_queue::LogQueue,
-    progress::Progress,
+    progress::ProgressReports,
     proposer::Proposer,
     reads::Reads,
     slow_disk::DiskWatch,
@@ -90,7 +90,7 @@ const DRAIN_MAX: usize = 256;
 
 /// The replica of one shard.
 pub(super) struct Replica {
-    group: Group,
+    group: RaftGroup,
     budget: Budget,
     log: LogQueue,
     proposer: Proposer,
@@ -106,7 +106,7 @@ pub(super) struct Replica {
     step_down: StepDown,
     /// `None` in a data shard.
     system: Option<SystemDuties>,
-    progress: Progress,
+    progress: ProgressReports,
 }
 
 impl Replica {

@@ -11,14 +11,14 @@ use super::{
     consistency_check::ConsistencyCheck,
     damage::StateDamage,
     forwards::Forwards,
-    group::Group,
+    group::RaftGroup,
     inbox::inbox,
     inputs::{Inputs, StageCompletion},
     log_loss::ReportedLosses,
     log_queue::LogQueue,
     membership::{applied_roster, last_members},
     outbox::Outbox,
-    progress::Progress,
+    progress::ProgressReports,
     proposer::Proposer,
     reads::Reads,
     recovery::RecoveredShard,
@@ -180,7 +180,7 @@ fn assemble(
     let incarnation = rng.fork("incarnation").next_u64();
     let forwards = Forwards::new(incarnation, restored.hard_state.term);
     let (since, members) = last_members(&restored.entries).unwrap_or_default();
-    let group = Group {
+    let group = RaftGroup {
         raft: Raft::new(
             raft_config(config),
             restored,
@@ -216,7 +216,7 @@ fn assemble(
         space: ClusterSpace::new(config.node, node.space.clone(), reports, now_us),
         step_down: StepDown::default(),
         system: (shard == SYSTEM).then(|| SystemDuties::new(machine, roster, config.history)),
-        progress: Progress::new(StatusCell::new(origin, now_us)),
+        progress: ProgressReports::new(StatusCell::new(origin, now_us)),
         group,
     };
     (replica, applier)

@@ -1,6 +1,6 @@
 //! The reports of a replica's progress: to the observer, to the log, and to callers on this node.
 
-use super::group::Group;
+use super::group::RaftGroup;
 use crate::{
     node::{
         Event,
@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The published status of a replica, and the last reports.
-pub(super) struct Progress {
+pub(super) struct ProgressReports {
     /// The status that callers read.
     pub board: StatusCell,
     /// The last term that this node led, and the last commit index, as reported to the observer.
@@ -22,10 +22,10 @@ pub(super) struct Progress {
     led: (Term, u64),
 }
 
-impl Progress {
+impl ProgressReports {
     /// Creates the state of a replica that has reported nothing.
     pub fn new(board: StatusCell) -> Self {
-        Progress {
+        ProgressReports {
             board,
             seen: (0, 0),
             seen_members: Membership::default(),
@@ -34,8 +34,8 @@ impl Progress {
     }
 
     /// Reports changes of leadership, membership and commit index to the observer.
-    pub fn observe(&mut self, group: &Group) {
-        let Group { raft, outbox, .. } = group;
+    pub fn observe(&mut self, group: &RaftGroup) {
+        let RaftGroup { raft, outbox, .. } = group;
         let (term, commit) = (raft.term(), raft.commit());
         if group.is_leader() && self.seen.0 != term {
             self.seen.0 = term;
@@ -53,7 +53,7 @@ impl Progress {
     }
 
     /// Publishes the status. `pending` counts the requests that wait for a leader or an entry.
-    pub fn publish(&mut self, group: &Group, is_stalled: bool, pending: usize) {
+    pub fn publish(&mut self, group: &RaftGroup, is_stalled: bool, pending: usize) {
         let term = group.raft.term();
         if let Some(leader) = group.raft.leader().filter(|_| self.led.0 < term) {
             self.led = (term, self.led.1 + 1);

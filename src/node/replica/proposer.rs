@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{group::Group, log_clock::LogClock, pending::Pending, slow_writes::WriteTimes};
+use super::{group::RaftGroup, log_clock::LogClock, pending::Pending, slow_writes::WriteTimes};
 use crate::{
     machine::{Machine, version_of_command},
     raft::ProposeError,
@@ -35,7 +35,7 @@ pub(super) struct Proposer {
 
 impl Proposer {
     /// Creates the proposer of a replica that starts with this state machine.
-    pub fn new(group: &Group, machine: &Machine) -> Self {
+    pub fn new(group: &RaftGroup, machine: &Machine) -> Self {
         Proposer {
             log_clock: LogClock::new(machine.log_time_ms(), group.now_us()),
             cluster_version: machine.version(),
@@ -46,7 +46,7 @@ impl Proposer {
 
     /// Proposes an encoded command, stamped with the log time. One that not all members can apply yet is
     /// refused here: a node that met it in its log would have to stop.
-    pub fn propose(&mut self, group: &mut Group, command: Bytes) -> RequestStep {
+    pub fn propose(&mut self, group: &mut RaftGroup, command: Bytes) -> RequestStep {
         let is_supported =
             |needed: Option<u32>| needed.is_some_and(|needed| needed <= self.cluster_version);
         // A follower may be behind, and only passes the request on.
@@ -78,7 +78,7 @@ impl Proposer {
     }
 
     /// Returns the log time, for a stamp if this node leads.
-    pub fn log_time_ms(&mut self, group: &Group) -> u64 {
+    pub fn log_time_ms(&mut self, group: &RaftGroup) -> u64 {
         let (raft, now_us) = (&group.raft, group.now_us());
         if group.is_leader() {
             let unapplied_ms = || raft.unapplied_log_time_ms();
@@ -89,7 +89,7 @@ impl Proposer {
 
     /// Takes over the log time and the cluster version of the applied state, before Raft learns what is applied. Without a
     /// new stamp the clock runs on, so that idle time counts.
-    pub fn applied(&mut self, group: &Group, log_time_ms: Option<u64>, cluster_version: u32) {
+    pub fn applied(&mut self, group: &RaftGroup, log_time_ms: Option<u64>, cluster_version: u32) {
         self.cluster_version = cluster_version;
         let Some(applied_ms) = log_time_ms else {
             return;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     config::Limits,
-    node::replica::group::Group,
+    node::replica::group::RaftGroup,
     raft::{PeerStatus, ReplicaStatus},
     types::NodeId,
 };
@@ -166,7 +166,7 @@ impl DiskWatch {
 impl DiskWatch {
     /// Counts a tick. Transfers leadership if this node's disk stalls and another one does not, and warns if disks
     /// are too slow for the configured timeouts.
-    pub(super) fn watch(&mut self, group: &mut Group) {
+    pub(super) fn watch(&mut self, group: &mut RaftGroup) {
         let shard = group.outbox.shard;
         let (brief, now_us) = (group.raft.brief(), group.now_us());
         self.tick();

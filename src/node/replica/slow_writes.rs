@@ -11,7 +11,7 @@
 
 use std::{collections::VecDeque, fmt};
 
-use super::group::Group;
+use super::group::RaftGroup;
 use crate::{
     env::{Clock, LogLimit, rare},
     raft::Membership,
@@ -203,7 +203,7 @@ impl fmt::Display for SlowWrite {
 
 impl WriteTimes {
     /// Records what this turn has proposed.
-    pub(super) fn record_proposed(&mut self, group: &Group) {
+    pub(super) fn record_proposed(&mut self, group: &RaftGroup) {
         let last = group.raft.brief().last.index;
         if !group.is_leader() {
             self.clear(last);
@@ -213,14 +213,14 @@ impl WriteTimes {
     }
 
     /// Records what this node's disk has stored.
-    pub(super) fn record_stored(&mut self, group: &Group) {
+    pub(super) fn record_stored(&mut self, group: &RaftGroup) {
         let durable = group.raft.brief().durable;
         self.stored(durable, group.now_us());
         self.record_commit(group, group.outbox.node);
     }
 
     /// Records the commit index after a message from `by`, or after a sync of this node.
-    pub(super) fn record_commit(&mut self, group: &Group, by: NodeId) {
+    pub(super) fn record_commit(&mut self, group: &RaftGroup, by: NodeId) {
         let commit = group.raft.commit();
         if commit != self.commit {
             self.committed(commit, by, group.now_us());
@@ -229,7 +229,7 @@ impl WriteTimes {
 
     /// Reports the slowest write up to `applied`, if it was slow. The state machine has waited for `stalled_us`
     /// meanwhile.
-    pub(super) fn record_applied(&mut self, group: &Group, applied: Index, stalled_us: u64) {
+    pub(super) fn record_applied(&mut self, group: &RaftGroup, applied: Index, stalled_us: u64) {
         let now_us = group.now_us();
         if let Some(times) = self.applied(applied, now_us) {
             self.report_slow(group, times, now_us, Some(stalled_us));
@@ -237,14 +237,20 @@ impl WriteTimes {
     }
 
     /// Reports writes that have waited for a long time.
-    pub(super) fn tick(&mut self, group: &Group) {
+    pub(super) fn tick(&mut self, group: &RaftGroup) {
         let now_us = group.now_us();
         if let Some(times) = self.waiting(now_us) {
             self.report_slow(group, times, now_us, None);
         }
     }
 
-    fn report_slow(&self, group: &Group, times: BatchTimes, now_us: u64, stalled_us: Option<u64>) {
+    fn report_slow(
+        &self,
+        group: &RaftGroup,
+        times: BatchTimes,
+        now_us: u64,
+        stalled_us: Option<u64>,
+    ) {
         let Some(suppressed) = self.limit.permit() else {
             return;
         };

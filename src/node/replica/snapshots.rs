@@ -1,6 +1,6 @@
 //! The leader's part in snapshot transfers: it starts them, passes on their messages, and keeps the log that follows them.
 
-use super::{applier::ApplierJob, group::Group};
+use super::{applier::ApplierJob, group::RaftGroup};
 use crate::{
     node::snapshot::schedule::SnapshotSchedule,
     raft::{PeerState, PeerStatus},
@@ -21,7 +21,7 @@ impl Transfers {
     }
 
     /// Schedules snapshots for followers whose entries are not in the log any more.
-    pub fn wanted(&mut self, group: &Group, peers: Vec<NodeId>) {
+    pub fn wanted(&mut self, group: &RaftGroup, peers: Vec<NodeId>) {
         let (base, now_us) = (group.raft.brief().first - 1, group.now_us());
         for peer in peers {
             self.schedule.want(peer, base, now_us);
@@ -30,7 +30,7 @@ impl Transfers {
     }
 
     /// Schedules a snapshot for a follower whose state machine is empty.
-    pub fn requested(&mut self, group: &Group, from: NodeId) {
+    pub fn requested(&mut self, group: &RaftGroup, from: NodeId) {
         if group.is_leader() && group.raft.membership().contains(from) {
             let base = group.raft.brief().first - 1;
             self.schedule.ask(from, base, group.now_us());
@@ -38,7 +38,7 @@ impl Transfers {
     }
 
     /// Begins the transfers that are due. If the applier is busy, the next tick tries again.
-    pub fn begin_due(&mut self, group: &Group) {
+    pub fn begin_due(&mut self, group: &RaftGroup) {
         if self.schedule.is_empty() || group.applier.cannot_apply() {
             return;
         }
@@ -57,7 +57,7 @@ impl Transfers {
     }
 
     /// Passes the acknowledgement of a receiver to its transfer.
-    pub fn acknowledged(&mut self, group: &Group, from: NodeId, ack: SnapshotAck) {
+    pub fn acknowledged(&mut self, group: &RaftGroup, from: NodeId, ack: SnapshotAck) {
         let raft = &group.raft;
         // Where the log is truncated, both have applied the same entries.
         let follows = |at: LogPosition| raft.base_at(at.index).is_none_or(|base| base.at == at);
@@ -65,7 +65,7 @@ impl Transfers {
     }
 
     /// Records the end of the transfer `id`. `ok` is true if the peer has the snapshot.
-    pub fn ended(&mut self, group: &mut Group, peer: NodeId, id: u64, ok: bool) {
+    pub fn ended(&mut self, group: &mut RaftGroup, peer: NodeId, id: u64, ok: bool) {
         if self.schedule.end(peer, id, ok, group.now_us()) {
             group.raft.snapshot_ended(peer, ok);
         }
@@ -77,7 +77,7 @@ impl Transfers {
     }
 
     /// Returns the index after which followers that receive a snapshot need the log, if it is before `kept`.
-    pub fn held(&mut self, group: &Group, kept: Index) -> Option<Index> {
+    pub fn held(&mut self, group: &RaftGroup, kept: Index) -> Option<Index> {
         if self.schedule.is_empty() {
             return None;
         }

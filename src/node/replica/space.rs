@@ -18,7 +18,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{applier::ApplierJob, group::Group};
+use super::{applier::ApplierJob, group::RaftGroup};
 use crate::{
     env::{rare, task::watch},
     machine::stores_values,
@@ -139,7 +139,7 @@ impl ClusterSpace {
 
 impl ClusterSpace {
     /// Returns true if this replica leads and must refuse a command for lack of space.
-    pub(super) fn refuses(&mut self, group: &mut Group, command: &Bytes) -> bool {
+    pub(super) fn refuses(&mut self, group: &mut RaftGroup, command: &Bytes) -> bool {
         if self.own.borrow().is_low != self.reported_low {
             // Many puts can arrive before the next tick.
             self.tick(group);
@@ -153,13 +153,13 @@ impl ClusterSpace {
 
     /// Returns true while this follower writes nothing to its log, to keep the rest of its reserve. Without a
     /// leader its vote may be needed.
-    pub(super) fn spares_disk(&self, group: &Group) -> bool {
+    pub(super) fn spares_disk(&self, group: &RaftGroup) -> bool {
         let has_leader = group.raft.leader().is_some() && !group.is_leader();
         self.is_exhausted && !self.is_short && has_leader
     }
 
     /// Processes the report of a member.
-    pub(super) fn receive(&mut self, group: &Group, from: NodeId, is_low: bool) {
+    pub(super) fn receive(&mut self, group: &RaftGroup, from: NodeId, is_low: bool) {
         let at_us = group.now_us();
         if group.is_system() {
             self.others.insert(from, SpaceReport { is_low, at_us });
@@ -169,7 +169,7 @@ impl ClusterSpace {
     }
 
     /// Reports this node's space when it is time to, and acts on a lack of it.
-    pub(super) fn tick(&mut self, group: &mut Group) {
+    pub(super) fn tick(&mut self, group: &mut RaftGroup) {
         let now_us = group.now_us();
         let SpaceStatus {
             is_low,
@@ -195,7 +195,7 @@ impl ClusterSpace {
     }
 
     /// Transfers leadership to the most up-to-date voter that has space, if there is one.
-    fn yield_to_space(&self, group: &mut Group, now_us: u64) {
+    fn yield_to_space(&self, group: &mut RaftGroup, now_us: u64) {
         let progress = group.raft.status().progress;
         let voters = &group.raft.membership().voters;
         let is_fit = |id: &NodeId| {

@@ -1,7 +1,7 @@
 //! The transfer of leadership before a node stops. It continues to lead until another node does, so that clients
 //! hardly notice.
 
-use super::group::Group;
+use super::group::RaftGroup;
 use crate::env::task::oneshot;
 
 /// The number of election timeouts after which callers no longer wait for another leader.
@@ -18,7 +18,7 @@ pub(crate) struct StepDown {
 
 impl StepDown {
     /// Transfers leadership, if this replica leads, and notifies `done` at the end.
-    pub(super) fn begin(&mut self, group: &mut Group, done: oneshot::Sender<()>) {
+    pub(super) fn begin(&mut self, group: &mut RaftGroup, done: oneshot::Sender<()>) {
         let is_alone = group.raft.membership().voters.len() == 1;
         if is_alone || !group.is_leader() {
             let _ = done.send(());
@@ -31,7 +31,7 @@ impl StepDown {
     }
 
     /// Counts a tick.
-    pub(super) fn tick(&mut self, group: &mut Group) {
+    pub(super) fn tick(&mut self, group: &mut RaftGroup) {
         if self.waiters.is_empty() {
             return;
         }
@@ -45,7 +45,7 @@ impl StepDown {
     }
 
     /// Notifies the callers that wait for another leader, if there is one.
-    pub(super) fn notify(&mut self, group: &Group) {
+    pub(super) fn notify(&mut self, group: &RaftGroup) {
         if group.raft.leader().is_some() && !group.is_leader() {
             self.tell_all();
         }

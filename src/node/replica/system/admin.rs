@@ -5,7 +5,7 @@ use crate::{
     env::task::watch,
     machine::{Caller, Command, Reader, Request},
     node::replica::{
-        group::Group,
+        group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
     raft::{MembershipError, PeerState, ReplicaStatus, TransferError},
@@ -39,7 +39,7 @@ impl Admin {
     /// Executes the command of a caller, if this node leads, and logs it for auditors.
     pub(super) fn execute(
         &mut self,
-        group: &mut Group,
+        group: &mut RaftGroup,
         proposer: &mut Proposer,
         command: AdminCommand,
         caller: &Caller,
@@ -79,7 +79,7 @@ impl Admin {
 
     fn change_membership(
         &mut self,
-        group: &mut Group,
+        group: &mut RaftGroup,
         proposer: &mut Proposer,
         command: AdminCommand,
     ) -> RequestStep {
@@ -104,14 +104,14 @@ impl Admin {
     /// Returns true if the applied list of members is the last one in the log. A plan contains the whole list,
     /// so it would revert changes that it does not know. Lists of earlier leaders are applied once an entry of
     /// this term is.
-    fn roster_is_latest(&self, group: &Group, status: &ReplicaStatus) -> bool {
+    fn roster_is_latest(&self, group: &RaftGroup, status: &ReplicaStatus) -> bool {
         let of_this_term = group.has_applied_own_term();
         let listed = self.listed.term < status.term || self.listed.index <= status.applied;
         of_this_term && listed && self.roster.borrow().membership == *group.raft.membership()
     }
 }
 
-fn transfer_leadership(group: &mut Group, to: Option<NodeId>) -> RequestStep {
+fn transfer_leadership(group: &mut RaftGroup, to: Option<NodeId>) -> RequestStep {
     let own = group.outbox.node;
     if to == Some(own) && group.raft.leader() == to {
         return RequestStep::Settled(LeaderResult::Transferring(own));
@@ -130,7 +130,11 @@ fn transfer_leadership(group: &mut Group, to: Option<NodeId>) -> RequestStep {
     }
 }
 
-fn propose_plan(group: &mut Group, proposer: &mut Proposer, plan: MembershipPlan) -> RequestStep {
+fn propose_plan(
+    group: &mut RaftGroup,
+    proposer: &mut Proposer,
+    plan: MembershipPlan,
+) -> RequestStep {
     let MembershipPlan { changes, members } = plan;
     if changes.is_empty() {
         return proposer.propose(

@@ -5,7 +5,7 @@ use crate::{
     env::{rare, task::oneshot},
     machine::{Command, Request},
     node::replica::{
-        group::Group,
+        group::RaftGroup,
         proposer::{Proposer, RequestStep},
         reads::Reads,
         waiter::Waiter,
@@ -30,7 +30,7 @@ pub(super) struct LeaseRequests {
 
 impl LeaseRequests {
     /// Adds a request, or refuses it.
-    pub fn take(&mut self, group: &Group, request: LeaseRequest, waiter: Waiter) {
+    pub fn take(&mut self, group: &RaftGroup, request: LeaseRequest, waiter: Waiter) {
         if group.applier.cannot_apply() {
             return group.refuse(waiter, "the state of the leader is damaged");
         }
@@ -52,7 +52,12 @@ impl LeaseRequests {
     }
 
     /// Answers the batches for which the leader was confirmed, and refuses those for which it cannot be.
-    pub fn answer(&mut self, group: &mut Group, proposer: &mut Proposer, timers: &mut LeaseTimers) {
+    pub fn answer(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        timers: &mut LeaseTimers,
+    ) {
         let term = match group.is_leader() {
             true => group.raft.term(),
             false => 0,
@@ -82,7 +87,7 @@ impl LeaseRequests {
 }
 
 /// Removes the record of a lease's remaining time. The sender repeats the keep-alive after that.
-fn remove_record(group: &mut Group, proposer: &mut Proposer, id: i64, waiter: Waiter) {
+fn remove_record(group: &mut RaftGroup, proposer: &mut Proposer, id: i64, waiter: Waiter) {
     let request = Request::LeaseCheckpoint(vec![(id, 0)]);
     match proposer.propose(group, Command::anonymous(request).encode()) {
         RequestStep::Proposed(at) => proposer.pending.insert(at, waiter),

@@ -18,7 +18,7 @@ use crate::{
     env::rare,
     machine::{Command, GrantedLease, LeaseChange, Request},
     node::replica::{
-        group::Group,
+        group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
     rpc::{LeaderResult, LeaseRequest, LeaseTime},
@@ -218,7 +218,7 @@ impl LeaseTimers {
     }
 
     /// Ends the leases that have expired, and records the remaining times of others. For the leader.
-    pub(super) fn tick(&mut self, group: &mut Group, proposer: &mut Proposer) {
+    pub(super) fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
         let now_us = group.now_us();
         if self.led != group.raft.term() || !group.has_applied_own_term() {
             return;
@@ -238,7 +238,7 @@ impl LeaseTimers {
     }
 
     /// Proposes a record of remaining times. If that is not possible now, the next record contains more.
-    fn record(&mut self, group: &mut Group, proposer: &mut Proposer, now_us: u64) {
+    fn record(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, now_us: u64) {
         let remaining = self.to_record(now_us);
         if remaining.is_empty() {
             return;

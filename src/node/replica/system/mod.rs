@@ -10,7 +10,7 @@ mod upkeep;
 
 use self::{admin::Admin, lease_requests::LeaseRequests, leases::LeaseTimers, upkeep::Upkeep};
 use super::{
-    group::Group,
+    group::RaftGroup,
     proposer::{Proposer, RequestStep},
     reads::Reads,
     waiter::Waiter,
@@ -49,7 +49,7 @@ impl SystemDuties {
     }
 
     /// Performs the duties that are due, if this replica leads.
-    pub fn tick(&mut self, group: &mut Group, proposer: &mut Proposer) {
+    pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
         if group.is_leader() && !group.applier.cannot_apply() {
             self.timers.tick(group, proposer);
             self.upkeep.tick(group, proposer);
@@ -59,7 +59,7 @@ impl SystemDuties {
     /// Executes an administrative command of a caller, if this replica leads.
     pub fn admin(
         &mut self,
-        group: &mut Group,
+        group: &mut RaftGroup,
         proposer: &mut Proposer,
         command: AdminCommand,
         caller: &Caller,
@@ -78,7 +78,7 @@ impl SystemDuties {
     }
 
     /// Takes a request about leases. It is answered once the leader is confirmed.
-    pub fn take_lease_request(&mut self, group: &Group, request: LeaseRequest, waiter: Waiter) {
+    pub fn take_lease_request(&mut self, group: &RaftGroup, request: LeaseRequest, waiter: Waiter) {
         self.lease_requests.take(group, request, waiter);
     }
 
@@ -88,7 +88,7 @@ impl SystemDuties {
     }
 
     /// Answers the requests about leases for which the leader was confirmed.
-    pub fn answer_lease_requests(&mut self, group: &mut Group, proposer: &mut Proposer) {
+    pub fn answer_lease_requests(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
         (self.lease_requests).answer(group, proposer, &mut self.timers);
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     config::HistoryLimit,
     env::{rare, task::watch},
     machine::{Command, Reader, Request, permitted_version},
-    node::replica::{applier::ApplierJob, group::Group, proposer::Proposer},
+    node::replica::{applier::ApplierJob, group::RaftGroup, proposer::Proposer},
     types::Revision,
 };
 
@@ -53,7 +53,7 @@ impl Upkeep {
     }
 
     /// Performs the duties that are due. For the leader.
-    pub(super) fn tick(&mut self, group: &mut Group, proposer: &mut Proposer) {
+    pub(super) fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
         let now_ms = group.now_us() / 1_000;
         match self.is_sealed() {
             true => self.unseal(group, proposer, now_ms),
@@ -70,7 +70,7 @@ impl Upkeep {
     }
 
     /// Proposes the first revision of a restored cluster. Only the first such entry has an effect.
-    fn unseal(&mut self, group: &mut Group, proposer: &mut Proposer, now_ms: u64) {
+    fn unseal(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, now_ms: u64) {
         if now_ms >= self.next_version_ms {
             self.next_version_ms = now_ms + VERSION_INTERVAL_MS;
             let revision = group.clock.wall_ms().saturating_mul(1_000);
@@ -83,7 +83,7 @@ impl Upkeep {
 
     /// Proposes the newest cluster version that the members permit, if it is higher than today's. A member
     /// that is down counts with its last announcement.
-    fn raise_version(&mut self, group: &mut Group, proposer: &mut Proposer, now_ms: u64) {
+    fn raise_version(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, now_ms: u64) {
         if now_ms < self.next_version_ms {
             return;
         }
@@ -98,7 +98,7 @@ impl Upkeep {
     }
 
     /// Returns true if a member replicates and has not announced its version yet, which may be an older one.
-    fn awaits_announcement(&self, group: &Group) -> bool {
+    fn awaits_announcement(&self, group: &RaftGroup) -> bool {
         let roster = self.roster.borrow();
         let version_of = |id| roster.members.get(id).map(|it| it.supported_version);
         let mut peers = group.raft.status().progress.into_iter();
@@ -106,7 +106,7 @@ impl Upkeep {
     }
 
     /// Lets the applier look for history to compact, when it is time to.
-    fn find_compaction(&mut self, group: &mut Group, proposer: &mut Proposer, now_ms: u64) {
+    fn find_compaction(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, now_ms: u64) {
         if now_ms < self.next_compaction_ms {
             return;
         }
@@ -131,7 +131,7 @@ impl Upkeep {
 
 /// Proposes to compact the history before `revision`.
 pub(in crate::replica) fn compact_history(
-    group: &mut Group,
+    group: &mut RaftGroup,
     proposer: &mut Proposer,
     revision: Revision,
 ) {

@@ -15,7 +15,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{NODES, placement::Placement};
+use super::{NODES, placement::GroupOperator};
 use crate::{
     deployment::site::{Site, Supervisor},
     draw::{Stream, draw, log_uniform},
@@ -163,7 +163,7 @@ impl GroupClient {
     }
 
     /// Checks that a machine returns all acknowledged writes.
-    pub async fn audit(&self, placement: &mut Placement, machine: usize) -> OracleResult {
+    pub async fn audit(&self, placement: &mut GroupOperator, machine: usize) -> OracleResult {
         let (mut found, mut reading) = (None, self.read(machine, KeyRange::all()));
         let has_answered = |_: &_| {
             match reading.try_recv() {

@@ -18,7 +18,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use sisyphus::types::ShardId;
 
-use self::{client::GroupClient, placement::Placement, plan::GroupStep};
+use self::{client::GroupClient, placement::GroupOperator, plan::GroupStep};
 pub(super) use self::{ledger::GroupLedger, plan::GroupsPlan};
 use super::{
     initial_cluster::{etcd_launch, name_of},
@@ -50,7 +50,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &GroupsPlan) -> OracleResult {
     services.settle().await?;
     start_writer(site);
     let mut run = GroupsRun {
-        placement: Placement::new(services),
+        placement: GroupOperator::new(services),
         clients: BTreeMap::new(),
     };
     for (number, step) in (0..).zip(&plan.steps) {
@@ -63,7 +63,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &GroupsPlan) -> OracleResult {
 
 /// The state of a run.
 struct GroupsRun {
-    placement: Placement,
+    placement: GroupOperator,
     /// The client of each group that was founded.
     clients: BTreeMap<ShardId, Arc<GroupClient>>,
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The wanted replicas, and the servers.
-pub(super) struct Placement {
+pub(super) struct GroupOperator {
     services: ServiceManager,
     /// The first voters of every group.
     founders: Membership,
@@ -32,10 +32,10 @@ struct WantedReplica {
     change: Option<oneshot::Receiver<Result<bool, RequestError>>>,
 }
 
-impl Placement {
+impl GroupOperator {
     /// Takes over the servers of a cluster that has formed.
-    pub fn new(services: ServiceManager) -> Placement {
-        Placement {
+    pub fn new(services: ServiceManager) -> GroupOperator {
+        GroupOperator {
             founders: services.site().roster().membership,
             services,
             replicas: BTreeMap::new(),
@@ -56,7 +56,7 @@ impl Placement {
 
     /// Waits until all replicas of a group run, follow a leader, and have their entries and their state.
     pub async fn until_whole(&mut self, shard: ShardId) -> OracleResult {
-        let is_whole = |this: &Placement, machine| {
+        let is_whole = |this: &GroupOperator, machine| {
             let replica = &this.replicas[&(machine, shard)];
             let node = this.site().serving(machine);
             let status = node.and_then(|node| node.host.standing(shard));
@@ -72,7 +72,7 @@ impl Placement {
     }
 }
 
-impl Supervisor for Placement {
+impl Supervisor for GroupOperator {
     fn site(&self) -> &Arc<Site> {
         self.services.site()
     }
