@@ -202,7 +202,7 @@ proptest! {
         prop_assert_eq!(decode_outcome(encode_outcome(&outcome).into()), Ok(outcome));
     }
 
-    /// Any input is refused or is *the* encoding of what it decodes to.
+    /// Any input is refused or is *the* encoding of what it decodes to, with its tag.
     #[test]
     fn a_damaged_command_is_refused_or_is_another(
         command in command(),
@@ -211,7 +211,8 @@ proptest! {
         let mut bytes = command.encode().to_vec();
         damage.iter().for_each(|(at, byte)| *at.get_mut(&mut bytes) = *byte);
         if let Ok(other) = Command::decode(bytes.clone().into()) {
-            prop_assert_eq!(other.encode(), bytes);
+            let tag = tag_of_command(&bytes.clone().into());
+            prop_assert_eq!(other.encode_tagged(tag), bytes);
         }
     }
 
