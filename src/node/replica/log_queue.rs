@@ -70,9 +70,14 @@ impl LogQueue {
         self.pinned.clone()
     }
 
-    /// Returns the last entry that keeps an old segment of the shared log; 0 if there has been none.
+    /// Returns the last entry that keeps an old segment of the shared log; 0 if there is none.
     pub fn pinned(&self) -> Index {
         self.pinned.load(Ordering::Relaxed)
+    }
+
+    /// Forgets that entry. The log writer reports any that is left after its next batch.
+    pub fn unpin(&self) {
+        self.pinned.store(0, Ordering::Relaxed);
     }
 
     /// Returns true if a truncation leaves enough room in the queue for the batches of so many replicas.

@@ -86,6 +86,21 @@ pub(super) fn flush_pinned(group: &RaftGroup, log: &LogQueue) {
     }
 }
 
+/// Removes the stored entries that keep old segments, although Raft has none of them: it drops those that an installed snapshot
+/// contains without a record. All changes of Raft's log must be durable, so that the stored log contains its base.
+pub(super) fn release_installed(group: &RaftGroup, log: &LogQueue, budget: &Budget) {
+    let pinned = log.pinned();
+    if pinned == 0 || !log.accepts_truncation(budget.replicas()) {
+        return;
+    }
+    let base = group.raft.base_at(group.raft.brief().first - 1);
+    if let Some(base) = base.filter(|base| pinned <= base.at.index)
+        && log.truncate(group.outbox.shard, base)
+    {
+        log.unpin();
+    }
+}
+
 /// Truncates the log up to `durable`, the last entry whose effect is on disk, except for the entries that followers need.
 pub(super) fn truncate(
     group: &mut RaftGroup,

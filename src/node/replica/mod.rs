@@ -365,6 +365,9 @@ impl Replica {
         }
         let ready = self.group.raft.ready(room, self.group.clock.now_us());
         self.progress.observe(&self.group);
+        if room.persist && ready.persist.is_none() {
+            log_truncation::release_installed(&self.group, &self.log, &self.budget);
+        }
         self.carry_out(ready);
         if let Some(system) = &mut self.system {
             system.answer_lease_requests(&mut self.group, &mut self.proposer);
