@@ -6,7 +6,7 @@
 //!
 //! The ranges of a transaction cannot be read in pages. The state machine answers them whole, or refuses the transaction.
 
-use std::sync::Arc;
+use std::{future::ready, sync::Arc};
 
 use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, validate};
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
         rare,
         task::{OwnedSemaphorePermit, Semaphore, timeout},
     },
-    machine::{Op, Query, RangeEnd, Refusal, Selection, Selector, SortBy, Txn, since},
+    machine::{KeyValue, Op, Query, RangeEnd, Refusal, Selection, Selector, SortBy, Txn, since},
     node::RequestError,
     types::key_after,
 };
@@ -111,6 +111,19 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<ReadReply, RequestError> {
+        self.read_whole_within(query, consistency, context, |_| ready(Ok(())))
+            .await
+    }
+
+    /// Does the same. Before the response grows further, `grow` is awaited with the memory that it takes, in bytes.
+    #[doc(hidden)]
+    pub async fn read_whole_within<F: Future<Output = Result<(), RequestError>>>(
+        &self,
+        query: Query,
+        consistency: Consistency,
+        context: &RequestContext,
+        grow: impl Fn(usize) -> F,
+    ) -> Result<ReadReply, RequestError> {
         let mut pages = RangePages::new(query, consistency);
         let mut reply = self.next_page(&mut pages, context).await?;
         if pages.is_complete() {
@@ -130,6 +143,8 @@ impl Gateway {
             }
             reply.page.kvs.extend(next.page.kvs);
             reply.page.more = next.page.more;
+            let grown = grow(bytes + reply.page.kvs.len() * size_of::<KeyValue>());
+            self.wait_for_room(grown, context).await??;
         }
         Ok(reply)
     }
@@ -142,6 +157,20 @@ impl Gateway {
         selection: &Selection,
         consistency: Consistency,
         context: &RequestContext,
+    ) -> Result<ReadReply, RequestError> {
+        self.read_selected_within(query, selection, consistency, context, |_| ready(Ok(())))
+            .await
+    }
+
+    /// Does the same, with the `grow` of [`Self::read_whole_within`].
+    #[doc(hidden)]
+    pub async fn read_selected_within<F: Future<Output = Result<(), RequestError>>>(
+        &self,
+        query: Query,
+        selection: &Selection,
+        consistency: Consistency,
+        context: &RequestContext,
+        grow: impl Fn(usize) -> F,
     ) -> Result<ReadReply, RequestError> {
         if query.count_only {
             return self.read(query, consistency, context).await;
@@ -162,6 +191,8 @@ impl Gateway {
         let mut kvs = std::mem::take(&mut reply.page.kvs);
         loop {
             kvs.into_iter().try_for_each(|kv| selector.add(kv))?;
+            self.wait_for_room(grow(selector.memory_bytes()), context)
+                .await??;
             if pages.is_complete() {
                 reply.page = selector.finish()?;
                 return Ok(reply);
@@ -175,8 +206,16 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<OwnedSemaphorePermit, RequestError> {
         let room = self.whole_ranges.0.clone().acquire_owned();
-        let room = timeout(self.remaining(context), room).await;
-        room.ok().and_then(Result::ok).ok_or_else(|| {
+        let room = self.wait_for_room(room, context).await?;
+        Ok(room.expect("the semaphore is never closed"))
+    }
+
+    async fn wait_for_room<T>(
+        &self,
+        room: impl Future<Output = T>,
+        context: &RequestContext,
+    ) -> Result<T, RequestError> {
+        timeout(self.remaining(context), room).await.map_err(|_| {
             let reason = "too many large ranges are being read: read them in pages";
             RequestError::Unavailable(reason.to_owned())
         })

@@ -117,6 +117,12 @@ impl<'a> Selector<'a> {
         }
     }
 
+    /// Returns the memory that the candidates take, in bytes.
+    #[doc(hidden)]
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes + self.page.kvs.len() * size_of::<KeyValue>()
+    }
+
     /// Returns the selected keys, with the number of all keys in the range. Errors: they are too large.
     pub fn finish(mut self) -> Result<Page, Refusal> {
         self.reduce()?;

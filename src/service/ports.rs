@@ -121,7 +121,8 @@ impl Ports<'_> {
             ..
         } = self.config.limits;
         let connections = connections_max.min(files.clients);
-        let limits = ConnectionLimits::new(connections, message_bytes_max, &self.clock);
+        let limits = ConnectionLimits::new(connections, message_bytes_max, &self.clock)
+            .for_memory(self.options.memory_bytes);
         self.metrics.collect_connections(limits.clone());
         ServerPort {
             name: "client",

@@ -95,8 +95,9 @@ impl Serve {
 
     /// Serves until a signal arrives.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
-        let (mut config, options) = self.source.load_all()?;
-        if let Some(bytes) = self.memory.or_else(memory_limit) {
+        let (mut config, mut options) = self.source.load_all()?;
+        options.memory_bytes = self.memory.or_else(memory_limit);
+        if let Some(bytes) = options.memory_bytes {
             config.limits = config.limits.for_memory(bytes);
             tracing::info!("the memory budget is {} MiB", bytes >> 20);
         }

@@ -54,6 +54,11 @@ impl UsedMemory {
         self
     }
 
+    /// Keeps a permit for as long as this memory.
+    pub fn add(&mut self, permit: OwnedSemaphorePermit) {
+        self.permits.push(permit);
+    }
+
     /// Returns all memory beyond `bytes` to the budget.
     pub fn shrink(&mut self, bytes: usize) {
         for permit in &mut self.permits {

@@ -9,6 +9,7 @@
 //! | size of a compressed message | that of a plain one; it counts against the budget | `inflated_body` |
 //! | memory for requests and responses | a budget for the node, a quarter of it for each connection | `budget` |
 //! | memory for responses of watches | half of that budget; they wait for it before they are encoded | `reservation` |
+//! | memory for a whole list, or all events of a revision | an eighth of `--memory`; one at a time above a 32nd | `oversized` |
 //! | output that waits for the socket | 64 KiB | `coalescing` |
 //! | time of a handshake, of headers, of a request's body | timeouts | here, `request_body` |
 //! | time of a response | none, until another message lacks the memory | `unread` |
@@ -27,6 +28,8 @@ mod coalescing;
 mod files;
 mod http2;
 mod inflated_body;
+mod limits;
+mod oversized;
 mod request_body;
 mod reservation;
 mod response_body;
@@ -57,11 +60,13 @@ use tonic::{body::Body, codegen::http::header};
 
 pub(crate) use self::files::divide_files_among;
 pub use self::{
-    budget::MemoryBudget, files::RESERVED_FILES, slots::ConnectionSlots, traffic::GrpcTraffic,
+    budget::MemoryBudget, files::RESERVED_FILES, limits::ConnectionLimits, slots::ConnectionSlots,
+    traffic::GrpcTraffic,
 };
 use self::{
     budget::{ConnectionBudget, UsedMemory},
     coalescing::Coalescing,
+    oversized::{OversizedResponses, OversizedTurn},
     reservation::ReservedMemory,
     response_body::{ResponseBody, is_plain_read},
     slots::{Activity, ConnectionSlot},
@@ -74,10 +79,7 @@ pub(super) use self::{
     request_body::{BodyRules, RequestBody, STREAM_MESSAGE_BYTES_MAX},
 };
 use crate::{
-    env::{
-        Clock, LogLimit,
-        task::{JoinSet, Semaphore, select, sleep, timeout, watch},
-    },
+    env::task::{JoinSet, Semaphore, select, sleep, timeout, watch},
     rpc::tls::{HANDSHAKE_TIMEOUT, Security, TlsContext, explain},
     service::{
         auth::{CommonName, common_name},
@@ -100,19 +102,8 @@ pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + 
 /// The requests of a port.
 pub(super) trait Handler: Clone + Send + Sync + 'static {
     /// Executes a request. Its extensions contain [`Security::Tls`] if it was encrypted, and the [`CommonName`] of the
-    /// client's certificate if there is one. Those of a stream contain its [`ResponseMemory`].
+    /// client's certificate if there is one. Those of a stream and of a range contain its [`ResponseMemory`].
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
-}
-
-/// The limits that all connections of a node share.
-#[derive(Clone, Debug)]
-pub struct ConnectionLimits {
-    slots: ConnectionSlots,
-    budget: MemoryBudget,
-    unread: UnreadResponses,
-    traffic: GrpcTraffic,
-    /// Limits the messages about refused handshakes.
-    refusals: Arc<LogLimit>,
 }
 
 /// A port that accepts connections.
@@ -143,6 +134,7 @@ struct OpenConnection {
     common_name: Option<CommonName>,
     activity: Arc<Activity>,
     budget: ConnectionBudget,
+    oversized: OversizedResponses,
     unread: UnreadResponses,
     traffic: GrpcTraffic,
     stopping: watch::Receiver<bool>,
@@ -157,6 +149,8 @@ struct RequestState {
     reserved: Mutex<Option<ReservedMemory>>,
     /// The right to wait for that memory. Of two waits, the earlier frame might never get what a later one has taken.
     reserving: Semaphore,
+    /// The turn of that frame, if it is oversized.
+    turn: Mutex<Option<OversizedTurn>>,
 }
 
 impl OpenConnection {
@@ -175,6 +169,7 @@ impl RequestState {
             memory: Mutex::default(),
             reserved: Mutex::default(),
             reserving: Semaphore::new(1),
+            turn: Mutex::default(),
         })
     }
 }
@@ -182,34 +177,6 @@ impl RequestState {
 impl Drop for RequestState {
     fn drop(&mut self) {
         self.connection.activity.end();
-    }
-}
-
-impl ConnectionLimits {
-    /// Creates the limits for `connections` with `bytes` of large messages.
-    pub fn new(connections: usize, bytes: usize, clock: &Clock) -> ConnectionLimits {
-        ConnectionLimits {
-            slots: ConnectionSlots::new(connections, clock.clone()),
-            budget: MemoryBudget::new(bytes),
-            unread: UnreadResponses::new(clock.clone()),
-            traffic: GrpcTraffic::default(),
-            refusals: Arc::new(LogLimit::new(clock.clone())),
-        }
-    }
-
-    /// The traffic with gRPC clients.
-    pub fn traffic(&self) -> &GrpcTraffic {
-        &self.traffic
-    }
-
-    /// The number of open connections.
-    pub fn open(&self) -> usize {
-        self.slots.open()
-    }
-
-    /// The number of bytes that large messages take.
-    pub fn used_bytes(&self) -> usize {
-        self.budget.used()
     }
 }
 
@@ -294,6 +261,7 @@ impl<H: Handler> ServerPort<H> {
                 common_name,
                 activity: activity.clone(),
                 budget: self.limits.budget.connection(),
+                oversized: self.limits.oversized.clone(),
                 unread: self.limits.unread.clone(),
                 traffic: self.limits.traffic.clone(),
                 stopping,
@@ -376,7 +344,7 @@ impl<H: Handler> ServerPort<H> {
         let is_stream = is_grpc && self.streams.iter().any(|stream| path.starts_with(stream));
         let mut body = RequestBody::new(body, is_grpc, self.bodies, state.clone());
         let failure = is_stream.then(|| body.begin_stream());
-        if is_stream {
+        if is_stream || is_read || path.starts_with("/v3") {
             let memory: Arc<dyn ResponseMemory> = Arc::new(Arc::downgrade(&state));
             parts.extensions.insert(memory);
         }

@@ -86,7 +86,10 @@ impl UnreadResponses {
         if table.stall_us <= now_us {
             let mut next_us = now_us + STALLED_US;
             table.responses.retain(|_, progress| {
-                let stall_us = progress.last_us.load(Ordering::Relaxed) + STALLED_US;
+                let stall_us = progress
+                    .last_us
+                    .load(Ordering::Relaxed)
+                    .saturating_add(STALLED_US);
                 if stall_us <= now_us {
                     tracing::warn!("closed a connection whose client does not read its response");
                     progress.connection.abort();
@@ -118,6 +121,11 @@ impl UnreadResponse {
     pub fn progressed(&self) {
         let now_us = self.all.clock.now_us();
         self.last_us.store(now_us, Ordering::Relaxed);
+    }
+
+    /// Keeps the response from counting as stalled until its next progress.
+    pub fn suspend(&self) {
+        self.last_us.store(u64::MAX, Ordering::Relaxed);
     }
 }
 

@@ -1,9 +1,11 @@
 //! etcd's KV service.
 
+use std::sync::Arc;
+
 use tonic::{Request, Response, Status, codegen::tokio_stream::wrappers::ReceiverStream};
 
 use super::{
-    Frontend, errors,
+    Frontend, ResponseMemory, errors,
     frontend::{add_staleness, header, min_revision},
 };
 use crate::{
@@ -108,7 +110,17 @@ impl Kv for KvService {
         let context = self.frontend.admit("KV/Range", &request).await?;
         let least = min_revision(request.metadata())?;
         let skip_count = header(request.metadata(), SKIP_COUNT).is_some();
-        let mut read = etcd::range(request.into_inner()).map_err(errors::of_invalid_request)?;
+        let (_, extensions, request) = request.into_parts();
+        let grow = |bytes| {
+            let memory: Option<&Arc<dyn ResponseMemory>> = extensions.get();
+            async move {
+                match memory {
+                    Some(memory) => memory.grow(bytes).await,
+                    None => Ok(()),
+                }
+            }
+        };
+        let mut read = etcd::range(request).map_err(errors::of_invalid_request)?;
         read.query.skip_count = skip_count;
         let consistency = match least {
             None if !read.stale => Consistency::Linearizable,
@@ -117,13 +129,17 @@ impl Kv for KvService {
         let gateway = &self.frontend.gateway;
         let reply = match read.post.delegate(&read.query) {
             Some((query, selection)) => {
-                Box::pin(gateway.read_selected(query, &selection, consistency, &context)).await
+                let read =
+                    gateway.read_selected_within(query, &selection, consistency, &context, grow);
+                Box::pin(read).await
             }
             // Clients that skip the count read page by page, and a single key is one page.
             None if skip_count || read.query.keys.end == RangeEnd::Single => {
                 gateway.read(read.query, consistency, &context).await
             }
-            None => Box::pin(gateway.read_whole(read.query, consistency, &context)).await,
+            None => {
+                Box::pin(gateway.read_whole_within(read.query, consistency, &context, grow)).await
+            }
         };
         let reply = reply.map_err(errors::of_request)?;
         let header = self.frontend.header(reply.revision, reply.term);

@@ -22,6 +22,7 @@ mod interruption;
 mod kv;
 mod lease;
 mod maintenance;
+mod response_memory;
 mod watch;
 mod watch_events;
 mod watch_pace;
@@ -36,9 +37,8 @@ pub(crate) use frontend::{requires_leader_in, timeout_in};
 pub use kv::KvService;
 pub use lease::LeaseService;
 pub use maintenance::MaintenanceService;
+pub(crate) use response_memory::ResponseMemory;
 pub use watch::WatchService;
-#[cfg(not(feature = "simulated"))]
-pub(crate) use watch_events::ResponseMemory;
 pub use watch_pace::WatchStreams;
 pub use watch_session::WatchSession;
 

@@ -28,13 +28,6 @@ pub(super) fn page_bytes() -> usize {
     rare::bound("a page of events", PAGE_BYTES, 32)
 }
 
-/// The memory of a stream's responses, which its connection provides.
-#[tonic::async_trait]
-pub(crate) trait ResponseMemory: Send + Sync {
-    /// Waits until the next large response has `bytes`, or as many as one can get. Reduces an earlier reservation to that.
-    async fn reserve(&self, bytes: usize);
-}
-
 /// The events of a page that a watch asks for. With their previous values they may be far larger than the page, so they are
 /// converted part by part.
 pub(super) struct PageParts {
@@ -54,6 +47,8 @@ pub(super) struct PagePart {
     pub is_fragment: bool,
     /// The size of the previous versions.
     bytes: usize,
+    /// The memory that the events take, in bytes.
+    pub memory_bytes: usize,
 }
 
 impl PageParts {
@@ -102,6 +97,9 @@ impl PageParts {
             part.bytes += previous
                 .as_ref()
                 .map_or(0, |kv| kv.key.len() + kv.value.len());
+            let versions = event.kv.iter().chain(&previous);
+            part.memory_bytes += size_of::<Event>() + event.key.len();
+            part.memory_bytes += versions.map(|kv| kv.value.len()).sum::<usize>();
             part.events.push(etcd::event(event, previous));
             if part.events.len().is_multiple_of(EVENTS_PER_TURN) {
                 yield_now().await;
@@ -127,7 +125,7 @@ impl PageParts {
 impl PagePart {
     /// Returns the events, and begins the next part.
     pub fn take(&mut self) -> Vec<Event> {
-        self.bytes = 0;
+        (self.bytes, self.memory_bytes) = (0, 0);
         std::mem::take(&mut self.events)
     }
 }

@@ -16,8 +16,8 @@ use std::{collections::BTreeMap, pin::pin, sync::Arc};
 use tonic::Status;
 
 use super::{
-    Frontend, errors,
-    watch_events::{PagePart, PageParts, ResponseMemory, fitting, fragment_len, page_bytes},
+    Frontend, ResponseMemory, errors,
+    watch_events::{PagePart, PageParts, fitting, fragment_len, page_bytes},
     watch_pace::WatchStreams,
 };
 use crate::{
@@ -25,9 +25,8 @@ use crate::{
         rare,
         task::{Receiver, Sender, select, sleep, watch},
     },
-    machine::{
-        AuthError, Caller, EventPage, KeyRange, MachineError, QueryError, Reader, Refusal, WatchSet,
-    },
+    machine::{AuthError, Caller, EventPage, KeyRange, QueryError, Reader, Refusal, WatchSet},
+    node::RequestError,
     rpc::{
         etcd::{self, WatchRange},
         proto::{
@@ -46,6 +45,9 @@ const NO_WATCH: i64 = -1;
 
 /// The size up to which a response is small, in bytes. A larger one waits until all others are sent.
 const SMALL_BYTES: usize = 4 << 10;
+
+/// The memory from which a response may be too large for the smallest budget, in bytes.
+const LARGE_BYTES: usize = 4 << 20;
 
 /// The watches of one stream.
 pub struct WatchSession {
@@ -263,36 +265,54 @@ impl WatchSession {
         watch.is_active |= !parts.is_empty();
         let mut part = PagePart::default();
         while !parts.is_empty() {
-            if let Err(error) = self.fill(&mut parts, &mut part).await? {
-                return self.fail(error.into()).await;
+            if let Err(error) = self.fill(&mut parts, &mut part, has_fragments).await? {
+                drop(part);
+                return self.end_watch(id, &format!("etcdserver: {error}")).await;
             }
             self.send_part(id, &mut part, has_fragments).await?;
             if !parts.is_empty() && !part.is_fragment {
                 rare::probe("previous values divided a page of events");
                 let keys = &self.watches[&id].range.keys;
                 if let Err(error) = self.reader.settings().auth.check_read(&self.caller, keys) {
-                    self.cursors.remove(id);
-                    self.watches.remove(&id);
-                    return self.cancelled(id, 0, &errors::watch_denial(error)).await;
+                    return self.end_watch(id, &errors::watch_denial(error)).await;
                 }
             }
         }
         Ok(())
     }
 
-    /// Reads the next part of a page. An oversized one has all the memory that it can get, until its size is known.
+    async fn end_watch(&mut self, id: i64, reason: &str) -> Step {
+        self.cursors.remove(id);
+        self.watches.remove(&id);
+        self.cancelled(id, 0, reason).await
+    }
+
+    /// Reads the next part of a page. An oversized one has all the memory that it can get, until its size is known. The
+    /// inner error: the node cannot hold the part.
     async fn fill(
         &self,
         parts: &mut PageParts,
         part: &mut PagePart,
-    ) -> Result<Result<(), MachineError>, StreamEnded> {
+        has_fragments: bool,
+    ) -> Result<Result<(), RequestError>, StreamEnded> {
         loop {
-            match parts.fill(&self.reader, part).await {
-                Ok(false) => self.drain().await?,
-                result => return Ok(result.map(drop)),
+            let is_complete = match parts.fill(&self.reader, part).await {
+                Ok(is_complete) => is_complete,
+                Err(error) => return self.fail(error.into()).await.map(Ok),
+            };
+            let is_large = !has_fragments && part.memory_bytes > LARGE_BYTES;
+            if !is_complete || is_large {
+                self.drain().await?;
             }
-            if let Some(memory) = &self.memory {
+            if let Some(memory) = self.memory.as_ref().filter(|_| !is_complete || is_large) {
+                // Always before the turn, whose holder must not wait for streams that wait for the turn.
                 memory.reserve(usize::MAX).await;
+                if let Err(error) = memory.grow(part.memory_bytes).await {
+                    return Ok(Err(error));
+                }
+            }
+            if is_complete {
+                return Ok(Ok(()));
             }
         }
     }

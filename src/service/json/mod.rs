@@ -14,12 +14,14 @@
 //! `message`. It has that status as well, unless a result came before it. `/v3beta/` is an older name of `/v3/`.
 //!
 //! * `methods`: the paths and their methods, with the types of their messages.
+//! * `memory`: the share of a response in the budget.
 //! * `grpc_body`: the messages in the body of a gRPC call.
 
 mod grpc_body;
+mod memory;
 mod methods;
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -37,9 +39,10 @@ use tonic::{Code, Status};
 pub(super) use self::methods::{METHODS, grpc_method};
 use self::{
     grpc_body::{GrpcMessages, encode_messages},
+    memory::JsonMemory,
     methods::JsonMethod,
 };
-use super::dispatch::GrpcServices;
+use super::{dispatch::GrpcServices, grpc::ResponseMemory};
 use crate::{
     env::task::{Sender, channel, select, spawn, timeout},
     rpc::tls::explain,
@@ -128,6 +131,10 @@ fn grpc_request(method: &JsonMethod, parts: &Parts, body: Bytes) -> Result<Reque
     let content_type = HeaderValue::from_static("application/grpc");
     headers.insert(header::CONTENT_TYPE, content_type);
     headers.extend(metadata(&parts.headers));
+    if let Some(memory) = parts.extensions.get().cloned() {
+        let memory: Arc<dyn ResponseMemory> = Arc::new(JsonMemory(memory));
+        request.extensions_mut().insert(memory);
+    }
     Ok(request)
 }
 

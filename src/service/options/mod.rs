@@ -17,7 +17,7 @@ pub(crate) use self::{
 };
 use crate::config::{Config, ConfigError};
 
-/// The fields of [`NodeOptions`].
+/// The sections of [`NodeOptions`].
 const SECTIONS: [&str; 4] = ["api", "security", "snapshot", "startup"];
 
 /// The settings of a node that [`Config`] does not have.
@@ -26,6 +26,9 @@ const SECTIONS: [&str; 4] = ["api", "security", "snapshot", "startup"];
 pub(crate) struct NodeOptions {
     /// Behaviour of the protocols for clients.
     pub api: ApiOptions,
+    /// The memory budget in bytes, from `--memory` or the control group.
+    #[serde(skip)]
+    pub memory_bytes: Option<u64>,
     /// Restrictions on certificates, and changes of the cluster secret.
     pub security: SecurityOptions,
     /// The file that `Maintenance.Snapshot` sends.

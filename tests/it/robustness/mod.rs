@@ -11,6 +11,7 @@ mod damage;
 mod descriptors;
 mod earlier_releases;
 mod memory;
+mod memory_budget;
 mod output;
 mod pipes;
 mod slow_requests;

@@ -189,6 +189,21 @@ impl Cluster {
         kib.parse::<u64>().unwrap() >> 10
     }
 
+    /// Panics if a node has ever had more resident memory beside its program. Only Linux keeps the peak; elsewhere the
+    /// present memory counts.
+    pub fn assert_peak_below(&self, at: usize, mib_max: u64) {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.process(at)));
+        let peak = status.ok().and_then(|status| {
+            let kib = |field| {
+                let number = status.split_once(field)?.1.split_whitespace().next()?;
+                number.parse::<u64>().ok()
+            };
+            Some((kib("VmHWM:")? - kib("RssFile:")?) >> 10)
+        });
+        let peak = peak.unwrap_or_else(|| self.memory_mib(at));
+        assert!(peak < mib_max, "{peak} MiB");
+    }
+
     /// Sends a signal to a running node.
     pub fn signal(&self, at: usize, name: &str) {
         signal(self.process(at), name);
