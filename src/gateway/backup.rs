@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Gateway, SHARD};
 use crate::{
     env::task::timeout,
-    machine::Snapshot,
+    machine::{KeyRange, Snapshot},
     node::{AppliedEntries, RequestError},
     types::LogPosition,
 };
@@ -28,8 +28,16 @@ impl Gateway {
             )));
         }
         fresh?;
-        let snapshot = timeout(NODE_TIMEOUT, self.host.snapshot(SHARD)).await;
-        snapshot.unwrap_or_else(|_| Err(busy()))
+        let (reader, all) = (self.host.stale(SHARD)?, KeyRange::all());
+        loop {
+            let snapshot = timeout(NODE_TIMEOUT, self.host.snapshot(SHARD)).await;
+            let whole = reader.with_all_keys(snapshot.unwrap_or_else(|_| Err(busy()))?);
+            match (self.await_shards(&reader, &all, &context, Box::pin(whole))).await? {
+                Some(snapshot) => return Ok(snapshot),
+                None if self.pause(&context).await => {}
+                None => return Err(busy()),
+            }
+        }
     }
 
     /// Returns the log entries after a position that this node has applied, of at most `bytes_max` together; at least one if
@@ -41,6 +49,12 @@ impl Gateway {
     ) -> Result<Option<AppliedEntries>, RequestError> {
         let entries = self.host.applied_after(SHARD, after, bytes_max);
         let entries = timeout(NODE_TIMEOUT, entries).await;
+        // Afterwards, since the entries may contain the split.
+        if self.host.data_shards().is_some() {
+            let reason = "the log of a cluster with several shards cannot be archived: \
+                          turn `backup.archive_log` off, and rely on scheduled backups";
+            return Err(RequestError::Invalid(reason.to_owned()));
+        }
         entries.unwrap_or_else(|_| Err(busy()))
     }
 }

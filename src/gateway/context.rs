@@ -69,6 +69,10 @@ impl Gateway {
         context.deadline_us.saturating_sub(margin_us)
     }
 
+    pub(super) fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.limits.tick_ms) * self.limits.election_ticks
+    }
+
     pub(super) fn margin(&self) -> Duration {
         2 * Duration::from_millis(self.limits.tick_ms)
     }

@@ -2,7 +2,7 @@
 
 use super::{Gateway, SHARD};
 use crate::{
-    machine::{Caller, Reader, ScanTurn},
+    machine::{Caller, KeyRange, Reader, ScanTurn},
     node::RequestError,
     types::{Revision, Term},
 };
@@ -21,7 +21,8 @@ impl Gateway {
         revision: Revision,
     ) -> Result<(u32, Revision, Revision), RequestError> {
         let reader = self.event_reader(&Caller::Cluster)?;
-        match reader.hash(revision).await {
+        let (all, context) = (KeyRange::all(), self.context(self.request_timeout()));
+        match (self.await_shards(&reader, &all, &context, reader.hash(revision))).await? {
             Ok((hash, revision)) => Ok((hash, revision, reader.compacted())),
             Err(error) => Err(self.read_error(error, &Caller::Cluster).await),
         }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{Gateway, RequestContext, SHARD};
-use crate::env::rare;
+use crate::{env::rare, types::ShardId};
 
 /// The number of election timeouts after which a leader is absent, and the least time.
 const ABSENT_TIMEOUTS: u32 = 3;
@@ -20,7 +20,7 @@ impl Gateway {
         self.host.leader(SHARD).is_some()
     }
 
-    /// Returns true if this node has known no leader for longer than an election takes.
+    /// Returns true if this node has known no leader of some shard for longer than an election takes.
     pub fn is_leader_absent(&self) -> bool {
         let ticks = ABSENT_TIMEOUTS * self.limits.election_ticks;
         let patience = (Duration::from_millis(self.limits.tick_ms) * ticks).max(rare::interval(
@@ -28,8 +28,8 @@ impl Gateway {
             ABSENT_TIME_MIN,
             Duration::from_millis(100),
         ));
-        let leaderless = self.host.leaderless_for(SHARD);
-        leaderless.is_some_and(|time| time >= patience)
+        let mut groups = (0..=self.host.data_shards().unwrap_or(0)).map(ShardId);
+        groups.any(|shard| (self.host.leaderless_for(shard)).is_some_and(|time| time >= patience))
     }
 
     /// Waits for the end of an election. False if there is no leader after it, or at the deadline.

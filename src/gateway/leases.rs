@@ -3,7 +3,7 @@
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
     env::task::timeout,
-    machine::{Access, AuthError, QueryError, Refusal, Request},
+    machine::{Access, AuthError, KeyRange, QueryError, Refusal, Request},
     node::{LeaseResult, RequestError},
     rpc::{LeaseRequest, LeaseTime},
 };
@@ -93,7 +93,8 @@ impl Gateway {
             let reader = self.linearizable_reader(context).await?;
             let mut visible = Vec::new();
             for id in ids {
-                match reader.lease_keys(id, Access::Read).await {
+                let read = reader.lease_keys(id, Access::Read);
+                match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
                     Ok(_) => visible.push(id),
                     Err(QueryError::Refused(Refusal::Auth(AuthError::PermissionDenied))) => {}
                     Err(error) => return Err(self.read_error(error, &context.caller).await),
@@ -112,7 +113,8 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<Vec<bytes::Bytes>, RequestError> {
         let reader = self.linearizable_reader(context).await?;
-        match reader.lease_keys(id, access).await {
+        let read = reader.lease_keys(id, access);
+        match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
             Ok(keys) => Ok(keys),
             Err(error) => Err(self.read_error(error, &context.caller).await),
         }

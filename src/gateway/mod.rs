@@ -21,8 +21,7 @@
 //! * `validate`: size limits.
 //! * `slow_requests`: the log of slow requests.
 //! * `large_writes`: limits the large writes in progress.
-//!
-//! Left out so far: more than one shard, hence the hash ring that maps keys to shards.
+//! * `shards`: the routes of writes and the waits of reads in a cluster with several shards, and its split.
 
 mod admin;
 mod backup;
@@ -35,6 +34,7 @@ mod local_state;
 mod queue;
 mod read;
 mod settings;
+mod shards;
 mod slow_requests;
 mod turn;
 mod validate;
@@ -76,7 +76,7 @@ use crate::{
     types::ShardId,
 };
 
-/// The shard of every key, for now.
+/// The system group. It has all keys until the cluster is split.
 pub const SHARD: ShardId = ShardId(0);
 
 /// The gateway of a node.

@@ -9,7 +9,8 @@ use super::{Gateway, RequestContext, SHARD, WriteReply, validate};
 use crate::{
     env::{rare, task::timeout},
     machine::{
-        Caller, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal, Request, Txn,
+        Caller, KeyRange, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal,
+        Request, Txn,
     },
     node::{Behind, RequestError},
     raft::RoleName,
@@ -65,7 +66,7 @@ impl Gateway {
         }
         let (reader, behind) = match consistency {
             Consistency::Stale(least) => {
-                let replied = self.replied.load(Ordering::Relaxed);
+                let replied = self.last_replied();
                 let reader = self.stale_reader(least.max(replied), context).await?;
                 // Taken before the read, which can only see a newer state.
                 (reader, Some(self.host.behind(SHARD)?))
@@ -80,7 +81,8 @@ impl Gateway {
             },
         };
         let ready_us = self.clock.now_us();
-        let (revision, page) = match reader.query(&query).await {
+        let read = self.await_shards(&reader, &query.keys, context, reader.query(&query));
+        let (revision, page) = match read.await? {
             Ok(answer) => answer,
             Err(error) => return Err(self.read_error(error, &context.caller).await),
         };
@@ -97,6 +99,11 @@ impl Gateway {
         })
     }
 
+    /// Returns the greatest revision in any reply.
+    pub(super) fn last_replied(&self) -> Revision {
+        self.replied.load(Ordering::Relaxed)
+    }
+
     /// Records the revision of a reply.
     pub(super) fn has_replied(&self, revision: Revision) {
         self.replied.fetch_max(revision, Ordering::Relaxed);
@@ -111,7 +118,9 @@ impl Gateway {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
-        match reader.transaction(&txn).await {
+        let all = KeyRange::all();
+        let read = self.await_shards(&reader, &all, context, reader.transaction(&txn));
+        match read.await? {
             Ok(reply) => Ok(WriteReply {
                 reply,
                 term: self.host.term(SHARD),
@@ -249,7 +258,7 @@ impl Gateway {
         self.await_local_state(context).await?;
         let reader = self.local_reader()?;
         if let Ok(true) = timeout(self.remaining(context), reader.reached(least)).await {
-            return Ok(reader.for_caller(context.caller.clone()));
+            return Ok(reader.stale_from(least).for_caller(context.caller.clone()));
         }
         let revision = reader.revision();
         Err(RequestError::Unavailable(format!(

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use super::{Gateway, RequestContext, SHARD, validate};
 use crate::{
     env::{rare, task::timeout},
-    machine::{AuthError, Command, Refusal, Reply, Request, Txn, since},
+    machine::{AuthError, Command, Refusal, Reply, Request, Txn, since, single_slot},
     node::{RequestError, WriteResult},
-    types::{Revision, Term},
+    types::{Revision, ShardId, Term},
 };
 
 /// The reply to a committed write.
@@ -78,6 +78,15 @@ impl Gateway {
         request: Request,
         context: &RequestContext,
     ) -> Result<WriteReply, RequestError> {
+        if self.host.data_shards().is_some()
+            && !self.settings().auth.is_unrestricted(&context.caller)
+        {
+            Box::pin(self.check_leases(&request, context)).await?;
+        }
+        let slot = match &request {
+            Request::Txn(txn) => single_slot(txn),
+            _ => None,
+        };
         let version = self.host.cluster_version(SHARD);
         let caller = context.caller.clone().at_version(version);
         let omits_caller = caller != context.caller;
@@ -101,7 +110,8 @@ impl Gateway {
         let mut doubt = None;
         loop {
             attempts += 1;
-            let error = match self.attempt(command.clone(), context).await {
+            let shard = self.shard_of(slot);
+            let error = match self.attempt(shard, command.clone(), context).await {
                 Ok(WriteResult::Done { .. })
                     if context.identity.is_some() && rare::buggify("ask again") =>
                 {
@@ -121,10 +131,11 @@ impl Gateway {
                     let reply =
                         outcome.map_err(|refusal| self.refused(refusal, &context.caller))?;
                     self.has_replied(reply.revision);
-                    return Ok(WriteReply {
-                        reply,
-                        term: at.term,
-                    });
+                    let term = match shard {
+                        SHARD => at.term,
+                        _ => self.term(),
+                    };
+                    return Ok(WriteReply { reply, term });
                 }
                 Ok(WriteResult::NotDone(reason)) => RequestError::Unavailable(reason),
                 Ok(WriteResult::NoSpace) => return Err(with_doubt(RequestError::NoSpace, doubt)),
@@ -141,17 +152,20 @@ impl Gateway {
         }
     }
 
-    async fn attempt(
+    pub(super) async fn attempt(
         &self,
+        shard: ShardId,
         command: Bytes,
         context: &RequestContext,
     ) -> Result<WriteResult, RequestError> {
-        let result = self.host.write(SHARD, command, self.expiry_us(context));
+        let result = self.write_to(shard, command, context);
         let result = timeout(self.remaining(context), result)
             .await
             .unwrap_or_else(|_| {
-                let reason = "no response within the deadline";
-                Err(RequestError::Unknown(reason.into()))
+                Err(RequestError::Unknown(match shard {
+                    SHARD => "no response within the deadline".to_owned(),
+                    _ => format!("shard {}: no response within the deadline", shard.0),
+                }))
             });
         self.slow.count(&result);
         result

@@ -17,6 +17,7 @@ use super::{
     reader::{ReadCaches, View},
     scan_turns::Slices,
     session::Admission,
+    sharding::{EntryOutcome, LocalShards, ShardCommand, ShardPhase},
     since,
     state::State,
     txn::{Stop, plan},
@@ -72,6 +73,10 @@ pub struct Machine {
     pub(super) machines: usize,
     /// The memory for recent changes of all those machines, in bytes.
     pub(super) all_events_bytes: usize,
+    /// The data shards on this node, if this is the machine of the system group.
+    pub(super) shards: Arc<LocalShards>,
+    /// False once the engine is known to hold no keys from before a split.
+    pub(super) may_have_keys: bool,
 }
 
 impl Drop for Machine {
@@ -147,21 +152,32 @@ impl Machine {
             self.recent.clone(),
             self.caches.clone(),
             self.resources.turns.clone(),
+            self.shards.clone(),
         )
     }
 
     /// Applies an entry of the log, whatever its payload.
     #[doc(hidden)]
-    pub async fn apply_entry(&mut self, entry: &Entry) -> Result<Outcome, MachineError> {
+    pub async fn apply_entry(&mut self, entry: &Entry) -> Result<EntryOutcome, MachineError> {
         let at = entry.at;
-        match &entry.payload {
+        let outcome = match &entry.payload {
+            Payload::Command { log_time_ms, data } if ShardCommand::is_one(data) => {
+                return self.apply_shard_command(at, *log_time_ms, data).await;
+            }
             Payload::Command { data, .. } if is_carried_over(data) => {
                 self.apply_carried_over(at, data).await
             }
-            Payload::Command { log_time_ms, data } => self.apply(at, *log_time_ms, data).await,
+            Payload::Command { log_time_ms, data } => {
+                if let Some(reason) = self.declines(data) {
+                    self.state.advance(at, *log_time_ms, data, &[]);
+                    return Ok(Err(reason));
+                }
+                self.apply(at, *log_time_ms, data).await
+            }
             Payload::Noop => self.apply(at, 0, &Bytes::new()).await,
             Payload::Membership(new) => self.reconfigure(at, new).map(Ok),
-        }
+        };
+        outcome.map(Ok)
     }
 
     /// Applies the entry at `at`, which must follow the last one (panics otherwise). An entry without
@@ -216,8 +232,9 @@ impl Machine {
         Ok(outcome)
     }
 
-    async fn execute(&mut self, request: Request) -> Result<Outcome, MachineError> {
-        Ok(match request {
+    pub(super) async fn execute(&mut self, request: Request) -> Result<Outcome, MachineError> {
+        let directive = self.directive_of(&request);
+        let mut outcome = match request {
             Request::Txn(txn) => self.txn(&txn).await?,
             Request::Members(members) => Ok(self.replace_members(members)),
             Request::Compact(revision) => self.compact(revision),
@@ -232,7 +249,11 @@ impl Machine {
             }
             Request::Unseal(revision) => Ok(self.unseal(revision).await?),
             Request::Test(_) => Ok(self.nothing_done()),
-        })
+        };
+        if let (Some(directive), Ok(reply)) = (directive, &mut outcome) {
+            reply.revision = self.direct(directive);
+        }
+        Ok(outcome)
     }
 
     /// Applies the entry at `at`, which must follow the last one (panics otherwise): it replaces the
@@ -252,6 +273,7 @@ impl Machine {
         };
         self.state.membership = new.membership.clone();
         self.state.advance(at, 0, &new.context, &[]);
+        self.want_members(None);
         Ok(self.replace_members(members))
     }
 
@@ -274,7 +296,8 @@ impl Machine {
         let members = &self.state.members;
         // Entries about earlier versions keep the outcome that they had.
         let is_supported = version <= members.supported_version()
-            || version == since::MAJORITY_SUFFICES && version <= permitted_version(members);
+            || version == since::MAJORITY_SUFFICES && version <= permitted_version(members)
+            || self.state.role.phase() == ShardPhase::Part;
         if version > self.state.version && is_supported {
             self.check_version(version)?;
             self.state.version = version;
@@ -324,14 +347,15 @@ impl Machine {
         Ok(())
     }
 
-    async fn txn(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
+    pub(super) async fn txn(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
         if !self.state.settings.alarms.is_empty() && txn.may_put() {
             return Ok(Err(Refusal::NoSpace));
         }
         self.leave_partial_snapshot().await?;
         let (view, leases) = (View::of(&self.state), &self.state.leases);
         let (latest, slices) = (Some(&self.latest), Slices::default());
-        match plan(&self.db, latest, view, &self.bounds, leases, txn, slices).await {
+        let db = (&self.db).into();
+        match plan(db, latest, view, &self.bounds, leases, txn, slices).await {
             Ok(plan) => {
                 self.write(plan.changes, plan.reply.revision).await;
                 Ok(Ok(plan.reply))

@@ -178,7 +178,7 @@ impl Machine {
         self.leave_partial_snapshot().await?;
         let (view, leases) = (View::of(&self.state), &self.state.leases);
         match plan(
-            &self.db,
+            (&self.db).into(),
             Some(&self.latest),
             view,
             &BOUNDS,

@@ -177,7 +177,7 @@ impl Reader {
             }
             let kv = match segment.was_read[place as usize].swap(true, Ordering::Relaxed) {
                 true => self.version(view, &key, revision).await?,
-                false => self.read_version(&key, revision).await?,
+                false => self.read_version(view, &key, revision).await?,
             };
             let event = ChangeEvent { revision, key, kv };
             bytes += event.bytes();
@@ -201,7 +201,7 @@ impl Reader {
             return Ok(kv.clone());
         }
         let key = Bytes::copy_from_slice(key);
-        let kv = self.read_version(&key, at).await?;
+        let kv = self.read_version(view, &key, at).await?;
         if at <= view.revision && self.is_valid(view, at) {
             versions.lock().insert((at, key), kv.clone());
         }
@@ -211,10 +211,11 @@ impl Reader {
     /// Does the same past the cache.
     async fn read_version(
         &self,
+        view: &View,
         key: &Bytes,
         at: Revision,
     ) -> Result<Option<KeyValue>, MachineError> {
-        let kv = mvcc::read(&self.db, key, at, ValuePart::Whole).await?;
+        let kv = mvcc::read(view.keyspace(&self.db), key, at, ValuePart::Whole).await?;
         Ok(kv.map(mvcc::detach))
     }
 
@@ -229,21 +230,18 @@ impl Reader {
             rare::probe("watches shared a segment of the history");
             return Ok(segment);
         }
-        let segment = Arc::new(self.read_segment(from, view.revision).await?);
+        let segment = Arc::new(self.read_segment(view, from).await?);
         if self.is_valid(view, from) {
             cache.segments.lock().add(&segment);
         }
         Ok(segment)
     }
 
-    async fn read_segment(
-        &self,
-        from: Revision,
-        mut through: Revision,
-    ) -> Result<Segment, MachineError> {
+    async fn read_segment(&self, view: &View, from: Revision) -> Result<Segment, MachineError> {
+        let mut through = view.revision;
         let [first, end] = [from, through + 1].map(|at| mvcc::index_key(at, 0));
         let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
-        let mut index = self.db.range(bounds, through);
+        let mut index = (view.keyspace(&self.db)).range(bounds, through, ValuePart::Whole);
         let changes_max = rare::bound("the changes of a page of history", SEGMENT_CHANGES, 1);
         let (mut changes, mut bytes) = (Vec::<(Revision, Bytes)>::new(), 0);
         let mut slices = Slices::default();

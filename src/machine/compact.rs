@@ -52,7 +52,7 @@ impl Machine {
     /// the compaction is on disk: after a crash the log is applied again from there, and transactions that
     /// read at a revision that is compacted later must find what they found the first time.
     pub fn collect_garbage(&mut self) {
-        if self.collected == self.frozen_compacted {
+        if self.collected == self.frozen_compacted || self.state.role.is_being_copied() {
             return;
         }
         let durable = metadata::compacted(&self.durable.borrow());

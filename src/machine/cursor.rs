@@ -12,10 +12,11 @@ use bytes::Bytes;
 use super::{
     KeyRange, KeyValue, MachineError, RangeEnd,
     hot_ranges::HotRange,
+    keyspace::{Keyspace, StoredRange},
     mvcc::{decode_part, stored_key, stored_range, user_key},
 };
 use crate::{
-    lsm::{self, Db, ValuePart, VersionedValue},
+    lsm::{Db, ValuePart, VersionedValue},
     types::Revision,
 };
 
@@ -36,7 +37,7 @@ pub(super) struct Change {
 /// The keys of a range that exist, ascending.
 pub(super) struct Cursor<'a> {
     /// The rest of the stored keys.
-    stored: Option<Box<lsm::Range>>,
+    stored: Option<StoredRange>,
     /// A single key until it is looked up, and the revision. In a lookup the engine's filters skip tables that do not have it.
     single: Option<(&'a Db, Bytes, Revision)>,
     part: ValuePart,
@@ -68,7 +69,7 @@ impl Hit<'_> {
 impl<'a> Cursor<'a> {
     /// The keys of `keys` at revision `at`; on top of it those of `overlay`.
     pub fn new(
-        db: &'a Db,
+        db: Keyspace<'a>,
         overlay: &'a TxnOverlay,
         keys: &KeyRange,
         at: Revision,
@@ -83,17 +84,17 @@ impl<'a> Cursor<'a> {
             reads: 0,
         };
         if keys.end == RangeEnd::Single {
-            cursor.single = Some((db, keys.start.clone(), at));
+            cursor.single = Some((db.db_of(&keys.start), keys.start.clone(), at));
         } else if let Some(Range { start, end }) = stored_range(keys) {
             let bounds = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
-            cursor.stored = Some(Box::new(db.range(bounds, at).with_part(part)));
+            cursor.stored = Some(db.range(bounds, at, part));
         }
         cursor
     }
 
     /// The keys of a range that begins within `hot`, which is at revision `at`. Only those behind it are read from the store.
     pub fn through(
-        db: &'a Db,
+        db: Keyspace<'a>,
         hot: &'a HotRange,
         keys: &KeyRange,
         at: Revision,
@@ -113,7 +114,7 @@ impl<'a> Cursor<'a> {
 
     /// The number of tombstones and old versions that were passed.
     pub fn hidden(&self) -> u64 {
-        self.stored.as_deref().map_or(0, lsm::Range::hidden)
+        self.stored.as_ref().map_or(0, StoredRange::hidden)
     }
 
     /// Returns the next key without passing it. The overlay may have deleted it.
@@ -128,7 +129,8 @@ impl<'a> Cursor<'a> {
         Ok(own.into_iter().chain(stored).min().cloned())
     }
 
-    /// Passes at least one key and at most `keys_max`, and returns their number; 0 at the end.
+    /// Passes at least one key and at most `keys_max`, and returns their number; 0 at the end. Only further calls of this may
+    /// follow.
     pub async fn skip(&mut self, keys_max: u64) -> Result<u64, MachineError> {
         let is_plain =
             self.head.is_none() && self.overlay.as_mut().and_then(Peekable::peek).is_none();

@@ -113,13 +113,15 @@ impl Dispatcher {
             changed.for_each(|(_, group)| group.lock().change(revision, revision));
             return;
         }
-        for key in changes.keys() {
-            let point = Interval::new(
-                KeyBound::Key(key.clone(), false),
-                KeyBound::Key(key.clone(), true),
-            );
-            let changed = index.groups.find_all_overlap(&point).into_iter();
-            changed.for_each(|(_, group)| group.lock().change(revision, revision));
+        index.change_keys(changes.keys(), revision);
+    }
+
+    /// Does the same for a moderate number of keys.
+    pub fn dispatch_keys<'a>(&self, keys: impl Iterator<Item = &'a Bytes>, revision: Revision) {
+        let mut index = self.0.lock();
+        index.revision = revision;
+        if !index.groups.is_empty() {
+            index.change_keys(keys, revision);
         }
     }
 
@@ -149,6 +151,19 @@ impl Dispatcher {
     /// Returns true if no revision follows.
     pub fn is_closed(&self) -> bool {
         self.0.lock().is_closed
+    }
+}
+
+impl RangeIndex {
+    fn change_keys<'a>(&self, keys: impl Iterator<Item = &'a Bytes>, revision: Revision) {
+        for key in keys {
+            let point = Interval::new(
+                KeyBound::Key(key.clone(), false),
+                KeyBound::Key(key.clone(), true),
+            );
+            let changed = self.groups.find_all_overlap(&point).into_iter();
+            changed.for_each(|(_, group)| group.lock().change(revision, revision));
+        }
     }
 }
 

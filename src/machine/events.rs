@@ -115,6 +115,36 @@ impl RecentEvents {
         self.dispatcher.dispatch(changes, revision);
     }
 
+    /// Moves the changes of data shards here, from the revision after `before` up to `through`, and wakes the watches that they
+    /// concern.
+    pub fn merge<'a>(
+        &self,
+        shards: impl Iterator<Item = &'a RecentEvents>,
+        before: Revision,
+        through: Revision,
+    ) {
+        let (mut parts, mut is_complete) = (Vec::new(), true);
+        for shard in shards {
+            let mut recent = shard.recent.write();
+            is_complete &= recent.after <= before;
+            while (recent.revisions.front()).is_some_and(|it| it.revision <= through) {
+                parts.extend(recent.pop().filter(|it| it.revision > before));
+            }
+        }
+        let events_max = rare::bound("recent changes", RECENT_MAX, 1);
+        if !is_complete || parts.iter().map(|it| it.events.len()).sum::<usize>() > events_max {
+            return self.reset(through);
+        }
+        parts.sort_by_key(|part| part.revision);
+        for same in parts.chunk_by_mut(|a, b| a.revision == b.revision) {
+            let joined = RevisionEvents::join(same);
+            let keys = joined.events.iter().map(|(_, event)| &event.key);
+            // No round has this revision yet, so a watch that wakes early waits for it.
+            self.dispatcher.dispatch_keys(keys, joined.revision);
+            self.recent.write().add(joined, events_max);
+        }
+    }
+
     /// True if all changes after a revision are in memory.
     pub fn reaches(&self, revision: Revision) -> bool {
         self.recent.read().after <= revision
@@ -164,13 +194,16 @@ impl Recent {
     /// Removes the oldest revisions until the rest is within the limits.
     fn trim(&mut self, events_max: usize) {
         let bytes_max = rare::bound("the size of recent changes", self.bytes_max, 256);
-        while (self.events > events_max || self.bytes > bytes_max)
-            && let Some(oldest) = self.revisions.pop_front()
-        {
-            self.events -= oldest.events.len();
-            self.bytes -= oldest.bytes;
-            self.after = oldest.revision;
-        }
+        while (self.events > events_max || self.bytes > bytes_max) && self.pop().is_some() {}
+    }
+
+    /// Removes the oldest revision.
+    fn pop(&mut self) -> Option<RevisionEvents> {
+        let oldest = self.revisions.pop_front()?;
+        self.events -= oldest.events.len();
+        self.bytes -= oldest.bytes;
+        self.after = oldest.revision;
+        Some(oldest)
     }
 }
 
@@ -185,6 +218,20 @@ impl RevisionEvents {
             revision,
             bytes: events.iter().map(|(_, event)| event.bytes()).sum(),
             events,
+        }
+    }
+
+    /// Takes the changes of several shards at one revision.
+    fn join(parts: &mut [RevisionEvents]) -> Self {
+        let mut events = Vec::from(std::mem::take(&mut parts[0].events));
+        for part in &mut parts[1..] {
+            events.extend(std::mem::take(&mut part.events));
+        }
+        events.sort_by(|(_, a), (_, b)| a.key.cmp(&b.key));
+        RevisionEvents {
+            revision: parts[0].revision,
+            events: events.into(),
+            bytes: parts.iter().map(|part| part.bytes).sum(),
         }
     }
 

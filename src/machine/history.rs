@@ -7,12 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{ClusterSettings, GrantedLease, KeyValue, LeaseChange, MachineError, mvcc};
-use crate::{
-    codec::DecodeError,
-    lsm::{Entries, VersionedValue},
-    types::Revision,
+use super::{
+    ClusterSettings, GrantedLease, KeyValue, LeaseChange, MachineError, keyspace::AllVersions, mvcc,
 };
+use crate::{codec::DecodeError, lsm::VersionedValue, types::Revision};
 
 /// The number of bytes that a version counts besides its key and value, so that a step over tiny ones is short as well.
 const VERSION_BYTES: usize = 128;
@@ -27,7 +25,7 @@ pub struct StoredHistory {
     pub leases: Vec<(i64, GrantedLease)>,
     /// The users and roles.
     pub settings: Arc<ClusterSettings>,
-    entries: Entries,
+    entries: AllVersions,
     /// The last stored key whose version at the compacted revision was found. Its older versions cannot be read.
     settled: Bytes,
     /// The number of versions after the compacted revision, less the number of their entries in the index.
@@ -53,7 +51,7 @@ pub enum HistoryItem {
 impl StoredHistory {
     /// Creates the history from `compacted` to `revision`.
     pub(super) fn new(
-        entries: Entries,
+        entries: AllVersions,
         [compacted, revision]: [Revision; 2],
         leases: impl Iterator<Item = LeaseChange>,
         settings: Arc<ClusterSettings>,

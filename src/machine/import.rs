@@ -187,7 +187,7 @@ impl Machine {
     async fn count_keys(&self) -> Result<u64, MachineError> {
         let (nothing, all) = (TxnOverlay::new(), KeyRange::all());
         let mut cursor = Cursor::new(
-            &self.db,
+            (&self.db).into(),
             &nothing,
             &all,
             self.state.revision,

@@ -182,7 +182,11 @@ impl Machine {
         self.bounds = self.first_bounds.at(state.version);
         use_formats(&self.db, state.version);
         self.db.compact_history(state.compacted);
-        self.recent.reset(state.revision);
+        self.shards.replace(&state.role, self.state.revision);
+        if state.role.order().is_none() {
+            self.recent.reset(state.revision);
+        }
+        self.may_have_keys = true;
         self.latest.clear();
         self.lease_changes = vec![LeaseChange::Replaced];
         self.lease_changes.extend(state.leases.all());

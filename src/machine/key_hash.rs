@@ -3,6 +3,7 @@
 use super::{
     KeyRange, KeyValue, MachineError, QueryError, Reader,
     cursor::{Cursor, TxnOverlay},
+    keyspace::Keyspace,
     scan_turns::Slices,
     txn::readable,
 };
@@ -40,7 +41,8 @@ impl Reader {
         loop {
             let view = self.steady().await;
             let at = readable(asked, view.compacted, view.revision).map_err(QueryError::Refused)?;
-            let hash = self.hash_at(at).await;
+            let view = self.gather(view, &KeyRange::all(), at).await;
+            let hash = self.hash_at(view.keyspace(&self.db), at).await;
             if self.is_valid(&view, at) {
                 return Ok((hash?, at));
             }
@@ -48,9 +50,13 @@ impl Reader {
     }
 
     /// Returns the checksum of all keys at a revision, which must be readable until the end.
-    pub(super) async fn hash_at(&self, at: Revision) -> Result<u32, MachineError> {
+    pub(super) async fn hash_at(
+        &self,
+        db: Keyspace<'_>,
+        at: Revision,
+    ) -> Result<u32, MachineError> {
         let (nothing, all) = (TxnOverlay::new(), KeyRange::all());
-        let mut cursor = Cursor::new(&self.db, &nothing, &all, at, ValuePart::Whole);
+        let mut cursor = Cursor::new(db, &nothing, &all, at, ValuePart::Whole);
         let mut hash = KeyHash::default();
         let mut slices = Slices::taking(&self.turns);
         while let Some(hit) = cursor.next().await? {

@@ -16,16 +16,17 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{
-    Access, Machine, MachineError, Outcome, QueryError, Refusal,
+    Access, KeyRange, Machine, MachineError, Outcome, QueryError, Refusal,
     auth::check_lease,
     cursor::{Change, TxnOverlay},
+    keyspace::Keyspace,
     mvcc,
     scan_turns::Slices,
 };
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
     env::rare,
-    lsm::Db,
+    lsm::ValuePart,
     types::Revision,
 };
 
@@ -76,6 +77,17 @@ impl Leases {
     pub fn all(&self) -> impl Iterator<Item = LeaseChange> {
         let leases = self.by_id.iter();
         leases.map(|(id, lease)| LeaseChange::Set(*id, *lease))
+    }
+
+    /// Returns those of these leases that exist.
+    pub fn select(&self, ids: &[i64]) -> Leases {
+        let existing = ids
+            .iter()
+            .filter_map(|id| Some((*id, *self.by_id.get(id)?)));
+        Leases {
+            by_id: existing.collect(),
+            granted: self.granted,
+        }
     }
 
     fn grant(&mut self, id: i64, ttl_s: u64) -> Result<GrantedLease, Refusal> {
@@ -158,7 +170,12 @@ impl Machine {
             return Ok(Err(Refusal::LeaseNotFound(id)));
         }
         self.leave_partial_snapshot().await?;
-        let changes = deletions(&self.db, id, self.state.revision).await?;
+        let (db, first) = ((&self.db).into(), self.state.role.first_place());
+        let changes = match self.state.role.order() {
+            // The data shards have the keys.
+            Some(_) => TxnOverlay::new(),
+            None => deletions(db, id, self.state.revision, first).await?,
+        };
         let mut reply = self.nothing_done();
         reply.revision += u64::from(!changes.is_empty());
         self.write(changes, reply.revision).await;
@@ -179,11 +196,16 @@ impl Machine {
     }
 }
 
-/// Returns the deletions of all keys of a lease.
-async fn deletions(db: &Db, id: i64, at: Revision) -> Result<TxnOverlay, MachineError> {
+/// Returns the deletions of all keys of a lease, at the places from `first` on.
+async fn deletions(
+    db: Keyspace<'_>,
+    id: i64,
+    at: Revision,
+    first: u32,
+) -> Result<TxnOverlay, MachineError> {
     let (mut changes, mut slices) = (TxnOverlay::new(), Slices::default());
     for key in attached_keys(db, id, at).await? {
-        let operation = changes.len() as u32;
+        let operation = first + changes.len() as u32;
         let (to, lease_before) = (None, id);
         let change = Change {
             operation,
@@ -200,7 +222,7 @@ async fn deletions(db: &Db, id: i64, at: Revision) -> Result<TxnOverlay, Machine
 
 /// Returns the keys of a lease at a revision, ascending.
 pub(super) async fn attached_keys(
-    db: &Db,
+    db: Keyspace<'_>,
     id: i64,
     at: Revision,
 ) -> Result<Vec<Bytes>, MachineError> {
@@ -209,7 +231,7 @@ pub(super) async fn attached_keys(
         std::ops::Bound::Included(&start[..]),
         std::ops::Bound::Excluded(&end[..]),
     );
-    let mut range = db.range(bounds, at);
+    let mut range = db.range(bounds, at, ValuePart::Whole);
     let (mut keys, mut slices) = (Vec::new(), Slices::default());
     while let Some((stored, _)) = range.next().await? {
         keys.push(stored.slice(start.len()..));
@@ -225,8 +247,11 @@ impl super::Reader {
     pub async fn lease_keys(&self, id: i64, access: Access) -> Result<Vec<Bytes>, QueryError> {
         loop {
             let view = self.steady().await;
-            let checked = check_lease(&self.db, &view, &self.caller, access, id).await;
-            let keys = attached_keys(&self.db, id, view.revision).await;
+            let at = view.revision;
+            let view = self.gather(view, &KeyRange::all(), at).await;
+            let db = view.keyspace(&self.db);
+            let checked = check_lease(db, &view, &self.caller, access, id).await;
+            let keys = attached_keys(db, id, view.revision).await;
             if self.is_valid(&view, view.revision) {
                 checked?;
                 return Ok(keys?);

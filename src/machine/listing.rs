@@ -4,6 +4,7 @@ use super::{
     MachineError, Page, Query, RangeEnd, Reader,
     cursor::{Cursor, TxnOverlay},
     hot_ranges::{HotRange, may_be_long},
+    keyspace::Keyspace,
     mvcc,
     page::{collect, count, needs_count},
     range_summaries::{RangeSummaries, RangeSummary},
@@ -40,6 +41,7 @@ impl Reader {
     /// Reads a page. It is right only if the view is still valid afterwards.
     pub(super) async fn page(
         &self,
+        db: Keyspace<'_>,
         query: &Query,
         at: Revision,
     ) -> Result<ListedPage, MachineError> {
@@ -67,8 +69,8 @@ impl Reader {
         };
         let (mut cursor, first, mut page) = loop {
             let mut cursor = match &cached {
-                Some(hot) => Cursor::through(&self.db, hot, &keys, at, part),
-                None => Cursor::new(&self.db, &nothing, &keys, at, part),
+                Some(hot) => Cursor::through(db, hot, &keys, at, part),
+                None => Cursor::new(db, &nothing, &keys, at, part),
             };
             let first = match is_range {
                 true => cursor.peek().await?,

@@ -1,14 +1,16 @@
 //! Encoding of the state that is not in keys: the storage engine's metadata, and the head of a snapshot.
 //!
 //! ```text
-//! metadata  format u8 = 2, or 3 with leases, or 4 with settings too, or 5 with everything
+//! metadata  format u8 = 2, or 3 with leases, or 4 with settings too, or 5 with an origin, or 6 with everything
 //!           | term varint | index varint | revision varint | compacted varint | hash u64
 //!           | version varint | log time varint | revision times | membership | members bytes
 //!           | evicted varint | sessions varint | session* | [leases] | [settings] | [origin | corrupt member varint*]
+//!           | [role]
 //! session   client u64 | sequence varint | used varint | outcome bytes     ascending by client
 //! ```
 //!
-//! `raft/membership` draws the membership, `members` the list of members, `leases` the leases, `settings` the settings.
+//! `raft/membership` draws the membership, `members` the list of members, `leases` the leases, `settings` the settings,
+//! `sharding/role` the role.
 //! Whoever stores or sends it has a checksum over it. An engine without metadata belongs to a machine that has applied nothing.
 
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use super::{
     revision_times::RevisionTimes,
     session::Session,
     settings,
+    sharding::ShardRole,
     state::{FIRST_REVISION, State},
 };
 use crate::{
@@ -38,11 +41,14 @@ const FORMAT_LEASES: u8 = 3;
 const FORMAT_SETTINGS: u8 = 4;
 /// The format of an imported or restored cluster, and while there is an alarm for corruption. Cluster version 4 has both.
 const FORMAT_ORIGIN: u8 = 5;
+/// The format from the beginning of a split on.
+const FORMAT_SHARDS: u8 = 6;
 
 impl State {
     /// Returns the earliest format that can hold the state.
     fn format(&self) -> u8 {
         match self {
+            _ if !matches!(self.role, ShardRole::Whole) => FORMAT_SHARDS,
             _ if self.origin != Origin::default() || !self.corrupt.is_empty() => FORMAT_ORIGIN,
             _ if self.settings.are_used() => FORMAT_SETTINGS,
             _ if self.leases.were_used() => FORMAT_LEASES,
@@ -84,6 +90,7 @@ impl State {
             self.origin.encode(&mut out);
             settings::put_members(&mut out, &self.corrupt);
         }
+        self.role.encode(&mut out);
         out.into()
     }
 
@@ -123,6 +130,17 @@ impl State {
             state.origin = Origin::decode(&mut input)?;
             state.corrupt = settings::members(&mut input)?;
         }
+        if format >= FORMAT_SHARDS {
+            state.role = ShardRole::decode(&mut input)?;
+        }
+        // A data shard counts by the log of the system group.
+        let mut sessions = state.sessions.iter();
+        if !matches!(state.role, ShardRole::Data { .. })
+            && sessions.any(|(_, session)| session.used > state.applied.index)
+        {
+            return Err(input.error("a session that no entry used"));
+        }
+        drop(sessions);
         if format != state.format() {
             return Err(input.error("a later format than necessary"));
         }
@@ -171,7 +189,7 @@ pub(super) fn bad_metadata(error: DecodeError) -> MachineError {
 fn applied(input: &mut Decoder) -> Result<LogPosition, DecodeError> {
     if !matches!(
         input.u8("the format of a metadata")?,
-        FORMAT..=FORMAT_ORIGIN
+        FORMAT..=FORMAT_SHARDS
     ) {
         return Err(input.error("a metadata of an unknown format"));
     }
@@ -210,7 +228,7 @@ fn session(input: &mut Decoder, state: &mut State) -> Result<(), DecodeError> {
     {
         return Err(input.error("sessions out of order"));
     }
-    if session.used > state.applied.index || !state.sessions.insert(client, session) {
+    if !state.sessions.insert(client, session) {
         return Err(input.error("a session that no entry used"));
     }
     Ok(())

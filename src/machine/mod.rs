@@ -66,6 +66,11 @@
 //! applied, because a snapshot has to carry it (dissertation §4.1, §5), and the list of names and addresses
 //! that came with it. A machine that never applied such an entry knows the founders, from its node.
 //!
+//! # Shards
+//!
+//! A cluster may divide its keys among several machines, each with a log of its own. `sharding` describes how they keep one
+//! order of revisions. Readers of shard 0 then read all of them as one (`keyspace`).
+//!
 //! # Exactly once
 //!
 //! A client that receives no response retries, and the log may hold its request twice. So a request carries a
@@ -135,6 +140,7 @@ mod hot_ranges;
 mod import;
 mod install;
 mod key_hash;
+mod keyspace;
 mod latest_keys;
 mod leases;
 mod listing;
@@ -156,6 +162,7 @@ mod selection;
 mod session;
 mod session_limit;
 mod settings;
+mod sharding;
 mod snapshot;
 mod state;
 mod stream;
@@ -208,6 +215,12 @@ pub use scan_turns::ScanTurn;
 pub use selection::{Selection, Selector, SortBy};
 pub use session_limit::SESSIONS_MAX;
 pub use settings::ClusterSettings;
+#[doc(hidden)]
+pub use sharding::{
+    ClientTxn, DirectiveBody, EntryOutcome, Footprint, OrderedBody, ReservedBatch, SHARDS_MAX,
+    ShardCommand, ShardOrder, ShardPhase, ShardReport, ShardSeeds, ShardSet, TxnBatch, owner_of,
+    session_index, single_slot, slot_of, slots_of,
+};
 pub use snapshot::{SNAPSHOT_CHUNK_BYTES_MIN, Snapshot};
 pub use version::{CALLERS_VERSION, TEST_VERSION, VERSION, permitted_version, since};
 pub use watch_set::WatchSet;

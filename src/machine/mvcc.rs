@@ -26,10 +26,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::{KeyRange, KeyValue, MachineError, RangeEnd};
+use super::{KeyRange, KeyValue, MachineError, RangeEnd, keyspace::Keyspace};
 use crate::{
     codec::{DecodeError, Decoder, VARINT_BYTES_MAX, put_varint},
-    lsm::{Db, VALUE_HEAD_BYTES, ValuePart, VersionedValue},
+    lsm::{VALUE_HEAD_BYTES, ValuePart, VersionedValue},
     types::{Revision, key_after},
 };
 
@@ -153,6 +153,16 @@ pub(super) fn user_key(stored: &Bytes) -> Result<Bytes, DecodeError> {
     }
 }
 
+/// Returns the user's key that a version of any keyspace is about.
+pub(super) fn concerned_key<'a>(stored: &'a [u8], value: Option<&'a [u8]>) -> &'a [u8] {
+    match stored.first() {
+        Some(&REVISION_INDEX) => value,
+        Some(&ATTACHED) => stored.get(9..),
+        _ => stored.get(1..),
+    }
+    .unwrap_or_default()
+}
+
 /// Encodes a range of users' keys for the engine; `None` if the range is empty.
 pub(super) fn stored_range(keys: &KeyRange) -> Option<Range<Vec<u8>>> {
     let end = match &keys.end {
@@ -214,12 +224,15 @@ pub(super) fn detach(mut kv: KeyValue) -> KeyValue {
 
 /// Reads a user's key as it is at a revision.
 pub(super) async fn read(
-    db: &Db,
+    db: Keyspace<'_>,
     key: &Bytes,
     at: Revision,
     part: ValuePart,
 ) -> Result<Option<KeyValue>, MachineError> {
-    let found = db.get_part(&stored_key(key), || at, part).await?;
+    let found = db
+        .db_of(key)
+        .get_part(&stored_key(key), || at, part)
+        .await?;
     let kv = found.map(|found| decode_part(key.clone(), found, part));
     kv.transpose()
 }

@@ -9,7 +9,8 @@ use super::{
     latest_keys::LatestKeys,
     metadata,
     reader::{ReadCaches, View},
-    state::State,
+    sharding::LocalShards,
+    state::{FIRST_REVISION, State},
 };
 use crate::{
     config::Limits,
@@ -61,7 +62,14 @@ impl Machine {
         );
         let events_bytes = all_events_bytes / machines;
         let recent = RecentEvents::new(events_bytes);
-        recent.reset(state.revision);
+        let shards = Arc::<LocalShards>::default();
+        // The events of data shards are merged from the beginning, which skips to where they are.
+        let whole_until = state
+            .role
+            .order()
+            .map_or(state.revision, |_| FIRST_REVISION);
+        shards.replace(&state.role, whole_until);
+        recent.reset(whole_until);
         Ok(Machine {
             durable: db.durable_metadata(),
             supported: VERSION,
@@ -81,6 +89,8 @@ impl Machine {
             resources,
             machines,
             all_events_bytes,
+            shards,
+            may_have_keys: true,
             db,
             state,
             view,

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::{Command, Machine, Op, Reader, Request, mvcc};
+use super::{Command, Machine, Op, Reader, Request, ShardCommand, mvcc, sharding::inner_command};
 use crate::lsm::Db;
 
 impl Machine {
@@ -13,7 +13,9 @@ impl Machine {
     /// transactions.
     pub fn prefetch<'a>(&self, entries: impl Iterator<Item = &'a Bytes>) {
         for data in entries.take_while(|_| self.db.wants_prefetch()) {
-            let request = Command::decode(data.clone()).map(|command| command.request);
+            let inner = ShardCommand::is_one(data).then(|| inner_command(data));
+            let data = inner.flatten().unwrap_or_else(|| data.clone());
+            let request = Command::decode(data).map(|command| command.request);
             let Ok(Request::Txn(txn)) = request else {
                 continue;
             };

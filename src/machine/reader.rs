@@ -10,10 +10,12 @@ use super::{
     count_cache::CountCache,
     events::RecentEvents,
     hot_ranges::HotRanges,
+    keyspace::Keyspace,
     leases::Leases,
     origin::Origin,
     range_summaries::RangeSummaries,
     scan_turns::{ScanTurn, ScanTurns, Slices},
+    sharding::{Footprint, GatheredShards, LocalShards, ShardPhase},
     state::State,
     txn::{Stop, plan, readable},
 };
@@ -33,6 +35,9 @@ pub struct Reader {
     pub(super) turns: ScanTurns,
     pub(super) recent: RecentEvents,
     pub(super) caller: Caller,
+    pub(super) shards: Arc<LocalShards>,
+    /// The oldest revision that a query of the present may show. `None` if it must show the latest one.
+    floor: Option<Revision>,
 }
 
 /// The results of earlier reads, which all readers of a shard share.
@@ -62,7 +67,7 @@ impl ReadCaches {
 }
 
 /// The state that readers see.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct View {
     /// The latest revision all of whose changes are in the engine.
     pub revision: Revision,
@@ -79,6 +84,10 @@ pub(super) struct View {
     pub origin: Origin,
     /// The members with an alarm for corruption.
     pub corrupt: BTreeSet<NodeId>,
+    /// The role of the machine.
+    pub phase: ShardPhase,
+    /// The data shards that a read has [gathered](Reader::gather) for its copy of the view.
+    pub gathered: Option<Arc<GatheredShards>>,
 }
 
 impl View {
@@ -92,10 +101,18 @@ impl View {
             settings: state.settings.clone(),
             origin: state.origin,
             corrupt: state.corrupt.clone(),
+            phase: state.role.phase(),
+            gathered: None,
         }
     }
 
-    fn is_steady(&self) -> bool {
+    /// Returns the engines that have the keys, where `own` is that of the machine.
+    pub fn keyspace<'a>(&'a self, own: &'a Db) -> Keyspace<'a> {
+        (self.gathered.as_deref()).map_or(Keyspace::Own(own), Keyspace::Shards)
+    }
+
+    /// Returns true unless a snapshot is replacing the engine's content.
+    pub fn is_steady(&self) -> bool {
         self.installs.is_multiple_of(2)
     }
 }
@@ -108,6 +125,7 @@ impl Reader {
         recent: RecentEvents,
         caches: Arc<ReadCaches>,
         turns: ScanTurns,
+        shards: Arc<LocalShards>,
     ) -> Self {
         let bounds = Bounds {
             // Nobody waits for a reader.
@@ -127,12 +145,21 @@ impl Reader {
             turns,
             recent,
             caller: Caller::Cluster,
+            shards,
+            floor: None,
         }
     }
 
     /// Returns a reader that reads what this caller may read.
     pub fn for_caller(self, caller: Caller) -> Reader {
         Reader { caller, ..self }
+    }
+
+    /// Returns a reader whose queries wait for no data shard beyond this revision, which the machine must have reached.
+    #[doc(hidden)]
+    pub fn stale_from(self, floor: Revision) -> Reader {
+        let floor = Some(floor);
+        Reader { floor, ..self }
     }
 
     /// Returns the cluster version.
@@ -166,7 +193,7 @@ impl Reader {
 
     /// Returns true if the storage engine has removed the versions before a compacted revision.
     pub fn is_reclaimed(&self, revision: Revision) -> bool {
-        self.db.is_reclaimed(revision)
+        self.all_engines(|db| db.is_reclaimed(revision))
     }
 
     /// Returns the statistics of the storage engine.
@@ -204,13 +231,18 @@ impl Reader {
         // Every further turn is paid for by a whole snapshot that was installed meanwhile, or ends
         // in a refusal because the revision was compacted.
         loop {
-            let view = self.steady().await;
+            let mut view = self.steady().await;
+            if let (Some(floor), ShardPhase::Sharded(_)) = (self.floor, view.phase) {
+                let least = floor.max(view.compacted).max(query.revision);
+                view.revision = view.revision.min(self.resolved().max(least));
+            }
             let auth = &view.settings.auth;
             auth.check_read(&self.caller, &query.keys)
                 .map_err(Stop::from)?;
             let at = readable(query.revision, view.compacted, view.revision)
                 .map_err(QueryError::Refused)?;
-            let page = self.page(query, at).await;
+            let view = self.gather(view, &query.keys, at).await;
+            let page = self.page(view.keyspace(&self.db), query, at).await;
             if self.is_valid(&view, at) {
                 return Ok((view.revision, self.remember(query, at, page?)));
             }
@@ -221,19 +253,15 @@ impl Reader {
     pub async fn transaction(&self, txn: &Txn) -> Result<Reply, QueryError> {
         assert!(!txn.writes(), "readers do not write");
         loop {
-            let view = self.steady().await;
-            check_txn(&self.db, &view, &self.caller, txn).await?;
+            let mut view = self.steady().await;
+            if let ShardPhase::Sharded(shards) = view.phase {
+                let (touched, at) = (Footprint::of(txn).touched(shards), view.revision);
+                view = self.gather_shards(view, touched, at).await;
+            }
+            let db = view.keyspace(&self.db);
+            check_txn(db, &view, &self.caller, txn).await?;
             let (none, slices) = (Leases::default(), Slices::taking(&self.turns));
-            let planned = plan(
-                &self.db,
-                None,
-                view.clone(),
-                &self.bounds,
-                &none,
-                txn,
-                slices,
-            )
-            .await;
+            let planned = plan(db, None, view.clone(), &self.bounds, &none, txn, slices).await;
             if self.is_valid(&view, view.compacted) {
                 return Ok(planned?.reply);
             }
@@ -261,13 +289,19 @@ impl Reader {
         bytes_max: usize,
     ) -> Result<EventPage, QueryError> {
         loop {
-            let view = self.steady().await;
+            let mut view = self.steady().await;
+            let latest = view.revision;
+            if let ShardPhase::Sharded(_) = view.phase {
+                view.revision = self.resolved();
+            }
             let through = view.revision.min(last);
             if let Some(page) = self.recent_events(keys, from, through, bytes_max)? {
                 return Ok(page);
             }
             let from = from.max(1);
-            readable(from, view.compacted, view.revision).map_err(QueryError::Refused)?;
+            let resolved = view.revision;
+            readable(from, view.compacted, latest.max(resolved)).map_err(QueryError::Refused)?;
+            let view = self.gather(view, &KeyRange::all(), resolved).await;
             let page = self.history(&view, keys, [from, through], bytes_max).await;
             if self.is_valid(&view, from) {
                 return Ok(page?);
@@ -307,6 +341,8 @@ impl Reader {
             if is_first || event.revision <= view.compacted {
                 return Ok(None);
             }
+            let key = KeyRange::single(event.key.clone());
+            let view = self.gather(view, &key, event.revision - 1).await;
             let before = self.version(&view, &event.key, event.revision - 1).await;
             if self.is_valid(&view, event.revision - 1) {
                 return before;
@@ -328,7 +364,9 @@ impl Reader {
     /// compacted.
     pub(super) fn is_valid(&self, view: &View, revision: Revision) -> bool {
         let now = self.view.borrow();
-        now.installs == view.installs && now.compacted <= revision
+        let is_own_valid = now.installs == view.installs && now.compacted <= revision;
+        drop(now);
+        is_own_valid && (view.gathered.iter()).all(|shards| shards.is_valid(revision))
     }
 
     /// Waits until work on the result of a scan, such as its encoding, does not delay others. Must not be called during

@@ -14,6 +14,9 @@ impl Machine {
     /// they are if `is_urgent`. To be called twice a second: nothing else does this while there are no writes.
     pub async fn reclaim_space(&mut self, is_urgent: bool) -> Result<(), MachineError> {
         self.keep_to_share().await?;
+        if self.may_have_keys && self.state.role.has_handed_over() {
+            Box::pin(self.drop_handed_over()).await?;
+        }
         self.db.set_reclaiming(is_urgent);
         self.collect_garbage();
         // Nothing may be removed before the compaction of the history is on disk.

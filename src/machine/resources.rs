@@ -42,7 +42,11 @@ impl Machine {
 
     /// Adapts the memory of this machine to the number of machines. An idle one would keep what it has.
     pub(super) async fn keep_to_share(&mut self) -> Result<(), MachineError> {
-        let machines = self.resources.machines();
+        // With data shards, it has the events and the caches for all of them.
+        let machines = match self.state.role.order() {
+            Some(_) => 1,
+            None => self.resources.machines(),
+        };
         if std::mem::replace(&mut self.machines, machines) != machines {
             let events_bytes = self.all_events_bytes / machines;
             self.recent.resize(events_bytes);

@@ -84,7 +84,12 @@ impl RestoredState {
     /// Returns the checksum of all keys, read back from the disk.
     pub async fn key_hash(&self) -> Result<u32, MachineError> {
         let machine = &self.machine;
-        Box::pin(machine.reader().hash_at(machine.revision())).await
+        Box::pin(
+            machine
+                .reader()
+                .hash_at((&machine.db).into(), machine.revision()),
+        )
+        .await
     }
 
     /// Applies the next entry of the lost cluster's log. Panics if it does not follow the last one.
@@ -140,6 +145,8 @@ impl RestoredState {
         // They belong to members that are gone.
         settings.alarms.clear();
         state.corrupt.clear();
+        // A split that was being prepared.
+        state.role = Default::default();
         machine.freeze().await?;
         machine.db.flush().await?;
         Ok((Base { at, membership }, revision))

@@ -112,6 +112,29 @@ impl Sessions {
         }
     }
 
+    /// Returns the sessions that were used last, at most `count`, with their indexes mapped by an ascending function.
+    pub fn renumbered(&self, count: usize, index_of: impl Fn(Index) -> Index) -> Sessions {
+        let mut uses = self.by_use.iter().rev();
+        let mut kept = Sessions::default();
+        for (used, client) in uses.by_ref().take(count) {
+            let session = Session {
+                used: index_of(*used),
+                ..self.by_client[client].clone()
+            };
+            kept.insert(*client, session);
+        }
+        kept.evicted = index_of(uses.next().map_or(self.evicted, |(used, _)| *used));
+        kept
+    }
+
+    /// Evicts all sessions that began up to the entry at `index`.
+    pub fn evict_all(&mut self, index: Index) {
+        *self = Sessions {
+            evicted: index,
+            ..Sessions::default()
+        };
+    }
+
     /// All sessions, by client.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (u64, &Session)> + DoubleEndedIterator {
         self.by_client

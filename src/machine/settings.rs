@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{AuthChange, AuthStore, Machine, Members, Outcome, Reader, Refusal, Reply, since};
+use super::{
+    AuthChange, AuthStore, Machine, Members, Outcome, Reader, Refusal, Reply, Request, since,
+};
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
     types::NodeId,
@@ -76,8 +78,13 @@ impl Machine {
     pub(super) fn forget_alarms(&mut self, members: &Members) {
         let keeps_unnamed = self.state.version >= since::LASTING_ALARMS;
         let is_gone = |id: &NodeId| members.was_removed(*id) || id.0 == 0 && !keeps_unnamed;
-        if self.state.settings.alarms.iter().any(is_gone) {
-            self.change_settings(|settings| settings.alarms.retain(|id| !is_gone(id)));
+        let gone: Vec<NodeId> = (self.state.settings.alarms.iter().copied())
+            .filter(is_gone)
+            .collect();
+        for member in gone {
+            self.change_settings(|settings| settings.alarms.remove(&member));
+            let is_active = false;
+            self.direct(Request::Alarm { member, is_active });
         }
         self.change_corruption_alarms(|corrupt| corrupt.retain(|id| !is_gone(id)));
     }

@@ -7,8 +7,10 @@ use bytes::Bytes;
 use super::{
     ClusterSettings, Machine, MachineError, ResumePoint, StoredHistory,
     chunk::{self, CHUNK_BYTES_MAX, HEAD_BYTES},
+    keyspace::AllVersions,
     leases::Leases,
     mvcc,
+    sharding::{ShardOrder, ShardRole},
     state::State,
     stream::StreamWriter,
 };
@@ -29,7 +31,12 @@ pub struct Snapshot {
     collected: Revision,
     leases: Leases,
     settings: Arc<ClusterSettings>,
-    pinned: lsm::DbSnapshot,
+    version: u32,
+    role: ShardRole,
+    /// The encoded state.
+    note: Bytes,
+    /// The engine of the machine, or those of all data shards.
+    pinned: Vec<lsm::DbSnapshot>,
     versions: Versions,
     stream: StreamWriter,
     /// The number of the next chunk.
@@ -40,7 +47,7 @@ pub struct Snapshot {
 /// The versions that are still to be sent.
 enum Versions {
     /// All of them, by key.
-    All(lsm::Entries),
+    All(AllVersions),
     /// Those of the last revisions, in the order in which they were written: the rest of the revision index.
     Changes(lsm::Range),
 }
@@ -52,7 +59,7 @@ impl Machine {
     /// Pins the state as it is, to be sent elsewhere. Nobody waits for it: what is applied from now
     /// on has higher revisions, by which it is told apart.
     pub fn snapshot(&self) -> Snapshot {
-        Snapshot::new(&self.state, self.collected, self.db.pin())
+        Snapshot::new(&self.state, self.collected, vec![self.db.pin()])
     }
 }
 
@@ -63,9 +70,9 @@ impl fmt::Debug for Snapshot {
 }
 
 impl Snapshot {
-    fn new(state: &State, collected: Revision, pinned: lsm::DbSnapshot) -> Self {
-        let mut stream = StreamWriter::default();
-        stream.note(&state.encode());
+    fn new(state: &State, collected: Revision, pinned: Vec<lsm::DbSnapshot>) -> Self {
+        let (mut stream, note) = (StreamWriter::default(), state.encode());
+        stream.note(&note);
         Snapshot {
             at: state.applied,
             hash: state.hash,
@@ -74,7 +81,10 @@ impl Snapshot {
             collected,
             leases: state.leases.clone(),
             settings: state.settings.clone(),
-            versions: Versions::All(pinned.entries()),
+            version: state.version,
+            role: state.role.clone(),
+            note,
+            versions: Versions::All(AllVersions::of(&pinned)),
             pinned,
             stream,
             number: 0,
@@ -87,12 +97,46 @@ impl Snapshot {
         self.at
     }
 
+    /// Returns the snapshot of a cluster with one shard that has the state of a system group, and the keys of its data shards.
+    /// Their sessions are not known as of one revision, so all count as evicted.
+    pub(super) fn merged(mut state: State, pinned: Vec<lsm::DbSnapshot>) -> Snapshot {
+        state.role = ShardRole::Whole;
+        state.sessions.evict_all(state.applied.index);
+        Snapshot::new(&state, state.compacted, pinned)
+    }
+
+    /// Returns the state if it is that of a system group with data shards.
+    pub(super) fn state_of_system(&self) -> Option<State> {
+        self.role.order()?;
+        Some(State::decode(self.note.clone()).expect("it was encoded here"))
+    }
+
+    pub(super) fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    pub(super) fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// Returns true if the keys are in data shards, and no longer in this snapshot.
+    #[doc(hidden)]
+    pub fn has_handed_over(&self) -> bool {
+        self.role.has_handed_over()
+    }
+
+    /// Returns the state at the split, if this snapshot is of a later entry and still has the keys from then.
+    #[doc(hidden)]
+    pub fn seed(&self) -> Option<Bytes> {
+        self.role.order().and_then(ShardOrder::seed).cloned()
+    }
+
     /// Returns the contents for a store of another kind.
     #[doc(hidden)]
     pub fn into_history(self) -> StoredHistory {
         let revisions = [self.compacted, self.revision];
         StoredHistory::new(
-            self.pinned.entries(),
+            AllVersions::of(&self.pinned),
             revisions,
             self.leases.all(),
             self.settings,
@@ -111,8 +155,13 @@ impl Snapshot {
         if !(is_past || here == there) || resume_point.compacted != self.compacted {
             return false;
         }
-        let (key, seq) = resume_point.last.clone();
-        self.versions = Versions::All(self.pinned.entries_behind(key, seq));
+        // The earlier state may have had keys.
+        if here != there && self.has_handed_over() {
+            return false;
+        }
+        let (key, seq) = &resume_point.last;
+        let rest = |pinned: &lsm::DbSnapshot| pinned.entries_behind(key.clone(), *seq);
+        self.versions = Versions::All(AllVersions::behind(&self.pinned, rest));
         self.stream = StreamWriter::resumed(
             resume_point.items,
             resume_point.checksum,
@@ -130,9 +179,12 @@ impl Snapshot {
         if !(self.collected.max(1)..=self.revision).contains(&revision) {
             return false;
         }
+        let [pinned] = &self.pinned[..] else {
+            return false;
+        };
         let [first, end] = [revision + 1, self.revision + 1].map(|at| mvcc::index_key(at, 0));
         let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
-        self.versions = Versions::Changes(self.pinned.range(bounds, self.revision));
+        self.versions = Versions::Changes(pinned.range(bounds, self.revision));
         true
     }
 
@@ -183,13 +235,13 @@ impl Snapshot {
             Versions::Changes(index) => match index.next().await? {
                 Some((place, change)) => {
                     let (key, seq) = (mvcc::stored_key(&change.value), change.seq);
-                    let value = value_at(&self.pinned, &key, seq).await?;
+                    let value = value_at(&self.pinned[0], &key, seq).await?;
                     self.stream.version(&key, seq, value.as_deref());
                     if self.leases.were_used() {
                         let wrong = |error| MachineError::record(&key, seq, error);
                         let before = match mvcc::is_first(value.as_ref()).map_err(wrong)? {
                             true => None,
-                            false => value_at(&self.pinned, &key, seq - 1).await?,
+                            false => value_at(&self.pinned[0], &key, seq - 1).await?,
                         };
                         let lease =
                             |value: &Option<Bytes>| mvcc::lease_of(value.as_ref()).map_err(wrong);

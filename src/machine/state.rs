@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     ClusterSettings, Members, leases::Leases, origin::Origin, revision_times::RevisionTimes,
-    session::Sessions,
+    session::Sessions, sharding::ShardRole,
 };
 use crate::raft::Membership;
 use crate::types::{LogPosition, NodeId, Revision};
@@ -41,6 +41,8 @@ pub(super) struct State {
     pub origin: Origin,
     /// The members whose state was replaced because it was wrong, until an operator ends the alarm.
     pub corrupt: BTreeSet<NodeId>,
+    /// The part that the machine has in its cluster.
+    pub role: ShardRole,
 }
 
 /// An empty store stands here, so that 0 can mean "latest" and "does not exist".
@@ -63,6 +65,7 @@ impl Default for State {
             settings: Arc::default(),
             origin: Origin::default(),
             corrupt: BTreeSet::new(),
+            role: ShardRole::Whole,
         }
     }
 }

@@ -6,6 +6,7 @@ use super::{
     AuthError, Bounds, Compare, KeyRange, KeyValue, MachineError, Op, OpResult, Query, RangeEnd,
     Refusal, Relation, Reply, Selection, Selector, SortBy, Target, Txn,
     cursor::{Change, Cursor, TxnOverlay},
+    keyspace::Keyspace,
     latest_keys::LatestKeys,
     leases::Leases,
     mvcc,
@@ -15,7 +16,7 @@ use super::{
     written_once::written_once,
 };
 use crate::{
-    lsm::{Db, LsmError, ValuePart},
+    lsm::{LsmError, ValuePart},
     types::Revision,
 };
 
@@ -61,7 +62,7 @@ impl From<LsmError> for Stop {
 
 /// Works out what `txn` comes to on top of the latest revision of `view`. `latest` has keys as of that revision.
 pub(super) async fn plan(
-    db: &Db,
+    db: Keyspace<'_>,
     latest: Option<&LatestKeys>,
     view: View,
     bounds: &Bounds,
@@ -96,7 +97,7 @@ pub(super) async fn plan(
 
 /// A transaction under way.
 struct TxnRun<'a> {
-    db: &'a Db,
+    db: Keyspace<'a>,
     latest: Option<&'a LatestKeys>,
     view: View,
     bounds: &'a Bounds,

@@ -39,6 +39,8 @@ pub mod since {
     pub const LASTING_ALARMS: u32 = 4;
     /// Tables store large values apart from their keys.
     pub const VALUE_BLOCKS: u32 = 4;
+    /// The keys can be divided among several shards.
+    pub const SHARDS: u32 = 4;
     /// The one version that does not wait for members that have never started.
     pub const MAJORITY_SUFFICES: u32 = 4;
 }

@@ -73,7 +73,7 @@ impl WatchSet {
     /// Creates an empty set for the caller of a reader.
     pub fn new(reader: Reader, page_bytes: usize) -> Self {
         WatchSet {
-            through: reader.revision(),
+            through: reader.resolved(),
             reader,
             page_bytes,
             inbox: Arc::default(),
@@ -135,7 +135,7 @@ impl WatchSet {
     /// Begins a round at the present revision, and returns that.
     pub fn begin_round(&mut self) -> Revision {
         // In this order: the inbox has all revisions that readers see.
-        self.through = self.reader.revision();
+        self.through = self.reader.resolved();
         for (id, first) in self.inbox.take() {
             let watch = self.watches.get_mut(&id).expect("its subscription exists");
             if watch.next > watch.due {

@@ -7,15 +7,16 @@ use std::{fmt::Display, sync::Arc};
 
 use crate::{
     env::task::{oneshot, select},
+    machine::SHARDS_MAX,
     node::{
         Node, RequestError,
         data_dir::replicas,
         log_store::writer::WriterJob,
         replica::{open::Pipeline, recovery::RecoveredShard},
         resources::NodeResources,
-        shard::{DATA_SHARDS_MAX, data_shards},
+        shard::data_shards,
     },
-    raft::Membership,
+    raft::{Base, Membership},
     types::ShardId,
 };
 
@@ -49,7 +50,7 @@ impl Node {
 impl Node {
     async fn change(&self, shard: ShardId, change: ReplicaChange) -> Result<(), RequestError> {
         if !data_shards().any(|id| id == shard) {
-            let what = format!("{shard} is no data shard: their ids are 1 to {DATA_SHARDS_MAX}");
+            let what = format!("{shard} is no data shard: their ids are 1 to {SHARDS_MAX}");
             return Err(RequestError::Invalid(what));
         }
         self.check_serving()?;
@@ -85,7 +86,7 @@ impl Node {
         let _ = done.send(result);
     }
 
-    async fn open_replica(
+    pub(super) async fn open_replica(
         &self,
         node: &NodeResources,
         shard: ShardId,
@@ -102,7 +103,21 @@ impl Node {
             discard(node, shard).await?;
             replicas::unmark(disk, shard).await.map_err(failed(shard))?;
         }
-        let restored = ask_writer(node, |done| WriterJob::Create(shard, founders, done)).await?;
+        let base = Base {
+            membership: founders,
+            ..Base::default()
+        };
+        self.run_replica(node, shard, base).await
+    }
+
+    /// Starts a replica whose log has no entries after `base`, and whose state machine is there.
+    pub(super) async fn run_replica(
+        &self,
+        node: &NodeResources,
+        shard: ShardId,
+        base: Base,
+    ) -> Result<(), RequestError> {
+        let restored = ask_writer(node, |done| WriterJob::Create(shard, base, done)).await?;
         let recovered = RecoveredShard::create(node, shard, restored).await;
         let log = node.writer.upgrade().ok_or_else(interrupted)?;
         let pipeline = Pipeline::new(node, recovered.map_err(failed(shard))?, log.clone());
@@ -137,14 +152,14 @@ impl Node {
 }
 
 /// Discards the entries and the files of a marked replica that does not run.
-async fn discard(node: &NodeResources, shard: ShardId) -> Result<(), RequestError> {
+pub(super) async fn discard(node: &NodeResources, shard: ShardId) -> Result<(), RequestError> {
     ask_writer(node, |done| WriterJob::Discard(shard, done)).await?;
     let removed = replicas::remove_state(&node.environment.disk, shard).await;
     removed.map_err(failed(shard))
 }
 
 /// Has the log writer do a job, and returns its result.
-async fn ask_writer<T>(
+pub(super) async fn ask_writer<T>(
     node: &NodeResources,
     job: impl FnOnce(oneshot::Sender<T>) -> WriterJob,
 ) -> Result<T, RequestError> {
@@ -154,7 +169,7 @@ async fn ask_writer<T>(
     result.await.map_err(|_| interrupted())
 }
 
-fn stopping() -> RequestError {
+pub(super) fn stopping() -> RequestError {
     RequestError::Unavailable("this node is stopping".into())
 }
 
@@ -162,7 +177,7 @@ fn interrupted() -> RequestError {
     RequestError::Unknown("this node is stopping".into())
 }
 
-fn failed<E: Display>(shard: ShardId) -> impl Fn(E) -> RequestError {
+pub(super) fn failed<E: Display>(shard: ShardId) -> impl Fn(E) -> RequestError {
     move |error| RequestError::Unknown(format!("{shard}: {error}; repeat the request"))
 }
 

@@ -3,7 +3,6 @@
 use std::{
     borrow::Cow,
     collections::BTreeMap,
-    fmt::Display,
     sync::{Arc, atomic::AtomicU64},
 };
 
@@ -14,7 +13,7 @@ use crate::{
     cluster::{AdminCommand, Members, Roster},
     config::{HistoryLimit, Limits},
     env::{
-        Clock, Disk, Inbound, LogLimit, Transport,
+        Clock, Disk, LogLimit, Transport,
         task::{Semaphore, Tasks, oneshot, watch},
     },
     machine::{self, Caller, ClusterSettings, MachineError},
@@ -24,10 +23,10 @@ use crate::{
         data_dir::removal,
         replica::{applied_log::AppliedEntries, inputs::LocalRequest, open::ReplicaTasks},
         resources::NodeResources,
-        shard::{SYSTEM, Shard},
+        shard::{SYSTEM, Shard, data_shards, owner_of_file},
     },
     rng::Rng,
-    rpc::{self, LeaderRequest, LeaderResult, LeaseRequest},
+    rpc::{LeaderRequest, LeaderResult, LeaseRequest},
     types::{LogPosition, NodeId, ShardId, Term},
 };
 
@@ -93,6 +92,8 @@ pub(super) struct NodeShared {
     pub(super) data: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
     /// The right to start or remove one of those.
     pub(super) change_turn: Semaphore,
+    /// The size of what the present split has copied here, in bytes.
+    pub(super) copied_bytes: AtomicU64,
     /// The origin in the tags of this process, and the number of those so far.
     pub(super) tags: (u64, AtomicU64),
     /// `None` once the node has stopped.
@@ -265,11 +266,18 @@ impl Node {
 
     /// Has this node remove compacted revisions and deleted keys from its files, as soon as it can.
     pub async fn reclaim_space(&self, shard: ShardId) -> Result<(), RequestError> {
+        let parts = self.shard(shard)?.reader.data_shards().unwrap_or(0);
+        for part in data_shards().take(parts as usize) {
+            // One that has not started yet has nothing to reclaim.
+            let _ = self.request(part, LocalRequest::ReclaimSpace).await;
+        }
         self.request(shard, LocalRequest::ReclaimSpace).await
     }
 
     /// Reports an error of a reader that names a damaged file. Another node can execute the read.
     pub async fn report_damage(&self, shard: ShardId, error: &MachineError) {
+        // The reader of the system group also reads the files of data shards.
+        let shard = owner_of_file(error).unwrap_or(shard);
         let damaged = LocalRequest::Damaged(error.to_string());
         // An error means that the node is stopping.
         let _ = self.request(shard, damaged).await;
@@ -386,7 +394,7 @@ impl Node {
     }
 
     /// Returns this node's replica of a shard. That of the system group is reached without a lock.
-    fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
+    pub(super) fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
         match shard {
             SYSTEM => Some(Cow::Borrowed(&self.inner.system)),
             _ => self.inner.data.read().get(&shard).cloned().map(Cow::Owned),
@@ -403,31 +411,5 @@ impl Node {
         let data = self.inner.data.read();
         let all = [&self.inner.system].into_iter().chain(data.values());
         all.cloned().collect()
-    }
-}
-
-impl Node {
-    fn drop_frame(&self, from: NodeId, reason: &dyn Display) {
-        if let Some(suppressed) = self.inner.warnings.permit() {
-            tracing::warn!("dropped an invalid frame from {from}: {reason}{suppressed}");
-        }
-    }
-}
-
-impl Inbound for Node {
-    fn deliver(&self, from: NodeId, frame: Bytes) {
-        let NodeConfig { cluster, node, .. } = self.inner.config;
-        let frame_bytes = frame.len();
-        let envelope = match rpc::decode(frame) {
-            Ok(envelope) => envelope,
-            Err(error) => return self.drop_frame(from, &error),
-        };
-        // The receiver is another node, or the sender is not the one that the transport has verified.
-        if (envelope.cluster, envelope.to, envelope.from) != (cluster, node, from) {
-            return self.drop_frame(from, &"it names another sender or receiver");
-        }
-        if let Some(shard) = self.replica(envelope.shard) {
-            shard.peers.put(from, envelope.body, frame_bytes);
-        }
     }
 }

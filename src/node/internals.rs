@@ -24,6 +24,11 @@ impl Node {
         }
     }
 
+    /// Returns the number of data shards as this node knows it; `None` if the system group has the keys.
+    pub fn data_shards(&self) -> Option<u32> {
+        self.inner.system.reader.data_shards()
+    }
+
     /// Returns the time for which this node has known no leader; `None` if it knows one.
     pub fn leaderless_for(&self, shard: ShardId) -> Option<Duration> {
         let since_us = self.shard(shard).ok()?.board.leaderless_since_us()?;

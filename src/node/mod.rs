@@ -23,7 +23,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `host`, `start` | the handle of a node; its start |
+//! | `host`, `start`, `inbound` | the handle of a node; its start; the frames of its peers |
+//! | `split` | the copy of the keys into data shards, and the start of their replicas |
 //! | `shard`, `data_replicas`, `resources` | the handle of a replica; its start and removal; the resources of all replicas |
 //! | `replica` | the replica loop, the applier, and the state of requests in progress |
 //! | `log_store` | the Raft logs of all shards, and the log writer |
@@ -33,14 +34,15 @@
 //!
 //! # The node and its groups
 //!
-//! Every node has a replica of shard 0, the *system group*. It may also have replicas of *data shards*, which start and are
-//! removed while it runs.
+//! Every node has a replica of shard 0, the *system group*. After a split it also has a replica of each *data shard*
+//! (`machine/sharding`).
 //!
 //! | owner | duties |
 //! |---|---|
 //! | the node | the log on disk, the free space, its failure and quarantine, one budget of memory and background work |
 //! | each replica | Raft, forwarding, reads, snapshots, log truncation, the consistency check, its damaged tables |
-//! | the system group | members, leases, the cluster version, compactions (`replica/system`), and the reports of free space |
+//! | the system group | members, leases, the cluster version, compactions, transactions over several slots (`replica/system`), and the reports of free space |
+//! | a data shard | revisions for its requests, its directives, its members and its preferred leader (`replica/data_shard`) |
 //!
 //! The memory of Raft's logs, of memtables and of watches is divided into equal parts, because a hash spreads the keys evenly
 //! (`replica/budget`). Only a removal from the system group ends the node's service.
@@ -75,8 +77,7 @@
 //!
 //! # Left out
 //!
-//! * The use of data shards. The server starts none: it has no order of revisions across groups yet, and no changes of their
-//!   members. The simulation runs them beside the system group.
+//! * The placement of shards. Replicas can be removed while a node runs, but only the simulation does that.
 //! * The repair of one replica while the others run. A node with damaged tables starts again, because only a start reads the log.
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
@@ -88,6 +89,7 @@ mod error;
 mod failure;
 mod former;
 mod host;
+mod inbound;
 mod internals;
 mod log_store;
 mod observe;
@@ -96,6 +98,7 @@ mod resources;
 mod result;
 mod shard;
 mod snapshot;
+mod split;
 mod start;
 mod status;
 

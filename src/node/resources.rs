@@ -1,6 +1,6 @@
 //! The resources that the replicas of a node share. The node's limits hold for all of them together.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::sync::{Arc, OnceLock, Weak, atomic::AtomicU64};
 
 use crate::{
     env::{
@@ -9,9 +9,13 @@ use crate::{
     },
     machine::MachineResources,
     node::{
-        Environment, Failure, NodeConfig, SpaceStatus,
+        Environment, Failure, Node, NodeConfig, SpaceStatus,
+        host::NodeShared,
         log_store::writer::WriterJob,
-        replica::{inbox::InboxBytes, sent_answers::SentAnswers, space::SpaceReports},
+        replica::{
+            data_shard::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers,
+            space::SpaceReports,
+        },
     },
 };
 
@@ -36,6 +40,27 @@ pub(super) struct NodeResources {
     pub snapshot_rate: Arc<RateLimiter>,
     /// The number of replicas of data shards that this process has started.
     pub starts: AtomicU64,
+    /// The replica of the system group, once it is assembled.
+    pub system: OnceLock<SystemLink>,
+    /// The node itself.
+    pub link: NodeLink,
+}
+
+/// The way from a task of a node to its handle. It does not keep the node running.
+#[derive(Clone, Default)]
+pub(super) struct NodeLink(Arc<OnceLock<Weak<NodeShared>>>);
+
+impl NodeLink {
+    /// Completes the link when the node has started.
+    pub fn connect(&self, node: &Node) {
+        let _ = self.0.set(Arc::downgrade(&node.inner));
+    }
+
+    /// Returns the node; `None` before its start and after its end.
+    pub fn upgrade(&self) -> Option<Node> {
+        let inner = self.0.get()?.upgrade()?;
+        Some(Node { inner })
+    }
 }
 
 impl NodeResources {
@@ -59,6 +84,8 @@ impl NodeResources {
             inbox_bytes: InboxBytes::default(),
             answers: SentAnswers::default(),
             starts: AtomicU64::new(0),
+            system: OnceLock::new(),
+            link: NodeLink::default(),
         }
     }
 }

@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use crate::{
     cluster::Roster,
     env::task::{Sender, watch},
-    machine::Reader,
+    lsm::LsmError,
+    machine::{MachineError, Reader, SHARDS_MAX},
     node::{
         ShardStatus,
+        data_dir::shard_dir,
         replica::{inbox::Inbox, inputs::LocalRequest},
         status::StatusCell,
     },
@@ -18,12 +20,18 @@ use crate::{
 /// The shard of the system group. Every node has a replica of it, and is a member of the cluster for as long as it does.
 pub(super) const SYSTEM: ShardId = ShardId(0);
 
-/// The highest id of a data shard. Ids begin at 1.
-pub(super) const DATA_SHARDS_MAX: u32 = 64;
-
 /// Returns the ids that data shards can have.
 pub(super) fn data_shards() -> impl Iterator<Item = ShardId> {
-    (1..=DATA_SHARDS_MAX).map(ShardId)
+    (1..=SHARDS_MAX).map(ShardId)
+}
+
+/// Returns the data shard whose damaged file an error names; `None` if it names none.
+pub(super) fn owner_of_file(error: &MachineError) -> Option<ShardId> {
+    let MachineError::Storage(LsmError::Corrupt { file, .. }) = error else {
+        return None;
+    };
+    let (dir, _) = file.split_once('/')?;
+    data_shards().find(|shard| shard_dir(*shard) == dir)
 }
 
 /// The connections from a node's handle to the tasks of a replica.

@@ -67,7 +67,7 @@ fn start_tasks(
     let mut common = Tasks::default();
     common.spawn(writer.run());
     common.spawn(space.run());
-    let environment = &node.environment;
+    let (environment, link) = (&node.environment, node.link.clone());
     let shared = NodeShared {
         observer: environment.observer.clone(),
         config: node.config.clone(),
@@ -79,6 +79,7 @@ fn start_tasks(
         system: shards.remove(&SYSTEM).expect("every node has this replica"),
         data: RwLock::new(shards),
         change_turn: Semaphore::new(1),
+        copied_bytes: 0.into(),
         tags: (environment.rng.fork("tags").next_u64(), 0.into()),
         tasks: Mutex::new(Some(NodeTasks {
             replicas,
@@ -86,7 +87,9 @@ fn start_tasks(
             resources: Arc::new(node),
         })),
     };
-    Node {
+    let started = Node {
         inner: Arc::new(shared),
-    }
+    };
+    link.connect(&started);
+    started
 }

@@ -117,7 +117,9 @@ impl Leader {
     /// Returns a learner with an aim that has caught up.
     fn caught_up(&mut self, shared: &SharedState) -> Option<NodeId> {
         let membership = shared.membership();
-        let hopeful = |id: &NodeId| !membership.promotion(*id).is_empty();
+        let hopeful = |id: &NodeId| {
+            !membership.promotion(*id).is_empty() && !shared.held_learners.contains(id)
+        };
         self.rounds.retain(|id, _| hopeful(id));
         let last = shared.log.last().index;
         let mut found = None;

@@ -118,6 +118,21 @@ impl Raft {
         }
     }
 
+    /// Returns true if this replica leads, and a peer has reported no lower priority than its own.
+    #[doc(hidden)]
+    pub fn may_yield_to(&self, peer: NodeId) -> bool {
+        let Role::Leader(role) = &self.role else {
+            return false;
+        };
+        (role.peers.get(&peer)).is_some_and(|it| it.priority() >= self.shared.config.priority)
+    }
+
+    /// Keeps these learners, and no others, from being promoted when they have caught up.
+    #[doc(hidden)]
+    pub fn hold_learners(&mut self, learners: impl IntoIterator<Item = NodeId>) {
+        self.shared.held_learners = learners.into_iter().collect();
+    }
+
     /// Begins a leadership transfer (thesis §3.10) to this voter, or to the most suitable one, and returns
     /// its id. Meanwhile commands are refused. They are accepted again if the successor has not started an
     /// election within an election timeout.

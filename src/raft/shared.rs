@@ -1,5 +1,7 @@
 //! The state that a replica has in every role.
 
+use std::collections::BTreeSet;
+
 use super::election_timeout::{ElectionTimeout, TICK_PARTS};
 use super::log::RaftLog;
 use super::persist::PersistedLog;
@@ -48,6 +50,8 @@ pub(super) struct SharedState {
     timeout: u64,
     /// Another replica asked for a pre-vote and cannot be elected, because its log is older than this one.
     pub is_needed: bool,
+    /// The learners that are not promoted yet, although they may have caught up.
+    pub held_learners: BTreeSet<NodeId>,
     /// The output for the next `ready`.
     pub out: Ready,
 }
@@ -86,6 +90,7 @@ impl SharedState {
             election_timeout: ElectionTimeout::new(config.election_ticks),
             timeout: 0,
             is_needed: false,
+            held_learners: BTreeSet::new(),
             out: Ready::default(),
             config,
             rng,

@@ -12,10 +12,9 @@
 use super::{Access, AuthStore, Caller, User};
 use crate::{
     env::rare,
-    lsm::Db,
     machine::{
         Command, KeyRange, Machine, MachineError, Op, OpResult, Outcome, Refusal, Request, Txn,
-        leases::attached_keys, reader::View, since, txn::Stop,
+        keyspace::Keyspace, leases::attached_keys, reader::View, since, txn::Stop,
     },
 };
 
@@ -36,11 +35,15 @@ impl Machine {
         let (auth, caller) = (&self.state.settings.auth, &command.caller);
         match &command.request {
             Request::Txn(txn) => {
-                check_txn(&self.db, &View::of(&self.state), caller, txn).await?;
+                check_txn((&self.db).into(), &View::of(&self.state), caller, txn).await?;
+            }
+            // The data shards have its keys, which the gateway has checked.
+            Request::LeaseRevoke(_) if self.state.role.order().is_some() => {
+                auth.check_user(caller)?;
             }
             Request::LeaseRevoke(id) => {
                 let view = View::of(&self.state);
-                check_lease(&self.db, &view, caller, Access::Write, *id).await?;
+                check_lease((&self.db).into(), &view, caller, Access::Write, *id).await?;
             }
             Request::LeaseGrant { .. } => auth.check_user(caller)?,
             Request::Compact(_)
@@ -109,7 +112,7 @@ fn check_results(user: &User, results: &[OpResult]) -> Result<(), Stop> {
 
 /// Checks the keys of a transaction, and those of the leases that it uses.
 pub(crate) async fn check_txn(
-    db: &Db,
+    db: Keyspace<'_>,
     view: &View,
     caller: &Caller,
     txn: &Txn,
@@ -127,7 +130,7 @@ pub(crate) async fn check_txn(
 
 /// Checks that the caller has access to all keys of a lease.
 pub(crate) async fn check_lease(
-    db: &Db,
+    db: Keyspace<'_>,
     view: &View,
     caller: &Caller,
     access: Access,
@@ -140,7 +143,7 @@ pub(crate) async fn check_lease(
 }
 
 async fn check_attached(
-    db: &Db,
+    db: Keyspace<'_>,
     view: &View,
     user: &User,
     access: Access,

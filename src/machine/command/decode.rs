@@ -128,7 +128,7 @@ pub(super) fn flags(input: &mut Decoder, known: u8) -> Result<u8, DecodeError> {
 }
 
 /// Decodes a count and that many items. The count is checked against the bytes that are there.
-pub(super) fn list<T>(
+pub fn list<T>(
     input: &mut Decoder,
     item: impl Fn(&mut Decoder) -> Result<T, DecodeError>,
 ) -> Result<Vec<T>, DecodeError> {

@@ -7,6 +7,7 @@ use crate::{
     cluster::Members,
     codec::{DecodeError, Decoder},
     machine::{CALLERS_VERSION, TEST_VERSION, since},
+    sharding::{SHARD_COMMAND, inner_command},
 };
 
 pub(super) const TXN: u8 = 1;
@@ -38,6 +39,7 @@ pub fn version_of_command(data: &[u8]) -> Option<u32> {
         UNSEAL => since::ORIGINS,
         CORRUPTION_ALARM => since::CORRUPTION_ALARMS,
         SELECTING_TXN => since::WHOLE_RANGES,
+        SHARD_COMMAND => return Some(since::SHARDS),
         TEST => TEST_VERSION,
         _ => return None,
     };
@@ -60,15 +62,35 @@ pub(super) fn kind_of_txn(txn: &Txn) -> u8 {
 
 /// Returns the tag of an encoded command, or `None` if it has none.
 pub fn tag_of_command(data: &Bytes) -> Option<CommandTag> {
+    if data.first() == Some(&SHARD_COMMAND) {
+        return own_tag(&inner_command(data)?);
+    }
+    own_tag(data)
+}
+
+fn own_tag(data: &Bytes) -> Option<CommandTag> {
     let has_tag = !is_carried_over(data) && data.get(1)? & FLAG_TAG != 0;
     has_tag.then(|| tag(&mut Decoder::new(data.slice(2..))).ok())?
 }
 
+/// Returns true if an encoded command is a transaction.
+pub fn is_txn(data: &[u8]) -> bool {
+    matches!(data.first(), Some(&TXN | &EXTENDED_TXN | &SELECTING_TXN))
+}
+
+/// Returns true if an encoded command compacts the history.
+pub fn is_compaction(data: &[u8]) -> bool {
+    data.first() == Some(&COMPACT)
+}
+
+/// Returns true if an encoded command would add a directive for data shards, and can wait. The end of a lease cannot.
+pub fn adds_directive(data: &[u8]) -> bool {
+    matches!(data.first(), Some(&LEASE_GRANT | &AUTH | &COMPACT | &ALARM))
+}
+
 /// Returns true if an encoded command may store a value, whichever of its branches is executed.
 pub fn stores_values(data: &Bytes) -> bool {
-    let is_txn =
-        |data: &&Bytes| matches!(data.first(), Some(&TXN | &EXTENDED_TXN | &SELECTING_TXN));
-    let command = Some(data).filter(is_txn);
+    let command = Some(data).filter(|data| is_txn(data));
     match command.map(|data| Command::decode(data.clone())) {
         Some(Ok(Command {
             request: Request::Txn(txn),

@@ -89,6 +89,7 @@ pub async fn force_new_cluster(
     let machine = opened.map_err(|error| StartError::Machine { shard, error })?;
     let restored = logs.remove(&shard).unwrap_or_default();
     let restored = reconcile(shard, restored, &machine, &mut store)?;
+    super::check_whole(&machine, &restored.entries, node)?;
     let pending = last_members(&restored.entries);
     let survivor = Survivor {
         shard,

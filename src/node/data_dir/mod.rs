@@ -27,11 +27,12 @@ use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
 use self::identity::Claim;
 use crate::{
     env::{Disk, DiskError},
+    machine::{Machine, ShardCommand},
     node::{
         Identity, LogStore, NodeConfig, StartError,
         shard::{SYSTEM, data_shards},
     },
-    raft::Restored,
+    raft::{Entry, Restored},
     types::{NodeId, ShardId},
 };
 
@@ -86,12 +87,33 @@ pub(super) async fn open(
 
 /// Checks that a node has the whole data of its cluster, so that it can continue alone.
 fn check_unsharded(logs: &BTreeMap<ShardId, Restored>, node: NodeId) -> Result<(), StartError> {
-    match logs.keys().find(|shard| **shard != SYSTEM) {
-        Some(&shard) => Err(StartError::CannotRecover {
+    // The log of a copy that was never completed is empty.
+    let is_used = |log: &Restored| !log.base.membership.is_empty() || log.hard_state.term > 0;
+    match logs
+        .iter()
+        .find(|(shard, log)| **shard != SYSTEM && is_used(log))
+    {
+        Some((&shard, _)) => Err(StartError::CannotRecover {
             shard,
             node: node.0,
         }),
         None => Ok(()),
+    }
+}
+
+/// Checks that a state machine has its keys itself, and keeps them through these entries.
+fn check_whole(machine: &Machine, entries: &[Entry], node: NodeId) -> Result<(), StartError> {
+    let may_split = |entry: &Entry| {
+        let command = ShardCommand::decode(entry.payload.data().to_vec().into());
+        entry.at.index > machine.applied().index
+            && matches!(command, Ok(ShardCommand::Prepared { .. }))
+    };
+    match machine.reader().data_shards().is_some() || entries.iter().any(may_split) {
+        true => Err(StartError::CannotRecover {
+            shard: ShardId(1),
+            node: node.0,
+        }),
+        false => Ok(()),
     }
 }
 

@@ -48,6 +48,7 @@ pub async fn read_survivor(
             machine.settle().await.map_err(failed)?;
         }
     }
+    super::check_whole(&machine, &[], owner.node)?;
     match machine.applied().index {
         0 => Err(StartError::NothingToRecover),
         _ => Ok((owner, machine)),

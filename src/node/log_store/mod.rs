@@ -33,7 +33,7 @@ use thiserror::Error;
 
 use crate::{
     env::Disk,
-    raft::{Base, Membership, Persist, Restored},
+    raft::{Base, HardState, Membership, Persist, Restored},
     types::{Index, ShardId},
     wal::{LocatedRecord, Recovered, SegmentId, Wal, WalError},
 };
@@ -237,19 +237,25 @@ impl LogStore {
         })
     }
 
-    /// Returns the log of a shard that has no entries. If it has no log, creates one that begins with `founders`, durably.
+    /// Returns the log of a shard that has no entries. If it has no log, or one that ends before `base`, it then begins
+    /// there, durably.
     pub(crate) async fn create(
         &mut self,
         shard: ShardId,
-        founders: &Membership,
+        base: &Base,
     ) -> Result<Restored, LogStoreError> {
-        if !self.shards.contains_key(&shard) {
-            let base = Base {
-                membership: founders.clone(),
-                ..Base::default()
-            };
+        let head = self.shards.get(&shard).map(|tail| tail.head());
+        if head
+            .as_ref()
+            .is_none_or(|head| head.last.index < base.at.index)
+        {
+            let term = head.map_or(0, |head| head.hard_state.term);
             let founding = Persist {
-                reset: Some(base),
+                hard_state: (term < base.at.term).then_some(HardState {
+                    term: base.at.term,
+                    vote: None,
+                }),
+                reset: Some(base.clone()),
                 ..Persist::default()
             };
             self.append(shard, &founding);
@@ -257,11 +263,12 @@ impl LogStore {
         }
         let head = self.shards[&shard].head();
         assert_eq!(
-            head.last.index, 0,
+            head.last.index, base.at.index,
             "{shard}: a replica that does not run has entries"
         );
         Ok(Restored {
             hard_state: head.hard_state,
+            applied: head.base.at.index,
             base: head.base,
             damaged: head.damaged,
             ..Restored::default()

@@ -21,14 +21,14 @@ use crate::{
         rare,
         task::{Receiver, Sender, oneshot},
     },
+    machine::SHARDS_MAX,
     node::{
         Event, Failure, LOG_DIR, LogStore, LogStoreError,
         log_store::reopen::LogReopener,
         replica::{applier::LOG_PER_MEMTABLE, inputs::StageCompletion, outbox::Outbox},
         resources::NodeResources,
-        shard::DATA_SHARDS_MAX,
     },
-    raft::{Base, Membership, Persist, Restored},
+    raft::{Base, Persist, Restored},
     types::ShardId,
 };
 
@@ -37,7 +37,7 @@ pub(crate) const JOBS_PER_REPLICA: usize = 2;
 
 /// Maximum number of queued jobs. Beyond those, each replica has room for a batch and for a truncation that races with others.
 /// The last job starts or removes a replica.
-pub(crate) const QUEUE_JOBS: usize = (JOBS_PER_REPLICA + 2) * (DATA_SHARDS_MAX as usize + 1) + 1;
+pub(crate) const QUEUE_JOBS: usize = (JOBS_PER_REPLICA + 2) * (SHARDS_MAX as usize + 1) + 1;
 
 /// A job for the log writer.
 pub(crate) enum WriterJob {
@@ -45,8 +45,8 @@ pub(crate) enum WriterJob {
     Persist(ShardId, Persist),
     /// Removes the entries up to this base.
     Compact(ShardId, Base),
-    /// Returns the empty log of a replica that is to start. A new one begins with these founders.
-    Create(ShardId, Membership, oneshot::Sender<Restored>),
+    /// Returns the empty log of a replica that is to start. It begins at this base, unless it exists.
+    Create(ShardId, Base, oneshot::Sender<Restored>),
     /// Adds a replica to notify.
     Attach(WriterLink),
     /// Discards the entries of a replica that has stopped, durably.
@@ -122,7 +122,7 @@ impl Writer {
             match job {
                 WriterJob::Persist(shard, persist) => written.push((shard, persist)),
                 WriterJob::Compact(shard, base) => cuts.push((shard, base)),
-                WriterJob::Create(shard, founders, done) => created.push((shard, founders, done)),
+                WriterJob::Create(shard, base, done) => created.push((shard, base, done)),
                 WriterJob::Attach(link) => self.attach(link),
                 WriterJob::Discard(shard, done) => discarded.push((shard, done)),
             }
@@ -141,8 +141,8 @@ impl Writer {
             }
         }
         // The callers may have gone.
-        for (shard, founders, done) in created {
-            let _ = done.send(self.create(shard, &founders).await?);
+        for (shard, base, done) in created {
+            let _ = done.send(self.create(shard, &base).await?);
         }
         for (shard, done) in discarded {
             self.discard(shard).await?;
@@ -157,14 +157,10 @@ impl Writer {
     }
 
     /// Returns the empty log of a shard, as soon as there is space for it.
-    async fn create(
-        &mut self,
-        shard: ShardId,
-        founders: &Membership,
-    ) -> Result<Restored, LogStoreError> {
+    async fn create(&mut self, shard: ShardId, base: &Base) -> Result<Restored, LogStoreError> {
         let (store, mut attempts) = (&mut self.store, 0);
         loop {
-            match store.create(shard, founders).await {
+            match store.create(shard, base).await {
                 Ok(restored) => return Ok(restored),
                 Err(error) => self.reopener.reopen(store, error, attempts, 0).await?,
             }

@@ -12,7 +12,7 @@ use crate::{
         Disk, rare,
         task::{Receiver, Sender, Tasks, oneshot, watch},
     },
-    machine::{Machine, MachineError, Snapshot, members_of_command},
+    machine::{Machine, MachineError, Reader, Snapshot, members_of_command},
     node::{
         Event, Failure, StartError,
         data_dir::{quarantine, removal, replacement},
@@ -72,6 +72,8 @@ pub(crate) enum ApplierJob {
 /// The applier of one shard.
 pub(crate) struct Applier {
     pub(crate) machine: Machine,
+    /// Reads the system group, whose watches see the entries of all groups.
+    pub(crate) system: Reader,
     pub(crate) outbox: Outbox,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) jobs: Receiver<ApplierJob>,
@@ -184,6 +186,7 @@ impl Applier {
             }
         }
         self.forget_overtaken();
+        self.system.resolve();
         let (applied, durable) = (self.machine.applied().index, self.machine.durable());
         Ok(StageCompletion::Applied {
             applied,
@@ -248,13 +251,11 @@ impl Applier {
             data,
         });
         if let Some(waiter) = waiter {
-            self.outbox.answer(
-                waiter,
-                LeaderResult::Applied {
-                    at: entry.at,
-                    outcome,
-                },
-            );
+            let result = match outcome {
+                Ok(outcome) => LeaderResult::Applied { at, outcome },
+                Err(reason) => LeaderResult::NotDone(reason.into()),
+            };
+            self.outbox.answer(waiter, result);
         }
         // After the reply: an entry that removes this node is the last one that it answers.
         if entry.payload.membership().is_some() || members_of_command(data).is_some() {
@@ -302,6 +303,7 @@ impl Applier {
             tracing::warn!("cannot remove the damaged files: {error}");
         }
         self.log_bytes = 0;
+        self.system.resolve();
         self.show_members(at).await;
         self.outbox.observe(Event::Installed {
             at,

@@ -1,18 +1,20 @@
 //! Requests that need the leader, of this node's callers and of followers: the leader proposes them, a follower forwards them
 //! to the leader, and without a leader they are queued.
 
+use bytes::Bytes;
+
 use super::{
+    duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
     inputs::LocalRequest,
     proposer::{Proposer, RequestStep},
     space::ClusterSpace,
-    system::SystemDuties,
     waiter::Waiter,
 };
 use crate::{
     env::{rare, task::oneshot},
-    machine::{Caller, since},
+    machine::{Caller, ClientTxn, since},
     raft::Entry,
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
     types::{Index, NodeId},
@@ -24,8 +26,7 @@ pub(super) struct Dispatch<'a> {
     pub proposer: &'a mut Proposer,
     pub forwards: &'a mut Forwards,
     pub space: &'a mut ClusterSpace,
-    /// `None` in a data shard.
-    pub system: Option<&'a mut SystemDuties>,
+    pub duties: &'a mut Duties,
 }
 
 impl Dispatch<'_> {
@@ -38,7 +39,8 @@ impl Dispatch<'_> {
         expires_us: u64,
     ) {
         if let LeaderRequest::Lease(request) = request
-            && let Some(system) = self.system.as_mut().filter(|_| self.group.is_leader())
+            && let Duties::System(system) = self.duties
+            && self.group.is_leader()
         {
             let waiter = Waiter::Local(waiter);
             return system.take_lease_request(self.group, request, waiter);
@@ -58,10 +60,9 @@ impl Dispatch<'_> {
     /// Executes a request, if this node leads.
     fn take(&mut self, request: LeaderRequest) -> RequestStep {
         let (group, proposer) = (&mut *self.group, &mut *self.proposer);
-        let mut is_sealed = || {
-            self.system
-                .as_mut()
-                .is_some_and(|system| system.is_sealed())
+        let mut is_sealed = || match self.duties {
+            Duties::System(system) => system.is_sealed(),
+            Duties::Data(_) => false,
         };
         let (command, caller) = match request {
             _ if group.is_leader() && group.applier.cannot_apply() => {
@@ -74,7 +75,7 @@ impl Dispatch<'_> {
             LeaderRequest::Write(command) if self.space.refuses(group, &command) => {
                 return RequestStep::Settled(LeaderResult::NoSpace);
             }
-            LeaderRequest::Write(command) => return proposer.propose(group, command),
+            LeaderRequest::Write(command) => return self.write(command),
             // Leaders answer them later.
             LeaderRequest::Lease(_) if group.is_system() => {
                 return RequestStep::NotLeader(group.raft.leader());
@@ -85,22 +86,48 @@ impl Dispatch<'_> {
                 (command, user.map_or(Caller::Anonymous, Caller::User))
             }
         };
-        match &mut self.system {
-            Some(system) => system.admin(group, proposer, command, &caller),
-            None => RequestStep::Busy("shard 0 has the members"),
+        match self.duties {
+            Duties::System(system) => system.admin(group, proposer, command, &caller),
+            Duties::Data(_) => RequestStep::Busy("shard 0 has the members"),
+        }
+    }
+
+    /// Proposes a command, unless it needs a revision first.
+    fn write(&mut self, command: Bytes) -> RequestStep {
+        if !self.group.is_leader() || self.group.raft.is_transferring_leadership() {
+            return self.proposer.propose(self.group, command);
+        }
+        let txn = match &*self.duties {
+            Duties::Data(data) if data.sequencer.is_ordered() => {
+                return RequestStep::Unordered(command);
+            }
+            Duties::System(system) if system.is_sharded() => ClientTxn::decode(&command),
+            _ => None,
+        };
+        match txn {
+            // Its retries have to meet the session in its shard.
+            Some(txn) if txn.has_one_slot() => RequestStep::Busy("the cluster has just been split"),
+            Some(txn) => RequestStep::Unreserved(Box::new(txn)),
+            None => self.proposer.propose(self.group, command),
         }
     }
 
     /// Answers a request that this node has taken as the leader, or registers its waiter for the entry.
     fn conclude(&mut self, step: RequestStep, waiter: Waiter, arrived_us: u64) {
-        match step {
-            RequestStep::Proposed(at) => {
+        match (step, &mut *self.duties) {
+            (RequestStep::Proposed(at), _) => {
                 self.proposer.write_times.arrived(arrived_us);
                 self.proposer.pending.insert(at, waiter);
             }
-            RequestStep::Settled(result) => self.group.outbox.answer(waiter, result),
-            RequestStep::Busy(reason) => self.group.refuse(waiter, reason),
-            RequestStep::NotLeader(_) => self.group.refuse(waiter, "the leader changed"),
+            (RequestStep::Unordered(command), Duties::Data(data)) => {
+                data.sequencer.take(self.group, command, waiter, arrived_us);
+            }
+            (RequestStep::Unreserved(txn), Duties::System(system)) => {
+                system.coordinator.take(self.group, *txn, waiter);
+            }
+            (RequestStep::Settled(result), _) => self.group.outbox.answer(waiter, result),
+            (RequestStep::Busy(reason), _) => self.group.refuse(waiter, reason),
+            _ => self.group.refuse(waiter, "the leader changed"),
         }
     }
 
@@ -164,7 +191,8 @@ impl Dispatch<'_> {
             return self.group.refuse(waiter, "the leader changed");
         }
         if let LeaderRequest::Lease(request) = request
-            && let Some(system) = self.system.as_mut().filter(|_| self.group.is_leader())
+            && let Duties::System(system) = self.duties
+            && self.group.is_leader()
         {
             return system.take_lease_request(self.group, request, waiter);
         }

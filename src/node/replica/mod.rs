@@ -16,7 +16,7 @@
 //! | followers | `commit_notice`, `snapshots`, `log_truncation`, `followers` |
 //! | faults of this replica | `damage`, `consistency_check`, `log_loss` |
 //! | the node's memory, its disk and its stop | `budget`, `slow_disk`, `space`, `step_down` |
-//! | the cluster as a whole | `system` |
+//! | the `duties` of its group | `system`, `data_shard` |
 
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use self::{
     consistency_check::ConsistencyCheck,
     damage::StateDamage,
     dispatch::Dispatch,
+    duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
     inputs::{Inputs, LocalRequest, StageCompletion},
@@ -40,7 +41,6 @@ use self::{
     snapshots::Transfers,
     space::ClusterSpace,
     step_down::StepDown,
-    system::SystemDuties,
 };
 use crate::{
     env::{Timer, rare, task::select},
@@ -57,7 +57,9 @@ mod budget;
 mod commit_notice;
 pub(super) mod consistency_check;
 mod damage;
+pub(super) mod data_shard;
 mod dispatch;
+mod duties;
 mod followers;
 mod forwards;
 mod group;
@@ -104,8 +106,7 @@ pub(super) struct Replica {
     disk: DiskWatch,
     space: ClusterSpace,
     step_down: StepDown,
-    /// `None` in a data shard.
-    system: Option<SystemDuties>,
+    duties: Duties,
     progress: ProgressReports,
 }
 
@@ -124,6 +125,7 @@ impl Replica {
                     next_tick = self.tick_timer();
                 }
                 Some(completion) = inputs.completions.recv() => self.complete(completion),
+                () = self.duties.awaited() => {}
                 Some((from, body)) = inputs.peers.recv() => self.receive(from, body),
                 request = inputs.requests.recv() => match request {
                     Some(request) => self.request(request),
@@ -173,7 +175,7 @@ impl Replica {
             proposer: &mut self.proposer,
             forwards: &mut self.forwards,
             space: &mut self.space,
-            system: self.system.as_mut(),
+            duties: &mut self.duties,
         }
     }
 
@@ -189,9 +191,7 @@ impl Replica {
         self.disk.watch(group);
         self.space.tick(group);
         self.damage.tick(group);
-        if let Some(system) = &mut self.system {
-            system.tick(group, &mut self.proposer);
-        }
+        self.duties.tick(group, &mut self.proposer);
         log_truncation::flush_pinned(group, &self.log);
         followers::publish(group, &self.progress.board);
         self.proposer.write_times.tick(group);
@@ -234,9 +234,7 @@ impl Replica {
             } => {
                 group.applier.applied();
                 self.proposer.applied(group, log_time_ms, version);
-                if let Some(system) = &mut self.system {
-                    system.leases_changed(leases, group.now_us());
-                }
+                self.duties.applied(leases, group.now_us());
                 group.raft.applied(applied);
                 (self.proposer.write_times).record_applied(group, applied, stalled_us);
                 self.reads.applied(applied);
@@ -254,9 +252,7 @@ impl Replica {
                 let index = base.at.index;
                 self.consistency.changed(state, group.now_us());
                 self.proposer.applied(group, Some(log_time_ms), version);
-                if let Some(system) = &mut self.system {
-                    system.leases_changed(leases, group.now_us());
-                }
+                self.duties.applied(leases, group.now_us());
                 self.damage.installed(group);
                 group.raft.install(base);
                 self.reads.applied(index);
@@ -352,11 +348,9 @@ impl Replica {
 
     /// Executes everything that Raft asks for.
     fn advance(&mut self) {
+        (self.duties).before_ready(&mut self.group, &mut self.proposer, &mut self.reads);
         self.proposer.write_times.record_proposed(&self.group);
         let room = self.capacity();
-        if let Some(system) = &mut self.system {
-            system.confirm_leader(&mut self.reads);
-        }
         if let Some(id) = self.reads.group() {
             self.ask(id);
         }
@@ -369,9 +363,7 @@ impl Replica {
             log_truncation::release_installed(&self.group, &self.log, &self.budget);
         }
         self.carry_out(ready);
-        if let Some(system) = &mut self.system {
-            system.answer_lease_requests(&mut self.group, &mut self.proposer);
-        }
+        self.duties.after_ready(&mut self.group, &mut self.proposer);
         self.publish();
     }
 
@@ -380,7 +372,8 @@ impl Replica {
         let (group, raft) = (&self.group, self.group.raft.brief());
         let is_idle = group.is_leader() && raft.commit == raft.last.index;
         Capacity {
-            announce_commits: (self.commit_notice).is_due(is_idle, group.now_us(), &group.clock),
+            announce_commits: (self.commit_notice).is_due(is_idle, group.now_us(), &group.clock)
+                || is_idle && self.duties.is_sharded(),
             persist: self.log.accepts_batch() && !self.space.spares_disk(group),
             apply_bytes: match group.applier.accepts_batch() {
                 false => 0,

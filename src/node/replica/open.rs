@@ -10,6 +10,8 @@ use super::{
     commit_notice::CommitNotice,
     consistency_check::ConsistencyCheck,
     damage::StateDamage,
+    data_shard::{DataDuties, SystemLink},
+    duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
     inbox::inbox,
@@ -81,7 +83,7 @@ pub(crate) struct ReplicaTasks {
 }
 
 impl Pipeline {
-    /// Creates the stages of a recovered replica, which sends its batches to `log`.
+    /// Creates the stages of a recovered replica, which sends its batches to `log`. That of the system group comes first.
     pub(crate) fn new(
         node: &NodeResources,
         recovered: RecoveredShard,
@@ -92,6 +94,14 @@ impl Pipeline {
         let (completions, completed) = channel(COMPLETIONS);
         let (requests, requested) = channel(rare::bound("requests to a replica", REQUESTS, 1));
         let (peers, received) = inbox(node.inbox_bytes.clone());
+        let reader = applier.machine.reader();
+        match node.system.get() {
+            Some(system) => system.reader.attach_shard(id, reader),
+            None => drop(node.system.set(SystemLink {
+                reader,
+                requests: requests.clone(),
+            })),
+        }
         Pipeline {
             handle: Shard {
                 id,
@@ -200,6 +210,14 @@ fn assemble(
     };
     let (now_us, state) = (group.now_us(), applier.state_hash());
     let (machine, roster) = (&mut applier.machine, applier.roster.subscribe());
+    let duties = match node.system.get() {
+        Some(system) => {
+            Duties::Data(DataDuties::new(system.clone(), machine.reader(), roster).into())
+        }
+        None => Duties::System(
+            SystemDuties::new(machine, roster, config.history, node.link.clone()).into(),
+        ),
+    };
     let reports = node.space_reports.clone();
     let replica = Replica {
         budget: Budget::new(config.limits.clone(), node.machines.clone()),
@@ -215,7 +233,7 @@ fn assemble(
         disk: DiskWatch::new(config.limits.election_ticks),
         space: ClusterSpace::new(config.node, node.space.clone(), reports, now_us),
         step_down: StepDown::default(),
-        system: (shard == SYSTEM).then(|| SystemDuties::new(machine, roster, config.history)),
+        duties,
         progress: ProgressReports::new(StatusCell::new(origin, now_us)),
         group,
     };
@@ -251,6 +269,8 @@ fn applier(
 ) -> Applier {
     Applier {
         roster: watch::channel(applied_roster(&machine, machine.applied())).0,
+        system: (node.system.get())
+            .map_or_else(|| machine.reader(), |system| system.reader.clone()),
         machine,
         outbox: outbox.clone(),
         resources: TransferResources {

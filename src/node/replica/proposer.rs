@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{group::RaftGroup, log_clock::LogClock, pending::Pending, slow_writes::WriteTimes};
 use crate::{
-    machine::{Machine, version_of_command},
+    machine::{ClientTxn, Machine, version_of_command},
     raft::ProposeError,
     rpc::LeaderResult,
     types::{LogPosition, NodeId},
@@ -16,6 +16,10 @@ pub(super) enum RequestStep {
     Proposed(LogPosition),
     /// The request is complete.
     Settled(LeaderResult),
+    /// The command waits for its revision in a data shard.
+    Unordered(Bytes),
+    /// The transaction waits for a batch of those over several slots.
+    Unreserved(Box<ClientTxn>),
     /// Another node leads, if any.
     NotLeader(Option<NodeId>),
     /// The request cannot be executed now, for this reason.

@@ -1,5 +1,6 @@
 //! Administrative commands on the leader: changes of members and leadership.
 
+use super::departures::Departures;
 use crate::{
     cluster::{AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Roster, plan},
     env::task::watch,
@@ -8,7 +9,7 @@ use crate::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
-    raft::{MembershipError, PeerState, ReplicaStatus, TransferError},
+    raft::{MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
     rpc::LeaderResult,
     types::{LogPosition, NodeId},
 };
@@ -24,12 +25,14 @@ pub(super) struct Admin {
     roster: watch::Receiver<Roster>,
     /// The last entry with a list of members that this node proposed.
     listed: LogPosition,
+    pub departures: Departures,
 }
 
 impl Admin {
     /// Creates the state of a replica that has proposed nothing.
     pub(super) fn new(reader: Reader, roster: watch::Receiver<Roster>) -> Self {
         Admin {
+            departures: Departures::new(reader.clone()),
             reader,
             roster,
             listed: LogPosition::default(),
@@ -72,7 +75,7 @@ impl Admin {
             RequestStep::Proposed(_) | RequestStep::Settled(_) => {
                 tracing::info!(target: "audit", user, "began to {text}");
             }
-            RequestStep::NotLeader(_) | RequestStep::Busy(_) => {}
+            _ => {}
         }
         step
     }
@@ -91,6 +94,14 @@ impl Admin {
             command,
             &leader_view(&status, &self.roster.borrow(), proposer.cluster_version()),
         );
+        let changes = planned.iter().flat_map(|plan| &plan.changes);
+        let removed = changes.filter_map(|change| match change {
+            MembershipChange::Remove(id) => Some(*id),
+            _ => None,
+        });
+        if let Some(reason) = self.departures.delays(group, proposer, removed.collect()) {
+            return RequestStep::Busy(reason);
+        }
         let taken = match planned {
             Ok(plan) => propose_plan(group, proposer, plan),
             Err(error) => RequestStep::Settled(LeaderResult::Rejected(error)),

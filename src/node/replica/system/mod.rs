@@ -1,14 +1,20 @@
-//! The duties that exist once in a cluster: changes of members (`admin`), the times of leases (`leases`, `lease_requests`), and
-//! the cluster version, compactions and the first revision after a restore (`upkeep`).
+//! The duties that exist once in a cluster: changes of members (`admin`, `departures`), the times of leases (`leases`,
+//! `lease_requests`), transactions over several slots (`coordinator`), and the cluster version, compactions and the first revision
+//! after a restore (`upkeep`).
 //!
 //! They belong to the system group, which is shard 0. Its leader performs them, by proposing commands.
 
 mod admin;
+mod coordinator;
+mod departures;
 mod lease_requests;
 mod leases;
 mod upkeep;
 
-use self::{admin::Admin, lease_requests::LeaseRequests, leases::LeaseTimers, upkeep::Upkeep};
+use self::{
+    admin::Admin, coordinator::Coordinator, lease_requests::LeaseRequests, leases::LeaseTimers,
+    upkeep::Upkeep,
+};
 use super::{
     group::RaftGroup,
     proposer::{Proposer, RequestStep},
@@ -18,8 +24,9 @@ use super::{
 use crate::{
     cluster::{AdminCommand, Roster},
     config::HistoryLimit,
-    env::task::watch,
-    machine::{Caller, LeaseChange, Machine},
+    env::task::{Tasks, watch},
+    machine::{Caller, LeaseChange, Machine, Reader, ShardPhase},
+    node::{resources::NodeLink, split::keep_shards},
     rpc::LeaseRequest,
 };
 
@@ -31,6 +38,13 @@ pub(super) struct SystemDuties {
     timers: LeaseTimers,
     lease_requests: LeaseRequests,
     upkeep: Upkeep,
+    pub coordinator: Coordinator,
+    reader: Reader,
+    /// The applied role.
+    phase: ShardPhase,
+    node: NodeLink,
+    /// The task that gives the node its data shards; `None` until the cluster begins to split.
+    split: Option<Tasks>,
 }
 
 impl SystemDuties {
@@ -39,12 +53,18 @@ impl SystemDuties {
         machine: &mut Machine,
         roster: watch::Receiver<Roster>,
         history: HistoryLimit,
+        node: NodeLink,
     ) -> Self {
         SystemDuties {
             admin: Admin::new(machine.reader(), roster.clone()),
             timers: LeaseTimers::new(machine.take_lease_changes()),
             lease_requests: LeaseRequests::default(),
             upkeep: Upkeep::new(machine.reader(), roster, history),
+            coordinator: Coordinator::new(machine.reader(), node.clone()),
+            reader: machine.reader(),
+            phase: machine.reader().phase(),
+            node,
+            split: None,
         }
     }
 
@@ -53,7 +73,20 @@ impl SystemDuties {
         if group.is_leader() && !group.applier.cannot_apply() {
             self.timers.tick(group, proposer);
             self.upkeep.tick(group, proposer);
+            self.coordinator.tick(group);
         }
+        if self.phase != ShardPhase::Whole && self.split.is_none() && self.node.upgrade().is_some()
+        {
+            (self.split.insert(Tasks::default())).spawn(keep_shards(self.node.clone()));
+        }
+        if self.split.is_some() {
+            self.admin.departures.tick(group, proposer);
+        }
+    }
+
+    /// Returns true if the applied state has data shards.
+    pub fn is_sharded(&self) -> bool {
+        matches!(self.phase, ShardPhase::Sharded(_))
     }
 
     /// Executes an administrative command of a caller, if this replica leads.
@@ -72,8 +105,9 @@ impl SystemDuties {
         self.upkeep.is_sealed()
     }
 
-    /// Follows the leases of the applied state.
-    pub fn leases_changed(&mut self, changes: Vec<LeaseChange>, now_us: u64) {
+    /// Follows the applied state, in which these leases have changed.
+    pub fn applied(&mut self, changes: Vec<LeaseChange>, now_us: u64) {
+        self.phase = self.reader.phase();
         self.timers.update(changes, now_us);
     }
 
@@ -82,8 +116,17 @@ impl SystemDuties {
         self.lease_requests.take(group, request, waiter);
     }
 
-    /// Has the leader confirmed for the requests about leases that have arrived. To be called before the reads are grouped.
-    pub fn confirm_leader(&mut self, reads: &mut Reads) {
+    /// Advances the transactions over several slots, and has the leader confirmed for the requests about leases that have
+    /// arrived. To be called before the reads are grouped.
+    pub fn before_ready(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        reads: &mut Reads,
+    ) {
+        if let ShardPhase::Sharded(shards) = self.phase {
+            self.coordinator.advance(group, proposer, shards);
+        }
         self.lease_requests.confirm_leader(reads);
     }
 

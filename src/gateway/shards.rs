@@ -1,0 +1,158 @@
+//! A cluster with several shards: the routes of writes, the waits of reads, and the split.
+
+use bytes::Bytes;
+
+use super::{Gateway, RequestContext, SHARD};
+use crate::{
+    env::task::timeout,
+    machine::{
+        Access, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand, ShardPhase,
+        owner_of, since,
+    },
+    node::{RequestError, WriteResult},
+    types::{Revision, ShardId},
+};
+
+impl Gateway {
+    /// Returns the group that executes a write to this single slot, or to several.
+    pub(super) fn shard_of(&self, slot: Option<u16>) -> ShardId {
+        let shards = self.host.data_shards();
+        (slot.zip(shards)).map_or(SHARD, |(slot, shards)| owner_of(slot, shards))
+    }
+
+    /// Has the leader of a group commit a command.
+    pub(super) async fn write_to(
+        &self,
+        shard: ShardId,
+        command: Bytes,
+        context: &RequestContext,
+    ) -> Result<WriteResult, RequestError> {
+        let result = self
+            .host
+            .write(shard, command, self.expiry_us(context))
+            .await;
+        let named = |reason| format!("shard {}: {reason}", shard.0);
+        Ok(match result {
+            _ if shard == SHARD => result?,
+            Ok(WriteResult::NotDone(reason)) => WriteResult::NotDone(named(reason)),
+            Ok(WriteResult::Unknown(reason)) => WriteResult::Unknown(named(reason)),
+            Err(RequestError::Invalid(_)) => {
+                WriteResult::NotDone(named("this node has not started it yet".to_owned()))
+            }
+            result => result?,
+        })
+    }
+
+    /// Errors: a request ends a lease or attaches a key to it, and its caller may not write all keys of that lease. No shard
+    /// knows them all, so this is checked just before the request.
+    pub(super) async fn check_leases(
+        &self,
+        request: &Request,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        let mut leases = match request {
+            Request::Txn(txn) => Footprint::of(txn).leases().to_vec(),
+            Request::LeaseRevoke(id) => vec![*id],
+            _ => Vec::new(),
+        };
+        leases.sort_unstable();
+        leases.dedup();
+        for id in leases {
+            self.lease_keys(id, Access::Write, context).await?;
+        }
+        Ok(())
+    }
+
+    /// Completes a read of these keys, which may wait for data shards. Errors: one of them is not up to date by the deadline.
+    pub(super) async fn await_shards<T>(
+        &self,
+        reader: &Reader,
+        keys: &KeyRange,
+        context: &RequestContext,
+        read: impl Future<Output = T>,
+    ) -> Result<T, RequestError> {
+        if reader.phase() == ShardPhase::Whole {
+            return Ok(read.await);
+        }
+        let mut read = std::pin::pin!(read);
+        let mut patience = self.remaining(context).saturating_sub(self.margin());
+        loop {
+            match (
+                timeout(patience, &mut read).await,
+                reader.lagging_shard(keys),
+            ) {
+                (Ok(result), _) => return Ok(result),
+                (Err(_), Some(shard)) => {
+                    return Err(RequestError::Unavailable(format!(
+                        "shard {} is unavailable, or behind on this node",
+                        shard.0
+                    )));
+                }
+                // A long scan has no deadline here.
+                (Err(_), None) => patience = self.request_timeout(),
+            }
+        }
+    }
+
+    /// Returns the revision after which a watch of the present begins. It is not below any that this node has shown, and
+    /// resolved unless a shard is unavailable.
+    #[doc(hidden)]
+    pub async fn watch_revision(&self, reader: &Reader) -> Revision {
+        if reader.data_shards().is_none() {
+            return reader.revision();
+        }
+        let shown = self.last_replied().max(reader.revision());
+        let _ = timeout(self.election_timeout(), reader.resolves(shown)).await;
+        shown
+    }
+
+    /// Returns the role of the system group as far as this node knows, and the size of what a split has copied here in bytes.
+    #[doc(hidden)]
+    pub fn split_progress(&self) -> (ShardPhase, u64) {
+        let phase = self.host.stale(SHARD).map(|reader| reader.phase());
+        (phase.unwrap_or(ShardPhase::Whole), self.host.copied_bytes())
+    }
+
+    /// Begins to split the cluster into so many shards, unless it has them or is preparing them. With 1 it cancels a split that is
+    /// being prepared. Errors: the cluster has another number of shards, or cannot have these.
+    #[doc(hidden)]
+    pub async fn split(&self, shards: u32, context: &RequestContext) -> Result<(), RequestError> {
+        if !(1..=SHARDS_MAX).contains(&shards) {
+            let reason = format!("a cluster has 1 to {SHARDS_MAX} shards, not {shards}");
+            return Err(RequestError::Invalid(reason));
+        }
+        let mut reason = "not all members support shards yet: upgrade them first".to_owned();
+        loop {
+            let reader = self.linearizable_reader(context).await?;
+            self.check_root(context)?;
+            match reader.phase() {
+                ShardPhase::Whole if shards == 1 => return Ok(()),
+                ShardPhase::Splitting(n) | ShardPhase::Sharded(n) if n == shards => return Ok(()),
+                ShardPhase::Sharded(present) => {
+                    return Err(RequestError::Invalid(format!(
+                        "the cluster has {present} shards, which cannot be split again or merged: restore a backup into a \
+                         new cluster with `--shards {shards}`"
+                    )));
+                }
+                _ if shards > 1 => self.host.check_room_to_split()?,
+                _ => {}
+            }
+            if reader.cluster_version() >= since::SHARDS {
+                let command = ShardCommand::Split(shards).encode();
+                match self.attempt(SHARD, command, context).await? {
+                    WriteResult::Done { .. } => {
+                        let user = context.caller.name();
+                        tracing::info!(target: "audit", user, "asked for {shards} shards");
+                        continue;
+                    }
+                    WriteResult::NoSpace => return Err(RequestError::NoSpace),
+                    WriteResult::Unknown(reason) => return Err(RequestError::Unknown(reason)),
+                    WriteResult::NotDone(why) => reason = why,
+                }
+            }
+            if !self.pause(context).await {
+                return Err(RequestError::Unavailable(reason));
+            }
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The entries of a data shard. Each has its revision from the system group.
+
+use bytes::Bytes;
+
+use super::{
+    DirectiveBody, EntryOutcome, OrderedBody, ShardRole, command::rest, owner_of, session_index,
+    single_slot,
+};
+use crate::{
+    Bounds, Command, Machine, MachineError, OpResult, Outcome, Request, SESSIONS_MAX,
+    codec::{DecodeError, Decoder},
+    command::list,
+    encode_outcome,
+    env::rare,
+    reader::View,
+    scan_turns::Slices,
+    session::Admission,
+    txn::{Stop, plan},
+    types::{Index, LogPosition, Revision},
+};
+
+/// The number of sessions that a shard keeps however many shards there are.
+const SESSIONS_MIN: usize = 16_384;
+
+impl Bounds {
+    /// Returns the bounds of one of so many shards, which divide the sessions of a node among them.
+    pub(super) fn of_shard(self, shards: u32) -> Bounds {
+        let share = (SESSIONS_MAX / shards as usize).max(SESSIONS_MIN);
+        Bounds {
+            sessions_max: self.sessions_max.min(share),
+            ..self
+        }
+    }
+}
+
+impl Machine {
+    /// Applies the entry at `at`, which brings the shard to `revision` unless it is out of order.
+    pub(super) async fn apply_ordered(
+        &mut self,
+        at: LogPosition,
+        revision: Revision,
+        after: Revision,
+        body: OrderedBody,
+    ) -> Result<EntryOutcome, MachineError> {
+        let ShardRole::Data { directive, .. } = self.state.role else {
+            return Ok(Err("this group is no data shard"));
+        };
+        if revision <= self.state.revision || after != directive {
+            return Ok(Err("the entry is out of order"));
+        }
+        let is_directive = matches!(body, OrderedBody::Directive(_));
+        // No revision in between has changed this shard.
+        let before = std::mem::replace(&mut self.state.revision, revision - 1);
+        let outcome = match body {
+            OrderedBody::Close => {
+                rare::probe("a shard closed abandoned revisions");
+                Ok(Ok(Ok(self.nothing_done())))
+            }
+            OrderedBody::Request { used, command } => self.apply_request(at, used, command).await,
+            OrderedBody::Directive(body) => {
+                let applied = Box::pin(self.apply_directive(at, body)).await;
+                applied.map(|()| Ok(Ok(self.nothing_done())))
+            }
+        };
+        if outcome.is_err() {
+            self.state.revision = before;
+            return outcome;
+        }
+        if let (true, ShardRole::Data { directive, .. }) = (is_directive, &mut self.state.role) {
+            *directive = revision;
+        }
+        if std::mem::replace(&mut self.state.revision, revision) < revision {
+            self.view.send_modify(|view| view.revision = revision);
+        }
+        outcome
+    }
+
+    /// Applies the command of a client at the next revision, unless it was applied before.
+    async fn apply_request(
+        &mut self,
+        at: LogPosition,
+        used: Index,
+        data: Bytes,
+    ) -> Result<EntryOutcome, MachineError> {
+        let command = Command::decode(data).map_err(|error| MachineError::Command { at, error })?;
+        let (&ShardRole::Data { shard, shards, .. }, Request::Txn(txn)) =
+            (&self.state.role, &command.request)
+        else {
+            return Ok(Err("the command is no transaction"));
+        };
+        if single_slot(txn).is_none_or(|slot| owner_of(slot, shards) != shard) {
+            return Ok(Err("another shard has the slot"));
+        }
+        let (sessions, start) = (
+            &self.state.sessions,
+            session_index(command.session_start, u16::MAX),
+        );
+        let admit = |id| (id, sessions.admit(id, start, used));
+        if let Some((id, Admission::Answered(known))) = command.id.map(admit) {
+            rare::probe("a shard answered a request from its session");
+            let known = self.known_outcome(known, &command).await?;
+            self.state.sessions.touch(id.client, used);
+            return Ok(Ok(known));
+        }
+        let revision = self.state.revision + 1;
+        let mut outcome: Outcome = match self.authorise(&command).await {
+            Ok(()) => self.txn(txn).await?,
+            Err(Stop::Refused(refusal)) => Err(refusal),
+            Err(Stop::Failed(error)) => return Err(error),
+        };
+        if let Ok(reply) = &mut outcome {
+            reply.revision = revision;
+        }
+        if let Some(id) = command.id {
+            let (bounds, encoded) = (self.bounds.of_shard(shards), encode_outcome(&outcome));
+            (self.state.sessions).record(&bounds, id, used, &encoded, revision);
+        }
+        Ok(Ok(outcome))
+    }
+
+    /// Applies a directive at the next revision. The system group has accepted it on the same state, so it cannot be refused.
+    async fn apply_directive(
+        &mut self,
+        at: LogPosition,
+        body: DirectiveBody,
+    ) -> Result<(), MachineError> {
+        let undecodable = |error| MachineError::Command { at, error };
+        let outcome = match body {
+            DirectiveBody::Command(data) | DirectiveBody::Writes(data) if data.is_empty() => Ok(()),
+            DirectiveBody::Command(data) => {
+                let command = Command::decode(data).map_err(undecodable)?;
+                self.execute(command.request).await?.map(drop)
+            }
+            DirectiveBody::Writes(data) => {
+                let input = &mut Decoder::new(data);
+                let places = list(input, |input| input.varint("the place of a change"));
+                let places = places.map_err(undecodable)?;
+                let command = rest(input).and_then(Command::decode).map_err(undecodable)?;
+                match self.write_part(&places, command.request).await {
+                    Ok(()) => Ok(()),
+                    Err(Stop::Refused(refusal)) => Err(refusal),
+                    Err(Stop::Failed(error)) => return Err(error),
+                }
+            }
+        };
+        outcome.map_err(|refusal| MachineError::Record {
+            what: format!("directive at {at}, refused with \"{refusal}\","),
+            error: DecodeError {
+                what: "a directive that the state of the shard permits",
+                offset: 0,
+            },
+        })
+    }
+
+    /// Writes this shard's part of a transaction. The changes of each operation begin at its place in the whole one.
+    async fn write_part(&mut self, places: &[u64], request: Request) -> Result<(), Stop> {
+        let Request::Txn(txn) = request else {
+            return Ok(());
+        };
+        self.leave_partial_snapshot().await?;
+        let (view, leases) = (View::of(&self.state), &self.state.leases);
+        let (latest, slices) = (Some(&self.latest), Slices::default());
+        let keys = (&self.db).into();
+        let mut planned = plan(keys, latest, view, &self.bounds, leases, &txn, slices).await?;
+        // The place of each operation's first change here, and in the whole transaction.
+        let (mut firsts, mut count) = (Vec::new(), 0);
+        for (result, place) in planned.reply.results.iter().zip(places) {
+            firsts.push((count, *place as u32));
+            count += match result {
+                OpResult::Delete { deleted, .. } => *deleted as u32,
+                _ => 1,
+            };
+        }
+        for change in planned.changes.values_mut() {
+            let begun = firsts.partition_point(|(own, _)| *own <= change.operation);
+            if let Some((own, place)) = firsts[..begun].last() {
+                change.operation = change.operation - own + place;
+            }
+        }
+        self.write(planned.changes, planned.reply.revision).await;
+        Ok(())
+    }
+}

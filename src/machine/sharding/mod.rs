@@ -1,0 +1,75 @@
+//! One keyspace over several Raft groups.
+//!
+//! The machine of shard 0, the *system group*, hands out revisions through its log. The *data shards* hold the keys, and apply
+//! their revisions in increasing order. Each machine remains a function of its own log. Safety needs no clock, no lock on keys
+//! and no memory of a leader.
+//!
+//! | request | path |
+//! |---|---|
+//! | write to one slot (`slots`) | The shard's leader commits `Allocate` in the system group for the requests that have arrived, and proposes each as an `Ordered` entry. |
+//! | lease, user, compaction, alarm | The system group applies it, and queues a *directive*: a command that every shard applies at that revision (`order`). |
+//! | write to several slots | The system leader commits `Reserve`, an undecided directive at which the written shards wait. It evaluates the transaction just below it (`reservation`), and commits `Decide`. |
+//! | read | The system state gives a revision and the last one assigned to each shard. The read waits until its shards are there (`local`). |
+//! | watch | A node merges the events of its shards up to the *resolved* revision, which no shard can change any more. |
+//!
+//! A revision is committed between a request and its response, so the order of revisions follows real time. A shard refuses an
+//! entry that is not above its own revision, skips a directive, or has a foreign slot (`data`). So once a shard has reached the
+//! last revision assigned to it, nothing at or below the revision of the system group can change there.
+//!
+//! # The split
+//!
+//! Every cluster begins with one shard. `Split` makes each node copy its keys into the files of the future shards, and keep the
+//! copies current, while it serves (`seeds`). When the voters have reported `Prepared`, the system group stops applying
+//! transactions. Each node copies the last changes and starts its replicas. The system group keeps the old keys until every shard
+//! has committed an entry, so that any node can begin its copy again after a crash.
+//!
+//! # Choices
+//!
+//! * A split copies instead of linking files. With links, every reader and every compaction would have to hide foreign slots,
+//!   and each shard would read all inherited files to drop them. The copy reads them once, and needs their size again on disk.
+//! * The transactions of a batch do not touch what earlier ones in it may write (`footprint`). So they need no common overlay,
+//!   and each has a decision of its own, which a repeated request can void without affecting the others.
+//! * Watches see one merged stream per node, so that an event is still matched once. A shard that does not advance therefore
+//!   delays all watches, also those of single keys.
+//! * A backup is the merged state in the format of one shard. It can be restored to any number of shards, or exported to etcd.
+//!
+//! # Invariants
+//!
+//! * A directive stays in the queue until each of its shards has reported that it is applied.
+//! * At most one batch of reservations is undecided. The first decision is final, and the next `Reserve` aborts the rest.
+//! * The path of a request depends on its slots, never on their shards, so that a retry meets the same session.
+//! * The places of changes within a revision are unique across shards.
+//!
+//! # Left out
+//!
+//! * Placement: every node has a replica of every shard. Shards add leaders and appliers, but no capacity.
+//! * Further splits of a cluster that has several shards.
+
+mod command;
+mod data;
+mod footprint;
+mod local;
+mod order;
+mod reservation;
+mod role;
+mod seeds;
+mod slots;
+mod system;
+#[cfg(test)]
+mod tests;
+
+pub use command::{DirectiveBody, OrderedBody, ShardCommand, session_index};
+pub(super) use command::{SHARD_COMMAND, inner_command};
+pub use footprint::{Footprint, TxnBatch, single_slot};
+pub(super) use local::{GatheredShards, LocalShards};
+pub use order::{ShardOrder, ShardReport};
+pub use reservation::{ClientTxn, ReservedBatch};
+pub use role::ShardPhase;
+pub(super) use role::ShardRole;
+pub use seeds::ShardSeeds;
+pub use slots::{SHARDS_MAX, ShardSet, owner_of, slot_of, slots_of};
+
+use super::Outcome;
+
+/// The outcome of an entry, or the reason why its request was not applied and may be sent again.
+pub type EntryOutcome = Result<Outcome, &'static str>;

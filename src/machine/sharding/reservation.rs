@@ -1,0 +1,225 @@
+//! The evaluation of transactions over several slots, on the leader of the system group, between `Reserve` and `Decide`.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+
+use super::{Footprint, GatheredShards, ShardCommand, ShardSet, owner_of, single_slot, slot_of};
+use crate::{
+    Bounds, Command, CommandTag, MachineError, Op, OpResult, Reader, Refusal, Request, Txn,
+    auth::check_txn,
+    codec::put_varint,
+    command::is_txn,
+    encode_outcome,
+    leases::Leases,
+    reader::View,
+    scan_turns::Slices,
+    state::State,
+    tag_of_command,
+    txn::{Stop, TxnPlan, plan},
+    types::{Revision, ShardId},
+};
+
+/// The transaction of a client.
+pub struct ClientTxn {
+    /// Its command without the operations.
+    header: Command,
+    tag: Option<CommandTag>,
+    txn: Txn,
+    /// The keys that it may touch.
+    pub footprint: Footprint,
+    /// The size of its command in bytes.
+    pub bytes: usize,
+}
+
+/// The state of the system group just before a batch of reservations.
+pub struct ReservedBatch {
+    view: View,
+    bounds: Bounds,
+    /// The leases of the batch that exist.
+    leases: Leases,
+    /// The last revision that was assigned to each shard, by id from 1.
+    last: Vec<Revision>,
+}
+
+impl ClientTxn {
+    /// Decodes a command; `None` unless it is a transaction.
+    pub fn decode(data: &Bytes) -> Option<ClientTxn> {
+        let mut header = is_txn(data).then(|| Command::decode(data.clone()))?.ok()?;
+        let Request::Txn(txn) = &mut header.request else {
+            return None;
+        };
+        let txn = std::mem::take(txn);
+        Some(ClientTxn {
+            header,
+            tag: tag_of_command(data),
+            footprint: Footprint::of(&txn),
+            txn,
+            bytes: data.len(),
+        })
+    }
+
+    /// Returns true if its data shard executes it alone.
+    pub fn has_one_slot(&self) -> bool {
+        single_slot(&self.txn).is_some()
+    }
+}
+
+impl ReservedBatch {
+    /// Records what a batch that uses these leases needs of the state before it.
+    pub(super) fn new(state: &State, bounds: Bounds, leases: &[i64]) -> ReservedBatch {
+        let order = state.role.order().expect("the cluster has shards");
+        let shards = ShardSet::all(order.shards()).iter();
+        ReservedBatch {
+            view: View::of(state),
+            bounds,
+            leases: state.leases.select(leases),
+            last: shards.map(|shard| order.last(shard)).collect(),
+        }
+    }
+
+    /// Returns the last revision before the batch.
+    pub fn base(&self) -> Revision {
+        self.view.revision
+    }
+
+    /// Returns the revision that a shard must have reached for the batch to be evaluated.
+    pub fn need(&self, shard: ShardId) -> Revision {
+        self.last[shard.0 as usize - 1]
+    }
+
+    /// Waits until this node's replicas of these shards have reached the batch.
+    pub async fn gather(&mut self, system: &Reader, shards: ShardSet) {
+        let needs = shards.iter().map(|shard| (shard, self.need(shard)));
+        let gathered = GatheredShards::at(system, self.last.len() as u32, needs.collect()).await;
+        self.view.gathered = Some(Arc::new(gathered));
+    }
+
+    /// Evaluates the transaction at a place of the batch, whose shards are gathered. Returns its decision; `None` if a shard has
+    /// been compacted or replaced meanwhile.
+    pub async fn decide(
+        &self,
+        system: &Reader,
+        place: usize,
+        request: &ClientTxn,
+    ) -> Result<Option<Bytes>, MachineError> {
+        let revision = self.base() + 1 + place as Revision;
+        let planned = self.evaluate(system, revision, request).await;
+        let gathered = self.view.gathered.as_ref();
+        if !gathered.is_some_and(|shards| shards.is_valid(self.view.compacted)) {
+            return Ok(None);
+        }
+        let (parts, outcome) = match planned {
+            Ok(mut planned) => {
+                planned.reply.revision = revision;
+                let parts = Parts::of(&request.txn, &planned, self.last.len() as u32);
+                (parts, Ok(planned.reply))
+            }
+            Err(Stop::Refused(refusal)) => (Vec::new(), Err(refusal)),
+            Err(Stop::Failed(error)) => return Err(error),
+        };
+        let decision = ShardCommand::Decide {
+            revision,
+            parts,
+            outcome: encode_outcome(&outcome).into(),
+            header: request.header.encode_tagged(request.tag),
+        };
+        Ok(Some(decision.encode()))
+    }
+
+    async fn evaluate(
+        &self,
+        system: &Reader,
+        revision: Revision,
+        ClientTxn { header, txn, .. }: &ClientTxn,
+    ) -> Result<TxnPlan, Stop> {
+        // The earlier revisions of the batch have not changed what this transaction touches.
+        let view = View {
+            revision: revision - 1,
+            ..self.view.clone()
+        };
+        let keys = self.view.keyspace(&system.db);
+        check_txn(keys, &view, &header.caller, txn).await?;
+        if !view.settings.alarms.is_empty() && txn.may_put() {
+            return Err(Refusal::NoSpace.into());
+        }
+        let (bounds, leases, slices) = (&self.bounds, &self.leases, Slices::default());
+        plan(keys, None, view, bounds, leases, txn, slices).await
+    }
+}
+
+/// The writes of a transaction, as they are being divided among the shards. A deletion stays a range.
+struct Parts {
+    /// The shard of each change, by its place.
+    owners: std::vec::IntoIter<ShardId>,
+    /// The place of the next change.
+    place: u64,
+    /// The operations of each shard, with the places of their first changes.
+    parts: BTreeMap<ShardId, (Vec<u64>, Vec<Op>)>,
+}
+
+impl Parts {
+    /// Returns the encoded writes of each of so many shards that has some.
+    fn of(txn: &Txn, planned: &TxnPlan, shards: u32) -> Vec<(ShardId, Bytes)> {
+        let mut owners = vec![ShardId(0); planned.changes.len()];
+        for (key, change) in &planned.changes {
+            owners[change.operation as usize] = owner_of(slot_of(key), shards);
+        }
+        let mut all = Parts {
+            owners: owners.into_iter(),
+            place: 0,
+            parts: BTreeMap::new(),
+        };
+        all.add_branch(txn, planned.reply.succeeded, &planned.reply.results);
+        let encode = |(shard, (places, success)): (ShardId, (Vec<u64>, Vec<Op>))| {
+            let mut out = Vec::new();
+            put_varint(&mut out, places.len() as u64);
+            places.iter().for_each(|place| put_varint(&mut out, *place));
+            let txn = Txn {
+                success,
+                ..Txn::default()
+            };
+            out.extend_from_slice(&Command::anonymous(Request::Txn(txn)).encode());
+            (shard, out.into())
+        };
+        all.parts.into_iter().map(encode).collect()
+    }
+
+    fn add_branch(&mut self, txn: &Txn, succeeded: bool, results: &[OpResult]) {
+        let ops = match succeeded {
+            true => &txn.success,
+            false => &txn.failure,
+        };
+        for (op, result) in ops.iter().zip(results) {
+            match (op, result) {
+                (Op::Txn(txn), OpResult::Txn { succeeded, results }) => {
+                    self.add_branch(txn, *succeeded, results);
+                }
+                (_, OpResult::Put(_)) => self.add(op, 1),
+                (_, OpResult::Delete { deleted, .. }) => self.add(op, *deleted as usize),
+                _ => {}
+            }
+        }
+    }
+
+    /// Gives an operation to each shard that has some of its changes.
+    fn add(&mut self, op: &Op, changes: usize) {
+        let mut op = op.clone();
+        if let Op::Put { want_previous, .. }
+        | Op::PutLeased { want_previous, .. }
+        | Op::Delete { want_previous, .. } = &mut op
+        {
+            *want_previous = false;
+        }
+        let mut counts = BTreeMap::<ShardId, u64>::new();
+        for shard in self.owners.by_ref().take(changes) {
+            *counts.entry(shard).or_default() += 1;
+        }
+        for (shard, count) in counts {
+            let (places, ops) = self.parts.entry(shard).or_default();
+            places.push(self.place);
+            ops.push(op.clone());
+            self.place += count;
+        }
+    }
+}

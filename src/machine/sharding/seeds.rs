@@ -1,0 +1,160 @@
+//! The first states of data shards: copies of the system group's keys, divided by slot.
+//!
+//! They are filled from snapshots, in rounds. The first round copies all versions, and each later one the changes since the round
+//! before. So the last round, which the cluster waits for, is short.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+
+use super::{ShardRole, owner_of, session_index, slot_of};
+use crate::{
+    Bounds, MachineError, MachineResources, Members, Snapshot,
+    config::Limits,
+    engine_options::{options, use_formats},
+    env::{Disk, task::yield_now},
+    lsm::Db,
+    metadata::bad_metadata,
+    mvcc,
+    raft::Base,
+    state::State,
+    stream::{Item, StreamReader},
+    types::{LogPosition, Revision, ShardId},
+};
+
+/// The size of the versions that are copied between two yields, in bytes.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// The position of a shard's first state. No log contains it, so a replica without it asks for a snapshot.
+const FIRST_POSITION: LogPosition = LogPosition { term: 1, index: 1 };
+
+/// The engines of data shards while they are being filled. Their files are no state machine before [`Self::finish`].
+pub struct ShardSeeds {
+    /// The number of shards in the cluster.
+    shards: u32,
+    /// The engines of those that this node lacks.
+    engines: BTreeMap<ShardId, Db>,
+    /// The revision up to which they have all versions; 0 before the first round is complete.
+    copied: Revision,
+}
+
+impl ShardSeeds {
+    /// Creates the seeds of a cluster with so many shards, without an engine.
+    pub fn new(shards: u32) -> ShardSeeds {
+        ShardSeeds {
+            shards,
+            engines: BTreeMap::new(),
+            copied: 0,
+        }
+    }
+
+    /// Returns the number of shards in the cluster.
+    pub fn shards(&self) -> u32 {
+        self.shards
+    }
+
+    /// Adds the engine of a shard in an empty directory. To be called before the first round.
+    pub async fn open(
+        &mut self,
+        shard: ShardId,
+        (disk, dir): (Arc<dyn Disk>, &str),
+        limits: &Limits,
+        resources: &MachineResources,
+    ) -> Result<(), MachineError> {
+        let db = Db::open_sharing(disk, dir, options(limits), resources.engine.clone()).await?;
+        self.engines.insert(shard, db);
+        Ok(())
+    }
+
+    /// Copies what a snapshot of the system group has beyond the last round. Tells `on_progress` the size of each piece in bytes.
+    /// After an error the seeds must be closed.
+    pub async fn copy(
+        &mut self,
+        mut snapshot: Snapshot,
+        on_progress: impl Fn(usize),
+    ) -> Result<(), MachineError> {
+        let (revision, version) = (snapshot.revision(), snapshot.version());
+        let is_whole = self.copied == 0 || !snapshot.skip_known(self.copied);
+        let mut restores = BTreeMap::new();
+        for (shard, db) in self.engines.iter().filter(|_| is_whole) {
+            use_formats(db, version);
+            restores.insert(*shard, db.restore().await);
+        }
+        let mut stream = StreamReader::default();
+        while let Some(piece) = snapshot.next_piece(PIECE_BYTES).await? {
+            stream.push(&piece);
+            while let Some(item) = stream.next().map_err(bad_metadata)? {
+                let Item::Version(key, seq, value) = item else {
+                    continue;
+                };
+                let value = value.as_deref();
+                let shard = owner_of(slot_of(mvcc::concerned_key(&key, value)), self.shards);
+                match (restores.get_mut(&shard), self.engines.get(&shard)) {
+                    (Some(restore), _) => restore.add(&key, seq, value).await?,
+                    (None, Some(db)) => _ = db.write_joined(&key, seq, value.map(|it| [it, &[]])),
+                    (None, None) => {}
+                }
+            }
+            for db in self.engines.values().filter(|db| db.wants_freeze()) {
+                db.freeze(Bytes::new()).await?;
+            }
+            on_progress(piece.len());
+            yield_now().await;
+        }
+        for restore in restores.into_values() {
+            restore.finish(Bytes::new()).await?;
+        }
+        self.copied = revision;
+        Ok(())
+    }
+
+    /// Makes each engine the state machine of its shard at the split, durably. The last round must have copied a snapshot with
+    /// this [`seed`](Snapshot::seed). Returns the base of their logs.
+    pub async fn finish(&self, seed: Bytes) -> Result<Base, MachineError> {
+        let whole = State::decode(seed).map_err(bad_metadata)?;
+        for (shard, db) in &self.engines {
+            db.freeze(whole.of_shard(*shard, self.shards).encode())
+                .await?;
+        }
+        for db in self.engines.values() {
+            db.flush().await?;
+        }
+        Ok(Base {
+            at: FIRST_POSITION,
+            membership: whole.membership,
+        })
+    }
+
+    /// Closes the engines. Their files may be opened or removed afterwards.
+    pub async fn close(self) {
+        for db in self.engines.values() {
+            db.close().await;
+        }
+    }
+}
+
+impl State {
+    /// Returns the first state of one of so many shards that this state is split into.
+    fn of_shard(&self, shard: ShardId, shards: u32) -> State {
+        let sessions_max = Bounds::new().of_shard(shards).sessions_max;
+        State {
+            applied: FIRST_POSITION,
+            revision: self.revision,
+            compacted: self.compacted,
+            version: self.version,
+            log_time_ms: self.log_time_ms,
+            hash: self.hash ^ u64::from(shard.0),
+            membership: self.membership.clone(),
+            members: Members::default(),
+            sessions: (self.sessions).renumbered(sessions_max, |used| session_index(used, 0)),
+            leases: self.leases.clone(),
+            settings: self.settings.clone(),
+            role: ShardRole::Data {
+                shard,
+                shards,
+                directive: 0,
+            },
+            ..State::default()
+        }
+    }
+}

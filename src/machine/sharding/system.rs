@@ -1,0 +1,282 @@
+//! The entries of the system group that concern data shards.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::{
+    EntryOutcome, ShardCommand, ShardOrder, ShardPhase, ShardRole, ShardSet,
+    reservation::ReservedBatch,
+};
+use crate::{
+    Command, Machine, MachineError, Outcome, Refusal, Reply, Request,
+    command::{adds_directive, is_compaction, is_txn},
+    decode_outcome, encode_outcome,
+    env::rare,
+    raft::Membership,
+    session::Admission,
+    since,
+    types::{LogPosition, NodeId, RequestId, Revision, ShardId},
+};
+
+const QUEUE_IS_FULL: &str = "a shard is behind: too many requests wait for it";
+
+impl Machine {
+    /// Returns the reason why an ordinary command is not applied in this role; `None` if it is.
+    pub(crate) fn declines(&self, data: &[u8]) -> Option<&'static str> {
+        match &self.state.role {
+            ShardRole::Whole | ShardRole::Splitting { .. } => None,
+            ShardRole::Data { .. } => Some("the command has no revision"),
+            ShardRole::System(_) if is_txn(data) => Some("the cluster has just been split"),
+            ShardRole::System(order) if is_compaction(data) && order.seed().is_some() => {
+                Some("the cluster is being split")
+            }
+            ShardRole::System(order) => {
+                (adds_directive(data) && order.is_full()).then_some(QUEUE_IS_FULL)
+            }
+        }
+    }
+
+    /// Applies a command of the protocol, in any role.
+    pub(crate) async fn apply_shard_command(
+        &mut self,
+        at: LogPosition,
+        log_time_ms: u64,
+        data: &Bytes,
+    ) -> Result<EntryOutcome, MachineError> {
+        self.state.assert_next(at);
+        self.check_version(self.state.version.max(since::SHARDS))?;
+        let command = ShardCommand::decode(data.clone());
+        let outcome = match command.map_err(|error| MachineError::Command { at, error })? {
+            ShardCommand::Ordered {
+                revision,
+                after,
+                body,
+            } => self.apply_ordered(at, revision, after, body).await?,
+            ShardCommand::Decide {
+                revision,
+                parts,
+                outcome,
+                header,
+            } => Box::pin(self.decide(at, revision, &parts, outcome, header)).await?,
+            command => self.control(command).map(Ok),
+        };
+        let encoded = outcome.as_ref().map(encode_outcome).unwrap_or_default();
+        self.state.advance(at, log_time_ms, data, &encoded);
+        let (time_ms, revision) = (self.state.log_time_ms, self.state.revision);
+        self.state.revision_times.record(time_ms, revision);
+        Ok(outcome)
+    }
+
+    /// Applies a command that has no client.
+    fn control(&mut self, command: ShardCommand) -> Result<Reply, &'static str> {
+        let exists = |shard: ShardId, shards| shard.0 <= shards;
+        match (command, self.state.role.phase()) {
+            (ShardCommand::Split(shards), ShardPhase::Whole | ShardPhase::Splitting(_)) => {
+                self.begin_split(shards);
+            }
+            // The sender reads from the state what became of these.
+            (ShardCommand::Split(_), _) => {}
+            (
+                ShardCommand::Prepared {
+                    shards,
+                    node,
+                    is_impatient,
+                },
+                _,
+            ) => self.count_prepared(shards, node, is_impatient),
+            (
+                ShardCommand::Allocate {
+                    shard,
+                    count,
+                    applied,
+                },
+                ShardPhase::Sharded(shards),
+            ) if exists(shard, shards) => {
+                self.change_order(|order| order.allocate(shard, count, applied));
+            }
+            (ShardCommand::Report(shard, report), ShardPhase::Sharded(shards))
+                if exists(shard, shards) =>
+            {
+                self.change_order(|order| order.report(shard, &report));
+            }
+            (ShardCommand::Reserve { written, leases }, ShardPhase::Sharded(_)) => {
+                self.reserve(&written, &leases)?;
+            }
+            (ShardCommand::Leave(nodes), ShardPhase::Sharded(_)) => self.want_members(Some(nodes)),
+            _ => return Err("there is no such shard"),
+        }
+        Ok(self.nothing_done())
+    }
+
+    fn begin_split(&mut self, shards: u32) {
+        let prepared = BTreeSet::new();
+        self.set_role(match shards {
+            1 => ShardRole::Whole,
+            _ if self.state.role.phase() == ShardPhase::Splitting(shards) => return,
+            _ => ShardRole::Splitting { shards, prepared },
+        });
+    }
+
+    /// Records that a node has its copies, and splits when enough voters have.
+    fn count_prepared(&mut self, copied: u32, node: NodeId, is_impatient: bool) {
+        if self.state.membership.is_empty() {
+            // A node that has joined was not told the founders. No entry has changed them, so they are the listed members.
+            self.state.membership =
+                Membership::of_voters(self.state.members.iter().map(|it| it.id));
+        }
+        let (state, membership) = (&mut self.state.role, &self.state.membership);
+        let ShardRole::Splitting { shards, prepared } = state else {
+            return;
+        };
+        if *shards != copied {
+            return;
+        }
+        prepared.insert(node);
+        let voters = &membership.voters;
+        let count = voters.intersection(prepared).count();
+        let suffices = count == voters.len() || is_impatient && 2 * count > voters.len();
+        if suffices && !membership.is_joint() {
+            self.state.role = ShardRole::Whole;
+            let (state, seed) = (&self.state, self.state.encode());
+            let order = ShardOrder::new(copied, state.revision, state.membership.clone(), seed);
+            self.set_role(ShardRole::System(Box::new(order)));
+        }
+    }
+
+    fn set_role(&mut self, role: ShardRole) {
+        let whole_until = self.state.revision;
+        self.state.revision = role.order().map_or(whole_until, ShardOrder::revision);
+        self.state.role = role;
+        self.shards.replace(&self.state.role, whole_until);
+        let (phase, revision) = (self.state.role.phase(), self.state.revision);
+        (self.view).send_modify(|view| (view.phase, view.revision) = (phase, revision));
+    }
+
+    /// Changes the order in the state and in the copy that other tasks read, and shows its revision to readers.
+    fn change_order(&mut self, change: impl Fn(&mut ShardOrder)) {
+        let ShardRole::System(order) = &mut self.state.role else {
+            return;
+        };
+        change(order);
+        self.shards.change_order(change);
+        let revision = order.revision();
+        self.state.revision = revision;
+        self.view.send_modify(|view| view.revision = revision);
+    }
+
+    /// Does the same for a change that the leaders of shards act on.
+    fn change_directives(&mut self, change: impl Fn(&mut ShardOrder)) {
+        self.change_order(change);
+        self.shards.announce_directives();
+    }
+
+    /// Returns the directive that follows if a request succeeds; `None` if the shards need none.
+    pub(crate) fn directive_of(&self, request: &Request) -> Option<Request> {
+        self.state.role.order()?;
+        let concerns_shards = matches!(
+            request,
+            Request::Compact(_)
+                | Request::ClusterVersion(_)
+                | Request::LeaseGrant { .. }
+                | Request::LeaseRevoke(_)
+                | Request::Auth(_)
+                | Request::Alarm { .. }
+        );
+        concerns_shards.then(|| request.clone())
+    }
+
+    /// Has all shards apply a request at the next revision, if there are shards. Returns the revision of the store.
+    pub(crate) fn direct(&mut self, request: Request) -> Revision {
+        if self.state.role.order().is_some() {
+            let request = match request {
+                // The members may not have permitted the one that was asked for.
+                Request::ClusterVersion(_) => Request::ClusterVersion(self.state.version),
+                request => request,
+            };
+            let command = Command::anonymous(request).encode();
+            self.change_directives(|order| order.direct(command.clone()));
+        }
+        self.state.revision
+    }
+
+    /// Has the shards follow the present membership, without the `leaving` members. `None` keeps those as they are.
+    pub(crate) fn want_members(&mut self, leaving: Option<BTreeSet<NodeId>>) {
+        if let Some(order) = self.state.role.order() {
+            let leaving = leaving.unwrap_or_else(|| order.wanted_members().1.clone());
+            let membership = self.state.membership.clone();
+            self.change_directives(|order| order.want(&membership, &leaving));
+        }
+    }
+
+    fn reserve(&mut self, written: &[ShardSet], leases: &[i64]) -> Result<(), &'static str> {
+        let order = self.state.role.order().expect("the cluster has shards");
+        if order.has_undecided() {
+            rare::probe("a reservation was aborted");
+            self.change_directives(ShardOrder::abort);
+        }
+        if self.state.role.order().is_some_and(ShardOrder::is_full) {
+            return Err(QUEUE_IS_FULL);
+        }
+        (self.shards).offer_reserved(ReservedBatch::new(&self.state, self.bounds, leases));
+        self.change_directives(|order| written.iter().for_each(|shards| order.reserve(*shards)));
+        Ok(())
+    }
+
+    /// Applies the decision about a reservation, unless its request was applied before.
+    async fn decide(
+        &mut self,
+        at: LogPosition,
+        revision: Revision,
+        parts: &[(ShardId, Bytes)],
+        encoded: Bytes,
+        header: Bytes,
+    ) -> Result<EntryOutcome, MachineError> {
+        let undecodable = |error| MachineError::Command { at, error };
+        let command = Command::decode(header).map_err(undecodable)?;
+        let outcome = decode_outcome(encoded.clone()).map_err(undecodable)?;
+        if !(self.state.role.order()).is_some_and(|order| order.is_undecided(revision)) {
+            return Ok(Err("the transaction was aborted"));
+        }
+        let sessions = &self.state.sessions;
+        let admit = |id| (id, sessions.admit(id, command.session_start, at.index));
+        if let Some((id, Admission::Answered(known))) = command.id.map(admit) {
+            rare::probe("a repeated transaction over several slots was answered from its session");
+            let known = self.known_outcome(known, &command).await?;
+            self.change_directives(|order| order.decide(revision, &[]));
+            self.state.sessions.touch(id.client, at.index);
+            return Ok(Ok(withheld(known, &outcome, id)));
+        }
+        self.change_directives(|order| order.decide(revision, parts));
+        if let Some(id) = command.id {
+            (self.state.sessions).record(&self.bounds, id, at.index, &encoded, revision);
+        }
+        Ok(Ok(outcome))
+    }
+
+    /// Removes the keys from before the split, once the shards have them.
+    pub(crate) async fn drop_handed_over(&mut self) -> Result<(), MachineError> {
+        let stats = self.db.stats();
+        if stats.num_sstables + stats.frozen + stats.memtable_bytes > 0 {
+            let restore = self.db.restore().await;
+            self.view.send_modify(|view| view.installs += 1);
+            let finished = restore.finish(self.state.encode()).await;
+            self.view.send_modify(|view| view.installs += 1);
+            finished?;
+            (self.frozen, self.frozen_compacted) = (self.state.applied, self.state.compacted);
+            self.latest.clear();
+        }
+        self.may_have_keys = false;
+        Ok(())
+    }
+}
+
+/// Returns the first outcome of a repeated request, without its reply if the caller may not make the request now.
+fn withheld(known: Outcome, repeated: &Outcome, request: RequestId) -> Outcome {
+    match (known, repeated) {
+        (Ok(Reply { revision, .. }), Err(Refusal::Auth(_))) => {
+            Err(Refusal::ReplyNotKept { request, revision })
+        }
+        (known, _) => known,
+    }
+}

@@ -1,0 +1,203 @@
+//! The entries of a system group and of its shards, by hand. The simulation runs the whole protocol.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proptest::{collection::vec, prelude::*};
+
+use super::*;
+use crate::{
+    Command, Machine, MachineResources, Op, Refusal, Reply, Request, Txn,
+    config::Limits,
+    env::{Disk, MemDisk},
+    raft::{Entry, Membership, Payload},
+    state::State,
+    types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
+};
+
+const SHARDS: u32 = 2;
+
+/// A key of the first shard, and one of the second.
+const KEYS: [&str; 2] = ["b", "a"];
+
+async fn apply(machine: &mut Machine, data: Bytes) -> EntryOutcome {
+    let index = machine.applied().index + 1;
+    let entry = Entry {
+        at: LogPosition { term: 1, index },
+        payload: Payload::of_command(0, data),
+    };
+    machine.apply_entry(&entry).await.unwrap()
+}
+
+/// Returns the put of a client whose session began at `start`.
+fn put(key: &'static str, client: u64, start: Index) -> Command {
+    Command {
+        id: Some(RequestId {
+            client,
+            sequence: 1,
+        }),
+        session_start: start,
+        ..Command::anonymous(Request::Txn(Txn::of(Op::put(key.into(), "v".into()))))
+    }
+}
+
+fn ordered(revision: Revision, after: Revision, body: OrderedBody) -> Bytes {
+    let entry = ShardCommand::Ordered {
+        revision,
+        after,
+        body,
+    };
+    entry.encode()
+}
+
+/// Returns a command as the entry at `revision`, allocated by the entry of the system group at `index`.
+fn request(revision: Revision, index: Index, command: &Command) -> Bytes {
+    let (used, command) = (session_index(index, 0), command.encode());
+    ordered(revision, 0, OrderedBody::Request { used, command })
+}
+
+/// Returns a system group that was split at revision 2, after a put of client 1, and its first shard.
+async fn split() -> (Machine, Machine) {
+    let (disk, limits): (Arc<dyn Disk>, _) = (Arc::new(MemDisk::new()), Limits::default());
+    let mut system = Machine::open(disk.clone(), "system", &limits)
+        .await
+        .unwrap();
+    system.state.version = crate::VERSION;
+    system.state.membership = Membership::of_voters([NodeId(1)]);
+    let prepared = ShardCommand::Prepared {
+        shards: SHARDS,
+        node: NodeId(1),
+        is_impatient: false,
+    };
+    let split = [ShardCommand::Split(SHARDS).encode(), prepared.encode()];
+    for data in [put(KEYS[0], 1, 0).encode()].into_iter().chain(split) {
+        apply(&mut system, data).await.unwrap().unwrap();
+    }
+    let (mut seeds, resources) = (ShardSeeds::new(SHARDS), MachineResources::default());
+    let opened = seeds.open(ShardId(1), (disk.clone(), "part"), &limits, &resources);
+    opened.await.unwrap();
+    let seed = system.snapshot().seed().unwrap();
+    seeds.copy(system.snapshot(), |_| {}).await.unwrap();
+    seeds.finish(seed).await.unwrap();
+    seeds.close().await;
+    (system, Machine::open(disk, "part", &limits).await.unwrap())
+}
+
+fn revision(outcome: EntryOutcome) -> Revision {
+    outcome.unwrap().unwrap().revision
+}
+
+#[tokio::test]
+async fn a_shard_refuses_what_is_out_of_order_or_foreign() {
+    let (mut system, mut part) = split().await;
+    let put_own = |client| put(KEYS[0], client, 0);
+    assert!(apply(&mut system, put_own(2).encode()).await.is_err());
+    assert!(apply(&mut part, put_own(2).encode()).await.is_err());
+    assert_eq!(
+        revision(apply(&mut part, request(9, 5, &put_own(2))).await),
+        9
+    );
+    let skips = ordered(11, 10, OrderedBody::Close);
+    let foreign = request(12, 7, &put(KEYS[1], 3, 0));
+    for data in [request(9, 6, &put_own(3)), skips, foreign] {
+        assert!(apply(&mut part, data).await.is_err());
+    }
+    assert_eq!(
+        revision(apply(&mut part, request(13, 8, &put_own(3))).await),
+        13
+    );
+}
+
+#[tokio::test]
+async fn sessions_pass_the_split_and_are_evicted_by_the_index_of_the_system_group() {
+    let (_, mut part) = split().await;
+    part.bounds.sessions_max = 1;
+    let put_own = |client, start| put(KEYS[0], client, start);
+    assert_eq!(
+        revision(apply(&mut part, request(5, 10, &put_own(1, 0))).await),
+        2
+    );
+    assert_eq!(
+        revision(apply(&mut part, request(6, 20, &put_own(2, 0))).await),
+        6
+    );
+    let expired = apply(&mut part, request(7, 30, &put_own(1, 9))).await;
+    assert!(matches!(expired, Ok(Err(Refusal::SessionExpired(_)))));
+    assert_eq!(
+        revision(apply(&mut part, request(8, 31, &put_own(3, 10))).await),
+        8
+    );
+    assert_eq!(State::decode(part.state.encode()), Ok(part.state.clone()));
+}
+
+#[tokio::test]
+async fn the_next_reservation_aborts_the_last_one_for_good() {
+    let (mut system, _) = split().await;
+    let reserve = ShardCommand::Reserve {
+        written: vec![ShardSet::all(SHARDS)],
+        leases: Vec::new(),
+    };
+    let first = revision(apply(&mut system, reserve.encode()).await);
+    let second = revision(apply(&mut system, reserve.encode()).await);
+    let decide = |revision| {
+        let reply = Reply {
+            revision,
+            succeeded: true,
+            results: Vec::new(),
+        };
+        let decision = ShardCommand::Decide {
+            revision,
+            parts: vec![(ShardId(1), "writes".into())],
+            outcome: crate::encode_outcome(&Ok(reply)).into(),
+            header: Command::anonymous(Request::Txn(Txn::default())).encode(),
+        };
+        decision.encode()
+    };
+    assert!(apply(&mut system, decide(first)).await.is_err());
+    assert_eq!(revision(apply(&mut system, decide(second)).await), second);
+    assert!(apply(&mut system, decide(second)).await.is_err());
+    assert_eq!(
+        State::decode(system.state.encode()),
+        Ok(system.state.clone())
+    );
+}
+
+#[tokio::test]
+async fn a_system_group_without_its_keys_continues_no_earlier_snapshot() {
+    let (mut system, _) = split().await;
+    let mut receiver = Machine::open(Arc::new(MemDisk::new()), "", &Limits::default())
+        .await
+        .unwrap();
+    let (mut snapshot, mut install) = (system.snapshot(), receiver.install().await.unwrap());
+    while install.resume_point().is_none() {
+        let chunk = snapshot.next_chunk(crate::SNAPSHOT_CHUNK_BYTES_MIN).await;
+        (receiver
+            .add_chunk(&mut install, chunk.unwrap().unwrap())
+            .await)
+            .unwrap();
+    }
+    for shard in ShardSet::all(SHARDS).iter() {
+        assert!(system.snapshot().resume(&install.resume_point().unwrap()));
+        let (count, applied) = (1, 3);
+        let allocate = ShardCommand::Allocate {
+            shard,
+            count,
+            applied,
+        };
+        apply(&mut system, allocate.encode())
+            .await
+            .unwrap()
+            .unwrap();
+    }
+    assert!(!system.snapshot().resume(&install.resume_point().unwrap()));
+}
+
+proptest! {
+    #[test]
+    fn any_bytes_are_refused_or_are_the_encoding_of_a_command(kind in 0..10_u8, rest in vec(0..4_u8, 0..12)) {
+        let data = Bytes::from([&[SHARD_COMMAND, kind], &rest[..]].concat());
+        if let Ok(command) = ShardCommand::decode(data.clone()) {
+            prop_assert_eq!(command.encode(), data);
+        }
+    }
+}

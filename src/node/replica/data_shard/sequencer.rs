@@ -1,0 +1,258 @@
+//! The order in which the leader of a data shard proposes: its requests and its directives, by their revisions.
+//!
+//! The requests that have arrived get their revisions from the system group together. One allocation is in progress at a time,
+//! beside the replication of the one before.
+//!
+//! # Invariants
+//! * A revision is allocated after its request has arrived, and used only once the allocation is committed.
+//! * A request is proposed in the term in which it arrived, or refused.
+//! * Nothing is proposed from an undecided reservation on.
+
+use std::{collections::VecDeque, future::pending, pin::Pin, time::Duration};
+
+use bytes::Bytes;
+
+use super::{SYSTEM_TIMEOUTS, SystemLink};
+use crate::{
+    env::{
+        rare,
+        task::{select, timeout, watch},
+    },
+    machine::{OrderedBody, Reader, ShardCommand, ShardOrder, ShardPhase, session_index},
+    node::replica::{
+        group::RaftGroup,
+        proposer::{Proposer, RequestStep},
+        waiter::Waiter,
+    },
+    rpc::LeaderResult,
+    types::{Index, Revision, ShardId, Term},
+};
+
+/// The most requests that wait for a revision or for their turn.
+const REQUESTS_MAX: usize = 16_384;
+
+/// The requests of a data shard between their arrival and their proposal.
+pub(in crate::replica) struct Sequencer {
+    system: SystemLink,
+    directives: watch::Receiver<()>,
+    /// Reads the applied state of the shard.
+    reader: Reader,
+    /// The term in which this replica leads; `None` if it does not.
+    term: Option<Term>,
+    /// The highest revision in its log; `None` until all entries of earlier leaders are applied.
+    proposed: Option<Revision>,
+    /// The requests without a revision.
+    arrived: Vec<QueuedWrite>,
+    allocation: Option<Allocation>,
+    /// The requests with a revision and a [`session_index`], ascending.
+    allocated: VecDeque<(Revision, Index, QueuedWrite)>,
+    /// The number and the size in bytes of all requests here.
+    load: (usize, usize),
+}
+
+struct QueuedWrite {
+    command: Bytes,
+    waiter: Waiter,
+    arrived_us: u64,
+}
+
+/// The index of a committed allocation in the system group and its last revision; `None` if there is none to use.
+type AllocationResult = Option<(Index, Revision)>;
+
+/// A request for revisions.
+struct Allocation {
+    writes: Vec<QueuedWrite>,
+    /// A revision below all that it will get.
+    above: Revision,
+    request: Pin<Box<dyn Future<Output = AllocationResult> + Send>>,
+    result: Option<AllocationResult>,
+}
+
+impl Sequencer {
+    /// Creates the sequencer of a replica that starts.
+    pub fn new(system: SystemLink, reader: Reader) -> Self {
+        Sequencer {
+            directives: system.reader.directives(),
+            system,
+            reader,
+            term: None,
+            proposed: None,
+            arrived: Vec::new(),
+            allocation: None,
+            allocated: VecDeque::new(),
+            load: (0, 0),
+        }
+    }
+
+    /// Returns true if the shard is a part of the cluster's keyspace, whose entries need revisions.
+    pub fn is_ordered(&self) -> bool {
+        self.reader.phase() == ShardPhase::Part
+    }
+
+    /// Returns the highest revision in the log; `None` unless this replica leads and knows it.
+    pub fn proposed(&self) -> Option<Revision> {
+        self.proposed
+    }
+
+    /// Takes the command of a client, on the leader.
+    pub fn take(&mut self, group: &RaftGroup, command: Bytes, waiter: Waiter, arrived_us: u64) {
+        self.follow_term(group);
+        let (count, bytes) = (self.load.0 + 1, self.load.1 + command.len());
+        let bytes_max = group.limits.uncommitted_bytes_max;
+        if count > rare::bound("requests of a shard", REQUESTS_MAX, 2)
+            || count > 1 && bytes > bytes_max
+        {
+            return group.refuse(waiter, "too many requests");
+        }
+        self.load = (count, bytes);
+        self.arrived.push(QueuedWrite {
+            command,
+            waiter,
+            arrived_us,
+        });
+    }
+
+    /// Waits for the result of the allocation, or for a directive. May be cancelled.
+    pub async fn awaited(&mut self) {
+        let allocated = async {
+            match self.allocation.as_mut().filter(|it| it.result.is_none()) {
+                Some(allocation) => allocation.result = Some(allocation.request.as_mut().await),
+                None => pending().await,
+            }
+        };
+        select! {
+            biased;
+            () = allocated => {}
+            Ok(()) = self.directives.changed(), if self.proposed.is_some() => {}
+        }
+    }
+
+    /// Proposes all whose turn has come, and asks for the revisions of the requests that have arrived.
+    pub fn advance(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+        self.follow_term(group);
+        if self.term.is_some() && self.proposed.is_none() && group.has_applied_own_term() {
+            self.proposed = self.is_ordered().then(|| self.reader.revision());
+        }
+        if let Some(allocation) = self.allocation.take_if(|it| it.result.is_some()) {
+            self.assign(group, allocation);
+        }
+        while self.propose_next(group, proposer).is_some() {}
+        if self.proposed.is_some() && self.allocation.is_none() && !self.arrived.is_empty() {
+            self.allocate(group);
+        }
+    }
+
+    /// Refuses all requests when the leadership has ended.
+    fn follow_term(&mut self, group: &RaftGroup) {
+        let term = group.is_leader().then(|| group.raft.term());
+        if std::mem::replace(&mut self.term, term) == term {
+            return;
+        }
+        let allocating = self.allocation.take().into_iter().flat_map(|it| it.writes);
+        let allocated = self.allocated.drain(..).map(|(.., write)| write);
+        for write in allocated.chain(allocating).chain(self.arrived.drain(..)) {
+            group.refuse(write.waiter, "the leader changed");
+        }
+        (self.proposed, self.load) = (None, (0, 0));
+    }
+
+    fn allocate(&mut self, group: &RaftGroup) {
+        let writes = std::mem::take(&mut self.arrived);
+        let command = ShardCommand::Allocate {
+            shard: group.outbox.shard,
+            count: writes.len() as u16,
+            applied: self.reader.revision(),
+        };
+        let (system, (request, result)) =
+            (self.system.clone(), SystemLink::request(group, &command));
+        let above = system.reader.with_order(ShardOrder::revision).unwrap_or(0);
+        let committed = async move {
+            system.requests.send(request).await.ok()?;
+            let Ok(LeaderResult::Applied { at, outcome }) = result.await else {
+                return None;
+            };
+            // From there on this node knows the directives before the allocation.
+            let last = outcome.ok()?.revision;
+            (system.reader.reached(last).await).then_some((at.index, last))
+        };
+        let ticks = SYSTEM_TIMEOUTS * group.limits.election_ticks;
+        let patience = Duration::from_millis(group.limits.tick_ms) * ticks;
+        self.allocation = Some(Allocation {
+            writes,
+            above,
+            request: Box::pin(async move { timeout(patience, committed).await.ok()? }),
+            result: None,
+        });
+    }
+
+    /// Gives the requests of a complete allocation their revisions.
+    fn assign(&mut self, group: &RaftGroup, allocation: Allocation) {
+        let Some((index, last)) = allocation.result.flatten() else {
+            rare::probe("a shard got no revisions");
+            for write in allocation.writes {
+                self.load = (self.load.0 - 1, self.load.1 - write.command.len());
+                group.refuse(write.waiter, "shard 0 has assigned no revision");
+            }
+            return;
+        };
+        let first = last + 1 - allocation.writes.len() as Revision;
+        for (place, write) in (0..=u16::MAX).zip(allocation.writes) {
+            let revision = first + Revision::from(place);
+            (self.allocated).push_back((revision, session_index(index, place), write));
+        }
+    }
+
+    /// Proposes the entry with the next revision; `None` if there is none, or Raft does not take it now.
+    fn propose_next(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) -> Option<()> {
+        let (shard, proposed) = (group.outbox.shard, self.proposed?);
+        let (revision, after, body) = self.system.reader.with_order(|order| {
+            let (revision, body) = self.next_entry(order, shard, proposed)?;
+            Some((revision, order.directive_before(shard, revision), body))
+        })??;
+        let is_request = matches!(body, OrderedBody::Request { .. });
+        let entry = ShardCommand::Ordered {
+            revision,
+            after,
+            body,
+        };
+        let RequestStep::Proposed(at) = proposer.propose(group, entry.encode()) else {
+            return None;
+        };
+        self.proposed = Some(revision);
+        if is_request {
+            let (.., write) = self.allocated.pop_front()?;
+            self.load = (self.load.0 - 1, self.load.1 - write.command.len());
+            proposer.write_times.arrived(write.arrived_us);
+            proposer.pending.insert(at, write.waiter);
+        }
+        Some(())
+    }
+
+    /// Returns the entry that follows a revision.
+    fn next_entry(
+        &self,
+        order: &ShardOrder,
+        shard: ShardId,
+        proposed: Revision,
+    ) -> Option<(Revision, OrderedBody)> {
+        // Anything later might pass the revisions that are on their way.
+        let limit = self
+            .allocation
+            .as_ref()
+            .map_or(Revision::MAX, |it| it.above);
+        let directive = order.directive_after(shard, proposed);
+        let directive = directive.filter(|(revision, _)| *revision <= limit);
+        if let Some((revision, used, write)) = self.allocated.front()
+            && directive.as_ref().is_none_or(|(next, _)| revision < next)
+        {
+            let (used, command) = (*used, write.command.clone());
+            return Some((*revision, OrderedBody::Request { used, command }));
+        }
+        let abandoned = match directive {
+            Some((revision, Some(body))) => return Some((revision, OrderedBody::Directive(body))),
+            Some((undecided, None)) => undecided - 1,
+            None => order.last(shard),
+        };
+        (proposed < abandoned && abandoned <= limit).then_some((abandoned, OrderedBody::Close))
+    }
+}

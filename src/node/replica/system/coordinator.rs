@@ -1,0 +1,322 @@
+//! Transactions over several slots, on the leader of the system group.
+//!
+//! One batch at a time is reserved, evaluated on this node's replicas of the data shards, and decided. The shards that it may
+//! write wait meanwhile. A transaction that is not decided has had no effect, so its caller is told to send it again.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    future::pending,
+    time::Duration,
+};
+
+use bytes::Bytes;
+
+use crate::{
+    env::{
+        rare,
+        task::{Tasks, oneshot, timeout, yield_now},
+    },
+    machine::{ClientTxn, MachineError, Reader, ShardCommand, ShardOrder, ShardSet, TxnBatch},
+    node::{
+        replica::{
+            group::RaftGroup,
+            proposer::{Proposer, RequestStep},
+            waiter::Waiter,
+        },
+        resources::NodeLink,
+        shard::SYSTEM,
+    },
+    rpc::LeaderResult,
+    types::{Index, Revision, ShardId, Term},
+};
+
+/// The most transactions that wait for a batch.
+const WAITING_MAX: usize = 4_096;
+
+/// The size of the commands and of the decisions from which on a batch takes no further ones, in bytes.
+const BATCH_BYTES: usize = 1 << 20;
+const DECISION_BYTES: usize = 16 << 20;
+
+/// The number of election timeouts for which a batch waits for its shards.
+const SHARD_TIMEOUTS: u32 = 4;
+
+/// The transactions of a leader between their arrival and their decision.
+pub(in crate::replica) struct Coordinator {
+    reader: Reader,
+    node: NodeLink,
+    /// The term in which this replica leads; `None` if it does not.
+    term: Option<Term>,
+    waiting: VecDeque<(ClientTxn, Waiter)>,
+    /// The size of their commands in bytes.
+    waiting_bytes: usize,
+    batch: Option<OpenBatch>,
+    /// The last entry that was proposed here; `None` once no reservation is known to lack a decision.
+    unchecked: Option<Index>,
+    /// The shards that a batch has waited for in vain, each with the revision that it lacked. Transactions that need them are
+    /// refused before they make other shards wait.
+    stuck: BTreeMap<ShardId, Revision>,
+}
+
+/// A batch that is being reserved and evaluated.
+struct OpenBatch {
+    waiters: Vec<Waiter>,
+    evaluation: oneshot::Receiver<BatchDecisions>,
+    decisions: Option<BatchDecisions>,
+    _task: Tasks,
+}
+
+/// The result of an evaluation.
+#[derive(Default)]
+struct BatchDecisions {
+    /// The encoded decisions of the first transactions.
+    commands: Vec<Bytes>,
+    /// The reason why the others have none.
+    reason: String,
+    /// The shards that have not reached the batch in time, with the revisions that they lack.
+    stuck: BTreeMap<ShardId, Revision>,
+    /// The failure of a shard's engine.
+    error: Option<MachineError>,
+}
+
+impl Coordinator {
+    /// Creates the coordinator of a replica that starts.
+    pub fn new(reader: Reader, node: NodeLink) -> Self {
+        Coordinator {
+            reader,
+            node,
+            term: None,
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            batch: None,
+            unchecked: None,
+            stuck: BTreeMap::new(),
+        }
+    }
+
+    /// Takes a transaction, on the leader.
+    pub fn take(&mut self, group: &RaftGroup, txn: ClientTxn, waiter: Waiter) {
+        self.follow_term(group);
+        let is_full = self.waiting.len() >= rare::bound("waiting transactions", WAITING_MAX, 2)
+            || self.waiting_bytes >= group.limits.uncommitted_bytes_max;
+        if is_full {
+            return group.refuse(waiter, "too many requests");
+        }
+        self.waiting_bytes += txn.bytes;
+        self.waiting.push_back((txn, waiter));
+    }
+
+    /// Waits until the batch is evaluated; for ever if there is none. May be cancelled.
+    pub async fn evaluated(&mut self) {
+        match self.batch.as_mut().filter(|it| it.decisions.is_none()) {
+            Some(batch) => {
+                batch.decisions = Some((&mut batch.evaluation).await.unwrap_or_default())
+            }
+            None => pending().await,
+        }
+    }
+
+    /// Decides the batch once it is evaluated, and reserves the next one. For a cluster with so many data shards.
+    pub fn advance(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, shards: u32) {
+        self.follow_term(group);
+        if let Some(batch) = self.batch.take_if(|it| it.decisions.is_some()) {
+            self.decide(group, proposer, batch);
+        }
+        if self.term.is_none() || self.batch.is_some() || !group.has_applied_own_term() {
+            return;
+        }
+        let (txns, waiters) = self.next_batch(group, shards);
+        let is_applied = self.unchecked.is_some_and(|index| index <= group.applied());
+        if !txns.is_empty()
+            || is_applied && self.reader.with_order(ShardOrder::has_undecided) == Some(true)
+        {
+            self.reserve(group, proposer, shards, txns, waiters);
+        } else if is_applied {
+            self.unchecked = None;
+        }
+    }
+
+    /// Leaves the leadership to another node if only this one's replica of a shard is stuck.
+    pub fn tick(&mut self, group: &mut RaftGroup) {
+        let reader = &self.reader;
+        (self.stuck).retain(|shard, need| reader.shard_revision(*shard) < *need);
+        let has_advanced = |order: &ShardOrder| {
+            (self.stuck.iter()).any(|(shard, need)| order.applied(*shard) >= *need)
+        };
+        if !self.stuck.is_empty() && reader.with_order(has_advanced) == Some(true) {
+            self.stuck.clear();
+            let _ = group.raft.transfer_leadership(None);
+        }
+    }
+
+    /// Refuses all transactions when the leadership has ended. A new leader aborts what earlier ones have left undecided.
+    fn follow_term(&mut self, group: &RaftGroup) {
+        let term = group.is_leader().then(|| group.raft.term());
+        if std::mem::replace(&mut self.term, term) == term {
+            return;
+        }
+        let batch = self.batch.take().into_iter().flat_map(|it| it.waiters);
+        for waiter in batch.chain(self.waiting.drain(..).map(|(_, waiter)| waiter)) {
+            group.refuse(waiter, "the leader changed");
+        }
+        (self.waiting_bytes, self.unchecked) = (0, Some(0));
+        self.stuck.clear();
+    }
+
+    /// Takes the first waiting transactions that can share a batch.
+    fn next_batch(&mut self, group: &RaftGroup, shards: u32) -> (Vec<ClientTxn>, Vec<Waiter>) {
+        let (mut batch, mut bytes) = (TxnBatch::default(), 0);
+        let (mut taken, mut passed) = ((Vec::new(), Vec::new()), Vec::new());
+        while !batch.is_full()
+            && bytes < BATCH_BYTES
+            && let Some((txn, waiter)) = self.waiting.pop_front()
+        {
+            let needs = |shard: &&ShardId| txn.footprint.touched(shards).contains(**shard);
+            let stuck = self.stuck.keys().find(needs);
+            if stuck.is_none() && !waiter.is_gone() && !batch.add(&txn.footprint) {
+                passed.push((txn, waiter));
+                continue;
+            }
+            self.waiting_bytes -= txn.bytes;
+            match stuck {
+                Some(shard) => group.refuse(waiter, &unavailable(*shard)),
+                None if waiter.is_gone() => {}
+                None => {
+                    bytes += txn.bytes;
+                    taken.0.push(txn);
+                    taken.1.push(waiter);
+                }
+            }
+        }
+        (passed.into_iter().rev()).for_each(|request| self.waiting.push_front(request));
+        taken
+    }
+
+    /// Proposes the reservations of a batch, and begins its evaluation. An empty one only aborts earlier reservations.
+    fn reserve(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        shards: u32,
+        txns: Vec<ClientTxn>,
+        waiters: Vec<Waiter>,
+    ) {
+        let footprints = txns.iter().map(|txn| &txn.footprint);
+        let command = ShardCommand::Reserve {
+            written: footprints.clone().map(|it| it.written(shards)).collect(),
+            leases: footprints.flat_map(|it| it.leases()).copied().collect(),
+        };
+        let RequestStep::Proposed(at) = proposer.propose(group, command.encode()) else {
+            let refuse = |waiter| group.refuse(waiter, "the leader is busy");
+            return waiters.into_iter().for_each(refuse);
+        };
+        self.unchecked = Some(at.index);
+        if txns.is_empty() {
+            return;
+        }
+        let ((waiter, reserved), (done, evaluation)) = (oneshot::channel(), oneshot::channel());
+        proposer.pending.insert(at, Waiter::Local(waiter));
+        let ticks = SHARD_TIMEOUTS * group.limits.election_ticks;
+        let patience = Duration::from_millis(group.limits.tick_ms) * ticks;
+        let (reader, node, mut _task) = (self.reader.clone(), self.node.clone(), Tasks::default());
+        _task.spawn(async move {
+            let mut decisions = BatchDecisions::default();
+            decisions.reason = match reserved.await {
+                Ok(LeaderResult::Applied {
+                    outcome: Ok(reply), ..
+                }) => {
+                    let base = reply.revision - txns.len() as Revision;
+                    (decisions.evaluate(&reader, base, &txns, patience)).await
+                }
+                Ok(LeaderResult::NotDone(reason)) => reason,
+                _ => "the leader changed".to_owned(),
+            };
+            if let Some(error) = decisions.error.take().filter(MachineError::is_damaged_file)
+                && let Some(node) = node.upgrade()
+            {
+                node.report_damage(SYSTEM, &error).await;
+            }
+            let _ = done.send(decisions);
+        });
+        self.batch = Some(OpenBatch {
+            waiters,
+            evaluation,
+            decisions: None,
+            _task,
+        });
+    }
+
+    fn decide(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, batch: OpenBatch) {
+        let mut decisions = batch.decisions.unwrap_or_default();
+        self.stuck.append(&mut decisions.stuck);
+        let mut commands = decisions.commands.into_iter();
+        for waiter in batch.waiters {
+            match commands
+                .next()
+                .map(|command| proposer.propose(group, command))
+            {
+                Some(RequestStep::Proposed(at)) => {
+                    proposer.pending.insert(at, waiter);
+                    self.unchecked = Some(at.index);
+                }
+                Some(_) => group.refuse(waiter, "the leader is busy"),
+                None => group.refuse(waiter, &decisions.reason),
+            }
+        }
+    }
+}
+
+impl BatchDecisions {
+    /// Evaluates the transactions that are reserved after a revision. Returns the reason why some may have no decision.
+    async fn evaluate(
+        &mut self,
+        reader: &Reader,
+        base: Revision,
+        txns: &[ClientTxn],
+        patience: Duration,
+    ) -> String {
+        let aborted = "the transaction was aborted".to_owned();
+        let (Some(mut batch), Some(shards)) = (reader.take_reserved(base), reader.data_shards())
+        else {
+            return aborted;
+        };
+        let touched = txns
+            .iter()
+            .flat_map(|txn| txn.footprint.touched(shards).iter());
+        let touched: ShardSet = touched.collect();
+        if timeout(patience, batch.gather(reader, touched))
+            .await
+            .is_err()
+        {
+            let needs = touched.iter().map(|shard| (shard, batch.need(shard)));
+            (self.stuck)
+                .extend(needs.filter(|(shard, need)| reader.shard_revision(*shard) < *need));
+            return self
+                .stuck
+                .keys()
+                .next()
+                .map_or(aborted, |it| unavailable(*it));
+        }
+        let mut bytes = 0;
+        for (place, txn) in txns.iter().enumerate() {
+            match batch.decide(reader, place, txn).await {
+                Ok(Some(command)) if bytes < DECISION_BYTES => {
+                    bytes += command.len();
+                    self.commands.push(command);
+                }
+                Ok(_) => break,
+                Err(error) => {
+                    self.error = Some(error);
+                    return "the leader cannot read a shard".to_owned();
+                }
+            }
+            if place % 16 == 15 {
+                yield_now().await;
+            }
+        }
+        aborted
+    }
+}
+
+fn unavailable(shard: ShardId) -> String {
+    format!("shard {} is unavailable", shard.0)
+}

@@ -1,0 +1,109 @@
+//! Changes of members that have to wait for the data shards, on the leader of the system group.
+//!
+//! A node stops when it is removed from the system group. If it still voted in a shard, that shard could lose its quorum for good.
+//! So a removal first has the member leave all shards, and a learner is promoted only when it votes in all of them.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    machine::{Reader, ShardCommand, ShardPhase},
+    node::replica::{
+        group::RaftGroup,
+        proposer::{Proposer, RequestStep},
+    },
+    raft::{Aim, Membership},
+    types::{Index, NodeId},
+};
+
+/// The number of election timeouts without a request for its removal after which a member returns to the shards.
+const LAPSE_TIMEOUTS: u32 = 100;
+
+/// The members that are leaving the data shards.
+pub(super) struct Departures {
+    reader: Reader,
+    /// The last entry with such members that was proposed here.
+    proposed: Index,
+    /// The number of ticks since a removal was asked for.
+    idle_ticks: u32,
+}
+
+impl Departures {
+    /// Creates the state of a replica that starts.
+    pub fn new(reader: Reader) -> Self {
+        Departures {
+            reader,
+            proposed: 0,
+            idle_ticks: 0,
+        }
+    }
+
+    /// Returns the reason why these members cannot be removed yet, and has them leave the shards. `None` if they can.
+    pub fn delays(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        removed: BTreeSet<NodeId>,
+    ) -> Option<&'static str> {
+        if removed.is_empty() {
+            return None;
+        }
+        if let ShardPhase::Splitting(_) = self.reader.phase() {
+            return Some("the cluster is being split: wait for that, or cancel it");
+        }
+        // First: the order is at least as new as what Raft knows to be applied.
+        let is_applied = self.is_applied(group);
+        let (are_leaving, have_left) = self.reader.with_order(|order| {
+            let lacks = |shard: &Membership| !removed.iter().any(|id| shard.contains(*id));
+            (
+                *order.wanted_members().1 == removed,
+                order.all_report(lacks),
+            )
+        })?;
+        self.idle_ticks = 0;
+        if is_applied && !are_leaving {
+            self.propose(group, proposer, removed);
+        }
+        let is_ready = is_applied && are_leaving && have_left;
+        (!is_ready).then_some("the member has not left all shards yet: repeat the request")
+    }
+
+    /// Holds back the learners that do not vote in all shards yet, and ends a departure that nobody asks for any more.
+    pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+        let learners = group.raft.membership().learners.clone().into_iter();
+        let is_splitting = matches!(self.reader.phase(), ShardPhase::Splitting(_));
+        let is_applied = self.is_applied(group);
+        let is_held = |(id, aim): &(NodeId, Aim)| {
+            let has_joined = |shard: &Membership| {
+                shard.voters.contains(id)
+                    && !matches!(aim, Aim::Replace(old) if shard.contains(*old))
+            };
+            let is_ready = self.reader.with_order(|order| {
+                is_applied && !order.wanted_members().1.contains(id) && order.all_report(has_joined)
+            });
+            is_splitting || is_ready == Some(false)
+        };
+        (group.raft).hold_learners(learners.filter(is_held).map(|(id, _)| id));
+        let is_leaving = (self.reader).with_order(|order| !order.wanted_members().1.is_empty());
+        self.idle_ticks = match is_leaving {
+            Some(true) if group.is_leader() => self.idle_ticks + 1,
+            _ => 0,
+        };
+        if self.idle_ticks > LAPSE_TIMEOUTS * group.limits.election_ticks {
+            self.idle_ticks = 0;
+            self.propose(group, proposer, BTreeSet::new());
+        }
+    }
+
+    /// Returns true if the applied state has all departures in the log.
+    fn is_applied(&self, group: &RaftGroup) -> bool {
+        group.has_applied_own_term()
+            && self.proposed.min(group.raft.brief().last.index) <= group.applied()
+    }
+
+    fn propose(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, nodes: BTreeSet<NodeId>) {
+        let command = ShardCommand::Leave(nodes).encode();
+        if let RequestStep::Proposed(at) = proposer.propose(group, command) {
+            self.proposed = at.index;
+        }
+    }
+}
