@@ -1,13 +1,14 @@
 //! The rules around deployments: the ways in which a node enters and leaves a cluster, and first meets its data.
 //!
 //! These rules act over minutes, and between processes. So they have runs of their own, with slow ticks, few writes and a
-//! small harness ([`site`]). A [`DeploymentPlan`] has one of five scenarios:
+//! small harness ([`site`]). A [`DeploymentPlan`] has one of six scenarios:
 //!
 //! | scenario | the environment | the server's part |
 //! |---|---|---|
 //! | [`stateful_set`] | the controller, the kubelets and the API of Kubernetes | turns, leaving, the founding record, the Job |
 //! | [`initial_cluster`] | an operator who uses etcd's flags and commands, and makes mistakes | etcd's bootstrap rules |
 //! | [`groups`] | an operator who starts and removes replicas of data shards | several Raft groups on a node |
+//! | [`shards`] | clients of all kinds, and an operator who splits the cluster and changes its members | one keyspace over several groups |
 //! | [`upgrade`]: migration | directories of release 0.1, and a disk that fails | `sisyphus migrate` |
 //! | [`upgrade`]: adoption | directories of etcd's restore, and a disk that fails | their import at the first start |
 //!
@@ -21,6 +22,7 @@
 //! | `BOOT` | there is one cluster, and a node that learns of its place founds no other; no member returns under its id without its data; a refused start changes nothing |
 //! | `MIGR` | a conversion can be repeated, keeps its source, and yields the known contents or nothing that opens |
 //! | `GRP` | the start and the removal of a replica last; one that returns has its term and vote |
+//! | `SHRD` | all responses, events and backups are those of one unsharded store that executes the requests in the order of their revisions, which follows real time |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
 //! | `LIVE` | after all faults the wanted nodes, and only they, are voters and serve |
 //!
@@ -32,6 +34,7 @@
 mod groups;
 mod initial_cluster;
 mod plan;
+mod shards;
 mod site;
 mod stateful_set;
 mod upgrade;
@@ -72,6 +75,7 @@ pub fn run_traced(plan: &DeploymentPlan) -> DeploymentOutcome {
             DeploymentScenario::StatefulSet(plan) => stateful_set::run(&site, plan).await,
             DeploymentScenario::InitialCluster(plan) => initial_cluster::run(&site, plan).await,
             DeploymentScenario::Groups(plan) => groups::run(&site, plan).await,
+            DeploymentScenario::Shards(plan) => shards::run(&site, plan).await,
             DeploymentScenario::Migration(plan) => upgrade::migrate(&site, plan).await,
             DeploymentScenario::Adoption(plan) => upgrade::adopt(&site, plan).await,
         };

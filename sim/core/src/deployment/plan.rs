@@ -6,6 +6,7 @@ use sisyphus::rng::Rng;
 use super::{
     groups::GroupsPlan,
     initial_cluster::InitialClusterPlan,
+    shards::ShardsPlan,
     site::MACHINES,
     stateful_set::{REPLICAS_MAX, StatefulSetPlan},
     upgrade::{AdoptionPlan, MigrationPlan},
@@ -26,6 +27,12 @@ const GROUPS: Stream = Stream::new("deployment of groups");
 
 /// One in so many plans has several groups.
 const PLANS_PER_GROUPS: u64 = 8;
+
+/// The plans with a split.
+const SHARDS: Stream = Stream::new("deployment of shards");
+
+/// One in so many plans has a split.
+const PLANS_PER_SHARDS: u64 = 4;
 
 /// One in so many seeds has a plan.
 const SEEDS_PER_PLAN: u64 = 3;
@@ -52,6 +59,8 @@ pub(super) enum DeploymentScenario {
     InitialCluster(InitialClusterPlan),
     /// Nodes with several Raft groups.
     Groups(GroupsPlan),
+    /// A cluster that is split into shards.
+    Shards(ShardsPlan),
     /// Directories of release 0.1.
     Migration(MigrationPlan),
     /// Directories of etcd's restore.
@@ -85,6 +94,9 @@ impl DeploymentPlan {
                 _ if draw(seed, GROUPS, 0).below(PLANS_PER_GROUPS) == 0 => {
                     DeploymentScenario::Groups(GroupsPlan::draw(rng))
                 }
+                _ if draw(seed, SHARDS, 0).below(PLANS_PER_SHARDS) == 0 => {
+                    DeploymentScenario::Shards(ShardsPlan::draw(rng))
+                }
                 0..8 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
                 8..14 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),
                 14..17 => DeploymentScenario::Migration(MigrationPlan::draw(rng)),
@@ -110,6 +122,7 @@ impl DeploymentPlan {
                 Err(format!("`founders` must have 1 to {MACHINES} entries"))
             }
             DeploymentScenario::Groups(plan) => plan.check(),
+            DeploymentScenario::Shards(plan) => plan.check(),
             _ => Ok(()),
         }
     }
@@ -122,6 +135,7 @@ impl DeploymentPlan {
                 DeploymentScenario::StatefulSet(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::InitialCluster(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Groups(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Shards(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Migration(plan) => remove(&mut plan.attempts, at),
                 DeploymentScenario::Adoption(plan) => remove(&mut plan.attempts, at),
             };

@@ -6,14 +6,24 @@ use madsim::net::NetSim;
 use serde::{Deserialize, Serialize};
 use sisyphus::rng::Rng;
 
-use super::{MACHINES, Site, station};
+use super::{LINK, MACHINES, Site, station};
 use crate::{
     disk::{DiskEvent, Hook},
     draw::log_uniform,
+    plan::LinkModel,
 };
 
 /// The time for which a machine is down after a [`DiskCut`], in milliseconds.
 const CUT_MS: u64 = 300;
+
+/// A link that is lossy.
+const LOSSY: LinkModel = LinkModel {
+    loss_ppm: 30_000,
+    duplicate_ppm: 20_000,
+    detour_ppm: 30_000,
+    detour_us_max: 300_000,
+    ..LINK
+};
 
 /// A fault of one machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,6 +146,17 @@ pub(super) fn hook(site: Weak<Site>, machine: usize) -> Hook {
 }
 
 impl Site {
+    /// Has all links between peers lose, repeat and delay some frames, or work again.
+    pub fn set_lossy(&self, is_lossy: bool) {
+        let stations = || (0..MACHINES).map(station);
+        for (from, to) in stations().flat_map(|from| stations().map(move |to| (from, to))) {
+            self.net.restore(from, to, 0);
+            if is_lossy {
+                self.net.degrade(from, to, 0, LOSSY);
+            }
+        }
+    }
+
     /// Begins a fault.
     pub fn inject(&self, fault: &MachineFault) {
         let now = self.now_ms();

@@ -1,0 +1,278 @@
+//! A client of a run with a split. It has one request at a time, and sends each attempt to any node.
+
+mod reads;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use sisyphus::{
+    gateway::{Gateway, RequestContext, WriteReply},
+    machine::{Refusal, Reply, Request},
+    node::RequestError,
+    types::{RequestId, Revision, WriteIdentity},
+};
+use tokio::time::sleep;
+
+use super::{
+    history::{AppliedRequest, ClientHistory, violation},
+    requests::RequestSource,
+};
+use crate::{
+    deployment::site::Site,
+    draw::{Stream, draw},
+    oracle::OracleResult,
+};
+
+/// The decisions of a client.
+const CLIENT: Stream = Stream::new("client of shards");
+
+/// The pause of a client without work, and after a failed attempt.
+const PAUSE: Duration = Duration::from_millis(40);
+
+/// The duration of leases in seconds. None expires within a run.
+const LEASE_TTL_S: u64 = 100_000;
+
+/// The handle of a client.
+#[derive(Default)]
+pub(super) struct ShardClient {
+    /// The number of requests that are not complete.
+    work: AtomicU64,
+    /// The machine whose node the client is to check.
+    audited: Mutex<Option<usize>>,
+}
+
+/// The task of a client.
+struct ClientTask {
+    site: Arc<Site>,
+    history: Arc<Mutex<ClientHistory>>,
+    source: RequestSource,
+    /// The identity of its last write.
+    last: RequestId,
+    /// The machine that gets all requests; `None` for any.
+    machine: Option<usize>,
+    /// The first revision that it has not watched.
+    watched: Revision,
+}
+
+impl ShardClient {
+    /// Starts a client without work.
+    pub fn start(
+        site: &Arc<Site>,
+        history: &Arc<Mutex<ClientHistory>>,
+        number: u64,
+        watches: bool,
+    ) -> Arc<ShardClient> {
+        let task = ClientTask {
+            site: site.clone(),
+            history: history.clone(),
+            source: RequestSource::new(draw(site.seed, CLIENT, number), number),
+            last: RequestId {
+                client: number + 1,
+                sequence: 0,
+            },
+            machine: None,
+            watched: 1,
+        };
+        let client = Arc::<ShardClient>::default();
+        site.spawn_outside(task.run(client.clone(), watches));
+        client
+    }
+
+    /// Has the client make so many further requests.
+    pub fn add_work(&self, requests: u64) {
+        self.work.fetch_add(requests, Relaxed);
+    }
+
+    /// Has it read everything from one node, in each way.
+    pub fn audit(&self, machine: usize) {
+        *self.audited.lock() = Some(machine);
+    }
+
+    /// Returns true if it has nothing to do.
+    pub fn is_idle(&self) -> bool {
+        self.work.load(Relaxed) == 0 && self.audited.lock().is_none()
+    }
+}
+
+impl ClientTask {
+    async fn run(mut self, client: Arc<ShardClient>, watches: bool) {
+        loop {
+            self.machine = *client.audited.lock();
+            let work = client.work.load(Relaxed);
+            let result = match (self.machine, work, watches) {
+                (Some(_), ..) => self.audit().await,
+                (None, 0, _) => Ok(sleep(PAUSE).await),
+                (None, _, true) => self.watch_on().await,
+                (None, _, false) => self.step().await,
+            };
+            self.site.report(result);
+            if self.machine.is_some() {
+                *client.audited.lock() = None;
+            }
+            // A watch lasts as long as some dozen requests.
+            (client.work).fetch_sub(work.min(if watches { 12 } else { 1 }), Relaxed);
+        }
+    }
+
+    async fn step(&mut self) -> OracleResult {
+        let (shown, leases) = {
+            let history = self.history.lock();
+            (history.shown, history.leases.clone())
+        };
+        let own = self.last.client * 10_000 + self.last.sequence;
+        let lease = (!leases.is_empty()).then(|| *self.source.rng.pick(&leases));
+        let request = match (self.source.rng.below(40), lease) {
+            (0..10, _) => {
+                let (query, is_stale) = (self.source.query(shown), self.source.rng.chance(0.25));
+                return self.read(query, is_stale).await.map(drop);
+            }
+            (10, _) => return self.back_up().await.map(drop),
+            (11, Some(lease)) => return self.read_lease(lease).await,
+            (12, _) => Request::Compact(shown.saturating_sub(self.source.rng.below(30))),
+            (13 | 14, Some(lease)) => Request::LeaseRevoke(lease),
+            (11 | 13..17, _) => Request::LeaseGrant {
+                id: own as i64,
+                ttl_s: LEASE_TTL_S,
+            },
+            _ => Request::Txn(self.source.txn(shown, &leases)),
+        };
+        self.write(request).await
+    }
+
+    /// Executes a request on one node; `None` if there is none, or it ends meanwhile.
+    async fn ask<A: Send + 'static, F: Future<Output = A> + Send + 'static>(
+        &mut self,
+        request: impl FnOnce(Gateway, RequestContext) -> F,
+    ) -> Option<A> {
+        let is_wanted = |machine| self.machine.is_none_or(|only| only == machine);
+        let nodes = self
+            .site
+            .nodes()
+            .filter(|it| it.is_open() && is_wanted(it.machine));
+        let nodes: Vec<_> = nodes.collect();
+        let node = (!nodes.is_empty()).then(|| self.source.rng.pick(&nodes));
+        let result = node.map(|node| self.site.request(node, request));
+        drop(nodes);
+        sleep(Duration::from_micros(self.source.rng.below(3_000))).await;
+        let Some(result) = result else {
+            sleep(PAUSE).await;
+            return None;
+        };
+        result.await.ok()
+    }
+
+    /// Sends a write until its outcome is known. It may give up one that is certainly not done.
+    async fn write(&mut self, request: Request) -> OracleResult {
+        self.last.sequence += 1;
+        let identity = Some(WriteIdentity {
+            id: self.last,
+            session_start: 0,
+        });
+        let floor = {
+            let mut history = self.history.lock();
+            match request {
+                Request::Compact(revision) => history.compacting = history.compacting.max(revision),
+                Request::LeaseRevoke(lease) => _ = history.revoking.insert(lease),
+                _ => {}
+            }
+            history.shown
+        };
+        let mut is_first = true;
+        loop {
+            let sent = request.clone();
+            let result = self
+                .ask(move |gateway, context| send(gateway, sent, context.identified_by(identity)));
+            match result.await {
+                // A reply that is lost on its way.
+                Some(Ok(_)) if self.source.rng.chance(0.1) => {}
+                Some(Ok(WriteReply { reply, .. })) => {
+                    return self.applied(request, reply.revision, Some(reply), floor);
+                }
+                Some(Err(RequestError::Refused(Refusal::ReplyNotKept { revision, .. }))) => {
+                    return self.applied(request, revision, None, floor);
+                }
+                Some(Err(RequestError::Refused(refusal))) => {
+                    return self.check_refusal(&request, &refusal, floor);
+                }
+                Some(Err(RequestError::Unavailable(_)))
+                    if is_first && self.source.rng.chance(0.5) =>
+                {
+                    return Ok(());
+                }
+                _ => sleep(PAUSE).await,
+            }
+            is_first = false;
+        }
+    }
+
+    fn applied(
+        &self,
+        request: Request,
+        revision: Revision,
+        reply: Option<Reply>,
+        floor: Revision,
+    ) -> OracleResult {
+        let mut history = self.history.lock();
+        match request {
+            Request::Txn(txn) => history.apply(AppliedRequest::Txn(txn, reply), revision, floor),
+            Request::LeaseRevoke(id) => history.apply(AppliedRequest::Revoke(id), revision, floor),
+            Request::LeaseGrant { id, .. } => {
+                history.leases.insert(0, id);
+                history.leases.truncate(3);
+                history.show(revision, floor)
+            }
+            _ => history.show(revision, floor),
+        }
+    }
+
+    /// Checks that a request, which began when `floor` had been shown, can be refused for this reason.
+    fn check_refusal(
+        &self,
+        request: impl std::fmt::Debug,
+        refusal: &Refusal,
+        floor: Revision,
+    ) -> OracleResult {
+        let history = self.history.lock();
+        let is_possible = match *refusal {
+            Refusal::LeaseNotFound(lease) => history.revoking.contains(&lease),
+            Refusal::BadRevision {
+                asked,
+                compacted,
+                latest,
+            } => {
+                asked <= compacted && compacted <= history.compacting.max(1)
+                    || asked > latest && latest >= floor
+            }
+            // Some runs have tiny bounds.
+            Refusal::TooManyChanges { .. }
+            | Refusal::TooManyReads { .. }
+            | Refusal::TooManyLeases { .. }
+            | Refusal::ReplyTooLarge { .. } => true,
+            _ => false,
+        };
+        match is_possible {
+            true => Ok(()),
+            false => Err(violation(format!("{request:?} is refused: {refusal}"))),
+        }
+    }
+}
+
+async fn send(
+    gateway: Gateway,
+    request: Request,
+    context: RequestContext,
+) -> Result<WriteReply, RequestError> {
+    match request {
+        Request::Txn(txn) => gateway.write(txn, &context).await,
+        Request::Compact(revision) => gateway.compact(revision, false, &context).await,
+        Request::LeaseRevoke(id) => gateway.revoke_lease(id, &context).await,
+        Request::LeaseGrant { id, ttl_s } => Ok(gateway.grant_lease(id, ttl_s, &context).await?.2),
+        _ => unreachable!("no client draws it"),
+    }
+}

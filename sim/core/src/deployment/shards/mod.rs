@@ -1,0 +1,77 @@
+//! A cluster that is split into shards while its clients work, its nodes crash and its members change.
+//!
+//! * [`plan`]: the steps. [`operator`]: the split, changes of members, and the final checks of the nodes.
+//! * [`client`]: requests through the gateways of all nodes, with [`requests`] for their contents.
+//! * [`history`]: the responses, which are judged by [`model`]: one unsharded store that executes the requests in the order of
+//!   their revisions.
+//!
+//! # Left out
+//!
+//! Users, the expiry of leases, and the front ends. Their code is the same with shards, but for the gateway's check of a lease's keys.
+
+mod client;
+mod history;
+mod model;
+mod operator;
+mod plan;
+mod requests;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+pub(super) use self::plan::ShardsPlan;
+use self::{client::ShardClient, history::ClientHistory, operator::ShardOperator, plan::ShardStep};
+use super::site::{Site, Supervisor};
+use crate::{oracle::OracleResult, plan::Corruption};
+
+/// The oracle of one order over all shards.
+const ORACLE: &str = "SHRD";
+
+/// The number of clients. The last one watches.
+const CLIENTS: u64 = 5;
+
+/// Runs a plan.
+pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
+    let mut operator = ShardOperator::found(site, plan.founders).await?;
+    let history = Arc::new(Mutex::new(ClientHistory::default()));
+    let start = |number| ShardClient::start(site, &history, number, number + 1 == CLIENTS);
+    let clients: Vec<_> = (0..CLIENTS).map(start).collect();
+    for (number, step) in (0..).zip(&plan.steps) {
+        operator.wait(step.after_ms).await?;
+        site.note(format_args!("step: {:?}", step.what));
+        match step.what {
+            ShardStep::Work(requests) => clients.iter().for_each(|it| it.add_work(requests)),
+            ShardStep::Split => operator.split(plan.shards).await?,
+            ShardStep::Cancel => operator.split(1).await?,
+            ShardStep::Add => operator.add(None).await?,
+            ShardStep::Replace { machine } => operator.add(Some(machine)).await?,
+            ShardStep::Remove { machine } => operator.remove(machine).await?,
+            ShardStep::Fault(ref fault) => site.inject(fault),
+            ShardStep::Lossy(is_lossy) => site.set_lossy(is_lossy),
+            // Always on one machine: damage may stay unnoticed, and the other copies must be a majority.
+            ShardStep::Damage { shard } => {
+                let tables = format!("shard-{shard}/0");
+                site.drive(0).damage(Corruption::Garbage, &tables, number);
+            }
+        }
+    }
+    site.disarm();
+    site.set_lossy(false);
+    operator.split(plan.shards).await?;
+    operator.settle(plan.shards).await?;
+    for client in &clients {
+        client.add_work(2);
+    }
+    let are_idle = |_: &_| clients.iter().all(|client| client.is_idle());
+    operator
+        .until("all requests have a result", are_idle)
+        .await?;
+    for machine in operator.machines() {
+        clients[0].audit(machine);
+        let what = format!("machine {machine} has answered a read, a watch and a backup");
+        operator.until(&what, |_| clients[0].is_idle()).await?;
+    }
+    history.lock().check()?;
+    operator.audit(plan.shards).await
+}

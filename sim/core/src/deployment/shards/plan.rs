@@ -1,0 +1,92 @@
+//! The steps of a run with a split.
+
+use serde::{Deserialize, Serialize};
+use sisyphus::rng::Rng;
+
+use crate::{
+    deployment::{plan::TimedStep, site::MachineFault},
+    draw::log_uniform,
+    plan::check_ranges,
+};
+
+/// A run with a split. If no step makes it, it follows the last one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::deployment) struct ShardsPlan {
+    /// The number of nodes at the beginning.
+    pub founders: usize,
+    /// The number of shards after the split.
+    pub shards: u32,
+    pub steps: Vec<TimedStep<ShardStep>>,
+}
+
+/// A step. One that is impossible by then is skipped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(in crate::deployment) enum ShardStep {
+    /// Each client makes so many further requests, beside the next steps.
+    Work(u64),
+    /// The split begins.
+    Split,
+    /// It is cancelled.
+    Cancel,
+    /// A node on the next machine joins.
+    Add,
+    /// A node on the next machine takes the place of another.
+    Replace { machine: usize },
+    /// A node leaves.
+    Remove { machine: usize },
+    /// A machine fails.
+    Fault(MachineFault),
+    /// The links between peers begin or cease to lose, repeat and delay frames.
+    Lossy(bool),
+    /// A table of a group on the first machine is damaged.
+    Damage { shard: u32 },
+}
+
+impl ShardsPlan {
+    /// Draws a plan.
+    pub fn draw(rng: &mut Rng) -> ShardsPlan {
+        let (shards, changes_members) = (*rng.pick(&[2, 2, 3, 4, 7]), rng.chance(0.3));
+        let founders = match changes_members {
+            true => rng.between(1, 3) as usize,
+            false => 3,
+        };
+        let mut steps = Vec::new();
+        for _ in 0..rng.between(3, 10) {
+            steps.push(TimedStep::next(ShardStep::Work(log_uniform(rng, 2, 40))));
+            let machines = founders + usize::from(changes_members);
+            let machine = rng.below(machines as u64) as usize;
+            let what = match (rng.below(12), changes_members) {
+                (0..2, true) => ShardStep::Add,
+                (2..4, true) => ShardStep::Remove { machine },
+                (4..6, true) => ShardStep::Replace { machine },
+                (0, false) => ShardStep::Damage {
+                    shard: rng.below(u64::from(shards) + 1) as u32,
+                },
+                (6 | 7, _) => ShardStep::Lossy(rng.chance(0.7)),
+                _ => ShardStep::Fault(MachineFault::draw(rng, machines)),
+            };
+            steps.push(TimedStep {
+                after_ms: rng.below(600),
+                what,
+            });
+        }
+        let place = log_uniform(rng, 1, steps.len() as u64) as usize - 1;
+        steps.insert(place, TimedStep::next(ShardStep::Split));
+        if rng.chance(0.1) {
+            let again = [ShardStep::Cancel, ShardStep::Split].map(TimedStep::next);
+            steps.splice(place + 1..place + 1, again);
+        }
+        ShardsPlan {
+            founders,
+            shards,
+            steps,
+        }
+    }
+
+    /// Checks that the plan can run. Errors: the field and its range.
+    pub fn check(&self) -> Result<(), String> {
+        check_ranges(self, &[("shards", 2..=64), ("work", 0..=1_000)])
+    }
+}
