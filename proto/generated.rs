@@ -55,3 +55,13 @@ pub mod v3electionpb {
 pub mod peer {
     tonic::include_proto!("sisyphus.peer");
 }
+
+/// The administration of shards.
+#[allow(
+    missing_docs,
+    clippy::all,
+    reason = "generated from proto/shards.proto"
+)]
+pub mod shards {
+    tonic::include_proto!("sisyphus.shards");
+}

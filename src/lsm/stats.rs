@@ -95,6 +95,36 @@ pub struct Stats {
 }
 
 impl Stats {
+    /// Adds the statistics of another database with the same shared resources. Ratios become the larger of the two.
+    #[doc(hidden)]
+    pub fn add(&mut self, other: &Stats) {
+        macro_rules! combine {
+            ($with:path: $($($field:ident).+),+) => {
+                $(self.$($field).+ = $with(self.$($field).+, other.$($field).+);)+
+            };
+        }
+        combine!(u64::saturating_add: memtable_bytes, memtable_size, num_sstables, frozen,
+            compaction_debt_bytes, table_entries, table_tombstones, table_range_tombstones, user_bytes,
+            flush_bytes, compaction_bytes, compaction_read_bytes, compactions, moves, expired_tables,
+            scrubbed_tables, scrubbed_bytes, damaged, retries, stalls, stalled.memtables, stalled.level0,
+            stalled.debt, stalled.retry, stalled.us, slowdowns, slowed.memtables, slowed.level0,
+            slowed.debt, slowed.retry, slowed.us, gets, cache_hits, cache_misses, filter_checks,
+            filter_useful, filter_false);
+        combine!(u64::max: write_amplification_permille, space_amplification_permille,
+            read_amplification_permille);
+        let levels = |own: &mut Vec<u64>, other: &[u64], with: fn(u64, u64) -> u64| {
+            own.resize(own.len().max(other.len()), 0);
+            (own.iter_mut().zip(other)).for_each(|(own, other)| *own = with(*own, *other));
+        };
+        levels(&mut self.tables, &other.tables, u64::saturating_add);
+        levels(
+            &mut self.level_bytes,
+            &other.level_bytes,
+            u64::saturating_add,
+        );
+        levels(&mut self.level_scores, &other.level_scores, u64::max);
+    }
+
     /// The size of all tables and memtables in bytes.
     pub fn bytes(&self) -> u64 {
         self.level_bytes.iter().sum::<u64>() + self.memtable_bytes

@@ -66,6 +66,8 @@ const TABLE: &[(&str, Need)] = &[
     ("Maintenance/HashKV", Need::Root),
     ("Maintenance/Snapshot", Need::Root),
     ("Maintenance/MoveLeader", Need::Root),
+    ("Shards/List", Need::Login),
+    ("Shards/Split", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
     ("Auth/AuthStatus", Need::Login),
     // Users read only themselves and their own roles.

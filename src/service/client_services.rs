@@ -20,6 +20,7 @@ use super::{
     http::App,
     json,
     ports::Ports,
+    shards::ShardsService,
 };
 use crate::{
     env::task::{Semaphore, Tasks, watch},
@@ -28,6 +29,7 @@ use crate::{
             auth_server::AuthServer, cluster_server::ClusterServer, lease_server::LeaseServer,
             maintenance_server::MaintenanceServer, watch_server::WatchServer,
         },
+        shards::shards_server::ShardsServer,
         v3electionpb::election_server::ElectionServer,
         v3lockpb::lock_server::LockServer,
     },
@@ -89,6 +91,11 @@ impl Ports<'_> {
             self.directory.clone(),
         )))
         .add_service(MaintenanceServer::new(self.maintenance(frontend.clone())))
+        .add_service(ShardsServer::new(ShardsService {
+            frontend: frontend.clone(),
+            gateway: self.gateway.clone(),
+            archives_log: (self.config.backup.iter()).any(|backup| backup.archive_log),
+        }))
         .add_service(AuthServer::new(AuthService::new(frontend)))
         .add_service(watch_server)
         .add_service(leases)

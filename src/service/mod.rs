@@ -73,6 +73,8 @@ mod request;
 mod scheduled_backups;
 #[cfg(not(feature = "simulated"))]
 mod server;
+#[cfg(not(feature = "simulated"))]
+mod shards;
 mod start_error;
 pub(crate) mod stateful_set;
 #[cfg(not(feature = "simulated"))]

@@ -82,21 +82,17 @@ impl Server {
         config: Config,
         listeners: Listeners,
     ) -> impl Future<Output = Result<Server, StartError>> + Send {
-        Server::start_with_optional(config, listeners, Vec::new())
+        Server::start_with_optional(config, NodeOptions::default(), listeners, Vec::new())
     }
 
     /// Does the same, and also serves clients on those of the `optional` addresses that are free.
     pub(crate) fn start_with_optional(
         config: Config,
+        options: NodeOptions,
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> impl Future<Output = Result<Server, StartError>> + Send {
-        sisyphus_env::task::boxed(Server::assemble(
-            config,
-            NodeOptions::default(),
-            listeners,
-            optional,
-        ))
+        sisyphus_env::task::boxed(Server::assemble(config, options, listeners, optional))
     }
 
     async fn assemble(
@@ -155,6 +151,12 @@ impl Server {
             orchestrator: stateful_set,
         };
         let mut running = sisyphus_env::task::boxed(assembly.start()).await?;
+        if let Some(shards) = startup.shards.filter(|shards| *shards > 1) {
+            let gateway = running.gateway.clone();
+            running
+                .tasks
+                .spawn(super::shards::ask_for_shards(gateway, shards));
+        }
         metrics.collect_state(running.gateway.clone(), config.cluster.clone());
         let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
         let ports = Ports {

@@ -20,6 +20,7 @@ mod record;
 mod releases;
 mod robustness;
 mod safety;
+mod shards;
 mod sicli;
 mod skipping;
 mod support;

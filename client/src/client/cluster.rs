@@ -1,4 +1,4 @@
-//! Administrative commands: membership and leadership. A command of unknown outcome is not retried; the
+//! Administrative commands: membership, leadership and shards. A command of unknown outcome is not retried; the
 //! list of members shows whether it was executed.
 
 use tonic::transport::Channel;
@@ -10,6 +10,7 @@ use crate::{
         MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest, cluster_client::ClusterClient,
         maintenance_client::MaintenanceClient,
     },
+    rpc::proto::shards::{ListRequest, ShardMap, SplitRequest, shards_client::ShardsClient},
     types::NodeId,
 };
 
@@ -74,6 +75,26 @@ impl Client {
             async move { ClusterClient::new(channel).member_promote(request).await }
         };
         Ok(self.admin(send).await?.members)
+    }
+
+    /// Returns the shards as one endpoint knows them.
+    pub async fn shards(&mut self) -> Result<ShardMap, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let request = metadata.request(ListRequest {});
+            async move { ShardsClient::new(channel).list(request).await }
+        };
+        self.read(send).await
+    }
+
+    /// Begins to split a cluster with one shard into so many, which cannot be undone once [`Self::shards`] shows them. With 1 it
+    /// cancels a split that is not that far.
+    pub async fn split(&mut self, shards: u32) -> Result<ShardMap, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let request = metadata.request(SplitRequest { shards });
+            async move { ShardsClient::new(channel).split(request).await }
+        };
+        // It may be repeated like a read.
+        self.read(send).await
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter if it is `None`. Waits until the new leader

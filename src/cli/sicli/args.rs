@@ -91,6 +91,9 @@ pub(super) enum ClientCommand {
     /// Show the cluster's state, change its members, transfer leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// List the shards, or split the cluster into several
+    #[command(subcommand)]
+    Shard(super::shard::ShardCommand),
     /// Print the size and the write, read and space amplification of every endpoint's storage
     Stats,
     /// Print the metrics of an endpoint

@@ -61,6 +61,9 @@ pub(super) struct ChaosArgs {
     /// Requests of the clients
     #[arg(long, value_enum, default_value_t)]
     pub workload: LoadKind,
+    /// Number of shards that the cluster is split into
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
+    pub shards: u32,
     /// The server program; by default `sisyphus` beside this one
     #[arg(long, value_name = "FILE")]
     pub server: Option<PathBuf>,
@@ -77,6 +80,7 @@ struct ChaosCluster {
     server: PathBuf,
     dir: PathBuf,
     members: String,
+    shards: u32,
     nodes: Vec<ChaosNode>,
 }
 
@@ -108,6 +112,7 @@ pub(super) async fn run(
         server,
         dir: dir.clone(),
         members: members.collect::<Vec<_>>().join(";"),
+        shards: args.shards,
         nodes: Vec::new(),
     };
     for number in 1..=NODES {
@@ -213,6 +218,10 @@ impl ChaosCluster {
         let mut command = Command::new(&self.server);
         command.arg("serve").arg("--node").arg(number.to_string());
         command.arg("--member").arg(&self.members);
+        // Earlier releases do not know the flag.
+        if self.shards > 1 {
+            command.arg("--shards").arg(self.shards.to_string());
+        }
         command
             .arg("--data-dir")
             .arg(self.dir.join(format!("node-{number}")));

@@ -17,7 +17,7 @@
 //! * Keys and values are bytes. On the command line they are taken verbatim; in the output, bytes that
 //!   are not UTF-8 are escaped in text and base64-encoded in JSON.
 //! * Every command terminates: requests after `--timeout`, a load test after its duration. Only `watch`, `lock`, `elect`,
-//!   `edit`, `repl` and `lease keep-alive` run until they are stopped, or the command that they started has ended.
+//!   `shard split`, `edit`, `repl` and `lease keep-alive` run until they are stopped, or the command that they started has ended.
 //! * `get` writes the value alone into a pipe, without a newline, so that a file comes back as it was stored.
 
 mod args;
@@ -52,6 +52,7 @@ mod repl;
 mod restore;
 mod roles;
 mod rollout;
+mod shard;
 mod timestamp;
 mod txn;
 mod users;
@@ -327,6 +328,7 @@ async fn execute_remotely(
             cluster::status(connections, timeout, output).await
         }
         ClientCommand::Cluster(command) => members::run(client(), command, output).await,
+        ClientCommand::Shard(command) => shard::run(client(), command, output).await,
         ClientCommand::Stats => inspect::stats(connections, timeout, output).await,
         ClientCommand::Metrics(args) => inspect::metrics(connections, timeout, &args, output).await,
         ClientCommand::Config(ConfigCommand::Show) => {

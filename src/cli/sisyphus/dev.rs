@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     config::{Auth, Config, HistoryLimit, InitialMember, Limits, Listen, Tls},
-    service::{Listeners, Server, StartError, divide_files_among},
+    service::{Listeners, Server, StartError, divide_files_among, options::NodeOptions},
     types::NodeId,
 };
 
@@ -38,6 +38,9 @@ pub(super) struct Dev {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=7))]
     nodes: u64,
+    /// Number of shards that the keys are divided among; more than 1 cannot be undone
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
+    shards: u32,
     /// Offset added to all ports (clients 2379, 22379, 32379; peers 2380, 22380, 32380); above 3000,
     /// to those of release 0.1
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=50_000))]
@@ -72,7 +75,9 @@ impl Dev {
         for (config, listeners) in bound {
             let dir = config.data_dir.display().to_string();
             let former = self.former_addresses(config.node.0);
-            let server = Server::start_with_optional(config, listeners, former).await?;
+            let mut options = NodeOptions::default();
+            options.startup.shards = Some(self.shards);
+            let server = Server::start_with_optional(config, options, listeners, former).await?;
             let (node, addresses) = (server.node().0, server.describe_addresses());
             servers.push((node, server));
             announce(format_args!("node {node}: {addresses} data {dir}"));

@@ -84,6 +84,9 @@ pub(super) struct Flags {
     /// Kubernetes StatefulSet of this pod; when it is scaled down, the node leaves the cluster
     #[arg(long, env = "SISYPHUS_STATEFUL_SET", value_name = "NAME")]
     stateful_set: Option<String>,
+    /// Number of shards that the keys are divided among, also in a running cluster; more than 1 cannot be undone [default: 1]
+    #[arg(long, env = "SISYPHUS_SHARDS", value_name = "N")]
+    shards: Option<u32>,
     /// Initial member as ID=PEER,CLIENT; repeat the flag, or separate members with ';'
     #[arg(
         long = "member",
@@ -137,6 +140,7 @@ impl Flags {
         ] {
             paths.extend(text.map(|text| (path.to_owned(), Value::String(text))));
         }
+        paths.extend((self.shards).map(|it| ("startup.shards".to_owned(), it.into())));
         paths.extend(self.tls.into_settings());
         paths.extend(self.auth.into_settings());
         paths.extend(self.backup.into_settings());

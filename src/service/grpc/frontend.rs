@@ -111,7 +111,7 @@ impl Frontend {
 
     /// Creates the context of a call of `method`, with its caller and without an identity. The deadline is the client's, or
     /// else the configured timeout. Errors: the client requires a leader and there is none, or may not call the method.
-    pub(super) fn admit<'s, T>(
+    pub(in crate::service) fn admit<'s, T>(
         &'s self,
         method: &'static str,
         request: &Request<T>,

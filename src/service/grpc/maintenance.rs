@@ -159,7 +159,7 @@ impl Maintenance for MaintenanceService {
             ..StatusResponse::default()
         };
         if let Some(shard) = status.shards.first() {
-            let bytes = signed(shard.lsm.bytes());
+            let bytes = signed(status.shards.iter().map(|shard| shard.lsm.bytes()).sum());
             (response.db_size, response.db_size_in_use) = (bytes, bytes);
             response.leader = shard.raft.leader.map_or(0, |leader| leader.0);
             response.raft_term = shard.raft.term;

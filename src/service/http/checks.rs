@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     gateway::{Consistency, RequestContext},
-    machine::{Caller, KeyRange, Query},
+    machine::{Caller, KeyRange, Query, RangeEnd, ShardPhase},
     node::RequestError,
 };
 
@@ -180,7 +180,11 @@ impl App {
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<(), RequestError> {
-        let query = Query::of(KeyRange::single(Bytes::from_static(b"readyz")));
+        let mut query = Query::of(KeyRange::single(Bytes::from_static(b"readyz")));
+        if let (ShardPhase::Sharded(_), _) = self.gateway.split_progress() {
+            // The same key, from all shards.
+            query.keys.end = RangeEnd::Before(Bytes::from_static(b"readyz\0"));
+        }
         self.gateway
             .read(query, consistency, context)
             .await

@@ -33,6 +33,7 @@ mod members;
 mod network;
 mod process;
 mod requests;
+mod shards;
 mod state;
 
 use std::sync::Arc;

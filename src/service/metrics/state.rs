@@ -10,7 +10,7 @@ use prometheus_client::{
 
 use super::{
     encode::{counter, gauge, gauges},
-    etcd, former, members,
+    etcd, former, members, shards,
 };
 use crate::{
     gateway::Gateway,
@@ -42,8 +42,8 @@ impl Collector for StateCollector {
         let status = self.gateway.status();
         node(&status, &mut encoder)?;
         build_info(&self.cluster, &mut encoder)?;
-        // One shard for now; with more, these get a label.
-        match status.shards.first() {
+        shards::encode(&status, &mut encoder)?;
+        match &shards::as_one(&status) {
             Some(shard) => {
                 raft(shard, &mut encoder)?;
                 store(shard, &mut encoder)?;

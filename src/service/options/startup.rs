@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use crate::{
     config::{Config, ConfigError},
+    machine::SHARDS_MAX,
     service::entry::InitialCluster,
     types::{Endpoint, Scheme},
 };
@@ -27,6 +28,8 @@ pub(crate) struct StartupOptions {
     pub host_whitelist: Vec<String>,
     /// The maximum number of conditions, and of operations in each branch, of a transaction, if it is not 128.
     pub max_txn_ops: Option<NonZero<usize>>,
+    /// The number of shards that a cluster with one is split into.
+    pub shards: Option<u32>,
     /// False turns etcd's JSON API off.
     pub json_api: Option<bool>,
     /// True if the common name of a client's certificate does not identify a user.
@@ -52,8 +55,28 @@ pub(crate) struct ListenAddress {
 }
 
 impl StartupOptions {
+    fn check_shards(&self, config: &Config) -> Result<(), ConfigError> {
+        let archives_log = config.backup.iter().any(|backup| backup.archive_log);
+        let (problem, remedy) = match self.shards.unwrap_or(1) {
+            1 => return Ok(()),
+            2..=SHARDS_MAX if !archives_log => return Ok(()),
+            2..=SHARDS_MAX => (
+                "conflicts with the archive of the log, which needs one shard",
+                "set `--backup-archive-log=false`, which ends restores to a point in time"
+                    .to_owned(),
+            ),
+            _ => (
+                "is not a number of shards",
+                format!("use 1 to {SHARDS_MAX}"),
+            ),
+        };
+        let shards = self.shards.unwrap_or_default();
+        Err(ConfigError::new("startup.shards", shards, problem, &remedy))
+    }
+
     /// Validates the section.
     pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
+        self.check_shards(config)?;
         let (listen, tls) = (&config.listen, &config.tls);
         for (purpose, urls, single, files, flag) in [
             (

@@ -12,10 +12,16 @@ use super::{ClientMemory, OperationDraws, users::SETUP_STEPS};
 use crate::plan::{ClientRole, Plan};
 
 /// The methods, fields and values that are not generated, with the reasons.
-const EXCUSED: [(&str, &str); 1] = [(
-    "sisyphus.peer.",
-    "peers exchange frames over the simulated network, not over this service",
-)];
+const EXCUSED: [(&str, &str); 2] = [
+    (
+        "sisyphus.peer.",
+        "peers exchange frames over the simulated network, not over this service",
+    ),
+    (
+        "sisyphus.shards.",
+        "the deployment with shards calls the gateway behind this service",
+    ),
+];
 
 /// Adds the fields of a message and of those in it, and the values of their enumerations.
 fn declared(message: &MessageDescriptor, names: &mut BTreeSet<String>) {

@@ -1,0 +1,165 @@
+//! The split of a cluster that serves, and the requests over its shards.
+
+use std::{
+    process::Command,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use serde_json::Value;
+use sisyphus::{
+    env::task::spawn,
+    rpc::{
+        framing,
+        proto::etcdserverpb::{watch_request::RequestUnion, *},
+    },
+};
+
+use super::{all_keys, assert_refused, await_shards, fill, key, sharded, sicli};
+use crate::{
+    api::call::{RawCall, connect},
+    robustness::run,
+    support::Cluster,
+};
+
+/// Watches all keys from a revision on; 0 for the present.
+async fn watch(cluster: &Cluster, at: usize, start_revision: i64) -> RawCall {
+    let connection = connect(cluster.address(at).parse().unwrap(), 16 << 20).await;
+    let mut call = RawCall::begin(&connection, "/etcdserverpb.Watch/Watch", &[]).await;
+    let create = WatchCreateRequest {
+        key: "k/".into(),
+        range_end: "k0".into(),
+        start_revision,
+        ..WatchCreateRequest::default()
+    };
+    let request_union = Some(RequestUnion::CreateRequest(create));
+    call.send(
+        framing::encode(&WatchRequest { request_union }).unwrap(),
+        false,
+    );
+    assert!(call.next::<WatchResponse>().await.unwrap().created);
+    call
+}
+
+/// Returns the revisions of the next so many events.
+async fn revisions(call: &mut RawCall, events: usize) -> Vec<u64> {
+    let mut revisions = Vec::new();
+    while revisions.len() < events {
+        let events = call.next::<WatchResponse>().await.unwrap().events;
+        revisions.extend(
+            events
+                .into_iter()
+                .map(|it| it.kv.unwrap().mod_revision as u64),
+        );
+    }
+    revisions
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_split_keeps_the_history_the_watches_and_every_write() {
+    const KEYS: usize = 2_000;
+    let mut cluster = Cluster::start("split-online", 3);
+    cluster.leader().await;
+    let mut client = cluster.client(0);
+    fill(&mut client, KEYS).await;
+    let before = all_keys(&mut client, 0).await;
+    let filled = before.last().unwrap().mod_revision;
+    let mut running = watch(&cluster, 1, filled + 1).await;
+    let (mut writer, has_split) = (cluster.client(2), Arc::new(AtomicBool::new(false)));
+    let ends = has_split.clone();
+    let writes = spawn(async move {
+        let (mut written, mut further) = (Vec::new(), 50);
+        while further > 0 {
+            further -= usize::from(ends.load(Ordering::Relaxed));
+            let stored = writer.put(key(written.len() % KEYS), "new".into()).await;
+            written.push(stored.unwrap().revision);
+        }
+        written
+    });
+
+    assert_refused(&cluster, "shard split 5", "cannot be undone");
+    let table = sicli(&cluster, "shard split 5 --confirm");
+    assert!(table.contains("13108-16383"), "{table}");
+    has_split.store(true, Ordering::Relaxed);
+    let written = writes.await.unwrap();
+    assert_eq!(revisions(&mut running, written.len()).await, written);
+    let after = all_keys(&mut client, 0).await;
+
+    sicli(&cluster, "shard split 5 --confirm");
+    assert_refused(&cluster, "shard split 8 --confirm", "restore a backup");
+    assert_refused(&cluster, "shard cancel", "has 5 shards");
+    (0..3).for_each(|at| cluster.kill(at));
+    (0..3).for_each(|at| cluster.restart(at));
+    await_shards(&cluster, 5, 3).await;
+    let mut client = cluster.client(1);
+    assert_eq!(all_keys(&mut client, filled as u64).await, before);
+    assert_eq!(all_keys(&mut client, 0).await, after);
+    let mut resumed = watch(&cluster, 0, filled + 1).await;
+    assert_eq!(revisions(&mut resumed, written.len()).await, written);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_that_expires_takes_its_keys_from_all_shards_at_once() {
+    let cluster = sharded("shard-leases", 1).await;
+    let mut client = cluster.client(0);
+    let (lease, _) = client.grant_lease(3, 0).await.unwrap();
+    for number in 0..20 {
+        client.keep_alive(lease).await.unwrap();
+        client
+            .put_leased(key(number), "v".into(), lease)
+            .await
+            .unwrap();
+    }
+    let mut events = watch(&cluster, 0, 0).await;
+    let deleted = events.next::<WatchResponse>().await.unwrap().events;
+    assert_eq!(deleted.len(), 20);
+    assert_eq!(all_keys(&mut client, 0).await, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn permissions_hold_in_every_shard_and_for_the_keys_of_a_lease() {
+    let cluster = sharded("shard-users", 1).await;
+    cluster.client(0).grant_lease(600, 7).await.unwrap();
+    for command in [
+        "user add root secret",
+        "user grant root root",
+        "role add own",
+        "role grant own readwrite own/ --prefix",
+        "user add guest secret",
+        "user grant guest own",
+        "put foreign v --lease 7",
+        "auth enable",
+    ] {
+        sicli(&cluster, command);
+    }
+    let guest = |command: &str| format!("--user guest:secret {command}");
+    for number in 0..8 {
+        sicli(&cluster, &guest(&format!("put own/{number} v")));
+        for command in ["put other/{} v", "put own/{} v --lease 7"] {
+            let command = command.replace("{}", &number.to_string());
+            assert_refused(&cluster, &guest(&command), "permission denied");
+        }
+    }
+    for command in ["lease revoke 7", "delete o --prefix", "shard cancel"] {
+        assert_refused(&cluster, &guest(command), "permission denied");
+    }
+    assert_eq!(sicli(&cluster, "--user root:secret get foreign"), "v");
+}
+
+#[test]
+fn transactions_on_lists_across_shards_are_linearizable_while_nodes_fail() {
+    let place = Cluster::reserve("chaos-shards", 1);
+    let chaos =
+        "--output=json test chaos --workload=list-append --duration=8s --clients=4 --shards=4";
+    let mut command: Command = place.sicli();
+    let text = run(command
+        .args(chaos.split(' '))
+        .arg(place.dir().join("chaos")));
+    let answer = text.lines().rfind(|line| line.contains("verdict"));
+    let answer: Value = serde_json::from_str(answer.unwrap()).unwrap();
+    assert_eq!(answer["verdict"], "linearizable", "{text}");
+    let log = std::fs::read_to_string(place.dir().join("chaos/node-1.log")).unwrap();
+    assert!(log.contains("s4: "), "{log}");
+}
