@@ -22,7 +22,7 @@ impl Gateway {
     ) -> Result<(u32, Revision, Revision), RequestError> {
         let reader = self.event_reader(&Caller::Cluster)?;
         let (all, context) = (KeyRange::all(), self.context(self.request_timeout()));
-        match (self.await_shards(&reader, &all, &context, reader.hash(revision))).await? {
+        match (self.await_shards(&reader, &all, &context, Box::pin(reader.hash(revision)))).await? {
             Ok((hash, revision)) => Ok((hash, revision, reader.compacted())),
             Err(error) => Err(self.read_error(error, &Caller::Cluster).await),
         }

@@ -1,5 +1,7 @@
 //! Leases.
 
+use std::pin::pin;
+
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
     env::task::timeout,
@@ -93,7 +95,7 @@ impl Gateway {
             let reader = self.linearizable_reader(context).await?;
             let mut visible = Vec::new();
             for id in ids {
-                let read = reader.lease_keys(id, Access::Read);
+                let read = pin!(reader.lease_keys(id, Access::Read));
                 match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
                     Ok(_) => visible.push(id),
                     Err(QueryError::Refused(Refusal::Auth(AuthError::PermissionDenied))) => {}
@@ -113,7 +115,7 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<Vec<bytes::Bytes>, RequestError> {
         let reader = self.linearizable_reader(context).await?;
-        let read = reader.lease_keys(id, access);
+        let read = pin!(reader.lease_keys(id, access));
         match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
             Ok(keys) => Ok(keys),
             Err(error) => Err(self.read_error(error, &context.caller).await),

@@ -81,7 +81,8 @@ impl Gateway {
             },
         };
         let ready_us = self.clock.now_us();
-        let read = self.await_shards(&reader, &query.keys, context, reader.query(&query));
+        let read = pin!(reader.query(&query));
+        let read = self.await_shards(&reader, &query.keys, context, read);
         let (revision, page) = match read.await? {
             Ok(answer) => answer,
             Err(error) => return Err(self.read_error(error, &context.caller).await),
@@ -118,8 +119,8 @@ impl Gateway {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
-        let all = KeyRange::all();
-        let read = self.await_shards(&reader, &all, context, reader.transaction(&txn));
+        let (all, read) = (KeyRange::all(), pin!(reader.transaction(&txn)));
+        let read = self.await_shards(&reader, &all, context, read);
         match read.await? {
             Ok(reply) => Ok(WriteReply {
                 reply,

@@ -20,6 +20,11 @@ impl Gateway {
         (slot.zip(shards)).map_or(SHARD, |(slot, shards)| owner_of(slot, shards))
     }
 
+    /// Returns true if a request that is sent now may meet data shards.
+    pub(super) fn may_have_shards(&self) -> bool {
+        self.host.phase() != ShardPhase::Whole
+    }
+
     /// Has the leader of a group commit a command.
     pub(super) async fn write_to(
         &self,
@@ -69,12 +74,11 @@ impl Gateway {
         reader: &Reader,
         keys: &KeyRange,
         context: &RequestContext,
-        read: impl Future<Output = T>,
+        mut read: impl Future<Output = T> + Unpin,
     ) -> Result<T, RequestError> {
         if reader.phase() == ShardPhase::Whole {
             return Ok(read.await);
         }
-        let mut read = std::pin::pin!(read);
         let mut patience = self.remaining(context).saturating_sub(self.margin());
         loop {
             match (
@@ -94,23 +98,28 @@ impl Gateway {
         }
     }
 
-    /// Returns the revision after which a watch of the present begins. It is not below any that this node has shown, and
-    /// resolved unless a shard is unavailable.
+    /// Returns the revision after which a watch of the present begins. It is not below any that this node has shown.
     #[doc(hidden)]
-    pub async fn watch_revision(&self, reader: &Reader) -> Revision {
-        if reader.data_shards().is_none() {
-            return reader.revision();
+    pub fn watch_revision(&self, reader: &Reader) -> Revision {
+        match reader.data_shards() {
+            Some(_) => self.last_replied().max(reader.revision()),
+            None => reader.revision(),
         }
-        let shown = self.last_replied().max(reader.revision());
-        let _ = timeout(self.election_timeout(), reader.resolves(shown)).await;
-        shown
+    }
+
+    /// Waits until watches can have all events up to [that revision](Self::watch_revision), unless a shard is unavailable.
+    #[doc(hidden)]
+    pub async fn await_resolved(&self, reader: &Reader) {
+        if reader.data_shards().is_some() {
+            let resolved = reader.resolves(self.watch_revision(reader));
+            let _ = timeout(self.election_timeout(), resolved).await;
+        }
     }
 
     /// Returns the role of the system group as far as this node knows, and the size of what a split has copied here in bytes.
     #[doc(hidden)]
     pub fn split_progress(&self) -> (ShardPhase, u64) {
-        let phase = self.host.stale(SHARD).map(|reader| reader.phase());
-        (phase.unwrap_or(ShardPhase::Whole), self.host.copied_bytes())
+        (self.host.phase(), self.host.copied_bytes())
     }
 
     /// Begins to split the cluster into so many shards, unless it has them or is preparing them. With 1 it cancels a split that is

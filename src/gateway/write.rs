@@ -78,9 +78,7 @@ impl Gateway {
         request: Request,
         context: &RequestContext,
     ) -> Result<WriteReply, RequestError> {
-        if self.host.data_shards().is_some()
-            && !self.settings().auth.is_unrestricted(&context.caller)
-        {
+        if self.may_have_shards() && !self.settings().auth.is_unrestricted(&context.caller) {
             Box::pin(self.check_leases(&request, context)).await?;
         }
         let slot = match &request {

@@ -8,7 +8,7 @@ use std::{
 use crate::{
     cluster::ClusterOrigin,
     env::{Disk, DiskResult},
-    machine::CommandTag,
+    machine::{CommandTag, ShardPhase},
     node::{Node, data_dir::quarantine},
     types::ShardId,
 };
@@ -22,6 +22,11 @@ impl Node {
             origin: *origin,
             number: count.fetch_add(1, Ordering::Relaxed),
         }
+    }
+
+    /// Returns the role of the system group as this node knows it.
+    pub fn phase(&self) -> ShardPhase {
+        self.inner.system.reader.phase()
     }
 
     /// Returns the number of data shards as this node knows it; `None` if the system group has the keys.

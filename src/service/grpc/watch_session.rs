@@ -196,7 +196,7 @@ impl WatchSession {
             }
             id => id,
         };
-        let revision = self.frontend.gateway.watch_revision(&self.reader).await;
+        let revision = self.frontend.gateway.watch_revision(&self.reader);
         let next = match range.start {
             0 => revision + 1,
             start => start,
@@ -350,7 +350,7 @@ impl WatchSession {
     /// Answers a request for progress. It remains unanswered while a watch begins in the future, as far as this node
     /// knows.
     async fn progress(&mut self) -> Step {
-        self.frontend.gateway.watch_revision(&self.reader).await;
+        self.frontend.gateway.await_resolved(&self.reader).await;
         let revision = self.cursors.begin_round();
         self.deliver().await?;
         while self.cursors.repeat_round().await {
