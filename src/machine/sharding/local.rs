@@ -192,10 +192,12 @@ impl Reader {
         }
     }
 
-    /// Waits until the machine has another role, or is gone.
+    /// Waits until the machine has another role; for ever if it is gone.
     pub async fn leaves(&self, phase: ShardPhase) {
         let mut view = self.view.clone();
-        let _ = view.wait_for(|view| view.phase != phase).await;
+        if view.wait_for(|view| view.phase != phase).await.is_err() {
+            pending().await
+        }
     }
 
     /// Reads the applied order of the data shards; `None` if there are none.
