@@ -117,6 +117,18 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="SisyphusNoLeader", alertstate="firing", severity="critical", job="pods", namespace="a", cluster_name="orders"}', value: 1 }
 
+  - name: One shard has no leader.
+    interval: 1m
+    input_series:
+      - { series: 'sisyphus_build_info{job="db", instance="1", cluster_name="orders"}', values: 1x10 }
+      - { series: 'sisyphus_shard_has_leader{job="db", instance="1", shard="1"}', values: 1x10 }
+      - { series: 'sisyphus_shard_has_leader{job="db", instance="1", shard="2"}', values: 1x3 0x7 }
+    promql_expr_test:
+      - eval_time: 6m
+        expr: ALERTS{alertstate="firing", alertname="SisyphusShardNoLeader"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="SisyphusShardNoLeader", alertstate="firing", severity="critical", job="db", cluster_name="orders", shard="2"}', value: 1 }
+
   - name: A member of three does not answer, and the leader changes meanwhile.
     interval: 1m
     input_series:

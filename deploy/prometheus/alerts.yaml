@@ -42,6 +42,19 @@ groups:
           description: "A majority of the voters must be up and able to reach each other's peer ports."
           runbook: "docs/runbooks.md#sisyphusnoleader"
 
+      - alert: SisyphusShardNoLeader
+        expr: |
+          max by (cluster, namespace, job, cluster_name, shard) (
+            sisyphus_shard_has_leader{shard!="0"}
+            * on (cluster, namespace, job, instance) group_left (cluster_name) sisyphus_build_info
+          ) == 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "Shard {{ $labels.shard }} of the cluster {{ $labels.cluster_name }} has no leader"
+          description: "Its keys, all ranges and all watches are unavailable."
+          runbook: "docs/runbooks.md#sisyphusshardnoleader"
+
       # The leader alone exports the next two metrics.
       - alert: SisyphusQuorumAtRisk
         expr: |

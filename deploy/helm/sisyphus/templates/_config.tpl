@@ -15,6 +15,11 @@ name = "{{ include "sisyphus.name" $ }}-{{ $ordinal }}"
 peer = "{{ include "sisyphus.name" $ }}-{{ $ordinal }}.{{ include "sisyphus.domain" $ }}:2380"
 client = "{{ include "sisyphus.name" $ }}-{{ $ordinal }}.{{ include "sisyphus.domain" $ }}:2379"
 {{- end }}
+{{- if gt (int .Values.shards) 1 }}
+
+[startup]
+shards = {{ int .Values.shards }}
+{{- end }}
 {{- with .Values.limits }}
 
 [limits]
@@ -29,6 +34,9 @@ client = "{{ include "sisyphus.name" $ }}-{{ $ordinal }}.{{ include "sisyphus.do
 to = {{ .to | quote }}
 every = {{ .every | quote }}
 keep = {{ int .keep }}
+{{- if gt (int $.Values.shards) 1 }}
+archive_log = false
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
