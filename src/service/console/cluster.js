@@ -1,10 +1,13 @@
-// The view of the cluster: its figures, its nodes, and their storage.
+// The view of the cluster: its figures, its nodes, their shards, and their storage.
 
 function showCluster() {
   showHealth();
   show(byId("problems"), problems().map(({ level, text }) => notice(level, text)));
   show(byId("figures"), figures());
   show(byId("nodes"), nodeTable());
+  const shards = Math.max(...cluster.nodes.map((node) => node.status?.shards.at(-1).shard ?? 0), 0);
+  byId("sharding").hidden = shards === 0;
+  show(byId("shards"), shards > 0 && shardTable(shards));
   show(byId("storage"), storageTable());
   byId("backup").textContent = describeBackup();
   byId("cluster").classList.toggle("old", cluster.error !== null);
@@ -87,14 +90,47 @@ function describeBackup() {
   return latest === 0 ? "No backup yet" : `Latest backup ${formatSeconds(Math.max(Math.round(Date.now() / 1000) - latest, 0))} ago`;
 }
 
+/** Shows which node leads each of so many data shards, and the size and revision of each replica. */
+function shardTable(shards) {
+  const nodes = cluster.nodes.filter((node) => node.shard);
+  const cell = (replica) => {
+    if (!replica) return h("span", { class: "role" }, "not started");
+    const kind = replica.role === "leader" ? "leader" : isPresent(replica.leader) ? "good" : "bad";
+    const bytes = total(replica.lsm.level_bytes) + replica.lsm.memtable_bytes;
+    return [h("span", { class: `role ${kind}` }, replica.role.replace("-", " ")), h("small", {}, ` ${formatBytes(bytes)} · revision ${formatCount(replica.revision)}`)];
+  };
+  const rows = Array.from({ length: shards }, (_, at) => {
+    const replicas = nodes.map((node) => node.status.shards.find((replica) => replica.shard === at + 1));
+    return h("tr", {}, h("th", {}, `Shard ${at + 1}`), replicas.map((replica) => h("td", {}, cell(replica))));
+  });
+  return h("table", {}, h("thead", {}, h("tr", {}, h("th", {}), nodes.map((node) => h("th", {}, node.name)))), h("tbody", {}, rows));
+}
+
+function total(numbers) {
+  return numbers.reduce((sum, number) => sum + number, 0);
+}
+
+/** Adds up the figures that the storage table shows over all replicas of a node. */
+function engineOf(node) {
+  const engines = node.status.shards.map((replica) => replica.lsm);
+  const sum = (select) => total(engines.map(select));
+  const byLevel = (field) => engines[0][field].map((_, level) => sum((lsm) => lsm[field][level]));
+  return {
+    level_bytes: byLevel("level_bytes"),
+    tables: byLevel("tables"),
+    memtable_bytes: sum((lsm) => lsm.memtable_bytes),
+    compaction_debt_bytes: sum((lsm) => lsm.compaction_debt_bytes),
+    stalls: sum((lsm) => lsm.stalls),
+  };
+}
+
 function storageTable() {
   const nodes = cluster.nodes.filter((node) => node.shard);
-  const engines = nodes.map((node) => node.shard.lsm);
+  const engines = nodes.map(engineOf);
   const levels = engines.map((lsm) => lsm.level_bytes);
   const largest = Math.max(...levels.flat(), ...engines.map((lsm) => lsm.memtable_bytes), 1);
   // Data goes from level 0 to the deepest one, and uses those between only when there is much of it.
   const used = [...(levels[0] ?? []).keys()].filter((level) => level === 0 || levels.some((bytes) => bytes[level] > 0));
-  const total = (numbers) => numbers.reduce((sum, number) => sum + number, 0);
   const size = (bytes, tables) => [
     h("span", {}, formatBytes(bytes), isPresent(tables) && h("small", {}, plural(tables, "table"))),
     meter(bytes / largest),

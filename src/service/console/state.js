@@ -152,6 +152,10 @@ function problems() {
     if (status?.disk.is_low) add("warn", `${name} is low on disk space: ${formatBytes(status.disk.free_bytes)} are free.`);
     if (shard?.is_stalled) add("warn", `${name} applies no new entries: its disk is full or does not respond, or its data is damaged.`);
   }
+  const replicas = Map.groupBy(cluster.nodes.flatMap((node) => node.status?.shards.slice(1) ?? []), (replica) => replica.shard);
+  for (const [shard, all] of replicas) {
+    if (!all.some((replica) => isPresent(replica.leader))) add("bad", `Shard ${shard} has no leader: its keys, all ranges and all watches are unavailable.`);
+  }
   if (spare === 0 && voters > 1) add("warn", "The next failure of a voter stops the cluster.");
   if (cluster.nodes.some((node) => node.shard?.alarms.length > 0)) add("warn", "An alarm for lack of space was raised by hand, so puts are refused.");
   const versions = Map.groupBy(cluster.nodes.filter((node) => node.version), (node) => node.version);
