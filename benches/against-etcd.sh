@@ -9,6 +9,7 @@
 #
 #   benches/against-etcd.sh            builds what it needs, takes about five minutes
 #   BEFORE=DIR benches/against-etcd.sh also measures the `sisyphus` in DIR, an earlier build
+#   SHARDS=4 benches/against-etcd.sh   also measures a cluster with so many shards
 #   LOADS="mixed creates" NODES=5 VALUE_BYTES=1024 benches/against-etcd.sh
 #   CLIENTS="1 1000" LOADS=writes ROUNDS=5 DIR=/mnt/nvme benches/against-etcd.sh
 #   TLS=1 benches/against-etcd.sh      with certificates for clients and peers of both
@@ -26,18 +27,19 @@ VALUE_BYTES=${VALUE_BYTES:-100}
 KEYS=${KEYS:-10000}
 ROUNDS=${ROUNDS:-3}            # measured rounds of each store at each point
 SECONDS_EACH=${SECONDS_EACH:-4}
-BASE_PORT=${BASE_PORT:-24100}  # six ports for each node from here on
+BASE_PORT=${BASE_PORT:-24100}  # eight ports for each node from here on
 DIR=${DIR:-target}             # data directories are created here; its disk is measured
 TLS=${TLS:-}                   # not empty: TLS
 USERS=${USERS:-}               # not empty: users
 SESSIONS=${SESSIONS:-}         # not empty: the complete client, whose writes to sisyphus are applied exactly once
 BIN=${BIN:-}                   # folder of sisyphus and sicli; empty: build them
 BEFORE=${BEFORE:-}
+SHARDS=${SHARDS:-}
 
 . benches/three-nodes.sh
 stop_at_end
 
-need_ports $((6 * NODES))
+need_ports $((8 * NODES))
 
 # `flags` has the arguments of both servers: the same certificate for clients and peers. `client` has the arguments of `sicli`.
 scheme=http flags=() client=()
@@ -71,6 +73,7 @@ start() { # store program
     done
     for n in $(seq "$NODES"); do
         local own=(serve --node "$n" --member "$members") peer=$scheme://${peers[n]} url=$scheme://${clients[n]}
+        [ "$store" != sharded ] || own+=(--shards "$SHARDS")
         [ "$store" != etcd ] || own=(--name "e$n" --initial-cluster "$cluster" --listen-peer-urls "$peer"
             --quota-backend-bytes 8000000000
             --initial-advertise-peer-urls "$peer" --listen-client-urls "$url" --advertise-client-urls "$url")
@@ -163,7 +166,7 @@ measure() { # load clients at
     done
     for store in "${stores[@]}"; do
         peer=""
-        [ -z "$etcd_version" ] || [ "$store" = etcd ] || peer=$(median etcd)
+        [ "$store" = "$reference" ] || peer=$(median "$reference")
         awk '{
             printf "%-7s %7d %-8s  %-8s %7d %7.2f %7.2f %7.0f %5d", $1, $2, $3, $4, $5, $6 / 1000, $7 / 1000, $8, $9
             if (NF > 9) printf "  | %5.2f %5.2f %5.2f %5.2f", $5 / $10, $6 / $11, $7 / $12, $8 / $13
@@ -174,14 +177,17 @@ measure() { # load clients at
 
 start sisyphus "$BIN/sisyphus"
 [ -z "$BEFORE" ] || start before "$BEFORE/sisyphus"
+[ -z "$SHARDS" ] || start sharded "$BIN/sisyphus"
 etcd_version=""
 if command -v etcd >/dev/null; then
     etcd_version=$(etcd --version | sed -n 's/^etcd Version: //p')
     printf '3.6\n%s\n' "$etcd_version" | sort --check=quiet --version-sort ||
         echo "warning: etcd $etcd_version is slower than 3.6, so the ratios are too favourable" >&2
     start etcd etcd
+    reference=etcd
 else
     echo "etcd is not installed: measuring sisyphus alone" >&2
+    reference=sisyphus
 fi
 
 # The logins for administration and for the load.
@@ -198,7 +204,7 @@ if [ -n "$USERS" ]; then
     admin=(--user root:password) user=(--user load:password)
 fi
 echo "machine: $(nproc) cores, $(uname -sr), one synced 4 KiB write takes $(sync_ms) ms in $DIR"
-echo "load: $NODES nodes, $VALUE_BYTES-byte values, $KEYS keys; median of $ROUNDS rounds of $SECONDS_EACH s; ratios to etcd ${etcd_version:-(absent)}"
+echo "load: $NODES nodes, $VALUE_BYTES-byte values, $KEYS keys; median of $ROUNDS rounds of $SECONDS_EACH s; ratios to $reference $etcd_version"
 echo "load    clients at        store       op/s  p50 ms  p99 ms  cpu us gen %  |  op/s   p50   p99   cpu"
 # Writes every key, and warms up the clusters.
 for store in "${stores[@]}"; do
