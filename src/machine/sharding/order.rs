@@ -233,6 +233,14 @@ impl ShardOrder {
     fn confirm(&mut self, shard: ShardId, applied: Revision) {
         let marks = &mut self.shards[shard.0 as usize - 1];
         marks.applied = marks.applied.max(applied);
+        if self.seed().is_some() && self.shards.iter().all(|it| it.applied > self.split) {
+            self.seed = Bytes::new();
+        }
+        self.retire();
+    }
+
+    /// Drops the first directives, as far as all their shards have applied them.
+    fn retire(&mut self) {
         while let Some(first) = self.queue.front()
             && first.content != DirectiveContent::Undecided
             && (first.shards.iter()).all(|shard| self.applied(shard) >= first.revision)
@@ -242,9 +250,6 @@ impl ShardOrder {
                 self.shards[shard.0 as usize - 1].retired = first.revision;
             }
             self.queue.pop_front();
-        }
-        if self.seed().is_some() && self.shards.iter().all(|it| it.applied > self.split) {
-            self.seed = Bytes::new();
         }
     }
 
@@ -288,6 +293,8 @@ impl ShardOrder {
         );
         self.queued_bytes += content.bytes();
         self.queue[place].content = content;
+        // No report follows a transaction that writes no shard.
+        self.retire();
     }
 
     /// Decides that the undecided reservations change nothing.
@@ -297,6 +304,7 @@ impl ShardOrder {
                 directive.content = DirectiveContent::Decided(Vec::new());
             }
         }
+        self.retire();
     }
 
     /// Changes the members that the shards are to have. A directive marks the change in their logs.

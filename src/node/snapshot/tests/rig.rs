@@ -127,6 +127,7 @@ impl Receiving {
         let (_, jobs) = channel::<ApplierJob>(1);
         let machine = open(&disk).await;
         let applier = Applier {
+            system: machine.reader(),
             roster: watch::channel(Roster::default()).0,
             machine,
             outbox: outbox(TO, &wire),

@@ -107,7 +107,10 @@ impl ClientTask {
             let work = client.work.load(Relaxed);
             let result = match (self.machine, work, watches) {
                 (Some(_), ..) => self.audit().await,
-                (None, 0, _) => Ok(sleep(PAUSE).await),
+                (None, 0, _) => {
+                    sleep(PAUSE).await;
+                    continue;
+                }
                 (None, _, true) => self.watch_on().await,
                 (None, _, false) => self.step().await,
             };
