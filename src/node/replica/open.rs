@@ -99,6 +99,7 @@ impl Pipeline {
             Some(system) => system.reader.attach_shard(id, reader),
             None => drop(node.system.set(SystemLink {
                 reader,
+                status: replica.progress.board.clone(),
                 requests: requests.clone(),
             })),
         }

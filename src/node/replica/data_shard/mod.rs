@@ -15,6 +15,7 @@ use crate::{
         task::{Sender, oneshot, watch},
     },
     machine::{Reader, ShardCommand, ShardReport},
+    node::status::StatusCell,
     raft::PeerState,
     rpc::{LeaderRequest, LeaderResult},
 };
@@ -22,13 +23,16 @@ use crate::{
 /// The number of election timeouts for which a leader waits for the system group.
 const SYSTEM_TIMEOUTS: u32 = 4;
 
-/// The number of election timeouts between two attempts to hand a shard to its preferred leader.
+/// The number of election timeouts before an attempt to hand a shard to its preferred leader. It doubles with each attempt, up to
+/// so many times, since that one may give it back.
 const BALANCE_TIMEOUTS: usize = 40;
+const BALANCE_DOUBLINGS_MAX: u32 = 4;
 
 /// The way from a data shard to the replica of the system group on its node.
 #[derive(Clone)]
 pub(crate) struct SystemLink {
     pub reader: Reader,
+    pub status: StatusCell,
     pub requests: Sender<LocalRequest>,
 }
 
@@ -44,6 +48,8 @@ pub(super) struct DataDuties {
     report: Option<(oneshot::Receiver<LeaderResult>, u32)>,
     /// The number of ticks for which this replica has led without an attempt to hand over.
     led_ticks: usize,
+    /// The number of those attempts.
+    handovers: u32,
 }
 
 impl SystemLink {
@@ -73,6 +79,7 @@ impl DataDuties {
             roster,
             report: None,
             led_ticks: 0,
+            handovers: 0,
         }
     }
 
@@ -82,6 +89,12 @@ impl DataDuties {
             (self.report, self.led_ticks) = (None, 0);
             return;
         };
+        self.led_ticks += 1;
+        if self.is_cut_off(group) {
+            rare::probe("a leader gave its shard up, for lack of the system group");
+            let _ = group.raft.transfer_leadership(None);
+            return;
+        }
         self.report_progress(group);
         let change = self.system.reader.with_order(|order| {
             let (wanted, leaving, changed) = order.wanted_members();
@@ -94,6 +107,15 @@ impl DataDuties {
             Some(change) => _ = group.raft.propose_membership(&[change], Bytes::new()),
             None => self.balance(group),
         }
+    }
+
+    /// Returns true if this node has not reached the system group for a while, although another voter may.
+    fn is_cut_off(&mut self, group: &RaftGroup) -> bool {
+        let ticks = u64::from(SYSTEM_TIMEOUTS * group.limits.election_ticks);
+        let patience_us = ticks * group.limits.tick_ms * 1_000;
+        let leaderless_since_us = self.system.status.leaderless_since_us();
+        let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
+        self.sequencer.take_timeout() || lacks_leader && self.led_ticks as u64 > ticks
     }
 
     /// Tells the system group what it needs to know of the applied state.
@@ -124,7 +146,7 @@ impl DataDuties {
     /// as many as the others. A node with a lower priority gets none.
     fn balance(&mut self, group: &mut RaftGroup) {
         let timeouts = rare::bound("the time between moves of a leader", BALANCE_TIMEOUTS, 4);
-        self.led_ticks += 1;
+        let timeouts = timeouts << self.handovers.min(BALANCE_DOUBLINGS_MAX);
         if self.led_ticks < timeouts * group.limits.election_ticks as usize {
             return;
         }
@@ -141,6 +163,7 @@ impl DataDuties {
         if let Some(to) = preferred.filter(is_ready).copied()
             && group.raft.may_yield_to(to)
         {
+            self.handovers += 1;
             let _ = group.raft.transfer_leadership(Some(to));
         }
     }

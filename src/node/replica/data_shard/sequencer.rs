@@ -48,6 +48,8 @@ pub(in crate::replica) struct Sequencer {
     allocated: VecDeque<(Revision, Index, QueuedWrite)>,
     /// The number and the size in bytes of all requests here.
     load: (usize, usize),
+    /// True if an allocation has got no result in time, until that is taken.
+    has_timed_out: bool,
 }
 
 struct QueuedWrite {
@@ -64,6 +66,8 @@ struct Allocation {
     writes: Vec<QueuedWrite>,
     /// A revision below all that it will get.
     above: Revision,
+    /// The time at which it is given up, in microseconds.
+    expires_us: u64,
     request: Pin<Box<dyn Future<Output = AllocationResult> + Send>>,
     result: Option<AllocationResult>,
 }
@@ -81,6 +85,7 @@ impl Sequencer {
             allocation: None,
             allocated: VecDeque::new(),
             load: (0, 0),
+            has_timed_out: false,
         }
     }
 
@@ -92,6 +97,11 @@ impl Sequencer {
     /// Returns the highest revision in the log; `None` unless this replica leads and knows it.
     pub fn proposed(&self) -> Option<Revision> {
         self.proposed
+    }
+
+    /// Returns true, once, after an allocation has got no result in time.
+    pub fn take_timeout(&mut self) -> bool {
+        std::mem::take(&mut self.has_timed_out)
     }
 
     /// Takes the command of a client, on the leader.
@@ -153,7 +163,7 @@ impl Sequencer {
         for write in allocated.chain(allocating).chain(self.arrived.drain(..)) {
             group.refuse(write.waiter, "the leader changed");
         }
-        (self.proposed, self.load) = (None, (0, 0));
+        (self.proposed, self.load, self.has_timed_out) = (None, (0, 0), false);
     }
 
     fn allocate(&mut self, group: &RaftGroup) {
@@ -180,6 +190,7 @@ impl Sequencer {
         self.allocation = Some(Allocation {
             writes,
             above,
+            expires_us: group.now_us() + patience.as_micros() as u64,
             request: Box::pin(async move { timeout(patience, committed).await.ok()? }),
             result: None,
         });
@@ -189,6 +200,7 @@ impl Sequencer {
     fn assign(&mut self, group: &RaftGroup, allocation: Allocation) {
         let Some((index, last)) = allocation.result.flatten() else {
             rare::probe("a shard got no revisions");
+            self.has_timed_out = group.now_us() >= allocation.expires_us;
             for write in allocation.writes {
                 self.load = (self.load.0 - 1, self.load.1 - write.command.len());
                 group.refuse(write.waiter, "shard 0 has assigned no revision");
