@@ -131,12 +131,27 @@ impl Gateway {
             return Err(RequestError::Invalid(reason));
         }
         let mut reason = "not all members support shards yet: upgrade them first".to_owned();
+        if !self.await_leader(context).await {
+            let reason = "there is no leader: start a majority of the nodes";
+            return Err(RequestError::Unavailable(reason.to_owned()));
+        }
         loop {
             let reader = self.linearizable_reader(context).await?;
             self.check_root(context)?;
             match reader.phase() {
                 ShardPhase::Whole if shards == 1 => return Ok(()),
                 ShardPhase::Splitting(n) | ShardPhase::Sharded(n) if n == shards => return Ok(()),
+                ShardPhase::Sharded(present) if shards == 1 => {
+                    let reason = format!(
+                        "the split into {present} shards is complete, and cannot be cancelled"
+                    );
+                    return Err(RequestError::Invalid(reason));
+                }
+                ShardPhase::Splitting(other) if shards > 1 => {
+                    return Err(RequestError::Invalid(format!(
+                        "a split into {other} shards is running: end it first, with `sicli shard cancel`"
+                    )));
+                }
                 ShardPhase::Sharded(present) => {
                     return Err(RequestError::Invalid(format!(
                         "the cluster has {present} shards, which cannot be split again or merged: restore a backup into a \

@@ -135,6 +135,8 @@ pub enum StartError {
 fn why_not_alone(shard: ShardId) -> &'static str {
     match shard {
         SYSTEM => "it does not vote, or has lost log entries; select another survivor",
-        _ => "the shards of one node do not end at one revision; restore a backup",
+        _ => {
+            "the shards of one node do not end at one revision; start a majority of the nodes, or restore a backup (docs/backup.md)"
+        }
     }
 }

@@ -36,7 +36,7 @@ pub(super) enum ShardCommand {
         #[arg(long)]
         confirm: bool,
     },
-    /// Cancel a split that is still copying
+    /// Cancel a split that is still copying; a node with --shards begins it again at its next start
     Cancel,
 }
 

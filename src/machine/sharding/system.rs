@@ -111,10 +111,11 @@ impl Machine {
 
     fn begin_split(&mut self, shards: u32) {
         let prepared = BTreeSet::new();
-        self.set_role(match shards {
-            1 => ShardRole::Whole,
-            _ if self.state.role.phase() == ShardPhase::Splitting(shards) => return,
-            _ => ShardRole::Splitting { shards, prepared },
+        self.set_role(match (shards, &self.state.role) {
+            (1, _) => ShardRole::Whole,
+            (_, ShardRole::Whole) => ShardRole::Splitting { shards, prepared },
+            // The first split stands, until it is cancelled.
+            _ => return,
         });
     }
 

@@ -9,7 +9,7 @@ use super::*;
 use crate::{
     Command, Machine, MachineResources, Op, Refusal, Reply, Request, Txn,
     config::Limits,
-    env::{Disk, MemDisk},
+    env::{Disk, MemDisk, task::block_on},
     raft::{Entry, Membership, Payload},
     state::State,
     types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
@@ -87,109 +87,139 @@ fn revision(outcome: EntryOutcome) -> Revision {
     outcome.unwrap().unwrap().revision
 }
 
-#[tokio::test]
-async fn a_shard_refuses_what_is_out_of_order_or_foreign() {
-    let (mut system, mut part) = split().await;
-    let put_own = |client| put(KEYS[0], client, 0);
-    assert!(apply(&mut system, put_own(2).encode()).await.is_err());
-    assert!(apply(&mut part, put_own(2).encode()).await.is_err());
-    assert_eq!(
-        revision(apply(&mut part, request(9, 5, &put_own(2))).await),
-        9
-    );
-    let skips = ordered(11, 10, OrderedBody::Close);
-    let foreign = request(12, 7, &put(KEYS[1], 3, 0));
-    for data in [request(9, 6, &put_own(3)), skips, foreign] {
-        assert!(apply(&mut part, data).await.is_err());
-    }
-    assert_eq!(
-        revision(apply(&mut part, request(13, 8, &put_own(3))).await),
-        13
-    );
+#[test]
+fn a_shard_refuses_what_is_out_of_order_or_foreign() {
+    block_on(async {
+        let (mut system, mut part) = split().await;
+        let put_own = |client| put(KEYS[0], client, 0);
+        assert!(apply(&mut system, put_own(2).encode()).await.is_err());
+        assert!(apply(&mut part, put_own(2).encode()).await.is_err());
+        assert_eq!(
+            revision(apply(&mut part, request(9, 5, &put_own(2))).await),
+            9
+        );
+        let skips = ordered(11, 10, OrderedBody::Close);
+        let foreign = request(12, 7, &put(KEYS[1], 3, 0));
+        for data in [request(9, 6, &put_own(3)), skips, foreign] {
+            assert!(apply(&mut part, data).await.is_err());
+        }
+        assert_eq!(
+            revision(apply(&mut part, request(13, 8, &put_own(3))).await),
+            13
+        );
+    });
 }
 
-#[tokio::test]
-async fn sessions_pass_the_split_and_are_evicted_by_the_index_of_the_system_group() {
-    let (_, mut part) = split().await;
-    part.bounds.sessions_max = 1;
-    let put_own = |client, start| put(KEYS[0], client, start);
-    assert_eq!(
-        revision(apply(&mut part, request(5, 10, &put_own(1, 0))).await),
-        2
-    );
-    assert_eq!(
-        revision(apply(&mut part, request(6, 20, &put_own(2, 0))).await),
-        6
-    );
-    let expired = apply(&mut part, request(7, 30, &put_own(1, 9))).await;
-    assert!(matches!(expired, Ok(Err(Refusal::SessionExpired(_)))));
-    assert_eq!(
-        revision(apply(&mut part, request(8, 31, &put_own(3, 10))).await),
-        8
-    );
-    assert_eq!(State::decode(part.state.encode()), Ok(part.state.clone()));
+#[test]
+fn sessions_pass_the_split_and_are_evicted_by_the_index_of_the_system_group() {
+    block_on(async {
+        let (_, mut part) = split().await;
+        part.bounds.sessions_max = 1;
+        let put_own = |client, start| put(KEYS[0], client, start);
+        assert_eq!(
+            revision(apply(&mut part, request(5, 10, &put_own(1, 0))).await),
+            2
+        );
+        assert_eq!(
+            revision(apply(&mut part, request(6, 20, &put_own(2, 0))).await),
+            6
+        );
+        let expired = apply(&mut part, request(7, 30, &put_own(1, 9))).await;
+        assert!(matches!(expired, Ok(Err(Refusal::SessionExpired(_)))));
+        assert_eq!(
+            revision(apply(&mut part, request(8, 31, &put_own(3, 10))).await),
+            8
+        );
+        assert_eq!(State::decode(part.state.encode()), Ok(part.state.clone()));
+    });
 }
 
-#[tokio::test]
-async fn the_next_reservation_aborts_the_last_one_for_good() {
-    let (mut system, _) = split().await;
-    let reserve = ShardCommand::Reserve {
-        written: vec![ShardSet::all(SHARDS)],
-        leases: Vec::new(),
-    };
-    let first = revision(apply(&mut system, reserve.encode()).await);
-    let second = revision(apply(&mut system, reserve.encode()).await);
-    let decide = |revision| {
-        let reply = Reply {
-            revision,
-            succeeded: true,
-            results: Vec::new(),
+#[test]
+fn the_next_reservation_aborts_the_last_one_for_good() {
+    block_on(async {
+        let (mut system, _) = split().await;
+        let reserve = ShardCommand::Reserve {
+            written: vec![ShardSet::all(SHARDS)],
+            leases: Vec::new(),
         };
-        let decision = ShardCommand::Decide {
-            revision,
-            parts: vec![(ShardId(1), "writes".into())],
-            outcome: crate::encode_outcome(&Ok(reply)).into(),
-            header: Command::anonymous(Request::Txn(Txn::default())).encode(),
+        let first = revision(apply(&mut system, reserve.encode()).await);
+        let second = revision(apply(&mut system, reserve.encode()).await);
+        let decide = |revision| {
+            let reply = Reply {
+                revision,
+                succeeded: true,
+                results: Vec::new(),
+            };
+            let decision = ShardCommand::Decide {
+                revision,
+                parts: vec![(ShardId(1), "writes".into())],
+                outcome: crate::encode_outcome(&Ok(reply)).into(),
+                header: Command::anonymous(Request::Txn(Txn::default())).encode(),
+            };
+            decision.encode()
         };
-        decision.encode()
-    };
-    assert!(apply(&mut system, decide(first)).await.is_err());
-    assert_eq!(revision(apply(&mut system, decide(second)).await), second);
-    assert!(apply(&mut system, decide(second)).await.is_err());
-    assert_eq!(
-        State::decode(system.state.encode()),
-        Ok(system.state.clone())
-    );
+        assert!(apply(&mut system, decide(first)).await.is_err());
+        assert_eq!(revision(apply(&mut system, decide(second)).await), second);
+        assert!(apply(&mut system, decide(second)).await.is_err());
+        assert_eq!(
+            State::decode(system.state.encode()),
+            Ok(system.state.clone())
+        );
+    });
 }
 
-#[tokio::test]
-async fn a_system_group_without_its_keys_continues_no_earlier_snapshot() {
-    let (mut system, _) = split().await;
-    let mut receiver = Machine::open(Arc::new(MemDisk::new()), "", &Limits::default())
-        .await
-        .unwrap();
-    let (mut snapshot, mut install) = (system.snapshot(), receiver.install().await.unwrap());
-    while install.resume_point().is_none() {
-        let chunk = snapshot.next_chunk(crate::SNAPSHOT_CHUNK_BYTES_MIN).await;
-        (receiver
-            .add_chunk(&mut install, chunk.unwrap().unwrap())
-            .await)
-            .unwrap();
-    }
-    for shard in ShardSet::all(SHARDS).iter() {
-        assert!(system.snapshot().resume(&install.resume_point().unwrap()));
+#[test]
+fn reservations_that_write_no_shard_do_not_fill_the_queue() {
+    block_on(async {
+        let (mut system, _) = split().await;
         let (count, applied) = (1, 3);
-        let allocate = ShardCommand::Allocate {
+        let confirm = |shard| ShardCommand::Allocate {
             shard,
             count,
             applied,
         };
-        apply(&mut system, allocate.encode())
+        let reserve = |written| ShardCommand::Reserve {
+            written,
+            leases: Vec::new(),
+        };
+        let commands = ShardSet::all(SHARDS).iter().map(confirm);
+        for command in commands.chain([vec![ShardSet::default(); 9], Vec::new()].map(reserve)) {
+            apply(&mut system, command.encode()).await.unwrap().unwrap();
+        }
+        assert_eq!(system.reader().with_order(ShardOrder::queued), Some(0));
+    });
+}
+
+#[test]
+fn a_system_group_without_its_keys_continues_no_earlier_snapshot() {
+    block_on(async {
+        let (mut system, _) = split().await;
+        let mut receiver = Machine::open(Arc::new(MemDisk::new()), "", &Limits::default())
             .await
-            .unwrap()
             .unwrap();
-    }
-    assert!(!system.snapshot().resume(&install.resume_point().unwrap()));
+        let (mut snapshot, mut install) = (system.snapshot(), receiver.install().await.unwrap());
+        while install.resume_point().is_none() {
+            let chunk = snapshot.next_chunk(crate::SNAPSHOT_CHUNK_BYTES_MIN).await;
+            (receiver
+                .add_chunk(&mut install, chunk.unwrap().unwrap())
+                .await)
+                .unwrap();
+        }
+        for shard in ShardSet::all(SHARDS).iter() {
+            assert!(system.snapshot().resume(&install.resume_point().unwrap()));
+            let (count, applied) = (1, 3);
+            let allocate = ShardCommand::Allocate {
+                shard,
+                count,
+                applied,
+            };
+            apply(&mut system, allocate.encode())
+                .await
+                .unwrap()
+                .unwrap();
+        }
+        assert!(!system.snapshot().resume(&install.resume_point().unwrap()));
+    });
 }
 
 proptest! {

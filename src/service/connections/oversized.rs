@@ -47,8 +47,8 @@ impl OversizedResponses {
         let bytes_max = self.budget_bytes / LARGEST_SHARE;
         if bytes > bytes_max {
             return Err(RequestError::TooLarge(format!(
-                "the response needs more than {} MiB, an eighth of the node's memory budget: \
-                 read with `limit`, watch with `fragment`, or raise `--memory`",
+                "the response needs more than {} MiB, an eighth of the node's memory budget (JSON counts \
+                 three times): read with a smaller `limit`, watch with `fragment`, or raise `--memory`",
                 bytes_max >> 20
             )));
         }

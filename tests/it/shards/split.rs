@@ -89,7 +89,7 @@ async fn a_split_keeps_the_history_the_watches_and_every_write() {
 
     sicli(&cluster, "shard split 5 --confirm");
     assert_refused(&cluster, "shard split 8 --confirm", "restore a backup");
-    assert_refused(&cluster, "shard cancel", "has 5 shards");
+    assert_refused(&cluster, "shard cancel", "cannot be cancelled");
     (0..3).for_each(|at| cluster.kill(at));
     (0..3).for_each(|at| cluster.restart(at));
     await_shards(&cluster, 5, 3).await;
@@ -98,6 +98,24 @@ async fn a_split_keeps_the_history_the_watches_and_every_write() {
     assert_eq!(all_keys(&mut client, 0).await, after);
     let mut resumed = watch(&cluster, 0, filled + 1).await;
     assert_eq!(revisions(&mut resumed, written.len()).await, written);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_split_is_not_replaced_but_can_be_cancelled() {
+    let mut cluster = Cluster::start("split-twice", 3);
+    cluster.caught_up().await;
+    // The split waits for this voter.
+    cluster.kill(2);
+    cluster.client_of(0).split(4).await.unwrap();
+    assert_refused(
+        &cluster,
+        "shard split 5 --confirm",
+        "into 4 shards is running",
+    );
+    sicli(&cluster, "shard cancel");
+    cluster.restart(2);
+    sicli(&cluster, "shard split 5 --confirm");
+    await_shards(&cluster, 5, 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
