@@ -93,7 +93,7 @@ pub(super) enum ClientCommand {
     Cluster(ClusterCommand),
     /// List the shards, or split the cluster into several
     #[command(subcommand)]
-    Shard(super::shard::ShardCommand),
+    Shard(super::shard::ShardAction),
     /// Print the size and the write, read and space amplification of every endpoint's storage
     Stats,
     /// Print the metrics of an endpoint

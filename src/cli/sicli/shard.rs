@@ -24,7 +24,7 @@ const HEAD: [&str; 7] = [
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Subcommand)]
-pub(super) enum ShardCommand {
+pub(super) enum ShardAction {
     /// List the shards with their slots, leaders and sizes, as one endpoint knows them
     List,
     /// Divide the keys of a cluster with one shard among several while it serves, and wait for the end; this cannot be undone
@@ -42,12 +42,12 @@ pub(super) enum ShardCommand {
 
 pub(super) async fn run(
     mut client: Client,
-    command: ShardCommand,
+    command: ShardAction,
     output: &Output,
 ) -> CommandResult {
     let map = match command {
-        ShardCommand::List => client.shards().await?,
-        ShardCommand::Split {
+        ShardAction::List => client.shards().await?,
+        ShardAction::Split {
             confirm: false,
             shards,
         } => {
@@ -56,8 +56,8 @@ pub(super) async fn run(
                  that has lost its majority; save a backup, then run `sicli shard split {shards} --confirm`"
             )));
         }
-        ShardCommand::Split { shards, .. } => split(&mut client, shards).await?,
-        ShardCommand::Cancel => client.split(1).await?,
+        ShardAction::Split { shards, .. } => split(&mut client, shards).await?,
+        ShardAction::Cancel => client.split(1).await?,
     };
     let mut text = table(&HEAD, &map.groups.iter().map(row).collect::<Vec<_>>());
     if map.splitting_into > 0 {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use crate::api::{
     browser::Page,
     client::send,
-    node::{SingleNode, TempDir, three_nodes},
+    node::{SingleNode, TIMEOUT, TempDir, three_nodes},
     users::with_users,
 };
 
@@ -49,6 +49,21 @@ async fn a_node_returns_the_reports_of_all_members() {
     let status = report("3/status").await;
     assert_eq!(status.status, 502, "{status:?}");
     assert_eq!(report("2/status").await.status, 200);
+}
+
+#[tokio::test]
+async fn the_console_shows_the_replicas_of_each_shard() {
+    let dir = TempDir::new();
+    let servers = three_nodes(&dir).await;
+    let (to, gateway) = (servers[0].addresses().client, servers[0].gateway());
+    put(to, "k", "v").await;
+    gateway.split(2, &gateway.context(TIMEOUT)).await.unwrap();
+    let Some(mut page) = Page::open(&format!("http://{to}/ui")).await else {
+        return;
+    };
+    page.wait_for("Shard 2").await;
+    assert_eq!(count(&mut page, "#shards td .role").await, 6);
+    assert_no_error(&mut page).await;
 }
 
 #[tokio::test]

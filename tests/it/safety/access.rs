@@ -18,6 +18,7 @@ use sisyphus::{
         LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient,
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
+    rpc::proto::shards::{ListRequest, SplitRequest, shards_client::ShardsClient},
 };
 use tokio::io::AsyncReadExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -170,7 +171,7 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
             };
             assert_eq!(caller.http(line).await.status, expected, "{line}");
         }
-        // It has no path in the JSON API.
+        // They have no path in the JSON API.
         let channel = Endpoint::from_shared(format!("http://{}", caller.to))
             .unwrap()
             .connect_lazy();
@@ -178,13 +179,19 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
             key: "k".into(),
             ..RangeRequest::default()
         };
-        let refused = match KvClient::new(channel)
+        let refused = match KvClient::new(channel.clone())
             .range_stream(as_caller(caller, range))
             .await
         {
             Ok(stream) => stream.into_inner().message().await.unwrap_err(),
             Err(status) => status,
         };
+        assert!(refused.message().contains(refusal), "{refused:?}");
+        let mut shards = ShardsClient::new(channel);
+        let listed = shards.list(as_caller(caller, ListRequest {})).await;
+        assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
+        let split = shards.split(as_caller(caller, SplitRequest { shards: 2 }));
+        let refused = split.await.unwrap_err();
         assert!(refused.message().contains(refusal), "{refused:?}");
     }
 }
@@ -212,7 +219,7 @@ fn every_method_and_route_is_tried() {
     let tried = METHODS
         .iter()
         .map(|(name, ..)| *name)
-        .chain(["RangeStream"]);
+        .chain(["RangeStream", "List", "Split"]);
     assert_eq!(methods, tried.map(String::from).collect());
     // `tests/tidy` checks that the description has all routes.
     let text = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/openapi.json")).unwrap();

@@ -1,5 +1,8 @@
 //! The duties of a data shard's leader: it gets revisions for its requests (`sequencer`), follows the members of the system group
 //! (`members`), reports its progress there, and leaves its place to the voter whose turn it is.
+//!
+//! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
+//! is cut off from the system group hands the shard to another voter.
 
 mod members;
 mod sequencer;

@@ -49,7 +49,7 @@ pub(in crate::replica) struct Coordinator {
     waiting: VecDeque<(ClientTxn, Waiter)>,
     /// The size of their commands in bytes.
     waiting_bytes: usize,
-    batch: Option<OpenBatch>,
+    batch: Option<BatchInProgress>,
     /// The last entry that was proposed here; `None` once no reservation is known to lack a decision.
     unchecked: Option<Index>,
     /// The shards that a batch has waited for in vain, each with the revision that it lacked. Transactions that need them are
@@ -58,7 +58,7 @@ pub(in crate::replica) struct Coordinator {
 }
 
 /// A batch that is being reserved and evaluated.
-struct OpenBatch {
+struct BatchInProgress {
     waiters: Vec<Waiter>,
     evaluation: oneshot::Receiver<BatchDecisions>,
     decisions: Option<BatchDecisions>,
@@ -237,7 +237,7 @@ impl Coordinator {
             }
             let _ = done.send(decisions);
         });
-        self.batch = Some(OpenBatch {
+        self.batch = Some(BatchInProgress {
             waiters,
             evaluation,
             decisions: None,
@@ -245,7 +245,7 @@ impl Coordinator {
         });
     }
 
-    fn decide(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, batch: OpenBatch) {
+    fn decide(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, batch: BatchInProgress) {
         let mut decisions = batch.decisions.unwrap_or_default();
         self.stuck.append(&mut decisions.stuck);
         let mut commands = decisions.commands.into_iter();
