@@ -10,7 +10,8 @@
 //!
 //! Every step is durable before the next, and the mark is removed last. So after a crash at any point, the next
 //! start repeats all steps. If there is evidence of an earlier quarantine, the machine itself is suspect: the
-//! node does not start, and must be replaced.
+//! node does not start, and must be replaced. That does not follow if the new state came in a snapshot and never agreed with a
+//! majority, because its sender may have been wrong. Such a state is rebuilt a few more times, and only its reason is kept.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -33,6 +34,12 @@ pub(crate) const EVIDENCE: &str = "evidence";
 
 /// The file in the evidence that exists once the cluster has an alarm for it.
 const REPORTED: &str = "REPORTED";
+
+/// The end of the reason for a state that may have been wrong when it arrived.
+pub(crate) const INHERITED: &str = "; the state came in a snapshot";
+
+/// The number of such states that are rebuilt after the first quarantine.
+const INHERITED_MAX: u32 = 3;
 
 /// Marks the data directory as quarantined, durably.
 pub(crate) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
@@ -59,7 +66,7 @@ pub(crate) async fn keep_evidence(
             has_state |= !files(disk, dir).await?.is_empty();
         }
         // Without a state it is the evidence of this quarantine, whose last step a crash has interrupted.
-        return match has_state {
+        return match has_state && !records_inherited(disk, &reason).await? {
             true => Err(StartError::Fenced(reason)),
             false => Ok(true),
         };
@@ -76,6 +83,21 @@ pub(crate) async fn keep_evidence(
     disk.sync_dir(EVIDENCE).await?;
     disk.sync_dir("").await?;
     Ok(true)
+}
+
+/// Adds the reason for a further quarantine to the evidence. False unless its state was inherited, and few were before.
+async fn records_inherited(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<bool> {
+    for number in (1..=INHERITED_MAX).filter(|_| reason.ends_with(INHERITED)) {
+        let path = format!("{EVIDENCE}/{FILE}-{number}");
+        // A crash may have interrupted this quarantine.
+        if (read_mark(disk, &path).await?).is_none_or(|earlier| earlier == reason) {
+            tracing::error!("{reason}: rebuilding the state again");
+            link(disk, FILE, &path).await?;
+            disk.sync_dir(EVIDENCE).await?;
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Discards the entries of the logs, the state machines in `machines`, and then the mark. Replaces the logs in
@@ -129,6 +151,26 @@ async fn is_there(disk: &Arc<dyn Disk>, path: &str) -> DiskResult<bool> {
 mod tests {
     use super::*;
     use crate::env::{MemDisk, task::block_on};
+
+    #[test]
+    fn only_a_few_inherited_states_are_rebuilt_beside_earlier_evidence() {
+        block_on(async {
+            let disk: Arc<dyn Disk> = Arc::new(MemDisk::new());
+            for dir in [EVIDENCE, "state"] {
+                disk.create_dir(dir).await.unwrap();
+                disk.create(&format!("{dir}/{FILE}")).await.unwrap();
+            }
+            let inherited = |number| format!("{number}{INHERITED}");
+            let reasons = [1, 1, 2, 3, 4].map(inherited);
+            let mut rebuilt = Vec::new();
+            for reason in ["own".to_owned()].into_iter().chain(reasons) {
+                mark(&disk, &reason).await.unwrap();
+                rebuilt.push(keep_evidence(&disk, &["state".to_owned()]).await.is_ok());
+                disk.remove(FILE).await.unwrap();
+            }
+            assert_eq!(rebuilt, [false, true, true, true, true, false]);
+        });
+    }
 
     #[test]
     fn a_mark_survives_a_loss_of_power_and_keeps_its_first_reason() {

@@ -15,7 +15,10 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    node::replica::{applier::ApplierJob, group::RaftGroup},
+    node::{
+        data_dir::quarantine::INHERITED,
+        replica::{applier::ApplierJob, group::RaftGroup},
+    },
     raft::{Entry, Membership, Payload},
     rpc::{PeerBody, StateHash},
     types::{Index, NodeId},
@@ -61,6 +64,8 @@ pub(crate) struct ConsistencyCheck {
     repeat_us: u64,
     /// The last entry after which a difference was logged.
     logged: Index,
+    /// The last entry of a snapshot that this process has installed, until a quorum has agreed with the state.
+    unconfirmed: Option<Index>,
 }
 
 /// A difference between replicas.
@@ -89,6 +94,25 @@ impl ConsistencyCheck {
     pub(super) fn changed(&mut self, state: StateHash, now_us: u64) {
         self.present = Some(state).filter(|state| state.index > 0);
         self.repeat_us = now_us + INTERVAL_MS * 1_000;
+    }
+
+    /// Records that a snapshot has replaced the state.
+    pub(super) fn installed(&mut self, state: StateHash, now_us: u64) {
+        self.unconfirmed = Some(state.index);
+        self.changed(state, now_us);
+    }
+
+    /// Records the agreement of a quorum with the state of `own` at an index, if there is one.
+    fn confirm(&mut self, own: NodeId, index: Index, membership: &Membership) {
+        let at = |replica: &NodeId| self.told.get(replica)?.get(&index).copied();
+        if self.unconfirmed.is_some_and(|installed| installed <= index)
+            && let Some(mine) = at(&own)
+        {
+            let agreeing = (membership.voters.iter()).filter(|voter| at(voter) == Some(mine));
+            if 2 * agreeing.count() > membership.voters.len() {
+                self.unconfirmed = None;
+            }
+        }
     }
 
     /// Returns the present state once in each interval in which it has not changed.
@@ -194,6 +218,7 @@ impl ConsistencyCheck {
 
     fn compare(&mut self, group: &RaftGroup, index: Index) {
         let (own, shard) = (group.outbox.node, group.outbox.shard);
+        self.confirm(own, index, group.raft.membership());
         let verdict = self.judge(own, index, group.raft.membership());
         match verdict {
             None => {}
@@ -205,8 +230,9 @@ impl ConsistencyCheck {
                 );
             }
             Some(Difference::Wrong { theirs, own }) => {
+                let origin = self.unconfirmed.map_or("", |_| INHERITED);
                 let what = format!(
-                    "{shard}: after entry {index} this replica's state has hash {own:016x}, that of a majority {theirs:016x}"
+                    "{shard}: after entry {index} this replica's state has hash {own:016x}, that of a majority {theirs:016x}{origin}"
                 );
                 if !group.applier.offer(ApplierJob::Quarantine(what.clone())) {
                     group.failure.report(what);

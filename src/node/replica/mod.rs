@@ -250,7 +250,7 @@ impl Replica {
                 leases,
             } => {
                 let index = base.at.index;
-                self.consistency.changed(state, group.now_us());
+                self.consistency.installed(state, group.now_us());
                 self.proposer.applied(group, Some(log_time_ms), version);
                 self.duties.applied(leases, group.now_us());
                 self.damage.installed(group);
