@@ -9,7 +9,15 @@ use h2::{
 };
 use hyper::{HeaderMap, Request};
 use prost::Message;
-use sisyphus::{env::task::spawn, rpc::framing};
+use sisyphus::{
+    env::task::spawn,
+    rpc::{
+        framing,
+        proto::etcdserverpb::{
+            WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
+        },
+    },
+};
 use tokio::{net::TcpStream, time::timeout};
 use tonic::Status;
 
@@ -49,6 +57,16 @@ impl RawCall {
             body: None,
             received: BytesMut::new(),
         }
+    }
+
+    /// Begins a stream with one watch, and waits until that is created.
+    pub async fn watch(on: &SendRequest<Bytes>, create: WatchCreateRequest) -> RawCall {
+        let mut call = RawCall::begin(on, "/etcdserverpb.Watch/Watch", &[]).await;
+        let request_union = Some(RequestUnion::CreateRequest(create));
+        let request = framing::encode(&WatchRequest { request_union }).unwrap();
+        call.send(request, false);
+        assert!(call.next::<WatchResponse>().await.unwrap().created);
+        call
     }
 
     /// Sends a frame. The server may have responded already.

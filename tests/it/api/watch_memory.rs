@@ -3,10 +3,7 @@
 use prost::Message;
 use sisyphus::{
     env::task::spawn,
-    rpc::{
-        framing,
-        proto::etcdserverpb::{watch_request::RequestUnion, *},
-    },
+    rpc::{framing, proto::etcdserverpb::*},
 };
 
 use crate::api::{
@@ -38,7 +35,6 @@ async fn put(node: &SingleNode, key: usize, bytes: usize) -> i64 {
 /// Watches all keys with their previous values, on a connection of its own.
 async fn watch(node: &SingleNode, start_revision: i64, fragment: bool) -> RawCall {
     let connection = connect(node.addresses.client, 64 << 10).await;
-    let mut call = RawCall::begin(&connection, "/etcdserverpb.Watch/Watch", &[]).await;
     let create = WatchCreateRequest {
         key: "k".into(),
         range_end: "l".into(),
@@ -47,13 +43,7 @@ async fn watch(node: &SingleNode, start_revision: i64, fragment: bool) -> RawCal
         fragment,
         ..WatchCreateRequest::default()
     };
-    let request_union = Some(RequestUnion::CreateRequest(create));
-    call.send(
-        framing::encode(&WatchRequest { request_union }).unwrap(),
-        false,
-    );
-    assert!(call.next::<WatchResponse>().await.unwrap().created);
-    call
+    RawCall::watch(&connection, create).await
 }
 
 /// Returns the responses with so many events.

@@ -9,13 +9,7 @@ use std::{
 };
 
 use serde_json::Value;
-use sisyphus::{
-    env::task::spawn,
-    rpc::{
-        framing,
-        proto::etcdserverpb::{watch_request::RequestUnion, *},
-    },
-};
+use sisyphus::{env::task::spawn, rpc::proto::etcdserverpb::*};
 
 use super::{all_keys, assert_refused, await_shards, fill, key, sharded, sicli};
 use crate::{
@@ -27,20 +21,13 @@ use crate::{
 /// Watches all keys from a revision on; 0 for the present.
 async fn watch(cluster: &Cluster, at: usize, start_revision: i64) -> RawCall {
     let connection = connect(cluster.address(at).parse().unwrap(), 16 << 20).await;
-    let mut call = RawCall::begin(&connection, "/etcdserverpb.Watch/Watch", &[]).await;
     let create = WatchCreateRequest {
         key: "k/".into(),
         range_end: "k0".into(),
         start_revision,
         ..WatchCreateRequest::default()
     };
-    let request_union = Some(RequestUnion::CreateRequest(create));
-    call.send(
-        framing::encode(&WatchRequest { request_union }).unwrap(),
-        false,
-    );
-    assert!(call.next::<WatchResponse>().await.unwrap().created);
-    call
+    RawCall::watch(&connection, create).await
 }
 
 /// Returns the revisions of the next so many events.
