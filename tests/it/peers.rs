@@ -149,9 +149,15 @@ async fn a_member_that_was_removed_while_it_was_down_exits() {
     assert!(says.iter().all(|part| end.contains(part)), "{log}");
 }
 
-/// Answers every request at `address` with 403, like a proxy that does not know the path. Counts the requests.
-async fn forbid_everything(address: &str, requests: Arc<AtomicUsize>) -> JoinHandle<()> {
-    let listener = TcpListener::bind(address).await.unwrap();
+/// Returns another handle of a socket. A second bind could fail: a process that another test starts has the sockets of this one
+/// until it executes its program.
+fn share(socket: &std::net::TcpListener) -> TcpListener {
+    socket.set_nonblocking(true).unwrap();
+    TcpListener::from_std(socket.try_clone().unwrap()).unwrap()
+}
+
+/// Answers every request with 403, like a proxy that does not know the path. Counts the requests.
+fn forbid_everything(listener: TcpListener, requests: Arc<AtomicUsize>) -> JoinHandle<()> {
     tokio::spawn(async move {
         loop {
             let (stream, _) = listener.accept().await.unwrap();
@@ -191,8 +197,7 @@ impl Peer for HostilePeer {
     }
 }
 
-async fn reject_everyone(address: &str, streams: Arc<AtomicUsize>) -> JoinHandle<()> {
-    let listener = TcpListener::bind(address).await.unwrap();
+fn reject_everyone(listener: TcpListener, streams: Arc<AtomicUsize>) -> JoinHandle<()> {
     let server =
         tonic::transport::Server::builder().add_service(PeerServer::new(HostilePeer(streams)));
     tokio::spawn(async move {
@@ -219,10 +224,10 @@ async fn a_foreign_server_at_the_address_of_a_dead_member_stops_nobody() {
     let mut keys = Vec::new();
     assert_ready(&cluster, &mut keys).await;
     cluster.kill(2);
-    let address = cluster.peer(2).to_owned();
+    let socket = std::net::TcpListener::bind(cluster.peer(2)).unwrap();
     let requests = Arc::<AtomicUsize>::default();
 
-    let server = forbid_everything(&address, requests.clone()).await;
+    let server = forbid_everything(share(&socket), requests.clone());
     assert_unimpressed(&mut cluster, &requests, &mut keys).await;
     for at in [0, 1] {
         cluster.kill(at);
@@ -232,7 +237,7 @@ async fn a_foreign_server_at_the_address_of_a_dead_member_stops_nobody() {
     server.abort();
     drop(server.await);
 
-    let server = reject_everyone(&address, requests.clone()).await;
+    let server = reject_everyone(share(&socket), requests.clone());
     assert_unimpressed(&mut cluster, &requests, &mut keys).await;
     (0..2).for_each(|at| cluster.kill(at));
     (0..2).for_each(|at| cluster.restart(at));
