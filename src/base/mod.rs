@@ -4,4 +4,5 @@
 
 pub mod codec;
 pub mod rng;
+pub mod slot;
 pub mod types;

@@ -31,6 +31,7 @@ mod large_writes;
 mod leader;
 mod leases;
 mod local_state;
+mod placement;
 mod queue;
 mod read;
 mod settings;
@@ -59,6 +60,8 @@ use std::{
     time::Duration,
 };
 
+#[doc(hidden)]
+pub use self::placement::PlacementCommand;
 pub use self::{
     context::RequestContext,
     leases::LEASE_TTL_MAX,

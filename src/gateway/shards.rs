@@ -7,7 +7,7 @@ use crate::{
     env::task::timeout,
     machine::{
         Access, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand, ShardPhase,
-        owner_of, since,
+        ShardSet, owner_of, since,
     },
     node::{RequestError, WriteResult},
     types::{Revision, ShardId},
@@ -83,7 +83,8 @@ impl Gateway {
         loop {
             match (
                 timeout(patience, &mut read).await,
-                reader.lagging_shard(keys),
+                (reader.data_shards())
+                    .and_then(|n| reader.lagging_shard(ShardSet::of_keys(keys, n))),
             ) {
                 (Ok(result), _) => return Ok(result),
                 (Err(_), Some(shard)) => {

@@ -273,7 +273,7 @@ impl Machine {
         };
         self.state.membership = new.membership.clone();
         self.state.advance(at, 0, &new.context, &[]);
-        self.want_members(None);
+        self.follow_members();
         Ok(self.replace_members(members))
     }
 

@@ -7,7 +7,6 @@
 use std::{
     collections::VecDeque,
     hash::{BuildHasherDefault, DefaultHasher},
-    ops::Bound,
     sync::{
         Arc, Weak,
         atomic::{AtomicBool, Ordering},
@@ -168,7 +167,12 @@ impl Reader {
         };
         let (mut bytes, mut slices) = (0, Slices::taking(&self.turns));
         slices.next().await;
-        for place in segment.select(keys, from, through) {
+        let places = segment.select(keys, from, through);
+        if let Some(shards) = &view.gathered {
+            let changes = places.iter().map(|place| &segment.changes[*place as usize]);
+            shards.expect(changes.map(|(revision, key)| (key, *revision)));
+        }
+        for place in places {
             let (revision, key) = segment.changes[place as usize].clone();
             let is_next = page.events.last().is_some_and(|it| it.revision < revision);
             if is_next && bytes >= bytes_max {
@@ -240,8 +244,7 @@ impl Reader {
     async fn read_segment(&self, view: &View, from: Revision) -> Result<Segment, MachineError> {
         let mut through = view.revision;
         let [first, end] = [from, through + 1].map(|at| mvcc::index_key(at, 0));
-        let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
-        let mut index = (view.keyspace(&self.db)).range(bounds, through, ValuePart::Whole);
+        let mut index = (view.keyspace(&self.db)).range([&first, &end], through, ValuePart::Whole);
         let changes_max = rare::bound("the changes of a page of history", SEGMENT_CHANGES, 1);
         let (mut changes, mut bytes) = (Vec::<(Revision, Bytes)>::new(), 0);
         let mut slices = Slices::default();

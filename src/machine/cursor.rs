@@ -12,11 +12,11 @@ use bytes::Bytes;
 use super::{
     KeyRange, KeyValue, MachineError, RangeEnd,
     hot_ranges::HotRange,
-    keyspace::{Keyspace, StoredRange},
+    keyspace::{Keyspace, ShardEngine, StoredRange},
     mvcc::{decode_part, stored_key, stored_range, user_key},
 };
 use crate::{
-    lsm::{Db, ValuePart, VersionedValue},
+    lsm::{ValuePart, VersionedValue},
     types::Revision,
 };
 
@@ -39,7 +39,7 @@ pub(super) struct Cursor<'a> {
     /// The rest of the stored keys.
     stored: Option<StoredRange>,
     /// A single key until it is looked up, and the revision. In a lookup the engine's filters skip tables that do not have it.
-    single: Option<(&'a Db, Bytes, Revision)>,
+    single: Option<(ShardEngine<'a>, Bytes, Revision)>,
     part: ValuePart,
     /// The next stored key, once it was looked for.
     head: Option<(Bytes, VersionedValue)>,
@@ -84,10 +84,9 @@ impl<'a> Cursor<'a> {
             reads: 0,
         };
         if keys.end == RangeEnd::Single {
-            cursor.single = Some((db.db_of(&keys.start), keys.start.clone(), at));
+            cursor.single = Some((db.engine_of(&keys.start), keys.start.clone(), at));
         } else if let Some(Range { start, end }) = stored_range(keys) {
-            let bounds = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
-            cursor.stored = Some(db.range(bounds, at, part));
+            cursor.stored = Some(db.range([&start, &end], at, part));
         }
         cursor
     }
@@ -177,7 +176,7 @@ impl<'a> Cursor<'a> {
     /// Looks for the next stored key, if it is not known.
     async fn fill(&mut self) -> Result<(), MachineError> {
         if let Some((db, key, at)) = self.single.take() {
-            let found = db.get_part(&stored_key(&key), || at, self.part).await?;
+            let found = db.get(&stored_key(&key), at, self.part).await?;
             self.reads = u64::from(found.is_some());
             self.head = found.map(|found| (key, found));
         }

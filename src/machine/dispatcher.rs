@@ -142,6 +142,11 @@ impl Dispatcher {
         }
     }
 
+    /// Returns true if there is a watch.
+    pub fn is_in_use(&self) -> bool {
+        !self.0.lock().groups.is_empty()
+    }
+
     /// Tells the watches that no revision follows.
     pub fn close(&self) {
         self.0.lock().is_closed = true;

@@ -61,10 +61,11 @@ struct Recent {
 }
 
 /// The changes of one revision.
-struct RevisionEvents {
-    revision: Revision,
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RevisionEvents {
+    pub(super) revision: Revision,
     /// The changes by key, each with the number of its operation.
-    events: Box<[(u32, ChangeEvent)]>,
+    pub(super) events: Arc<[(u32, ChangeEvent)]>,
     bytes: usize,
 }
 
@@ -115,7 +116,7 @@ impl RecentEvents {
         self.dispatcher.dispatch(changes, revision);
     }
 
-    /// Moves the changes of data shards here, from the revision after `before` up to `through`, and wakes the watches that they
+    /// Adds the changes of data shards, from the revision after `before` up to `through`, and wakes the watches that they
     /// concern.
     pub fn merge<'a>(
         &self,
@@ -125,24 +126,67 @@ impl RecentEvents {
     ) {
         let (mut parts, mut is_complete) = (Vec::new(), true);
         for shard in shards {
-            let mut recent = shard.recent.write();
+            let recent = shard.recent.read();
             is_complete &= recent.after <= before;
-            while (recent.revisions.front()).is_some_and(|it| it.revision <= through) {
-                parts.extend(recent.pop().filter(|it| it.revision > before));
-            }
+            parts.extend(recent.between(before, through).cloned());
         }
         let events_max = rare::bound("recent changes", RECENT_MAX, 1);
         if !is_complete || parts.iter().map(|it| it.events.len()).sum::<usize>() > events_max {
             return self.reset(through);
         }
         parts.sort_by_key(|part| part.revision);
-        for same in parts.chunk_by_mut(|a, b| a.revision == b.revision) {
+        for same in parts.chunk_by(|a, b| a.revision == b.revision) {
             let joined = RevisionEvents::join(same);
             let keys = joined.events.iter().map(|(_, event)| &event.key);
             // No round has this revision yet, so a watch that wakes early waits for it.
             self.dispatcher.dispatch_keys(keys, joined.revision);
             self.recent.write().add(joined, events_max);
         }
+    }
+
+    /// Returns an empty memory for the changes of one of so many shards after a revision.
+    pub fn share(&self, shards: usize, after: Revision) -> RecentEvents {
+        let share = RecentEvents::new(self.recent.read().bytes_max / shards);
+        share.forget(after);
+        share
+    }
+
+    /// Adds the next revisions of a shard on another node.
+    pub fn extend(&self, revisions: Vec<RevisionEvents>) {
+        let (mut recent, most) = (
+            self.recent.write(),
+            rare::bound("recent changes", RECENT_MAX, 1),
+        );
+        revisions.into_iter().for_each(|it| recent.add(it, most));
+    }
+
+    /// Forgets the changes up to a revision.
+    pub fn release(&self, through: Revision) {
+        let mut recent = self.recent.write();
+        while (recent.revisions.front()).is_some_and(|it| it.revision <= through) {
+            recent.pop();
+        }
+    }
+
+    /// Returns the changes after a revision and up to another, as far as they are in memory and have about `bytes_max` bytes. Also
+    /// returns the revisions after which they begin and with which they end.
+    pub fn after(
+        &self,
+        after: Revision,
+        through: Revision,
+        bytes_max: usize,
+    ) -> ([Revision; 2], Vec<RevisionEvents>) {
+        let recent = self.recent.read();
+        let after = recent.after.clamp(after, through);
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        for changes in recent.between(after, through) {
+            if bytes >= bytes_max {
+                return ([after, changes.revision - 1], taken);
+            }
+            bytes += changes.bytes;
+            taken.push(changes.clone());
+        }
+        ([after, through], taken)
     }
 
     /// True if all changes after a revision are in memory.
@@ -164,9 +208,7 @@ impl RecentEvents {
             return None;
         }
         let (mut events, mut bytes) = (Vec::new(), 0);
-        let first = recent.revisions.partition_point(|it| it.revision < from);
-        let revisions = recent.revisions.range(first..);
-        for changes in revisions.take_while(|it| it.revision <= through) {
+        for changes in recent.between(from - 1, through) {
             if !events.is_empty() && bytes >= bytes_max {
                 let through = changes.revision - 1;
                 return Some(EventPage { events, through });
@@ -183,6 +225,12 @@ impl RecentEvents {
 }
 
 impl Recent {
+    /// Returns the revisions after one and up to another.
+    fn between(&self, after: Revision, through: Revision) -> impl Iterator<Item = &RevisionEvents> {
+        let first = self.revisions.partition_point(|it| it.revision <= after);
+        (self.revisions.range(first..)).take_while(move |it| it.revision <= through)
+    }
+
     /// Adds a revision, and makes room for it.
     fn add(&mut self, added: RevisionEvents, events_max: usize) {
         self.events += added.events.len();
@@ -213,7 +261,11 @@ impl RevisionEvents {
             let (key, kv) = (key.clone(), change.to.clone());
             (change.operation, ChangeEvent { revision, key, kv })
         };
-        let events: Box<[_]> = changes.iter().map(event).collect();
+        RevisionEvents::of(revision, changes.iter().map(event).collect())
+    }
+
+    /// Takes changes that are ordered by key.
+    pub(super) fn of(revision: Revision, events: Arc<[(u32, ChangeEvent)]>) -> Self {
         RevisionEvents {
             revision,
             bytes: events.iter().map(|(_, event)| event.bytes()).sum(),
@@ -221,18 +273,14 @@ impl RevisionEvents {
         }
     }
 
-    /// Takes the changes of several shards at one revision.
-    fn join(parts: &mut [RevisionEvents]) -> Self {
-        let mut events = Vec::from(std::mem::take(&mut parts[0].events));
-        for part in &mut parts[1..] {
-            events.extend(std::mem::take(&mut part.events));
+    /// Joins the changes of several shards at one revision.
+    fn join(parts: &[RevisionEvents]) -> Self {
+        if let [only] = parts {
+            return only.clone();
         }
+        let mut events = Vec::from_iter(parts.iter().flat_map(|part| part.events.iter().cloned()));
         events.sort_by(|(_, a), (_, b)| a.key.cmp(&b.key));
-        RevisionEvents {
-            revision: parts[0].revision,
-            events: events.into(),
-            bytes: parts.iter().map(|part| part.bytes).sum(),
-        }
+        RevisionEvents::of(parts[0].revision, events.into())
     }
 
     /// Appends the events of a range, in the order of their operations.
@@ -268,6 +316,11 @@ pub(super) fn part_within<'a, 'k, T>(
 }
 
 impl ChangeEvent {
+    /// Returns true if the key did not exist before.
+    pub(super) fn is_creation(&self) -> bool {
+        self.kv.as_ref().is_some_and(|kv| kv.version == 1)
+    }
+
     /// Returns the approximate size in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.key.len() + self.kv.as_ref().map_or(0, answer_bytes)

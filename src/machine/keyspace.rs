@@ -6,7 +6,7 @@ use std::{cmp::Reverse, collections::BinaryHeap, ops::Bound};
 
 use bytes::Bytes;
 
-use super::sharding::GatheredShards;
+use super::sharding::{GatheredShards, RemoteRange, RemoteShard, RemoteVersions};
 use crate::{
     lsm::{self, Db, LsmError, Seq, ValuePart, VersionedValue},
     types::Revision,
@@ -26,7 +26,22 @@ pub(super) enum StoredRange {
     /// Those of one engine.
     Own(Box<lsm::Range>),
     /// Those of several.
-    Merged(Box<MergedSources<lsm::Range, VersionedValue>>),
+    Merged(Box<MergedSources<ShardRange, VersionedValue>>),
+}
+
+/// The engine of one shard.
+#[derive(Clone, Copy)]
+pub(super) enum ShardEngine<'a> {
+    /// On this node.
+    Local(&'a Db),
+    /// On others.
+    Remote(&'a RemoteShard),
+}
+
+/// The stored keys of a range in one shard.
+pub(super) enum ShardRange {
+    Local(Box<lsm::Range>),
+    Remote(Box<RemoteRange>),
 }
 
 /// Sorted sources without a common key, read as one.
@@ -53,25 +68,44 @@ impl<'a> From<&'a Db> for Keyspace<'a> {
 
 impl<'a> Keyspace<'a> {
     /// Returns the engine that has a user's key.
-    pub fn db_of(self, key: &[u8]) -> &'a Db {
+    pub fn engine_of(self, key: &[u8]) -> ShardEngine<'a> {
         match self {
-            Keyspace::Own(db) => db,
-            Keyspace::Shards(shards) => shards.db_of(key),
+            Keyspace::Own(db) => ShardEngine::Local(db),
+            Keyspace::Shards(shards) => shards.engine_of(key),
         }
     }
 
-    /// Returns a range of stored keys, with this part of their values.
-    pub fn range(
+    /// Returns the stored keys from the first bound up to, but without, the second, with this part of their values.
+    pub fn range(self, [start, end]: [&[u8]; 2], at: Revision, part: ValuePart) -> StoredRange {
+        let bounds = (Bound::Included(start), Bound::Excluded(end));
+        let local = |db: &Db| db.range(bounds, at).with_part(part);
+        let of = |engine| match engine {
+            ShardEngine::Local(db) => ShardRange::Local(local(db).into()),
+            ShardEngine::Remote(shard) => {
+                ShardRange::Remote(shard.range([start, end], at, part).into())
+            }
+        };
+        match self {
+            Keyspace::Own(db) => StoredRange::Own(Box::new(local(db))),
+            Keyspace::Shards(shards) => {
+                StoredRange::Merged(Box::new(MergedSources::new(shards.engines().map(of))))
+            }
+        }
+    }
+}
+
+impl ShardEngine<'_> {
+    /// Looks up a stored key, with this part of its value.
+    pub async fn get(
         self,
-        bounds: (Bound<&[u8]>, Bound<&[u8]>),
+        key: &[u8],
         at: Revision,
         part: ValuePart,
-    ) -> StoredRange {
-        let of = |db: &Db| db.range(bounds, at).with_part(part);
+    ) -> Result<Option<VersionedValue>, LsmError> {
         match self {
-            Keyspace::Own(db) => StoredRange::Own(Box::new(of(db))),
-            Keyspace::Shards(shards) => {
-                StoredRange::Merged(Box::new(MergedSources::new(shards.dbs().map(of))))
+            ShardEngine::Local(db) => db.get_part(key, || at, part).await,
+            ShardEngine::Remote(shard) => {
+                Ok(Box::pin(shard.get(Bytes::copy_from_slice(key), at, part)).await)
             }
         }
     }
@@ -143,33 +177,63 @@ impl<S: SortedSource<T>, T> MergedSources<S, T> {
     }
 }
 
-impl SortedSource<VersionedValue> for lsm::Range {
-    async fn next_item(&mut self) -> Result<Option<(Bytes, VersionedValue)>, LsmError> {
-        self.next().await
+impl ShardRange {
+    async fn skip(&mut self, keys_max: u64) -> Result<u64, LsmError> {
+        match self {
+            ShardRange::Local(range) => range.skip(keys_max).await,
+            ShardRange::Remote(range) => Ok(range.skip(keys_max).await),
+        }
+    }
+
+    fn hidden(&self) -> u64 {
+        match self {
+            ShardRange::Local(range) => range.hidden(),
+            ShardRange::Remote(_) => 0,
+        }
     }
 }
 
-impl SortedSource<(Seq, Option<Bytes>)> for lsm::Entries {
+impl SortedSource<VersionedValue> for ShardRange {
+    async fn next_item(&mut self) -> Result<Option<(Bytes, VersionedValue)>, LsmError> {
+        match self {
+            ShardRange::Local(range) => range.next().await,
+            ShardRange::Remote(range) => Ok(range.next().await),
+        }
+    }
+}
+
+/// All versions of one engine.
+enum ShardVersions {
+    Local(Box<lsm::Entries>),
+    Remote(RemoteVersions),
+}
+
+impl SortedSource<(Seq, Option<Bytes>)> for ShardVersions {
     async fn next_item(&mut self) -> Result<Option<(Bytes, (Seq, Option<Bytes>))>, LsmError> {
-        Ok((self.next().await?).map(|(key, seq, value)| (key, (seq, value))))
+        let next = match self {
+            ShardVersions::Local(entries) => entries.next().await?,
+            ShardVersions::Remote(versions) => versions.next().await?,
+        };
+        Ok(next.map(|(key, seq, value)| (key, (seq, value))))
     }
 }
 
 /// All versions of several engines, by key and from new to old.
-pub(super) struct AllVersions(MergedSources<lsm::Entries, (Seq, Option<Bytes>)>);
+pub(super) struct AllVersions(MergedSources<ShardVersions, (Seq, Option<Bytes>)>);
 
 impl AllVersions {
-    /// Begins at the first version.
-    pub fn of(pinned: &[lsm::DbSnapshot]) -> AllVersions {
-        AllVersions::behind(pinned, lsm::DbSnapshot::entries)
+    /// Begins at the first version of engines on this node and on others, which are not compacted beyond a revision.
+    pub fn of(pinned: &[lsm::DbSnapshot], remote: &[RemoteShard], compacted: Revision) -> Self {
+        let local = |it: &lsm::DbSnapshot| ShardVersions::Local(it.entries().into());
+        let other = |it: &RemoteShard| ShardVersions::Remote(it.versions(compacted));
+        let sources = pinned.iter().map(local).chain(remote.iter().map(other));
+        AllVersions(MergedSources::new(sources))
     }
 
-    /// Begins where `entries` does in each engine.
-    pub fn behind(
-        pinned: &[lsm::DbSnapshot],
-        entries: impl Fn(&lsm::DbSnapshot) -> lsm::Entries,
-    ) -> AllVersions {
-        AllVersions(MergedSources::new(pinned.iter().map(entries)))
+    /// Begins behind a version of one engine.
+    pub fn behind(pinned: &lsm::DbSnapshot, key: Bytes, seq: Seq) -> Self {
+        let rest = ShardVersions::Local(pinned.entries_behind(key, seq).into());
+        AllVersions(MergedSources::new([rest].into_iter()))
     }
 
     /// Returns the next version; its value is `None` for a tombstone.

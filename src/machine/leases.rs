@@ -227,11 +227,7 @@ pub(super) async fn attached_keys(
     at: Revision,
 ) -> Result<Vec<Bytes>, MachineError> {
     let (start, end) = mvcc::attached_range(id);
-    let bounds = (
-        std::ops::Bound::Included(&start[..]),
-        std::ops::Bound::Excluded(&end[..]),
-    );
-    let mut range = db.range(bounds, at, ValuePart::Whole);
+    let mut range = db.range([&start, &end], at, ValuePart::Whole);
     let (mut keys, mut slices) = (Vec::new(), Slices::default());
     while let Some((stored, _)) = range.next().await? {
         keys.push(stored.slice(start.len()..));

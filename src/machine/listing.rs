@@ -46,7 +46,9 @@ impl Reader {
         at: Revision,
     ) -> Result<ListedPage, MachineError> {
         let is_range = query.keys.end != RangeEnd::Single;
-        let summaries = Some(&self.caches.summaries).filter(|_| is_range);
+        // The events of shards on other nodes may still be on their way.
+        let has_events = is_range && at <= self.resolved();
+        let summaries = Some(&self.caches.summaries).filter(|_| has_events);
         let known = summaries.and_then(|it| it.get(&query.keys, at, &self.recent));
         let mut keys = query.keys.clone();
         match known.as_ref().map(|known| &known.first) {
@@ -61,8 +63,8 @@ impl Reader {
         }
         let (nothing, mut slices) = (TxnOverlay::new(), Slices::restarting(&self.turns));
         let part = mvcc::part(!query.keys_only && !query.count_only);
-        let hot_ranges =
-            Some(&self.caches.hot).filter(|_| may_be_long(query) && self.recent.reaches(at));
+        let hot_ranges = Some(&self.caches.hot)
+            .filter(|_| has_events && may_be_long(query) && self.recent.reaches(at));
         let cached = match hot_ranges {
             Some(hot) => hot.get(&keys, at, part, &self.recent, &mut slices).await,
             None => None,

@@ -217,8 +217,10 @@ pub use session_limit::SESSIONS_MAX;
 pub use settings::ClusterSettings;
 #[doc(hidden)]
 pub use sharding::{
-    ClientTxn, DirectiveBody, EntryOutcome, Footprint, OrderedBody, ReservedBatch, SHARDS_MAX,
-    ShardCommand, ShardOrder, ShardPhase, ShardReport, ShardSeeds, ShardSet, TxnBatch, owner_of,
+    CallBody, ClientTxn, Courier, DirectiveBody, EntryOutcome, Footprint, OrderedBody, PlacedShard,
+    PlacementChange, QueryResources, REPLICA_COUNTS, ReservedBatch, SHARDS_MAX, ShardAnswer,
+    ShardCall, ShardCommand, ShardLeader, ShardOrder, ShardPhase, ShardPlace, ShardPlacement,
+    ShardQuery, ShardReport, ShardSeeds, ShardSet, TxnBatch, ZONE_BYTES_MAX, owner_of,
     session_index, single_slot, slot_of, slots_of,
 };
 pub use snapshot::{SNAPSHOT_CHUNK_BYTES_MIN, Snapshot};

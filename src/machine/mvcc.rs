@@ -229,10 +229,7 @@ pub(super) async fn read(
     at: Revision,
     part: ValuePart,
 ) -> Result<Option<KeyValue>, MachineError> {
-    let found = db
-        .db_of(key)
-        .get_part(&stored_key(key), || at, part)
-        .await?;
+    let found = db.engine_of(key).get(&stored_key(key), at, part).await?;
     let kv = found.map(|found| decode_part(key.clone(), found, part));
     kv.transpose()
 }

@@ -335,10 +335,9 @@ impl Reader {
 
     /// Returns a key as it was before an event; `None` if it did not exist, or if that revision is compacted.
     pub async fn before(&self, event: &ChangeEvent) -> Result<Option<KeyValue>, MachineError> {
-        let is_first = event.kv.as_ref().is_some_and(|kv| kv.version == 1);
         loop {
             let view = self.steady().await;
-            if is_first || event.revision <= view.compacted {
+            if event.is_creation() || event.revision <= view.compacted {
                 return Ok(None);
             }
             let key = KeyRange::single(event.key.clone());

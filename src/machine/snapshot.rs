@@ -10,7 +10,7 @@ use super::{
     keyspace::AllVersions,
     leases::Leases,
     mvcc,
-    sharding::{ShardOrder, ShardRole},
+    sharding::{RemoteShard, ShardOrder, ShardRole},
     state::State,
     stream::StreamWriter,
 };
@@ -35,8 +35,10 @@ pub struct Snapshot {
     role: ShardRole,
     /// The encoded state.
     note: Bytes,
-    /// The engine of the machine, or those of all data shards.
+    /// The engine of the machine, or those of the data shards on this node.
     pinned: Vec<lsm::DbSnapshot>,
+    /// The other data shards.
+    remote: Vec<RemoteShard>,
     versions: Versions,
     stream: StreamWriter,
     /// The number of the next chunk.
@@ -59,7 +61,7 @@ impl Machine {
     /// Pins the state as it is, to be sent elsewhere. Nobody waits for it: what is applied from now
     /// on has higher revisions, by which it is told apart.
     pub fn snapshot(&self) -> Snapshot {
-        Snapshot::new(&self.state, self.collected, vec![self.db.pin()])
+        Snapshot::new(&self.state, self.collected, vec![self.db.pin()], Vec::new())
     }
 }
 
@@ -70,7 +72,12 @@ impl fmt::Debug for Snapshot {
 }
 
 impl Snapshot {
-    fn new(state: &State, collected: Revision, pinned: Vec<lsm::DbSnapshot>) -> Self {
+    fn new(
+        state: &State,
+        collected: Revision,
+        pinned: Vec<lsm::DbSnapshot>,
+        remote: Vec<RemoteShard>,
+    ) -> Self {
         let (mut stream, note) = (StreamWriter::default(), state.encode());
         stream.note(&note);
         Snapshot {
@@ -84,8 +91,9 @@ impl Snapshot {
             version: state.version,
             role: state.role.clone(),
             note,
-            versions: Versions::All(AllVersions::of(&pinned)),
+            versions: Versions::All(AllVersions::of(&pinned, &remote, state.compacted)),
             pinned,
+            remote,
             stream,
             number: 0,
             has_ended: false,
@@ -99,10 +107,14 @@ impl Snapshot {
 
     /// Returns the snapshot of a cluster with one shard that has the state of a system group, and the keys of its data shards.
     /// Their sessions are not known as of one revision, so all count as evicted.
-    pub(super) fn merged(mut state: State, pinned: Vec<lsm::DbSnapshot>) -> Snapshot {
+    pub(super) fn merged(
+        mut state: State,
+        pinned: Vec<lsm::DbSnapshot>,
+        remote: Vec<RemoteShard>,
+    ) -> Snapshot {
         state.role = ShardRole::Whole;
         state.sessions.evict_all(state.applied.index);
-        Snapshot::new(&state, state.compacted, pinned)
+        Snapshot::new(&state, state.compacted, pinned, remote)
     }
 
     /// Returns the state if it is that of a system group with data shards.
@@ -136,7 +148,7 @@ impl Snapshot {
     pub fn into_history(self) -> StoredHistory {
         let revisions = [self.compacted, self.revision];
         StoredHistory::new(
-            AllVersions::of(&self.pinned),
+            AllVersions::of(&self.pinned, &self.remote, self.compacted),
             revisions,
             self.leases.all(),
             self.settings,
@@ -159,9 +171,11 @@ impl Snapshot {
         if here != there && self.has_handed_over() {
             return false;
         }
-        let (key, seq) = &resume_point.last;
-        let rest = |pinned: &lsm::DbSnapshot| pinned.entries_behind(key.clone(), *seq);
-        self.versions = Versions::All(AllVersions::behind(&self.pinned, rest));
+        let ([pinned], [], (key, seq)) = (&self.pinned[..], &self.remote[..], &resume_point.last)
+        else {
+            return false;
+        };
+        self.versions = Versions::All(AllVersions::behind(pinned, key.clone(), *seq));
         self.stream = StreamWriter::resumed(
             resume_point.items,
             resume_point.checksum,
@@ -179,7 +193,7 @@ impl Snapshot {
         if !(self.collected.max(1)..=self.revision).contains(&revision) {
             return false;
         }
-        let [pinned] = &self.pinned[..] else {
+        let ([pinned], []) = (&self.pinned[..], &self.remote[..]) else {
             return false;
         };
         let [first, end] = [revision + 1, self.revision + 1].map(|at| mvcc::index_key(at, 0));

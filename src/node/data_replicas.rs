@@ -142,6 +142,7 @@ impl Node {
         // First: a replica that has stopped can continue only after a restart of the node, which reads its log.
         replicas::mark(disk, shard).await.map_err(failed(shard))?;
         let handle = self.inner.data.write().remove(&shard);
+        self.inner.system.reader.detach_shard(shard);
         let running = (self.inner.tasks.lock().as_mut()).and_then(|it| it.replicas.remove(&shard));
         if let (Some(handle), Some(running)) = (handle, running) {
             running.stop(&handle.reader).await;

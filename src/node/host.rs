@@ -3,7 +3,7 @@
 use std::{
     borrow::Cow,
     collections::BTreeMap,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{Arc, OnceLock, atomic::AtomicU64},
 };
 
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use crate::{
         AdminResult, Behind, Failure, LeaseResult, Observer, RaftStatus, RequestError, SpaceStatus,
         StartError, Status, WriteResult,
         data_dir::removal,
+        remote::{QueryQueue, RemoteWrites},
         replica::{applied_log::AppliedEntries, inputs::LocalRequest, open::ReplicaTasks},
         resources::NodeResources,
         shard::{SYSTEM, Shard, data_shards, owner_of_file},
@@ -92,6 +93,12 @@ pub(super) struct NodeShared {
     pub(super) data: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
     /// The right to start or remove one of those.
     pub(super) change_turn: Semaphore,
+    /// The queries of nodes that lack those shards, from the beginning of a split on.
+    pub(super) queries: OnceLock<QueryQueue>,
+    /// The writes to the other shards.
+    pub(super) remote_writes: RemoteWrites,
+    /// The zone; empty if it is unknown.
+    pub(super) zone: Mutex<String>,
     /// The size of what the present split has copied here, in bytes.
     pub(super) copied_bytes: AtomicU64,
     /// The origin in the tags of this process, and the number of those so far.
@@ -126,8 +133,10 @@ impl Node {
         if let Some(observer) = &self.inner.observer {
             observer.submitted(&command);
         }
-        let request = LeaderRequest::Write(command);
-        let result = self.ask_leader(shard, request, expires_us).await;
+        let result = match shard != SYSTEM && self.inner.system.reader.is_remote(shard) {
+            true => Box::pin(self.write_remote(shard, command, expires_us)).await,
+            false => (self.ask_leader(shard, LeaderRequest::Write(command), expires_us)).await,
+        };
         result.map(WriteResult::from)
     }
 

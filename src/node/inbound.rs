@@ -1,38 +1,58 @@
 //! The frames that a node receives from its peers.
 
-use std::fmt::Display;
-
 use bytes::Bytes;
 
 use crate::{
     env::Inbound,
-    node::{Node, NodeConfig},
-    rpc,
+    machine::{CallBody, ShardCall},
+    node::Node,
+    rpc::{self, ConvertError, PeerBody},
     types::NodeId,
 };
 
 impl Node {
-    fn drop_frame(&self, from: NodeId, reason: &dyn Display) {
-        if let Some(suppressed) = self.inner.warnings.permit() {
-            tracing::warn!("dropped an invalid frame from {from}: {reason}{suppressed}");
+    fn receive(&self, from: NodeId, frame: Bytes) -> Result<(), ConvertError> {
+        let (frame_bytes, inner) = (frame.len(), &self.inner);
+        // The receiver is another node, or the sender is not the one that the transport has verified.
+        let check = |address| match address == (inner.config.cluster, from, inner.config.node) {
+            true => Ok(()),
+            false => Err(ConvertError::Field {
+                field: "address",
+                what: "it names another sender or receiver",
+            }),
+        };
+        if rpc::is_call(&frame) {
+            let (address, ShardCall { shard, id, body }) = rpc::decode_call(frame)?;
+            check(address)?;
+            match body {
+                CallBody::Query(query) => {
+                    if let Some(queue) = inner.queries.get() {
+                        queue.put((from, shard, id, query));
+                    }
+                }
+                CallBody::Answer(answer) => inner.system.reader.take_answer(from, id, answer),
+            }
+            return Ok(());
         }
+        let envelope = rpc::decode(frame)?;
+        check((envelope.cluster, envelope.from, envelope.to))?;
+        match (envelope.body, self.replica(envelope.shard)) {
+            (PeerBody::ForwardReply(reply), _) if inner.remote_writes.owns(&reply) => {
+                inner.remote_writes.replied(reply);
+            }
+            (body, Some(shard)) => shard.peers.put(from, body, frame_bytes),
+            (_, None) => {}
+        }
+        Ok(())
     }
 }
 
 impl Inbound for Node {
     fn deliver(&self, from: NodeId, frame: Bytes) {
-        let NodeConfig { cluster, node, .. } = self.inner.config;
-        let frame_bytes = frame.len();
-        let envelope = match rpc::decode(frame) {
-            Ok(envelope) => envelope,
-            Err(error) => return self.drop_frame(from, &error),
-        };
-        // The receiver is another node, or the sender is not the one that the transport has verified.
-        if (envelope.cluster, envelope.to, envelope.from) != (cluster, node, from) {
-            return self.drop_frame(from, &"it names another sender or receiver");
-        }
-        if let Some(shard) = self.replica(envelope.shard) {
-            shard.peers.put(from, envelope.body, frame_bytes);
+        if let Err(error) = self.receive(from, frame)
+            && let Some(suppressed) = self.inner.warnings.permit()
+        {
+            tracing::warn!("dropped an invalid frame from {from}: {error}{suppressed}");
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     cluster::ClusterOrigin,
     env::{Disk, DiskResult},
     machine::{CommandTag, ShardPhase},
-    node::{Node, data_dir::quarantine},
+    node::{Node, data_dir::quarantine, shard::SYSTEM},
     types::ShardId,
 };
 
@@ -34,8 +34,20 @@ impl Node {
         self.inner.system.reader.data_shards()
     }
 
-    /// Returns the time for which this node has known no leader; `None` if it knows one.
+    /// Returns the shortest time after which a follower begins an election.
+    pub fn election_timeout(&self) -> Duration {
+        let limits = &self.inner.config.limits;
+        Duration::from_millis(limits.tick_ms) * limits.election_ticks
+    }
+
+    /// Returns the time for which this node has known no leader; `None` if it knows one. Of a shard on other nodes it knows only
+    /// for how long its events are overdue.
     pub fn leaderless_for(&self, shard: ShardId) -> Option<Duration> {
+        let system = &self.inner.system.reader;
+        if shard != SYSTEM && system.is_remote(shard) {
+            let tick = Duration::from_millis(self.inner.config.limits.tick_ms);
+            return Some(tick * system.awaits_events(shard)?);
+        }
         let since_us = self.shard(shard).ok()?.board.leaderless_since_us()?;
         let now_us = self.inner.clock.now_us();
         Some(Duration::from_micros(now_us.saturating_sub(since_us)))

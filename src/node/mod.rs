@@ -24,7 +24,8 @@
 //! | module | content |
 //! |---|---|
 //! | `host`, `start`, `inbound` | the handle of a node; its start; the frames of its peers |
-//! | `split` | the copy of the keys into data shards, and the start of their replicas |
+//! | `split`, `placed_replicas` | the copy of the keys into data shards; the replicas that the placement gives the node |
+//! | `remote` | writes to the shards that the node lacks, and the queries of other nodes |
 //! | `shard`, `data_replicas`, `resources` | the handle of a replica; its start and removal; the resources of all replicas |
 //! | `replica` | the replica loop, the applier, and the state of requests in progress |
 //! | `log_store` | the Raft logs of all shards, and the log writer |
@@ -34,14 +35,14 @@
 //!
 //! # The node and its groups
 //!
-//! Every node has a replica of shard 0, the *system group*. After a split it also has a replica of each *data shard*
+//! Every node has a replica of shard 0, the *system group*. After a split it also has replicas of some or all *data shards*
 //! (`machine/sharding`).
 //!
 //! | owner | duties |
 //! |---|---|
 //! | the node | the log on disk, the free space, its failure and quarantine, one budget of memory and background work |
 //! | each replica | Raft, forwarding, reads, snapshots, log truncation, the consistency check, its damaged tables |
-//! | the system group | members, leases, the cluster version, compactions, transactions over several slots (`replica/system`), and the reports of free space |
+//! | the system group | members, leases, the cluster version, compactions, transactions over several slots, the placement (`replica/system`), and the reports of free space |
 //! | a data shard | revisions for its requests, its directives, its members and its preferred leader (`replica/data_shard`) |
 //!
 //! The memory of Raft's logs, of memtables and of watches is divided into equal parts, because a hash spreads the keys evenly
@@ -77,7 +78,6 @@
 //!
 //! # Left out
 //!
-//! * The placement of shards. Replicas can be removed while a node runs, but only the simulation does that.
 //! * The repair of one replica while the others run. A node with damaged tables starts again, because only a start reads the log.
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
@@ -93,6 +93,8 @@ mod inbound;
 mod internals;
 mod log_store;
 mod observe;
+mod placed_replicas;
+mod remote;
 mod replica;
 mod resources;
 mod result;

@@ -7,11 +7,12 @@ use crate::{
         RateLimiter,
         task::{WeakSender, watch},
     },
-    machine::MachineResources,
+    machine::{Courier, MachineResources},
     node::{
         Environment, Failure, Node, NodeConfig, SpaceStatus,
         host::NodeShared,
         log_store::writer::WriterJob,
+        remote::CallSender,
         replica::{
             data_shard::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers,
             space::SpaceReports,
@@ -36,6 +37,8 @@ pub(super) struct NodeResources {
     pub inbox_bytes: InboxBytes,
     /// The last answers to other nodes.
     pub answers: SentAnswers,
+    /// The sender of queries about shards, and of their answers.
+    pub courier: Arc<dyn Courier>,
     /// The rate of all snapshots that are sent.
     pub snapshot_rate: Arc<RateLimiter>,
     /// The number of replicas of data shards that this process has started.
@@ -74,6 +77,11 @@ impl NodeResources {
         let bytes_per_second = config.limits.snapshot_bytes_per_second;
         NodeResources {
             snapshot_rate: RateLimiter::new(environment.clock.clone(), bytes_per_second).into(),
+            courier: Arc::new(CallSender {
+                cluster: config.cluster,
+                node: config.node,
+                transport: environment.transport.clone(),
+            }),
             config,
             environment,
             failure: Failure::default(),

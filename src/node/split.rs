@@ -2,7 +2,7 @@
 //!
 //! `machine/sharding` describes the protocol. Nothing here needs to outlast a crash. A copy is marked like a removed replica
 //! (`data_dir/replicas`) until it is a complete state, so the next start discards it and begins again. A node that finds the old
-//! keys gone starts empty replicas, which get snapshots from their leaders.
+//! keys gone starts empty replicas, which get snapshots from their leaders. So does one that a shard moves to (`placed_replicas`).
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -14,7 +14,7 @@ use crate::{
         rare,
         task::{sleep, timeout},
     },
-    machine::{ShardCommand, ShardPhase, ShardSeeds, ShardSet, Snapshot},
+    machine::{ShardCommand, ShardPhase, ShardSeeds, Snapshot},
     node::{
         Node, RequestError, WriteResult,
         data_dir::{replicas, shard_dir},
@@ -49,26 +49,29 @@ struct SplitProgress {
     reported: Option<(u64, bool)>,
 }
 
-/// Follows the role of the system group until the node has all its data shards.
+/// Follows the role of the system group, and then the placement.
 pub(super) async fn keep_shards(link: NodeLink) {
     let mut progress = SplitProgress::default();
     while let Some(node) = link.upgrade() {
         let reader = node.inner.system.reader.clone();
-        let (phase, tick_ms) = (reader.phase(), node.inner.config.limits.tick_ms);
-        let stepped = Box::pin(progress.step(&node, phase)).await;
-        if let Err(error) = &stepped {
+        let (changed, phase) = (reader.placement_changed(), reader.phase());
+        let tick = Duration::from_millis(node.inner.config.limits.tick_ms);
+        let is_complete = Box::pin(async {
+            progress.step(&node, phase).await?;
+            Ok(node.announce_zone().await & node.remove_surplus().await?)
+        });
+        let is_complete: Result<bool, RequestError> = is_complete.await;
+        if let Err(error) = &is_complete {
             tracing::warn!("cannot prepare the data shards; trying again: {error}");
             // What stays is discarded by the next attempt.
             let _ = progress.abandon(&node).await;
         }
         drop(node);
-        match (stepped, phase) {
+        match (is_complete, phase) {
             (Err(_), _) => sleep(RETRY_PAUSE).await,
-            (Ok(()), ShardPhase::Sharded(_) | ShardPhase::Part) => return,
-            (Ok(()), ShardPhase::Whole) => reader.leaves(phase).await,
-            (Ok(()), ShardPhase::Splitting(_)) => {
-                let _ = timeout(Duration::from_millis(tick_ms), reader.leaves(phase)).await;
-            }
+            (Ok(true), ShardPhase::Sharded(_) | ShardPhase::Part) => changed.await,
+            (Ok(_), ShardPhase::Whole) => reader.leaves(phase).await,
+            (Ok(_), _) => _ = timeout(tick, reader.leaves(phase)).await,
         }
     }
 }
@@ -86,10 +89,9 @@ impl SplitProgress {
             self.abandon(node).await?;
         }
         // After a restart, the system group applies the split again beside the replicas that it has led to.
-        let all = ShardSet::all(shards).iter();
-        let missing: Vec<ShardId> = all.filter(|shard| node.replica(*shard).is_none()).collect();
+        let missing = node.missing_shards(phase);
         if missing.is_empty() {
-            return Ok(());
+            return self.abandon(node).await;
         }
         let (resources, snapshot) = (node.resources()?, node.snapshot(SYSTEM).await?);
         if snapshot.has_handed_over() {
@@ -250,7 +252,7 @@ impl Node {
 }
 
 impl Node {
-    fn resources(&self) -> Result<Arc<NodeResources>, RequestError> {
+    pub(super) fn resources(&self) -> Result<Arc<NodeResources>, RequestError> {
         let tasks = self.inner.tasks.lock();
         Ok(tasks.as_ref().ok_or_else(stopping)?.resources.clone())
     }

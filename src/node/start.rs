@@ -1,6 +1,9 @@
 //! The start of a node: opens its data directory and its replicas, then starts their tasks.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 
 use parking_lot::{Mutex, RwLock};
 use sisyphus_env::task::boxed;
@@ -15,6 +18,7 @@ use crate::{
         disk_space::SpaceMonitor,
         host::{NodeShared, NodeTasks},
         log_store::writer::{QUEUE_JOBS, Writer},
+        remote::RemoteWrites,
         replica::{open::Pipeline, recovery::RecoveredShard},
         resources::NodeResources,
         shard::SYSTEM,
@@ -79,6 +83,9 @@ fn start_tasks(
         system: shards.remove(&SYSTEM).expect("every node has this replica"),
         data: RwLock::new(shards),
         change_turn: Semaphore::new(1),
+        queries: OnceLock::new(),
+        remote_writes: RemoteWrites::new(environment.rng.fork("remote writes").next_u64()),
+        zone: Mutex::default(),
         copied_bytes: 0.into(),
         tags: (environment.rng.fork("tags").next_u64(), 0.into()),
         tasks: Mutex::new(Some(NodeTasks {

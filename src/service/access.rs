@@ -67,6 +67,7 @@ const TABLE: &[(&str, Need)] = &[
     ("Maintenance/Snapshot", Need::Root),
     ("Maintenance/MoveLeader", Need::Root),
     ("Shards/List", Need::Login),
+    ("Shards/Place", Need::Root),
     ("Shards/Split", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
     ("Auth/AuthStatus", Need::Login),

@@ -45,6 +45,8 @@ pub struct NodeAssembly {
     pub listed_url: Option<Endpoint>,
     /// The maximum number of operations of a transaction, if it is not the usual one.
     pub operations_max: Option<NonZero<usize>>,
+    /// The zone of the node; empty if it is unknown.
+    pub zone: String,
     /// The place of the backups that the configuration schedules.
     pub backups: Option<BackupTarget>,
     /// The StatefulSet that starts and stops the node, if it is in one.
@@ -96,6 +98,7 @@ impl NodeAssembly {
             let dir = config.data_dir.display().to_string();
             StartError::Node { dir, error }
         })?;
+        host.set_zone(&self.zone);
         load_members(&host, &self.directory);
         let mut gateway = Gateway::new(host.clone(), clock.clone(), config.limits.clone());
         if let Some(most) = self.operations_max {

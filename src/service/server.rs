@@ -144,6 +144,7 @@ impl Server {
             dialer,
             listed_url: initial.map(|initial| initial.client_url.clone()),
             operations_max: startup.max_txn_ops,
+            zone: startup.zone.clone(),
             backups: backups.map(|(store, schedule)| BackupTarget {
                 store,
                 observer: Arc::new(metrics.measure_backups(&schedule)),

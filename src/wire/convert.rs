@@ -76,8 +76,8 @@ pub fn encode(envelope: &Envelope) -> Bytes {
     frame.freeze()
 }
 
-/// Decodes a frame. Byte strings in the envelope are slices of the frame.
-pub fn decode(mut frame: Bytes) -> Result<Envelope> {
+/// Returns a frame without its checksum, if that matches.
+pub(super) fn verified(mut frame: Bytes) -> Result<Bytes> {
     if frame.len() < CHECKSUM_BYTES || frame.len() > FRAME_BYTES_MAX {
         return Err(ConvertError::Length(frame.len()));
     }
@@ -85,7 +85,12 @@ pub fn decode(mut frame: Bytes) -> Result<Envelope> {
     if checksum[..] != codec::checksum(&frame).to_le_bytes() {
         return Err(ConvertError::Checksum);
     }
-    let message = peer::Envelope::decode(frame)?;
+    Ok(frame)
+}
+
+/// Decodes a frame. Byte strings in the envelope are slices of the frame.
+pub fn decode(frame: Bytes) -> Result<Envelope> {
+    let message = peer::Envelope::decode(verified(frame)?)?;
     check(message.from != 0, "from", "0")?;
     check(message.to != 0, "to", "0")?;
     check(message.from != message.to, "to", "the same as the sender")?;

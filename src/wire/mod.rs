@@ -4,6 +4,7 @@
 //! Received messages are converted to the types of the domain and validated, once. The module `rpc` of the server
 //! re-exports this crate, and states the invariants of all conversions.
 
+mod call;
 mod convert;
 mod envelope;
 mod forward;
@@ -18,6 +19,8 @@ use sisyphus_machine as machine;
 use sisyphus_proto::generated as proto;
 use sisyphus_raft as raft;
 
+#[doc(hidden)]
+pub use call::{decode_call, encode_call, is_call};
 pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};
 pub use envelope::{Envelope, PeerBody, StateHash};
 pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};

@@ -12,6 +12,7 @@ const PRODUCTION_ONLY: [&str; 38] = [
     "clap",
     "clap_complete",
     "flate2",
+    "futures-util",
     "h2",
     "hdrhistogram",
     "http-body-util",

@@ -100,7 +100,7 @@ async fn transfer(mut client: Client, to: Option<String>, output: &Output) -> Co
 }
 
 /// Finds a member by name or, if no member has that name, by id.
-async fn find(client: &mut Client, word: &str) -> Result<Member, CommandError> {
+pub(super) async fn find(client: &mut Client, word: &str) -> Result<Member, CommandError> {
     let members = client.members().await?.members;
     match pick(&members, word) {
         Some(member) => Ok(member.clone()),

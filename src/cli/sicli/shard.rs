@@ -1,4 +1,4 @@
-//! `sicli shard list`, `split` and `cancel`.
+//! `sicli shard`: the list of shards, the split, and the placement.
 
 use std::time::Duration;
 
@@ -7,20 +7,23 @@ use serde_json::{Value, json};
 
 use super::{
     CommandError, CommandResult,
+    cluster::format_id,
+    members,
     output::{Output, table},
 };
 use crate::{
     cli::progress::ForegroundBar,
     client::Client,
     env::task::sleep,
-    rpc::proto::shards::{Shard, ShardMap},
+    rpc::proto::shards::{Move, Node, Shard, ShardMap, place_request::Command},
 };
 
 const HEAD: [&str; 7] = [
-    "shard", "slots", "leader", "voters", "learners", "revision", "bytes",
+    "shard", "slots", "leader", "voters", "revision", "bytes", "state",
 ];
+const NODE_HEAD: [&str; 5] = ["member", "zone", "replicas", "leads", "state"];
 
-/// The interval at which the progress of a split is read.
+/// The interval at which the progress of a split or of moves is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Subcommand)]
@@ -38,6 +41,37 @@ pub(super) enum ShardAction {
     },
     /// Cancel a split that is still copying; a node with --shards begins it again at its next start
     Cancel,
+    /// Move one replica to another member, and wait for the end; the shard then stays where it is until it is unpinned
+    Move {
+        /// Number of the shard
+        shard: u32,
+        /// Member that gives the replica up, by id or name
+        #[arg(long, value_name = "MEMBER")]
+        from: String,
+        /// Member that gets it, by id or name
+        #[arg(long, value_name = "MEMBER")]
+        to: String,
+    },
+    /// Let the cluster move a shard for balance again
+    Unpin {
+        /// Number of the shard
+        shard: u32,
+    },
+    /// Move all replicas off a member, and wait for the end; it still serves requests, and can be removed at once
+    Drain {
+        /// Id or name of the member
+        member: String,
+    },
+    /// Give a drained member its share of the replicas again
+    Undrain {
+        /// Id or name of the member
+        member: String,
+    },
+    /// Set the number of replicas of each shard
+    Replicas {
+        /// 3, which survive the loss of one member, or 5, which survive that of two
+        count: u32,
+    },
 }
 
 pub(super) async fn run(
@@ -58,8 +92,27 @@ pub(super) async fn run(
         }
         ShardAction::Split { shards, .. } => split(&mut client, shards).await?,
         ShardAction::Cancel => client.split(1).await?,
+        ShardAction::Move { shard, from, to } => {
+            let from = members::find(&mut client, &from).await?.id;
+            let to = members::find(&mut client, &to).await?.id;
+            move_replica(&mut client, Move { shard, from, to }).await?
+        }
+        ShardAction::Unpin { shard } => client.place(Command::Unpin(shard)).await?,
+        ShardAction::Drain { member } => {
+            let id = members::find(&mut client, &member).await?.id;
+            drain(&mut client, id).await?
+        }
+        ShardAction::Undrain { member } => {
+            let id = members::find(&mut client, &member).await?.id;
+            client.place(Command::Undrain(id)).await?
+        }
+        ShardAction::Replicas { count } => client.place(Command::Replicas(count)).await?,
     };
     let mut text = table(&HEAD, &map.groups.iter().map(row).collect::<Vec<_>>());
+    if !map.nodes.is_empty() {
+        let rows = map.nodes.iter().map(|node| node_row(node, &map));
+        text += &format!("\n\n{}", table(&NODE_HEAD, &rows.collect::<Vec<_>>()));
+    }
     if map.splitting_into > 0 {
         let (into, mib) = (map.splitting_into, map.copied_bytes >> 20);
         text += &format!("\nsplitting into {into} shards; this endpoint has copied {mib} MiB");
@@ -68,6 +121,8 @@ pub(super) async fn run(
         "shards": map.shards,
         "splitting_into": map.splitting_into,
         "copied_bytes": map.copied_bytes,
+        "replicas": map.replicas,
+        "nodes": map.nodes.iter().map(json_node).collect::<Value>(),
         "groups": map.groups.iter().map(json_shard).collect::<Value>(),
     });
     output.answer(&text, &value)?;
@@ -101,26 +156,109 @@ async fn split(client: &mut Client, shards: u32) -> Result<ShardMap, CommandErro
     }
 }
 
-fn row(shard: &Shard) -> Vec<String> {
-    let or_dash = |text: String| {
-        if text.is_empty() {
-            "-".to_owned()
-        } else {
-            text
-        }
+/// Moves a replica, and waits until its shard has the new member and lacks the old one.
+async fn move_replica(client: &mut Client, asked: Move) -> Result<ShardMap, CommandError> {
+    let begun = client.place(Command::Move(asked)).await?;
+    let bar = ForegroundBar::new(None, "{spinner} moving ({elapsed})");
+    let shard = |map: &ShardMap| map.groups.get(asked.shard as usize).cloned();
+    let has_ended = |map: &ShardMap| shard(map).is_none_or(|it| it.moving_to.is_empty());
+    let map = follow(client, begun, has_ended).await?;
+    bar.finish();
+    match shard(&map).is_some_and(|it| it.voters.contains(&asked.to)) {
+        true => Ok(map),
+        false => Err(CommandError::unknown(format!(
+            "the move was given up, because member {} is down or leaving: see `sicli shard list`",
+            format_id(asked.to)
+        ))),
+    }
+}
+
+/// Drains a member, and waits until no shard has it.
+async fn drain(client: &mut Client, id: u64) -> Result<ShardMap, CommandError> {
+    let begun = client.place(Command::Drain(id)).await?;
+    let all = replicas_of(id, &begun);
+    let bar = ForegroundBar::new(all, "{spinner} {pos} of {len} replicas moved ({elapsed})");
+    let has_ended = |map: &ShardMap| {
+        let left = replicas_of(id, map);
+        bar.set_position(all.saturating_sub(left));
+        left == 0 || !map.nodes.iter().any(|it| it.id == id && it.is_drained)
     };
-    let ids = |ids: &[u64]| or_dash(Vec::from_iter(ids.iter().map(u64::to_string)).join(","));
+    let map = follow(client, begun, has_ended).await?;
+    bar.finish();
+    match replicas_of(id, &map) {
+        0 => Ok(map),
+        _ => Err(CommandError::unknown(
+            "the drain was cancelled: see `sicli shard list`".to_owned(),
+        )),
+    }
+}
+
+/// Reads the map until something has ended.
+async fn follow(
+    client: &mut Client,
+    mut map: ShardMap,
+    has_ended: impl Fn(&ShardMap) -> bool,
+) -> Result<ShardMap, CommandError> {
+    while !has_ended(&map) {
+        sleep(POLL_INTERVAL).await;
+        map = client.shards().await?;
+    }
+    Ok(map)
+}
+
+/// Returns the number of data shards that have a member, or are moving to it.
+fn replicas_of(id: u64, map: &ShardMap) -> u64 {
+    let has = |it: &&Shard| {
+        [&it.voters, &it.learners, &it.moving_to]
+            .iter()
+            .any(|ids| ids.contains(&id))
+    };
+    map.groups.iter().skip(1).filter(has).count() as u64
+}
+
+fn or_dash(text: String) -> String {
+    Some(text)
+        .filter(|it| !it.is_empty())
+        .unwrap_or_else(|| "-".to_owned())
+}
+
+fn id_list(ids: &[u64]) -> String {
+    or_dash(Vec::from_iter(ids.iter().copied().map(format_id)).join(","))
+}
+
+fn row(shard: &Shard) -> Vec<String> {
     let slots =
         (shard.end_slot > 0).then(|| format!("{}-{}", shard.first_slot, shard.end_slot - 1));
+    let state = match (&shard.moving_to[..], &shard.learners[..]) {
+        ([], []) if shard.is_pinned => "pinned".to_owned(),
+        ([], []) => String::new(),
+        ([], learners) => format!("learners {}", id_list(learners)),
+        (nodes, _) => format!("moving to {}", id_list(nodes)),
+    };
     vec![
         shard.id.to_string(),
         or_dash(slots.unwrap_or_default()),
-        ids(Some(shard.leader).filter(|id| *id != 0).as_slice()),
-        ids(&shard.voters),
-        ids(&shard.learners),
+        id_list(Some(shard.leader).filter(|id| *id != 0).as_slice()),
+        id_list(&shard.voters),
         shard.revision.to_string(),
         shard.bytes.to_string(),
+        or_dash(state),
     ]
+}
+
+fn node_row(node: &Node, map: &ShardMap) -> Vec<String> {
+    let led = map.groups.iter().skip(1).filter(|it| it.leader == node.id);
+    vec![
+        format_id(node.id),
+        or_dash(node.zone.clone()),
+        replicas_of(node.id, map).to_string(),
+        led.count().to_string(),
+        if node.is_drained { "drained" } else { "-" }.to_owned(),
+    ]
+}
+
+fn json_node(node: &Node) -> Value {
+    json!({ "id": node.id, "zone": node.zone, "drained": node.is_drained })
 }
 
 fn json_shard(shard: &Shard) -> Value {
@@ -133,5 +271,7 @@ fn json_shard(shard: &Shard) -> Value {
         "learners": shard.learners,
         "revision": shard.revision,
         "bytes": shard.bytes,
+        "moving_to": shard.moving_to,
+        "pinned": shard.is_pinned,
     })
 }

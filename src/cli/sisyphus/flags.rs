@@ -87,6 +87,9 @@ pub(super) struct Flags {
     /// Number of shards that the keys are divided among, also in a running cluster; more than 1 cannot be undone [default: 1]
     #[arg(long, env = "SISYPHUS_SHARDS", value_name = "N")]
     shards: Option<u32>,
+    /// Zone or rack of this node; the replicas of a shard are placed in different ones
+    #[arg(long, env = "SISYPHUS_ZONE", value_name = "NAME")]
+    zone: Option<String>,
     /// Initial member as ID=PEER,CLIENT; repeat the flag, or separate members with ';'
     #[arg(
         long = "member",
@@ -137,6 +140,7 @@ impl Flags {
             ("listen.peer", self.listen_peer),
             ("listen.metrics", self.listen_metrics),
             ("stateful_set", self.stateful_set),
+            ("startup.zone", self.zone),
         ] {
             paths.extend(text.map(|text| (path.to_owned(), Value::String(text))));
         }

@@ -65,6 +65,7 @@ pub use kind::{
     members_of_command, stores_values, tag_of_command, version_of_command,
 };
 pub use outcome::{decode_outcome, encode_outcome};
+pub(crate) use outcome::{kv, put_kv};
 pub use refusal::{Outcome, Refusal};
 pub use types::{
     Command, CommandTag, Compare, KeyRange, KeyValue, Op, OpResult, Page, Query, RangeEnd,

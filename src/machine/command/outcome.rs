@@ -80,7 +80,8 @@ fn put_kvs(out: &mut Vec<u8>, kvs: &[KeyValue]) {
     kvs.iter().for_each(|kv| put_kv(out, kv));
 }
 
-fn put_kv(out: &mut Vec<u8>, kv: &KeyValue) {
+/// Appends a key with its value and revisions to `out`.
+pub(crate) fn put_kv(out: &mut Vec<u8>, kv: &KeyValue) {
     put_bytes(out, &kv.key);
     put_varint(out, kv.create_revision);
     put_varint(out, kv.mod_revision);
@@ -185,7 +186,8 @@ fn result(input: &mut Decoder, depth: usize) -> Result<OpResult, DecodeError> {
     }
 }
 
-fn kv(input: &mut Decoder) -> Result<KeyValue, DecodeError> {
+/// Decodes a key with its value and revisions.
+pub(crate) fn kv(input: &mut Decoder) -> Result<KeyValue, DecodeError> {
     Ok(KeyValue {
         key: input.bytes("a key")?,
         create_revision: input.varint("a create revision")?,

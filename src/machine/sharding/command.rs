@@ -4,27 +4,24 @@
 //! command   15 u8 | 1 u8 | shards varint                                                  split
 //!                 | 2 u8 | shards varint | node varint | impatient u8                     prepared
 //!                 | 3 u8 | shard varint | count varint | applied varint                   allocate
-//!                 | 4 u8 | shard varint | index varint | revision varint | membership     report
+//!                 | 4 u8 | shard varint | report                                          report
 //!                 | 5 u8 | written shards u64* | lease u64*                               reserve
 //!                 | 6 u8 | revision varint | part* | outcome bytes | header               decide
-//!                 | 7 u8 | node varint*                                                   leave
+//!                 | 7 u8 | change                                                         placement
 //!                 | 8 u8 | revision varint | after varint | body                          ordered
 //! part      shard varint | writes bytes
 //! body      0 u8: close   1 u8 | used varint | command   2 u8 | [command]   3 u8 | [writes]
 //! writes    place of its first change varint* | command with as many unconditional operations
 //! ```
 //!
-//! The letters and the embedded commands are those of `machine/command`.
-
-use std::collections::BTreeSet;
+//! The letters and the embedded commands are those of `machine/command`. `placement/codec` has changes and reports.
 
 use bytes::Bytes;
 
-use super::{SHARDS_MAX, ShardReport, ShardSet};
+use super::{PlacementChange, SHARDS_MAX, ShardReport, ShardSet};
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::list,
-    settings::{members, put_members},
     types::{Index, NodeId, Revision, ShardId},
 };
 
@@ -74,8 +71,8 @@ pub enum ShardCommand {
         /// The client's command without its operations.
         header: Bytes,
     },
-    /// Has these members, and no others, leave the data shards.
-    Leave(BTreeSet<NodeId>),
+    /// Changes the placement.
+    Placement(PlacementChange),
     /// Brings a data shard to a revision.
     Ordered {
         /// The revision.
@@ -175,9 +172,9 @@ impl ShardCommand {
                 put_parts(&mut out, parts);
                 put_bytes(&mut out, outcome);
             }
-            ShardCommand::Leave(nodes) => {
+            ShardCommand::Placement(change) => {
                 begin(7, &[]);
-                put_members(&mut out, nodes);
+                change.encode(&mut out);
             }
             ShardCommand::Ordered {
                 revision,
@@ -225,10 +222,7 @@ impl ShardCommand {
             2 => ShardCommand::Prepared {
                 shards: shard(input)?.0,
                 node: NodeId(input.varint("a node")?),
-                is_impatient: match input.u8("a flag")? {
-                    flag @ (0 | 1) => flag == 1,
-                    _ => return Err(input.error("unknown flags")),
-                },
+                is_impatient: flag(input)?,
             },
             3 => ShardCommand::Allocate {
                 shard: shard(input)?,
@@ -247,7 +241,7 @@ impl ShardCommand {
                 outcome: input.bytes("an outcome")?,
                 header: rest(input)?,
             },
-            7 => ShardCommand::Leave(members(input)?),
+            7 => ShardCommand::Placement(PlacementChange::decode(input)?),
             8 => ShardCommand::Ordered {
                 revision: input.varint("a revision")?,
                 after: input.varint("the revision of a directive")?,
@@ -271,6 +265,14 @@ fn body(input: &mut Decoder) -> Result<OrderedBody, DecodeError> {
         3 => OrderedBody::Directive(DirectiveBody::Writes(rest(input)?)),
         _ => return Err(input.error("an unknown ordered entry")),
     })
+}
+
+/// Decodes a boolean.
+pub(super) fn flag(input: &mut Decoder) -> Result<bool, DecodeError> {
+    match input.u8("a flag")? {
+        flag @ (0 | 1) => Ok(flag == 1),
+        _ => Err(input.error("unknown flags")),
+    }
 }
 
 /// Takes all remaining bytes.

@@ -9,19 +9,22 @@
 //! | write to one slot (`slots`) | The shard's leader commits `Allocate` in the system group for the requests that have arrived, and proposes each as an `Ordered` entry. |
 //! | lease, user, compaction, alarm | The system group applies it, and queues a *directive*: a command that every shard applies at that revision (`order`). |
 //! | write to several slots | The system leader commits `Reserve`, an undecided directive at which the written shards wait. It evaluates the transaction just below it (`reservation`), and commits `Decide`. |
-//! | read | The system state gives a revision and the last one assigned to each shard. The read waits until its shards are there (`local`). |
-//! | watch | A node merges the events of its shards up to the *resolved* revision, which no shard can change any more. |
+//! | read | The system state gives a revision and the last one assigned to each shard. The read waits until its shards are there (`gather`). |
+//! | watch | A node merges the events of its shards up to the *resolved* revision, which no shard can change any more (`resolve`). |
 //!
 //! A revision is committed between a request and its response, so the order of revisions follows real time. A shard refuses an
 //! entry that is not above its own revision, skips a directive, or has a foreign slot (`data`). So once a shard has reached the
 //! last revision assigned to it, nothing at or below the revision of the system group can change there.
+//!
+//! Each shard has three or five replicas (`placement`). A node reads the other shards through any of theirs (`remote`).
 //!
 //! # The split
 //!
 //! Every cluster begins with one shard. `Split` makes each node copy its keys into the files of the future shards, and keep the
 //! copies current, while it serves (`seeds`). When the voters have reported `Prepared`, the system group stops applying
 //! transactions. Each node copies the last changes and starts its replicas. The system group keeps the old keys until every shard
-//! has committed an entry, so that any node can begin its copy again after a crash.
+//! has committed an entry, so that any node can begin its copy again after a crash. Every voter begins with all shards,
+//! and then drops those that are placed elsewhere.
 //!
 //! # Choices
 //!
@@ -42,15 +45,20 @@
 //!
 //! # Left out
 //!
-//! * Placement: every node has a replica of every shard. Shards add leaders and appliers, but no capacity.
+//! * Balance by size or load: the hash gives all shards about the same.
+//! * Feeds of single ranges. A node with any watch receives the events of all shards.
 //! * Further splits of a cluster that has several shards.
 
 mod command;
 mod data;
 mod footprint;
+mod gather;
 mod local;
 mod order;
+mod placement;
+mod remote;
 mod reservation;
+mod resolve;
 mod role;
 mod seeds;
 mod slots;
@@ -61,8 +69,17 @@ mod tests;
 pub use command::{DirectiveBody, OrderedBody, ShardCommand, session_index};
 pub(super) use command::{SHARD_COMMAND, inner_command};
 pub use footprint::{Footprint, TxnBatch, single_slot};
-pub(super) use local::{GatheredShards, LocalShards};
-pub use order::{ShardOrder, ShardReport};
+pub(super) use gather::GatheredShards;
+pub(super) use local::LocalShards;
+pub use order::ShardOrder;
+pub use placement::{
+    PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement, ShardReport,
+    ZONE_BYTES_MAX,
+};
+pub use remote::{
+    CallBody, Courier, QueryResources, ShardAnswer, ShardCall, ShardLeader, ShardQuery,
+};
+pub(super) use remote::{RemoteRange, RemoteShard, RemoteVersions};
 pub use reservation::{ClientTxn, ReservedBatch};
 pub use role::ShardPhase;
 pub(super) use role::ShardRole;

@@ -2,15 +2,15 @@
 
 mod codec;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::{DirectiveBody, ShardSet};
+use super::{DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet};
 use crate::{
     env::rare,
     raft::Membership,
-    types::{Index, NodeId, Revision, ShardId},
+    types::{Revision, ShardId},
 };
 
 /// The number and the size of directives at which the queue is full. All replicas must agree on them.
@@ -28,12 +28,8 @@ pub struct ShardOrder {
     queue: VecDeque<Directive>,
     /// Their size in bytes.
     queued_bytes: usize,
-    /// The membership of the system group, which the shards follow.
-    membership: Membership,
-    /// The members that leave the shards, before they leave the cluster.
-    leaving: BTreeSet<NodeId>,
-    /// The revision at which one of these two last changed.
-    changed: Revision,
+    /// The nodes of the shards.
+    placement: ShardPlacement,
     /// The last revision before the split.
     split: Revision,
     /// The encoded state at that revision. Empty once every shard has committed an entry.
@@ -48,18 +44,6 @@ struct ShardMarks {
     applied: Revision,
     /// Its last directive that has left the queue; 0 if none has.
     retired: Revision,
-    report: ShardReport,
-}
-
-/// The applied state of a shard, as its leader has reported it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ShardReport {
-    /// The index in the shard's log, by which an older report is told from a newer one.
-    pub index: Index,
-    /// The revision.
-    pub revision: Revision,
-    /// The membership, which is not older than the revision.
-    pub membership: Membership,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,23 +128,17 @@ impl ShardOrder {
         (self.queue.iter()).any(|it| it.content == DirectiveContent::Undecided)
     }
 
-    /// Returns the membership that the shards follow, the members that leave them, and the revision at which these have changed.
-    pub fn wanted_members(&self) -> (&Membership, &BTreeSet<NodeId>, Revision) {
-        (&self.membership, &self.leaving, self.changed)
+    /// Returns the nodes of the shards.
+    pub fn placement(&self) -> &ShardPlacement {
+        &self.placement
     }
 
     /// Returns true if the system group needs this report of a shard.
     pub fn lacks(&self, shard: ShardId, report: &ShardReport) -> bool {
-        let marks = self.marks(shard);
-        marks.applied < self.directive_before(shard, report.revision + 1)
-            || marks.report.membership != report.membership
-            || marks.report.revision < self.changed && self.changed <= report.revision
-    }
-
-    /// Returns true if every shard knows the wanted members, and has reported a membership for which this holds.
-    pub fn all_report(&self, holds: impl Fn(&Membership) -> bool) -> bool {
-        let mut reports = self.shards.iter().map(|marks| &marks.report);
-        reports.all(|it| it.revision >= self.changed && holds(&it.membership))
+        let placed = self.placement.shard(shard);
+        self.applied(shard) < self.directive_before(shard, report.revision + 1)
+            || placed.report.membership != report.membership
+            || placed.report.revision < placed.changed && placed.changed <= report.revision
     }
 
     fn marks(&self, shard: ShardId) -> &ShardMarks {
@@ -181,20 +159,13 @@ impl ShardOrder {
             last: split,
             applied: split,
             retired: 0,
-            report: ShardReport {
-                index: 0,
-                revision: split,
-                membership: membership.clone(),
-            },
         };
         let mut order = ShardOrder {
             revision: split,
             shards: vec![marks; shards as usize],
             queue: VecDeque::new(),
             queued_bytes: 0,
-            membership,
-            leaving: BTreeSet::new(),
-            changed: split,
+            placement: ShardPlacement::new(shards, split, membership),
             split,
             seed,
         };
@@ -222,10 +193,7 @@ impl ShardOrder {
 
     /// Records the report of a shard, unless there is a newer one.
     pub(super) fn report(&mut self, shard: ShardId, report: &ShardReport) {
-        let known = &mut self.shards[shard.0 as usize - 1].report;
-        if report.index >= known.index {
-            *known = report.clone();
-        }
+        self.placement.report(shard, report);
         self.confirm(shard, report.revision);
     }
 
@@ -307,12 +275,16 @@ impl ShardOrder {
         self.retire();
     }
 
-    /// Changes the members that the shards are to have. A directive marks the change in their logs.
-    pub(super) fn want(&mut self, membership: &Membership, leaving: &BTreeSet<NodeId>) {
-        self.membership = membership.clone();
-        self.leaving = leaving.clone();
-        self.leaving.retain(|id| membership.contains(*id));
-        self.direct(Bytes::new());
-        self.changed = self.revision;
+    /// Follows the membership of the system group.
+    pub(super) fn follow(&mut self, membership: &Membership) {
+        self.placement.follow(membership);
+    }
+
+    /// Applies a change that the placement admits. A directive marks it in the logs of the shards that get other nodes.
+    pub(super) fn change_placement(&mut self, change: &PlacementChange) {
+        let moved = self.placement.change(change, self.revision + 1);
+        if !moved.is_empty() {
+            self.push(moved, DirectiveContent::Command(Bytes::new()));
+        }
     }
 }

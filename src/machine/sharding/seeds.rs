@@ -16,7 +16,7 @@ use crate::{
     lsm::Db,
     metadata::bad_metadata,
     mvcc,
-    raft::Base,
+    raft::{Base, Membership},
     state::State,
     stream::{Item, StreamReader},
     types::{LogPosition, Revision, ShardId},
@@ -121,7 +121,7 @@ impl ShardSeeds {
         }
         Ok(Base {
             at: FIRST_POSITION,
-            membership: whole.membership,
+            membership: Membership::of_voters(whole.membership.voters),
         })
     }
 
@@ -144,7 +144,7 @@ impl State {
             version: self.version,
             log_time_ms: self.log_time_ms,
             hash: self.hash ^ u64::from(shard.0),
-            membership: self.membership.clone(),
+            membership: Membership::of_voters(self.membership.voters.clone()),
             members: Members::default(),
             sessions: (self.sessions).renumbered(sessions_max, |used| session_index(used, 0)),
             leases: self.leases.clone(),

@@ -1,13 +1,11 @@
-//! The slot of a key, and the shard of a slot.
-//!
-//! Slots are those of Redis Cluster: the CRC16 of the key, or of its first non-empty `{tag}`. Each shard has an equal range.
+//! The shard of a slot. Each shard has an equal range.
 
 use std::ops::Range;
 
-use crate::{KeyRange, RangeEnd, types::ShardId};
+use sisyphus_base::slot::SLOTS;
+pub use sisyphus_base::slot::slot_of;
 
-/// The number of slots.
-const SLOTS: u32 = 16_384;
+use crate::{KeyRange, RangeEnd, types::ShardId};
 
 /// The most data shards. Their ids begin at 1.
 pub const SHARDS_MAX: u32 = 64;
@@ -15,16 +13,6 @@ pub const SHARDS_MAX: u32 = 64;
 /// A set of data shards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShardSet(pub(super) u64);
-
-/// Returns the slot of a key.
-pub fn slot_of(key: &[u8]) -> u16 {
-    let tag = key.iter().position(|byte| *byte == b'{').and_then(|open| {
-        let rest = &key[open + 1..];
-        let length = rest.iter().position(|byte| *byte == b'}')?;
-        Some(&rest[..length]).filter(|tag| !tag.is_empty())
-    });
-    crc16::State::<crc16::XMODEM>::calculate(tag.unwrap_or(key)) % SLOTS as u16
-}
 
 /// Returns the shard that has a slot, of so many.
 pub fn owner_of(slot: u16, shards: u32) -> ShardId {
@@ -80,15 +68,6 @@ impl FromIterator<ShardId> for ShardSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn slots_are_those_of_redis_cluster() {
-        assert_eq!(slot_of(b"123456789"), 0x31c3);
-        assert_eq!(slot_of(b"foo"), 12_182);
-        assert_eq!(slot_of(b"a{foo}{bar}"), slot_of(b"foo"));
-        assert_eq!(slot_of(b"foo{{bar}}zap"), slot_of(b"{bar"));
-        assert_ne!(slot_of(b"foo{}{bar}"), slot_of(b"bar"));
-    }
 
     #[test]
     fn each_slot_has_one_owner() {

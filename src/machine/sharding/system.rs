@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::{
-    EntryOutcome, ShardCommand, ShardOrder, ShardPhase, ShardRole, ShardSet,
+    EntryOutcome, PlacementChange, ShardCommand, ShardOrder, ShardPhase, ShardRole, ShardSet,
     reservation::ReservedBatch,
 };
 use crate::{
@@ -99,11 +99,14 @@ impl Machine {
                 if exists(shard, shards) =>
             {
                 self.change_order(|order| order.report(shard, &report));
+                self.shards.announce_placement();
             }
             (ShardCommand::Reserve { written, leases }, ShardPhase::Sharded(_)) => {
                 self.reserve(&written, &leases)?;
             }
-            (ShardCommand::Leave(nodes), ShardPhase::Sharded(_)) => self.want_members(Some(nodes)),
+            (ShardCommand::Placement(change), ShardPhase::Sharded(_)) => {
+                self.change_placement(&change)?
+            }
             _ => return Err("there is no such shard"),
         }
         Ok(self.nothing_done())
@@ -201,13 +204,20 @@ impl Machine {
         self.state.revision
     }
 
-    /// Has the shards follow the present membership, without the `leaving` members. `None` keeps those as they are.
-    pub(crate) fn want_members(&mut self, leaving: Option<BTreeSet<NodeId>>) {
-        if let Some(order) = self.state.role.order() {
-            let leaving = leaving.unwrap_or_else(|| order.wanted_members().1.clone());
-            let membership = self.state.membership.clone();
-            self.change_directives(|order| order.want(&membership, &leaving));
+    /// Tells the placement the present membership.
+    pub(crate) fn follow_members(&mut self) {
+        let membership = self.state.membership.clone();
+        self.change_order(|order| order.follow(&membership));
+    }
+
+    fn change_placement(&mut self, change: &PlacementChange) -> Result<(), &'static str> {
+        if !(self.state.role.order()).is_some_and(|order| order.placement().admits(change)) {
+            rare::probe("places were planned for an earlier state");
+            return Err("the placement has changed meanwhile");
         }
+        self.change_directives(|order| order.change_placement(change));
+        self.shards.announce_placement();
+        Ok(())
     }
 
     fn reserve(&mut self, written: &[ShardSet], leases: &[i64]) -> Result<(), &'static str> {

@@ -97,11 +97,15 @@ impl Pipeline {
         let reader = applier.machine.reader();
         match node.system.get() {
             Some(system) => system.reader.attach_shard(id, reader),
-            None => drop(node.system.set(SystemLink {
-                reader,
-                status: replica.progress.board.clone(),
-                requests: requests.clone(),
-            })),
+            None => {
+                let seed = node.environment.rng.fork("calls").next_u64();
+                reader.connect_shards(node.config.node, Arc::downgrade(&node.courier), seed);
+                let _ = node.system.set(SystemLink {
+                    reader,
+                    status: replica.progress.board.clone(),
+                    requests: requests.clone(),
+                });
+            }
         }
         Pipeline {
             handle: Shard {

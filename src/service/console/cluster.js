@@ -94,7 +94,7 @@ function describeBackup() {
 function shardTable(shards) {
   const nodes = cluster.nodes.filter((node) => node.shard);
   const cell = (replica) => {
-    if (!replica) return h("span", { class: "role" }, "not started");
+    if (!replica) return h("span", { class: "role" }, "–");
     const kind = replica.role === "leader" ? "leader" : isPresent(replica.leader) ? "good" : "bad";
     const bytes = total(replica.lsm.level_bytes) + replica.lsm.memtable_bytes;
     return [h("span", { class: `role ${kind}` }, replica.role.replace("-", " ")), h("small", {}, ` ${formatBytes(bytes)} · revision ${formatCount(replica.revision)}`)];

@@ -88,7 +88,15 @@ impl PageParts {
         part: &mut PagePart,
     ) -> Result<bool, MachineError> {
         let page_bytes = page_bytes();
-        while let Some(event) = self.rest.next() {
+        let mut fetched = 0;
+        loop {
+            if self.has_previous && fetched == 0 {
+                fetched = reader.fetch_previous(self.rest.as_slice()).await;
+            }
+            fetched = fetched.saturating_sub(1);
+            let Some(event) = self.rest.next() else {
+                break;
+            };
             let revision = event.revision;
             let previous = match self.has_previous {
                 true => reader.before(&event).await?,

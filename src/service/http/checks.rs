@@ -159,8 +159,8 @@ impl App {
             },
             ProbeCheck::Voter => {
                 let status = self.gateway.status();
-                let mut memberships = status.shards.iter().map(|shard| &shard.roster.membership);
-                match memberships.any(|membership| membership.learners.contains_key(&status.node)) {
+                let system = status.shards.first().map(|shard| &shard.roster.membership);
+                match system.is_some_and(|it| it.learners.contains_key(&status.node)) {
                     true => CheckFinding::Harmless("not supported for learner"),
                     false => CheckFinding::Passed,
                 }

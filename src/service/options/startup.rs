@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use crate::{
     config::{Config, ConfigError},
-    machine::SHARDS_MAX,
+    machine::{SHARDS_MAX, ZONE_BYTES_MAX},
     service::entry::InitialCluster,
     types::{Endpoint, Scheme},
 };
@@ -30,6 +30,8 @@ pub(crate) struct StartupOptions {
     pub max_txn_ops: Option<NonZero<usize>>,
     /// The number of shards that a cluster with one is split into.
     pub shards: Option<u32>,
+    /// The zone of the node. The replicas of a shard get different ones.
+    pub zone: String,
     /// False turns etcd's JSON API off.
     pub json_api: Option<bool>,
     /// True if the common name of a client's certificate does not identify a user.
@@ -56,6 +58,11 @@ pub(crate) struct ListenAddress {
 
 impl StartupOptions {
     fn check_shards(&self, config: &Config) -> Result<(), ConfigError> {
+        if self.zone.len() > ZONE_BYTES_MAX || self.zone.contains(char::is_control) {
+            let (zone, problem) = (format!("{:?}", self.zone), "is not the name of a zone");
+            let remedy = format!("use one line of at most {ZONE_BYTES_MAX} bytes");
+            return Err(ConfigError::new("startup.zone", zone, problem, &remedy));
+        }
         let archives_log = config.backup.iter().any(|backup| backup.archive_log);
         let (problem, remedy) = match self.shards.unwrap_or(1) {
             1 => return Ok(()),

@@ -18,7 +18,9 @@ use sisyphus::{
         LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient,
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
-    rpc::proto::shards::{ListRequest, SplitRequest, shards_client::ShardsClient},
+    rpc::proto::shards::{
+        ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
+    },
 };
 use tokio::io::AsyncReadExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -188,10 +190,14 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         };
         assert!(refused.message().contains(refusal), "{refused:?}");
         let mut shards = ShardsClient::new(channel);
-        let listed = shards.list(as_caller(caller, ListRequest {})).await;
+        let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
         let split = shards.split(as_caller(caller, SplitRequest { shards: 2 }));
         let refused = split.await.unwrap_err();
+        assert!(refused.message().contains(refusal), "{refused:?}");
+        let command = Some(place_request::Command::Replicas(5));
+        let placed = shards.place(as_caller(caller, PlaceRequest { command }));
+        let refused = placed.await.unwrap_err();
         assert!(refused.message().contains(refusal), "{refused:?}");
     }
 }

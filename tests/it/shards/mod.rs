@@ -3,17 +3,28 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use processes")]
 
 mod operations;
+mod placement;
 mod split;
 
-use std::{process::Output, time::Duration};
+use std::{
+    process::Output,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use sisyphus::{
     client::{Client, ScanRequest},
-    rpc::proto::mvccpb::KeyValue,
+    rpc::proto::{
+        etcdserverpb::{WatchCreateRequest, WatchResponse},
+        mvccpb::KeyValue,
+        shards::{Shard, ShardMap},
+    },
 };
 
-use crate::support::{Cluster, PATIENCE};
+use crate::{
+    api::call::{RawCall, connect},
+    support::{Cluster, PATIENCE},
+};
 
 fn run_sicli(cluster: &Cluster, arguments: &str) -> Output {
     let arguments = arguments.split(' ');
@@ -46,19 +57,33 @@ async fn sharded(name: &str, size: usize) -> Cluster {
 
 /// Waits until every running node knows a leader of each of so many shards, and so many voters.
 async fn await_shards(cluster: &Cluster, shards: usize, voters: usize) {
-    let all_know = async {
-        for at in cluster.running() {
-            let mut client = cluster.client_of(at);
-            while !client.shards().await.is_ok_and(|map| {
-                let groups = map.groups.iter();
-                let complete = groups.filter(|it| it.leader != 0 && it.voters.len() == voters);
-                complete.count() == shards + 1
-            }) {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+    for at in cluster.running() {
+        let is_complete = |it: &&Shard| it.leader != 0 && it.voters.len() == voters;
+        await_map(cluster, at, |map| {
+            map.groups.iter().filter(is_complete).count() == shards + 1
+        })
+        .await;
+    }
+}
+
+/// Returns the map of a node as soon as this holds for it.
+async fn await_map(cluster: &Cluster, at: usize, holds: impl Fn(&ShardMap) -> bool) -> ShardMap {
+    let (mut client, began) = (cluster.client_of(at), Instant::now());
+    loop {
+        match client.shards().await {
+            Ok(map) if holds(&map) => return map,
+            last => assert!(began.elapsed() < 2 * PATIENCE, "{last:?}"),
         }
-    };
-    tokio::time::timeout(PATIENCE, all_know).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Returns the data shards in which a member votes.
+fn replicas_of(map: &ShardMap, member: u64) -> Vec<u32> {
+    let shards = map.groups[1..]
+        .iter()
+        .filter(|it| it.voters.contains(&member));
+    shards.map(|it| it.id).collect()
 }
 
 fn key(number: usize) -> Bytes {
@@ -84,4 +109,30 @@ async fn all_keys(client: &mut Client, revision: u64) -> Vec<KeyValue> {
     let page = client.scan(&request).await.unwrap();
     assert_eq!((page.count, page.more), (page.kvs.len() as u64, false));
     page.kvs
+}
+
+/// Watches all keys from a revision on; 0 for the present.
+async fn watch(cluster: &Cluster, at: usize, start_revision: i64) -> RawCall {
+    let connection = connect(cluster.address(at).parse().unwrap(), 16 << 20).await;
+    let create = WatchCreateRequest {
+        key: "k/".into(),
+        range_end: "k0".into(),
+        start_revision,
+        ..WatchCreateRequest::default()
+    };
+    RawCall::watch(&connection, create).await
+}
+
+/// Returns the revisions of the next so many events.
+async fn revisions(call: &mut RawCall, events: usize) -> Vec<u64> {
+    let mut revisions = Vec::new();
+    while revisions.len() < events {
+        let events = call.next::<WatchResponse>().await.unwrap().events;
+        revisions.extend(
+            events
+                .into_iter()
+                .map(|it| it.kv.unwrap().mod_revision as u64),
+        );
+    }
+    revisions
 }

@@ -11,38 +11,8 @@ use std::{
 use serde_json::Value;
 use sisyphus::{env::task::spawn, rpc::proto::etcdserverpb::*};
 
-use super::{all_keys, assert_refused, await_shards, fill, key, sharded, sicli};
-use crate::{
-    api::call::{RawCall, connect},
-    robustness::run,
-    support::Cluster,
-};
-
-/// Watches all keys from a revision on; 0 for the present.
-async fn watch(cluster: &Cluster, at: usize, start_revision: i64) -> RawCall {
-    let connection = connect(cluster.address(at).parse().unwrap(), 16 << 20).await;
-    let create = WatchCreateRequest {
-        key: "k/".into(),
-        range_end: "k0".into(),
-        start_revision,
-        ..WatchCreateRequest::default()
-    };
-    RawCall::watch(&connection, create).await
-}
-
-/// Returns the revisions of the next so many events.
-async fn revisions(call: &mut RawCall, events: usize) -> Vec<u64> {
-    let mut revisions = Vec::new();
-    while revisions.len() < events {
-        let events = call.next::<WatchResponse>().await.unwrap().events;
-        revisions.extend(
-            events
-                .into_iter()
-                .map(|it| it.kv.unwrap().mod_revision as u64),
-        );
-    }
-    revisions
-}
+use super::{all_keys, assert_refused, await_shards, fill, key, revisions, sharded, sicli, watch};
+use crate::{robustness::run, support::Cluster};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_split_keeps_the_history_the_watches_and_every_write() {

@@ -89,7 +89,8 @@ async fn run_operations(world: &World) {
         Connections::secured(&addresses, world.security()).expect("the addresses are valid");
     let timeout = Duration::from_millis(world.plan.workload.timeout_ms * 2);
     let mut rng = draw(world.plan.seed, LIBRARY, 0);
-    let mut client = Client::new(connections, timeout, Clock::system(), rng.fork("session"));
+    let mut client =
+        Client::new(connections, timeout, Clock::system(), rng.fork("session")).preferring(0);
     let mut registers = Registers::new(&world.plan.workload, false);
     for operation in world.plan.operations_before().. {
         tokio::time::sleep(Duration::from_millis(rng.below(PAUSE_MS_MAX))).await;

@@ -31,10 +31,10 @@ const PLANS_PER_GROUPS: u64 = 8;
 /// The plans with a split.
 const SHARDS: Stream = Stream::new("deployment of shards");
 
-/// One in so many plans has a split.
-const PLANS_PER_SHARDS: u64 = 4;
+/// One in so many seeds has a plan with a split.
+const SEEDS_PER_SHARDS: u64 = 3;
 
-/// One in so many seeds has a plan.
+/// One in so many of the other seeds has another plan.
 const SEEDS_PER_PLAN: u64 = 3;
 
 /// Everything that a run of a deployment does.
@@ -77,11 +77,15 @@ pub(super) struct TimedStep<T> {
     pub what: T,
 }
 
+fn has_shards(seed: u64) -> bool {
+    draw(seed, SHARDS, 0).below(SEEDS_PER_SHARDS) == 0
+}
+
 impl DeploymentPlan {
-    /// Returns the plan of a seed; `None` for two of three seeds.
+    /// Returns the plan of a seed; `None` if it has none.
     pub fn draw(seed: u64) -> Option<DeploymentPlan> {
         let has_plan = draw(seed, SHARE, 0).below(SEEDS_PER_PLAN) == 0;
-        has_plan.then(|| DeploymentPlan::draw_always(seed))
+        (has_plan || has_shards(seed)).then(|| DeploymentPlan::draw_always(seed))
     }
 
     /// Returns the plan of any seed.
@@ -91,11 +95,9 @@ impl DeploymentPlan {
             seed,
             is_unusual: rng.chance(0.5),
             scenario: match rng.below(20) {
+                _ if has_shards(seed) => DeploymentScenario::Shards(ShardsPlan::draw(rng)),
                 _ if draw(seed, GROUPS, 0).below(PLANS_PER_GROUPS) == 0 => {
                     DeploymentScenario::Groups(GroupsPlan::draw(rng))
-                }
-                _ if draw(seed, SHARDS, 0).below(PLANS_PER_SHARDS) == 0 => {
-                    DeploymentScenario::Shards(ShardsPlan::draw(rng))
                 }
                 0..8 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
                 8..14 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),

@@ -172,6 +172,7 @@ impl Process {
                 ..node_config(&config, &local)
             },
             config: config.clone(),
+            zone: String::new(),
             local,
             directory: directory.clone(),
             environment: Environment {

@@ -1,20 +1,17 @@
 //! The encoding of the order.
 //!
 //! ```text
-//! order      revision varint | shard* | directive* | membership | leaving node varint* | changed varint | split varint
-//!            | seed bytes
-//! shard      last varint | applied varint | retired varint | index varint | revision varint | membership
+//! order      revision varint | shard* | directive* | placement | split varint | seed bytes
+//! shard      last varint | applied varint | retired varint
 //! directive  revision varint | shards u64 | (0 u8: undecided   1 u8 | command bytes   2 u8 | part*)
 //! ```
 
-use super::{Directive, DirectiveContent, ShardMarks, ShardOrder, ShardReport};
+use super::{Directive, DirectiveContent, ShardMarks, ShardOrder};
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::list,
-    raft::Membership,
-    settings::{members, put_members},
     sharding::{
-        SHARDS_MAX, ShardSet,
+        SHARDS_MAX, ShardPlacement, ShardSet,
         command::{parts, put_parts},
     },
 };
@@ -28,13 +25,10 @@ impl ShardOrder {
             for revision in [marks.last, marks.applied, marks.retired] {
                 put_varint(out, revision);
             }
-            marks.report.encode(out);
         }
         put_varint(out, self.queue.len() as u64);
         self.queue.iter().for_each(|it| it.encode(out));
-        self.membership.encode(out);
-        put_members(out, &self.leaving);
-        put_varint(out, self.changed);
+        self.placement.encode(out);
         put_varint(out, self.split);
         put_bytes(out, &self.seed);
     }
@@ -47,7 +41,6 @@ impl ShardOrder {
                 last: input.varint("a revision")?,
                 applied: input.varint("a revision")?,
                 retired: input.varint("a revision")?,
-                report: ShardReport::decode(input)?,
             })
         })?;
         if !(2..=SHARDS_MAX as usize).contains(&shards.len()) {
@@ -62,14 +55,16 @@ impl ShardOrder {
         {
             return Err(input.error("directives out of order, or for unknown shards"));
         }
+        let placement = ShardPlacement::decode(input)?;
+        if placement.shards().count() != shards.len() {
+            return Err(input.error("the places of other shards"));
+        }
         Ok(ShardOrder {
             revision,
             shards,
             queued_bytes: queue.iter().map(|it| it.content.bytes()).sum(),
             queue: queue.into(),
-            membership: Membership::decode(input)?,
-            leaving: members(input)?,
-            changed: input.varint("a revision")?,
+            placement,
             split: input.varint("a revision")?,
             seed: input.bytes("the state at a split")?,
         })
@@ -103,22 +98,6 @@ impl Directive {
                 2 => DirectiveContent::Decided(parts(input)?),
                 _ => return Err(input.error("an unknown directive")),
             },
-        })
-    }
-}
-
-impl ShardReport {
-    pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>) {
-        put_varint(out, self.index);
-        put_varint(out, self.revision);
-        self.membership.encode(out);
-    }
-
-    pub(in crate::sharding) fn decode(input: &mut Decoder) -> Result<ShardReport, DecodeError> {
-        Ok(ShardReport {
-            index: input.varint("an index")?,
-            revision: input.varint("a revision")?,
-            membership: Membership::decode(input)?,
         })
     }
 }

@@ -1,7 +1,4 @@
-//! The members of a data shard follow those of the system group.
-//!
-//! A member joins the system group first, and votes in the shards first. It leaves the shards first, because a node that has left
-//! the system group stops (`system/departures`).
+//! The members of a data shard follow its place. A new node votes before an old one leaves.
 
 use std::collections::BTreeSet;
 
@@ -10,43 +7,34 @@ use crate::{
     types::NodeId,
 };
 
-/// Returns the next change that brings a shard's membership closer to that of the system group, without the `leaving` members.
+/// Returns the next change that brings a membership closer to the `wanted` voters. `is_up` tells whom the leader hears from.
 pub(super) fn next_change(
     present: &Membership,
-    system: &Membership,
-    leaving: &BTreeSet<NodeId>,
+    wanted: &BTreeSet<NodeId>,
+    is_up: impl Fn(NodeId) -> bool,
 ) -> Option<MembershipChange> {
-    let stays = |id: &NodeId| !leaving.contains(id);
-    let is_replaced = |id: NodeId| {
-        let mut learners = system.learners.iter().filter(|(new, _)| stays(new));
-        learners.any(|(new, aim)| *aim == Aim::Replace(id) && present.voters.contains(new))
-    };
-    let voters = system.voters.iter().map(|id| (*id, Aim::Vote));
-    let learners = system.learners.iter().map(|(id, aim)| match aim {
-        Aim::Replace(old) if !present.voters.contains(old) => (*id, Aim::Vote),
-        aim => (*id, *aim),
-    });
-    let wanted = voters.chain(learners);
-    let wanted = wanted.filter(|(id, _)| stays(id) && !is_replaced(*id));
-    let is_unwanted = |id: &&NodeId| wanted.clone().all(|(wanted, _)| wanted != **id);
-
-    if let Some(id) = present.learners.keys().find(is_unwanted) {
+    if let Some(id) = present.learners.keys().find(|id| !wanted.contains(id)) {
         return Some(MembershipChange::Remove(*id));
     }
-    let mut non_voters = wanted
-        .clone()
-        .filter(|(id, _)| !present.voters.contains(id));
-    if let Some((id, aim)) =
-        (non_voters.clone()).find(|(id, aim)| present.learners.get(id) != Some(aim))
-    {
-        return Some(MembershipChange::AddLearner(id, aim));
+    let unwanted = present.voters.difference(wanted).copied();
+    let unwanted = unwanted.min_by_key(|id| is_up(*id));
+    if let Some(new) = wanted.difference(&present.voters).next() {
+        let aim = unwanted.map_or(Aim::Vote, Aim::Replace);
+        let is_due = match present.learners.get(new) {
+            Some(Aim::Replace(old)) => wanted.contains(old),
+            known => known != Some(&aim),
+        };
+        let mut others = present.learners.keys().filter(|id| *id != new);
+        return match others.next() {
+            Some(other) => Some(MembershipChange::Remove(*other)),
+            None => is_due.then_some(MembershipChange::AddLearner(*new, aim)),
+        };
     }
-    // The leader of the system group has counted on all of its voters when it agreed to a removal.
-    if non_voters.any(|(id, _)| system.voters.contains(&id)) {
-        return None;
-    }
-    let unwanted = present.voters.iter().find(is_unwanted);
-    unwanted.map(|id| MembershipChange::Remove(*id))
+    let rest = present.voters.iter().filter(|id| Some(**id) != unwanted);
+    let has_quorum = 2 * rest.clone().filter(|id| is_up(**id)).count() > rest.count();
+    unwanted
+        .filter(|_| has_quorum)
+        .map(MembershipChange::Remove)
 }
 
 #[cfg(test)]
@@ -55,47 +43,30 @@ mod tests {
 
     use super::*;
 
-    fn of(voters: &[u64], learners: &[(u64, Aim)]) -> Membership {
-        Membership {
-            learners: learners
-                .iter()
-                .map(|(id, aim)| (NodeId(*id), *aim))
-                .collect(),
+    /// Returns the next change while node 9 is down.
+    fn next(voters: &[u64], learners: &[(u64, Aim)], wanted: &[u64]) -> Option<MembershipChange> {
+        let learners = learners.iter().map(|(id, aim)| (NodeId(*id), *aim));
+        let present = Membership {
+            learners: learners.collect(),
             ..Membership::of_voters(voters.iter().copied().map(NodeId))
-        }
-    }
-
-    fn next(
-        present: &Membership,
-        system: &Membership,
-        leaving: &[u64],
-    ) -> Option<MembershipChange> {
-        next_change(
-            present,
-            system,
-            &leaving.iter().copied().map(NodeId).collect(),
-        )
+        };
+        let wanted = wanted.iter().copied().map(NodeId).collect();
+        next_change(&present, &wanted, |id| id != NodeId(9))
     }
 
     #[test]
-    fn a_voter_leaves_only_when_all_others_vote() {
-        let system = of(&[1, 2, 3], &[]);
-        let added = Some(AddLearner(NodeId(3), Aim::Vote));
-        assert_eq!(next(&of(&[1, 2], &[]), &system, &[1]), added);
-        assert_eq!(next(&of(&[1, 2], &[(3, Aim::Stay)]), &system, &[1]), added);
-        assert_eq!(next(&of(&[1, 2], &[(3, Aim::Vote)]), &system, &[1]), None);
-        assert_eq!(next(&system, &system, &[1]), Some(Remove(NodeId(1))));
-        assert_eq!(next(&system, &system, &[]), None);
+    fn a_new_node_votes_before_an_old_one_leaves() {
+        let (new, replaces) = (NodeId(4), Aim::Replace(NodeId(1)));
+        assert_eq!(next(&[1], &[], &[1, 4]), Some(AddLearner(new, Aim::Vote)));
+        assert_eq!(next(&[1, 2], &[], &[2, 4]), Some(AddLearner(new, replaces)));
+        assert_eq!(next(&[1, 2], &[(4, replaces)], &[2, 4]), None);
+        assert_eq!(next(&[1, 2], &[(4, replaces)], &[1, 2]), Some(Remove(new)));
+        assert_eq!(next(&[2, 4], &[], &[2, 4]), None);
     }
 
     #[test]
-    fn a_replaced_voter_returns_only_if_its_successor_leaves() {
-        let replaces = Aim::Replace(NodeId(1));
-        let system = of(&[1], &[(2, replaces)]);
-        let added = Some(AddLearner(NodeId(2), replaces));
-        assert_eq!(next(&of(&[1], &[]), &system, &[]), added);
-        assert_eq!(next(&of(&[2], &[]), &system, &[]), None);
-        let returns = Some(AddLearner(NodeId(1), Aim::Vote));
-        assert_eq!(next(&of(&[2], &[]), &system, &[2]), returns);
+    fn a_removal_leaves_a_majority_that_is_up() {
+        assert_eq!(next(&[1, 2, 3, 9], &[], &[2, 3]), Some(Remove(NodeId(9))));
+        assert_eq!(next(&[1, 2, 9], &[], &[2, 9]), None);
     }
 }

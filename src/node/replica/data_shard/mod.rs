@@ -1,5 +1,5 @@
-//! The duties of a data shard's leader: it gets revisions for its requests (`sequencer`), follows the members of the system group
-//! (`members`), reports its progress there, and leaves its place to the voter whose turn it is.
+//! The duties of a data shard's leader: it gets revisions for its requests (`sequencer`), brings its members to its place
+//! (`members`), reports its progress to the system group, and hands over to the leader that the place names.
 //!
 //! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
 //! is cut off from the system group hands the shard to another voter.
@@ -17,10 +17,11 @@ use crate::{
         rare,
         task::{Sender, oneshot, watch},
     },
-    machine::{Reader, ShardCommand, ShardReport},
+    machine::{Reader, ShardCommand, ShardPlace, ShardReport},
     node::status::StatusCell,
-    raft::PeerState,
+    raft::{Membership, PeerState, ReplicaStatus},
     rpc::{LeaderRequest, LeaderResult},
+    types::{NodeId, Term},
 };
 
 /// The number of election timeouts for which a leader waits for the system group.
@@ -51,8 +52,10 @@ pub(super) struct DataDuties {
     report: Option<(oneshot::Receiver<LeaderResult>, u32)>,
     /// The number of ticks for which this replica has led without an attempt to hand over.
     led_ticks: usize,
-    /// The number of those attempts.
-    handovers: u32,
+    /// The receiver of those attempts, and their number.
+    handovers: (NodeId, u32),
+    /// The last term in which it has tried to hand over because it is to leave the shard.
+    yielded: Term,
 }
 
 impl SystemLink {
@@ -82,7 +85,8 @@ impl DataDuties {
             roster,
             report: None,
             led_ticks: 0,
-            handovers: 0,
+            handovers: (NodeId(0), 0),
+            yielded: 0,
         }
     }
 
@@ -99,16 +103,38 @@ impl DataDuties {
             return;
         }
         self.report_progress(group);
-        let change = self.system.reader.with_order(|order| {
-            let (wanted, leaving, changed) = order.wanted_members();
-            // So the wish is in the log before the change, and no later leader acts on an older one.
-            let is_current = (changed..=order.revision()).contains(&proposed);
-            is_current.then(|| members::next_change(group.raft.membership(), wanted, leaving))?
+        let place = self.system.reader.with_order(|order| {
+            let placed = order.placement().shard(group.outbox.shard);
+            // So the place is in the log before the change, and no later leader acts on an older one.
+            let is_current = (placed.changed..=order.revision()).contains(&proposed);
+            is_current.then(|| placed.place.clone())
         });
-        match change.flatten() {
+        match place.flatten() {
+            Some(place) if has_only(group.raft.membership(), &place) => self.balance(group, &place),
+            Some(place) => self.change_members(group, &place),
+            None => {}
+        }
+    }
+
+    /// Takes the next step to the nodes of a place. A leader that is not among them first tries to hand over, so that it still
+    /// answers all its requests as a member.
+    fn change_members(&mut self, group: &mut RaftGroup, place: &ShardPlace) {
+        let (own, status) = (group.outbox.node, group.raft.status());
+        let mut successors = [place.leader]
+            .into_iter()
+            .chain(place.nodes.iter().copied());
+        if !place.nodes.contains(&own)
+            && self.yielded != status.term
+            && let Some(to) = successors.find(|id| can_lead(group, &status, *id))
+        {
+            self.yielded = status.term;
+            let _ = group.raft.transfer_leadership(Some(to));
+            return;
+        }
+        let is_up = |id| id == own || status.progress.get(&id).is_some_and(|it| it.active);
+        if let Some(change) = members::next_change(group.raft.membership(), &place.nodes, is_up) {
             // Refused while another change is in progress.
-            Some(change) => _ = group.raft.propose_membership(&[change], Bytes::new()),
-            None => self.balance(group),
+            let _ = group.raft.propose_membership(&[change], Bytes::new());
         }
     }
 
@@ -145,29 +171,34 @@ impl DataDuties {
         }
     }
 
-    /// Hands the shard to its preferred leader now and then, if that is up to date. The voters take turns by shard, so each leads
-    /// as many as the others. A node with a lower priority gets none.
-    fn balance(&mut self, group: &mut RaftGroup) {
+    /// Hands the shard to the leader of its place now and then, if that can lead.
+    fn balance(&mut self, group: &mut RaftGroup, place: &ShardPlace) {
+        if self.handovers.0 != place.leader {
+            self.handovers = (place.leader, 0);
+        }
         let timeouts = rare::bound("the time between moves of a leader", BALANCE_TIMEOUTS, 4);
-        let timeouts = timeouts << self.handovers.min(BALANCE_DOUBLINGS_MAX);
+        let timeouts = timeouts << self.handovers.1.min(BALANCE_DOUBLINGS_MAX);
         if self.led_ticks < timeouts * group.limits.election_ticks as usize {
             return;
         }
         self.led_ticks = 0;
-        let status = group.raft.status();
-        let voters = &group.raft.membership().voters;
-        let preferred = voters.iter().cycle().nth(group.outbox.shard.0 as usize);
-        let is_ready = |id: &&_| {
-            status.progress.get(*id).is_some_and(|peer| {
-                let is_near = peer.matched + group.limits.log_entries_kept >= status.commit;
-                peer.active && peer.state == PeerState::Replicate && is_near
-            })
-        };
-        if let Some(to) = preferred.filter(is_ready).copied()
-            && group.raft.may_yield_to(to)
-        {
-            self.handovers += 1;
-            let _ = group.raft.transfer_leadership(Some(to));
+        if can_lead(group, &group.raft.status(), place.leader) {
+            self.handovers.1 += 1;
+            let _ = group.raft.transfer_leadership(Some(place.leader));
         }
     }
+}
+
+/// Returns true if a group has the nodes of a place as voters, and no other members.
+fn has_only(membership: &Membership, place: &ShardPlace) -> bool {
+    membership.voters == place.nodes && membership.learners.is_empty()
+}
+
+/// Returns true if a node is another voter that is up to date, and has no lower priority.
+fn can_lead(group: &RaftGroup, status: &ReplicaStatus, id: NodeId) -> bool {
+    let is_ready = status.progress.get(&id).is_some_and(|peer| {
+        let is_near = peer.matched + group.limits.log_entries_kept >= status.commit;
+        peer.active && peer.state == PeerState::Replicate && is_near
+    });
+    is_ready && group.raft.membership().voters.contains(&id) && group.raft.may_yield_to(id)
 }

@@ -6,6 +6,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     future::pending,
+    pin::pin,
     time::Duration,
 };
 
@@ -14,7 +15,11 @@ use bytes::Bytes;
 use crate::{
     env::{
         rare,
-        task::{Tasks, oneshot, timeout, yield_now},
+        task::{
+            Tasks,
+            oneshot::{self, error::TryRecvError},
+            timeout, yield_now,
+        },
     },
     machine::{ClientTxn, MachineError, Reader, ShardCommand, ShardOrder, ShardSet, TxnBatch},
     node::{
@@ -52,9 +57,16 @@ pub(in crate::replica) struct Coordinator {
     batch: Option<BatchInProgress>,
     /// The last entry that was proposed here; `None` once no reservation is known to lack a decision.
     unchecked: Option<Index>,
-    /// The shards that a batch has waited for in vain, each with the revision that it lacked. Transactions that need them are
-    /// refused before they make other shards wait.
-    stuck: BTreeMap<ShardId, Revision>,
+    /// The shards that a batch has waited for in vain. Transactions that need them are refused before they make other shards wait.
+    stuck: BTreeMap<ShardId, StuckShard>,
+}
+
+struct StuckShard {
+    /// The revision that it lacked.
+    need: Revision,
+    /// Closes when this node can read the shard there.
+    reached: oneshot::Receiver<()>,
+    _task: Tasks,
 }
 
 /// A batch that is being reserved and evaluated.
@@ -72,8 +84,8 @@ struct BatchDecisions {
     commands: Vec<Bytes>,
     /// The reason why the others have none.
     reason: String,
-    /// The shards that have not reached the batch in time, with the revisions that they lack.
-    stuck: BTreeMap<ShardId, Revision>,
+    /// A shard that has not reached the batch in time, with the revision that it lacks.
+    stuck: Option<(ShardId, Revision)>,
     /// The failure of a shard's engine.
     error: Option<MachineError>,
 }
@@ -119,7 +131,7 @@ impl Coordinator {
     pub fn advance(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, shards: u32) {
         self.follow_term(group);
         if let Some(batch) = self.batch.take_if(|it| it.decisions.is_some()) {
-            self.decide(group, proposer, batch);
+            self.decide(group, proposer, shards, batch);
         }
         if self.term.is_none() || self.batch.is_some() || !group.has_applied_own_term() {
             return;
@@ -138,11 +150,12 @@ impl Coordinator {
     /// Leaves the leadership to another node if only this one's replica of a shard is stuck.
     pub fn tick(&mut self, group: &mut RaftGroup) {
         let reader = &self.reader;
-        (self.stuck).retain(|shard, need| reader.shard_revision(*shard) < *need);
-        let has_advanced = |order: &ShardOrder| {
-            (self.stuck.iter()).any(|(shard, need)| order.applied(*shard) >= *need)
+        (self.stuck).retain(|_, it| it.reached.try_recv() == Err(TryRecvError::Empty));
+        let has_advanced = |(shard, it): (&ShardId, &StuckShard)| {
+            let applied = reader.with_order(|order| order.applied(*shard));
+            applied >= Some(it.need) && !reader.is_remote(*shard)
         };
-        if !self.stuck.is_empty() && reader.with_order(has_advanced) == Some(true) {
+        if self.stuck.iter().any(has_advanced) {
             self.stuck.clear();
             let _ = group.raft.transfer_leadership(None);
         }
@@ -170,8 +183,8 @@ impl Coordinator {
             && bytes < BATCH_BYTES
             && let Some((txn, waiter)) = self.waiting.pop_front()
         {
-            let needs = |shard: &&ShardId| txn.footprint.touched(shards).contains(**shard);
-            let stuck = self.stuck.keys().find(needs);
+            let touched = (!self.stuck.is_empty()).then(|| txn.footprint.touched(shards));
+            let stuck = touched.and_then(|set| self.stuck.keys().find(|it| set.contains(**it)));
             if stuck.is_none() && !waiter.is_gone() && !batch.add(&txn.footprint) {
                 passed.push((txn, waiter));
                 continue;
@@ -245,9 +258,30 @@ impl Coordinator {
         });
     }
 
-    fn decide(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, batch: BatchInProgress) {
-        let mut decisions = batch.decisions.unwrap_or_default();
-        self.stuck.append(&mut decisions.stuck);
+    fn decide(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        shards: u32,
+        batch: BatchInProgress,
+    ) {
+        let decisions = batch.decisions.unwrap_or_default();
+        if let Some((shard, need)) = decisions.stuck {
+            let ((done, reached), mut _task) = (oneshot::channel(), Tasks::default());
+            let reader = self.reader.clone();
+            _task.spawn(async move {
+                reader.await_shard(shard, shards, need).await;
+                drop(done);
+            });
+            self.stuck.insert(
+                shard,
+                StuckShard {
+                    need,
+                    reached,
+                    _task,
+                },
+            );
+        }
         let mut commands = decisions.commands.into_iter();
         for waiter in batch.waiters {
             match commands
@@ -283,22 +317,29 @@ impl BatchDecisions {
             .iter()
             .flat_map(|txn| txn.footprint.touched(shards).iter());
         let touched: ShardSet = touched.collect();
-        if timeout(patience, batch.gather(reader, touched))
-            .await
-            .is_err()
-        {
-            let needs = touched.iter().map(|shard| (shard, batch.need(shard)));
-            (self.stuck)
-                .extend(needs.filter(|(shard, need)| reader.shard_revision(*shard) < *need));
-            return self
-                .stuck
-                .keys()
-                .next()
-                .map_or(aborted, |it| unavailable(*it));
+        let gathered = timeout(patience, batch.gather(reader, touched)).await;
+        if gathered.is_err() {
+            let is_behind = |it: &ShardId| {
+                !reader.is_remote(*it) && reader.shard_revision(*it) < batch.need(*it)
+            };
+            self.stuck = touched
+                .iter()
+                .find(is_behind)
+                .map(|it| (it, batch.need(it)));
+            return self.stuck.map_or(aborted, |(shard, _)| unavailable(shard));
         }
+        let remote = touched.iter().filter(|it| reader.is_remote(*it)).collect();
         let mut bytes = 0;
         for (place, txn) in txns.iter().enumerate() {
-            match batch.decide(reader, place, txn).await {
+            let decided = batch.decide(reader, place, txn);
+            let decided = match unless_stuck(reader, remote, patience, decided).await {
+                Ok(decided) => decided,
+                Err(shard) => {
+                    self.stuck = Some((shard, batch.need(shard)));
+                    return unavailable(shard);
+                }
+            };
+            match decided {
                 Ok(Some(command)) if bytes < DECISION_BYTES => {
                     bytes += command.len();
                     self.commands.push(command);
@@ -314,6 +355,22 @@ impl BatchDecisions {
             }
         }
         aborted
+    }
+}
+
+/// Completes a read of these shards. Errors: one that it waits for, after a multiple of `patience`.
+async fn unless_stuck<T>(
+    reader: &Reader,
+    shards: ShardSet,
+    patience: Duration,
+    read: impl Future<Output = T>,
+) -> Result<T, ShardId> {
+    let mut read = pin!(read);
+    loop {
+        if let Ok(result) = timeout(patience, &mut read).await {
+            return Ok(result);
+        }
+        reader.lagging_shard(shards).map_or(Ok(()), Err)?;
     }
 }
 

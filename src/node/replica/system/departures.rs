@@ -1,21 +1,21 @@
 //! Changes of members that have to wait for the data shards, on the leader of the system group.
 //!
 //! A node stops when it is removed from the system group. If it still voted in a shard, that shard could lose its quorum for good.
-//! So a removal first has the member leave all shards, and a learner is promoted only when it votes in all of them.
+//! So a removal first has the member leave all shards, and a learner is promoted only when no shard waits for it.
 
 use std::collections::BTreeSet;
 
 use crate::{
-    machine::{Reader, ShardCommand, ShardPhase},
+    machine::{PlacementChange, Reader, ShardCommand, ShardOrder, ShardPhase},
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
-    raft::{Aim, Membership},
+    raft::Aim,
     types::{Index, NodeId},
 };
 
-/// The number of election timeouts without a request for its removal after which a member returns to the shards.
+/// The number of election timeouts without a move and without a request for its removal after which a member returns to the shards.
 const LAPSE_TIMEOUTS: u32 = 100;
 
 /// The members that are leaving the data shards.
@@ -53,38 +53,35 @@ impl Departures {
         // First: the order is at least as new as what Raft knows to be applied.
         let is_applied = self.is_applied(group);
         let (are_leaving, have_left) = self.reader.with_order(|order| {
-            let lacks = |shard: &Membership| !removed.iter().any(|id| shard.contains(*id));
-            (
-                *order.wanted_members().1 == removed,
-                order.all_report(lacks),
-            )
+            let placement = order.placement();
+            let have_left = removed.iter().all(|id| placement.is_without(*id));
+            (*placement.leaving() == removed, have_left)
         })?;
         self.idle_ticks = 0;
         if is_applied && !are_leaving {
             self.propose(group, proposer, removed);
         }
         let is_ready = is_applied && are_leaving && have_left;
-        (!is_ready).then_some("the member has not left all shards yet: repeat the request")
+        (!is_ready).then_some("the member's shards are still moving to the other members, which must be up: see `sicli shard list`, and repeat the request")
     }
 
-    /// Holds back the learners that do not vote in all shards yet, and ends a departure that nobody asks for any more.
+    /// Holds back the learners that shards wait for, and ends a departure that nobody asks for any more.
     pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
         let learners = group.raft.membership().learners.clone().into_iter();
         let is_splitting = matches!(self.reader.phase(), ShardPhase::Splitting(_));
         let is_applied = self.is_applied(group);
         let is_held = |(id, aim): &(NodeId, Aim)| {
-            let has_joined = |shard: &Membership| {
-                shard.voters.contains(id)
-                    && !matches!(aim, Aim::Replace(old) if shard.contains(*old))
-            };
-            let is_ready = self.reader.with_order(|order| {
-                is_applied && !order.wanted_members().1.contains(id) && order.all_report(has_joined)
-            });
+            let is_ready = |order: &ShardOrder| order.placement().is_ready_for(*id, *aim);
+            let is_ready = self
+                .reader
+                .with_order(|order| is_applied && is_ready(order));
             is_splitting || is_ready == Some(false)
         };
         (group.raft).hold_learners(learners.filter(is_held).map(|(id, _)| id));
-        let is_leaving = (self.reader).with_order(|order| !order.wanted_members().1.is_empty());
-        self.idle_ticks = match is_leaving {
+        let awaits_removal = self.reader.with_order(|order| {
+            !order.placement().leaving().is_empty() && order.placement().is_settled()
+        });
+        self.idle_ticks = match awaits_removal {
             Some(true) if group.is_leader() => self.idle_ticks + 1,
             _ => 0,
         };
@@ -101,7 +98,7 @@ impl Departures {
     }
 
     fn propose(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, nodes: BTreeSet<NodeId>) {
-        let command = ShardCommand::Leave(nodes).encode();
+        let command = ShardCommand::Placement(PlacementChange::Leave(nodes)).encode();
         if let RequestStep::Proposed(at) = proposer.propose(group, command) {
             self.proposed = at.index;
         }

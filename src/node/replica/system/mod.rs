@@ -1,6 +1,6 @@
 //! The duties that exist once in a cluster: changes of members (`admin`, `departures`), the times of leases (`leases`,
-//! `lease_requests`), transactions over several slots (`coordinator`), and the cluster version, compactions and the first revision
-//! after a restore (`upkeep`).
+//! `lease_requests`), transactions over several slots (`coordinator`), the places of shards (`placer`), and the cluster version,
+//! compactions and the first revision after a restore (`upkeep`).
 //!
 //! They belong to the system group, which is shard 0. Its leader performs them, by proposing commands.
 
@@ -9,11 +9,12 @@ mod coordinator;
 mod departures;
 mod lease_requests;
 mod leases;
+mod placer;
 mod upkeep;
 
 use self::{
     admin::Admin, coordinator::Coordinator, lease_requests::LeaseRequests, leases::LeaseTimers,
-    upkeep::Upkeep,
+    placer::Placer, upkeep::Upkeep,
 };
 use super::{
     group::RaftGroup,
@@ -26,7 +27,7 @@ use crate::{
     config::HistoryLimit,
     env::task::{Tasks, watch},
     machine::{Caller, LeaseChange, Machine, Reader, ShardPhase},
-    node::{resources::NodeLink, split::keep_shards},
+    node::{remote::answer_queries, resources::NodeLink, split::keep_shards},
     rpc::LeaseRequest,
 };
 
@@ -39,11 +40,12 @@ pub(super) struct SystemDuties {
     lease_requests: LeaseRequests,
     upkeep: Upkeep,
     pub coordinator: Coordinator,
+    placer: Placer,
     reader: Reader,
     /// The applied role.
     phase: ShardPhase,
     node: NodeLink,
-    /// The task that gives the node its data shards; `None` until the cluster begins to split.
+    /// The tasks that give the node its data shards, and serve those to others; `None` until the cluster begins to split.
     split: Option<Tasks>,
 }
 
@@ -61,6 +63,7 @@ impl SystemDuties {
             lease_requests: LeaseRequests::default(),
             upkeep: Upkeep::new(machine.reader(), roster, history),
             coordinator: Coordinator::new(machine.reader(), node.clone()),
+            placer: Placer::new(machine.reader()),
             reader: machine.reader(),
             phase: machine.reader().phase(),
             node,
@@ -77,10 +80,16 @@ impl SystemDuties {
         }
         if self.phase != ShardPhase::Whole && self.split.is_none() && self.node.upgrade().is_some()
         {
-            (self.split.insert(Tasks::default())).spawn(keep_shards(self.node.clone()));
+            let tasks = self.split.insert(Tasks::default());
+            tasks.spawn(keep_shards(self.node.clone()));
+            tasks.spawn(answer_queries(self.node.clone()));
         }
         if self.split.is_some() {
             self.admin.departures.tick(group, proposer);
+        }
+        if self.is_sharded() {
+            self.placer.tick(group, proposer);
+            self.reader.repeat_queries(group.limits.election_ticks);
         }
     }
 

@@ -1,6 +1,7 @@
 //! A cluster that is split into shards while its clients work, its nodes crash and its members change.
 //!
 //! * [`plan`]: the steps. [`operator`]: the split, changes of members, and the final checks of the nodes.
+//! * [`placement`]: the rules for the nodes of each shard.
 //! * [`client`]: requests through the gateways of all nodes, with [`requests`] for their contents.
 //! * [`history`]: the responses, which are judged by [`model`]: one unsharded store that executes the requests in the order of
 //!   their revisions.
@@ -13,12 +14,14 @@ mod client;
 mod history;
 mod model;
 mod operator;
+mod placement;
 mod plan;
 mod requests;
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use sisyphus::gateway::PlacementCommand;
 
 pub(super) use self::plan::ShardsPlan;
 use self::{client::ShardClient, history::ClientHistory, operator::ShardOperator, plan::ShardStep};
@@ -47,6 +50,12 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
             ShardStep::Add => operator.add(None).await?,
             ShardStep::Replace { machine } => operator.add(Some(machine)).await?,
             ShardStep::Remove { machine } => operator.remove(machine).await?,
+            ShardStep::Move { shard, from, to } => operator.move_replica(shard, from, to).await?,
+            ShardStep::Drain {
+                machine,
+                is_drained,
+            } => operator.drain(machine, is_drained).await?,
+            ShardStep::Replicas(count) => operator.place(PlacementCommand::Replicas(count)).await?,
             ShardStep::Fault(ref fault) => site.inject(fault),
             ShardStep::Lossy(is_lossy) => site.set_lossy(is_lossy),
             // Always on one machine: damage may stay unnoticed, and the other copies must be a majority.
@@ -59,7 +68,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
     site.disarm();
     site.set_lossy(false);
     operator.split(plan.shards).await?;
-    operator.settle(plan.shards).await?;
+    operator.settle().await?;
     for client in &clients {
         client.add_work(2);
     }
@@ -73,5 +82,5 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
         operator.until(&what, |_| clients[0].is_idle()).await?;
     }
     history.lock().check()?;
-    operator.audit(plan.shards).await
+    operator.audit().await
 }

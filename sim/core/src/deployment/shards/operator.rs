@@ -4,13 +4,16 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use sisyphus::{
     cluster::AdminCommand,
-    gateway::{Gateway, RequestContext, SHARD},
-    node::{RequestError, ShardStatus},
-    types::NodeId,
+    gateway::{Gateway, PlacementCommand, RequestContext, SHARD},
+    node::RequestError,
+    types::{NodeId, ShardId},
 };
 use tokio::sync::oneshot;
 
-use super::ORACLE;
+use super::{
+    ORACLE,
+    placement::{Distribution, ReplicaLedger},
+};
 use crate::{
     deployment::{
         initial_cluster::{etcd_launch, name_of},
@@ -26,6 +29,7 @@ pub(super) struct ShardOperator {
     used: usize,
     /// The machine whose node is being removed, with its id.
     leaving: Option<(usize, NodeId)>,
+    ledger: ReplicaLedger,
 }
 
 impl Supervisor for ShardOperator {
@@ -41,6 +45,9 @@ impl Supervisor for ShardOperator {
         {
             self.services.disable(machine);
         }
+        let staying =
+            (roster.membership.voters.len()).saturating_sub(self.leaving.is_some().into());
+        self.ledger.check(self.services.site(), staying.min(3))?;
         self.services.supervise()
     }
 
@@ -55,7 +62,12 @@ impl Supervisor for ShardOperator {
             });
             format!("machine {}:{}", node.machine, shards.collect::<String>())
         };
-        self.site().nodes().map(describe).collect()
+        let placement = self
+            .site()
+            .nodes()
+            .find_map(|node| node.gateway.placement());
+        let nodes = self.site().nodes().map(describe);
+        nodes.chain([format!("{placement:?}")]).collect()
     }
 }
 
@@ -70,6 +82,7 @@ impl ShardOperator {
             services: ServiceManager::new(site, ORACLE),
             used: nodes,
             leaving: None,
+            ledger: ReplicaLedger::default(),
         };
         (0..nodes).for_each(|machine| operator.enable(machine, (0..nodes).collect(), false));
         operator.services.settle().await?;
@@ -94,6 +107,45 @@ impl ShardOperator {
             matches!(result, Ok(()) | Err(RequestError::Invalid(_)))
         };
         self.insist("the split is accepted", split).await
+    }
+
+    /// Changes the placement, unless that is impossible.
+    pub async fn place(&mut self, command: PlacementCommand) -> OracleResult {
+        let place = move |gateway: Gateway, context: RequestContext| async move {
+            let result = gateway.place(command, &context).await;
+            matches!(result, Ok(()) | Err(RequestError::Invalid(_)))
+        };
+        self.insist("the placement is changed", place).await
+    }
+
+    /// Moves a replica from one of the nodes that have it to one of the others.
+    pub async fn move_replica(&mut self, shard: u32, from: usize, to: usize) -> OracleResult {
+        let placement = self
+            .site()
+            .nodes()
+            .find_map(|node| node.gateway.placement());
+        let moved = placement.and_then(|placement| {
+            let (shard, placed) = placement.shards().find(|(id, _)| *id == ShardId(shard))?;
+            let others = &placement.membership().voters - &placed.place.nodes;
+            let from = placed.place.nodes.iter().cycle().nth(from)?;
+            Some(PlacementCommand::Move(
+                shard,
+                *from,
+                *others.iter().cycle().nth(to)?,
+            ))
+        });
+        match moved {
+            Some(command) => self.place(command).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Drains the node of a machine, or ends that.
+    pub async fn drain(&mut self, machine: usize, is_drained: bool) -> OracleResult {
+        match self.site().serving(machine).map(|node| node.member.node) {
+            Some(id) => self.place(PlacementCommand::Drain(id, is_drained)).await,
+            None => Ok(()),
+        }
     }
 
     /// Adds a node on the next machine, which may take the place of another one.
@@ -179,20 +231,26 @@ impl ShardOperator {
         .await
     }
 
-    /// Waits until all faults have ended, and every member has so many shards and votes in each.
-    pub async fn settle(&mut self, shards: u32) -> OracleResult {
+    /// Waits until all faults have ended, and every shard has its replicas.
+    pub async fn settle(&mut self) -> OracleResult {
         self.await_members().await?;
         self.services.settle().await?;
-        self.until_all("every member votes in every shard", |node| {
-            let groups = node.host.status().shards;
-            let has_all = |it: &ShardStatus| it.roster.membership == groups[0].roster.membership;
-            groups.len() == shards as usize + 1 && groups.iter().all(has_all)
+        self.until("every shard has its replicas, and no others", |this| {
+            this.distribution().is_some_and(|it| it.is_complete())
         })
         .await
     }
 
+    fn distribution(&self) -> Option<Distribution> {
+        let nodes = self
+            .machines()
+            .into_iter()
+            .map(|it| self.site().serving(it));
+        Distribution::of(self.site(), &nodes.collect::<Option<Vec<_>>>()?)
+    }
+
     /// Checks that an idle cluster has nothing left to do.
-    pub async fn audit(&mut self, shards: u32) -> OracleResult {
+    pub async fn audit(&mut self) -> OracleResult {
         self.until_all(
             "all revisions are resolved, and no directive waits",
             |node| {
@@ -206,11 +264,8 @@ impl ShardOperator {
             node.host.status().shards[0].lsm.table_entries == 0
         })
         .await?;
-        let most = (shards as usize).div_ceil(self.machines().len());
-        self.until_all("no node leads more than its share", |node| {
-            let groups = node.host.status().shards.into_iter().skip(1);
-            let led = groups.filter(|it| it.raft.leader.is_none_or(|id| id == node.member.node));
-            led.count() <= most
+        self.until("the replicas and leaders are spread evenly", |this| {
+            (this.distribution()).is_some_and(|it| it.is_complete() && it.is_even())
         })
         .await
     }

@@ -36,6 +36,12 @@ pub(in crate::deployment) enum ShardStep {
     Replace { machine: usize },
     /// A node leaves.
     Remove { machine: usize },
+    /// A replica moves from the node of one machine to that of another. Both count among those that qualify, in a circle.
+    Move { shard: u32, from: usize, to: usize },
+    /// A node is drained, or that ends.
+    Drain { machine: usize, is_drained: bool },
+    /// The shards get so many replicas.
+    Replicas(u32),
     /// A machine fails.
     Fault(MachineFault),
     /// The links between peers begin or cease to lose, repeat and delay frames.
@@ -49,15 +55,18 @@ impl ShardsPlan {
     pub fn draw(rng: &mut Rng) -> ShardsPlan {
         let (shards, changes_members) = (*rng.pick(&[2, 2, 3, 4, 7]), rng.chance(0.3));
         let founders = match changes_members {
-            true => rng.between(1, 3) as usize,
-            false => 3,
+            true => rng.between(1, 4) as usize,
+            false => *rng.pick(&[3, 4, 4, 4, 5]),
         };
         let mut steps = Vec::new();
         for _ in 0..rng.between(3, 10) {
             steps.push(TimedStep::next(ShardStep::Work(log_uniform(rng, 2, 40))));
             let machines = founders + usize::from(changes_members);
             let machine = rng.below(machines as u64) as usize;
-            let what = match (rng.below(12), changes_members) {
+            let what = match (
+                rng.below(if founders > 3 { 16 } else { 12 }),
+                changes_members,
+            ) {
                 (0..2, true) => ShardStep::Add,
                 (2..4, true) => ShardStep::Remove { machine },
                 (4..6, true) => ShardStep::Replace { machine },
@@ -65,6 +74,16 @@ impl ShardsPlan {
                     shard: rng.below(u64::from(shards) + 1) as u32,
                 },
                 (6 | 7, _) => ShardStep::Lossy(rng.chance(0.7)),
+                (12 | 13, _) => ShardStep::Move {
+                    shard: rng.between(1, shards.into()) as u32,
+                    from: machine,
+                    to: rng.below(2) as usize,
+                },
+                (15, _) if rng.chance(0.4) => ShardStep::Replicas(*rng.pick(&[3, 5, 5])),
+                (14 | 15, _) => ShardStep::Drain {
+                    machine,
+                    is_drained: rng.chance(0.8),
+                },
                 _ => ShardStep::Fault(MachineFault::draw(rng, machines)),
             };
             steps.push(TimedStep {

@@ -146,6 +146,14 @@ pub(super) fn hook(site: Weak<Site>, machine: usize) -> Hook {
 }
 
 impl Site {
+    /// Returns the zone of a machine. In two of three runs there are none.
+    pub fn zone_of(&self, machine: usize) -> String {
+        match self.seed % 3 {
+            0 => format!("zone-{}", machine % 3),
+            _ => String::new(),
+        }
+    }
+
     /// Has all links between peers lose, repeat and delay some frames, or work again.
     pub fn set_lossy(&self, is_lossy: bool) {
         let stations = || (0..MACHINES).map(station);

@@ -247,6 +247,7 @@ impl ServerProcess {
             environment,
             dialer,
             operations_max: None,
+            zone: site.zone_of(machine),
             backups: None,
         };
         let mut running = assembly.start().await?;

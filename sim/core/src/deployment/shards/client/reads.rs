@@ -1,10 +1,13 @@
 //! The reads of a client: ranges, the keys of a lease, watches and backups.
 
-use std::time::Duration;
+use std::{io::ErrorKind, time::Duration};
 
 use sisyphus::{
     gateway::Consistency,
-    machine::{Access, Caller, HistoryItem, KeyRange, Query, SnapshotAudit, WatchSet},
+    lsm::LsmError,
+    machine::{
+        Access, Caller, HistoryItem, KeyRange, MachineError, Query, SnapshotAudit, WatchSet,
+    },
     node::RequestError,
     types::Revision,
 };
@@ -18,6 +21,14 @@ use crate::{
 
 /// The time for which a watch stays on one node.
 const WATCH_TIME: Duration = Duration::from_millis(600);
+
+/// Returns true if a backup has lost a shard: its replica was removed here, or those on other nodes are unavailable or compacted.
+fn is_interrupted(error: &MachineError) -> bool {
+    match error {
+        MachineError::Storage(LsmError::Disk(error)) => error.kind == ErrorKind::Interrupted,
+        error => matches!(error, MachineError::Storage(LsmError::Closed)),
+    }
+}
 
 impl ClientTask {
     /// Reads once. Returns true if there is an answer.
@@ -98,6 +109,7 @@ impl ClientTask {
                     watches.begin_round();
                     while let Some((_, page)) = watches.next_page() {
                         let (page, mut complete) = (page.ok()?, Vec::new());
+                        reader.fetch_previous(&page.events).await;
                         for event in page.events {
                             let previous = reader.before(&event).await.ok()?;
                             complete.push((event, previous));
@@ -141,7 +153,7 @@ impl ClientTask {
                 match history.next_items(1 << 10).await {
                     Ok(Some(more)) => items.extend(more),
                     Ok(None) => break,
-                    Err(error) if error.is_damaged_file() => return None,
+                    Err(error) if error.is_damaged_file() || is_interrupted(&error) => return None,
                     Err(error) => return Some(Err(error)),
                 }
             }

@@ -1,0 +1,134 @@
+//! The rules for the nodes of each shard. They are judged by the replicas themselves, and not by what the system group believes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Weak},
+};
+
+use sisyphus::{
+    cluster::Roster,
+    machine::ShardPlacement,
+    types::{NodeId, ShardId},
+};
+
+use super::history::violation;
+use crate::{
+    deployment::site::{ServingNode, Site},
+    oracle::OracleResult,
+};
+
+/// What the replicas have shown so far.
+#[derive(Default)]
+pub(super) struct ReplicaLedger {
+    /// The latest membership that any replica of each data shard has applied.
+    rosters: BTreeMap<ShardId, Roster>,
+    /// The process of each machine, with the shards that it had.
+    held: BTreeMap<usize, (Weak<ServingNode>, BTreeSet<ShardId>)>,
+}
+
+impl ReplicaLedger {
+    /// Checks that no shard shrinks below `least` voters, and that no voter removes its replica.
+    pub fn check(&mut self, site: &Site, least: usize) -> OracleResult {
+        let nodes = Vec::from_iter(site.nodes().map(|node| (node.host.status(), node)));
+        for replica in nodes.iter().flat_map(|(status, _)| &status.shards[1..]) {
+            let (known, roster) = (
+                self.rosters.entry(replica.shard).or_default(),
+                &replica.roster,
+            );
+            let voters = &roster.membership.voters;
+            if roster.since <= known.since {
+                continue;
+            }
+            if voters.len() < known.membership.voters.len().min(least) {
+                return Err(violation(format!(
+                    "{} has shrunk to {voters:?}",
+                    replica.shard
+                )));
+            }
+            *known = roster.clone();
+        }
+        for (status, node) in nodes {
+            let shards = BTreeSet::from_iter(status.shards.iter().map(|it| it.shard));
+            let now = (Arc::downgrade(&node), shards.clone());
+            let before = self.held.insert(node.machine, now);
+            let before = before.filter(|(process, _)| process.ptr_eq(&Arc::downgrade(&node)));
+            for shard in before.iter().flat_map(|(_, had)| had.difference(&shards)) {
+                if self.rosters[shard].membership.is_voter(status.node) {
+                    let what = format!("{} has removed its replica of {shard}", status.node);
+                    return Err(violation(format!("{what}, in which it votes")));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The replicas on the nodes of a cluster without faults.
+pub(super) struct Distribution {
+    /// The nodes with a replica of each data shard.
+    holders: BTreeMap<ShardId, BTreeSet<NodeId>>,
+    /// The nodes that are to store shards, each with its zone, and the numbers of its replicas and of its leaders.
+    storing: BTreeMap<NodeId, (String, usize, usize)>,
+    placement: ShardPlacement,
+}
+
+impl Distribution {
+    /// Looks at all members. `None` unless each replica has a leader, and the nodes with replicas of its shard as voters.
+    pub fn of(site: &Site, nodes: &[Arc<ServingNode>]) -> Option<Distribution> {
+        let placement = nodes[0].gateway.placement()?;
+        let drained = nodes
+            .iter()
+            .filter(|it| placement.drained().contains(&it.member.node));
+        let can_drain = nodes.len() - drained.count() >= placement.replicas().into();
+        let (mut holders, mut storing) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::new());
+        let mut memberships = Vec::new();
+        for node in nodes {
+            let (id, replicas) = (node.member.node, node.host.status().shards.split_off(1));
+            let led = replicas.iter().filter(|it| it.raft.leader == Some(id));
+            if !(can_drain && placement.drained().contains(&id)) {
+                storing.insert(
+                    id,
+                    (site.zone_of(node.machine), replicas.len(), led.count()),
+                );
+            }
+            for replica in replicas {
+                replica.raft.leader?;
+                holders.entry(replica.shard).or_default().insert(id);
+                memberships.push((replica.shard, replica.roster.membership));
+            }
+        }
+        let mut memberships = memberships.iter();
+        let agree =
+            memberships.all(|(shard, it)| it.voters == holders[shard] && it.learners.is_empty());
+        (agree && placement.is_settled()).then_some(Distribution {
+            holders,
+            storing,
+            placement,
+        })
+    }
+
+    /// Returns true if each shard has its number of replicas on nodes that are to store some.
+    pub fn is_complete(&self) -> bool {
+        let wanted = self.storing.len().min(self.placement.replicas().into());
+        let is_right = |nodes: &BTreeSet<_>| {
+            nodes.len() == wanted && nodes.iter().all(|id| self.storing.contains_key(id))
+        };
+        self.holders.len() == self.placement.shards().count() && self.holders.values().all(is_right)
+    }
+
+    /// Returns true if no shard lacks a zone that it could have, and nodes without zones have equal shares. Pins excuse both.
+    pub fn is_even(&self) -> bool {
+        let all = || self.storing.values();
+        let zones = BTreeSet::from_iter(all().map(|(zone, ..)| zone));
+        let is_spread = |nodes: &BTreeSet<NodeId>| {
+            let used = BTreeSet::from_iter(nodes.iter().map(|id| &self.storing[id].0));
+            used.len() == zones.len().min(nodes.len())
+        };
+        let is_level = |count: fn(&(String, usize, usize)) -> usize| {
+            all().map(count).max() <= all().map(|it| count(it) + 1).min()
+        };
+        self.placement.shards().any(|(_, it)| it.place.is_pinned)
+            || self.holders.values().all(is_spread)
+                && (zones.len() > 1 || is_level(|it| it.1) && is_level(|it| it.2))
+    }
+}

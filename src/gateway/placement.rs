@@ -1,0 +1,85 @@
+//! The commands of operators about the nodes of the shards.
+
+use super::{Gateway, RequestContext, SHARD};
+use crate::{
+    machine::{PlacementChange, REPLICA_COUNTS, ShardCommand, ShardLeader, ShardPlacement},
+    node::{RequestError, WriteResult},
+    types::{NodeId, ShardId},
+};
+
+/// A command about the placement. It may be repeated.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlacementCommand {
+    /// Moves the replica of a shard from one member to another, and pins the shard.
+    Move(ShardId, NodeId, NodeId),
+    /// Leaves a shard to the balancing again.
+    Unpin(ShardId),
+    /// Has a member store nothing, or with false take its share again.
+    Drain(NodeId, bool),
+    /// Sets the number of replicas.
+    Replicas(u32),
+}
+
+impl PlacementCommand {
+    /// Returns the change that executes the command; `None` if none is needed. Errors: the reason why it is impossible.
+    fn plan(self, placement: &ShardPlacement) -> Result<Option<PlacementChange>, String> {
+        match self {
+            PlacementCommand::Move(shard, from, to) => placement.plan_move(shard, from, to),
+            PlacementCommand::Unpin(shard) => placement.plan_unpin(shard),
+            PlacementCommand::Drain(node, is_drained) => placement.plan_drain(node, is_drained),
+            PlacementCommand::Replicas(count) => {
+                let mut counts = REPLICA_COUNTS.into_iter();
+                let known = counts.find(|it| u32::from(*it) == count);
+                let count = known.ok_or(format!("a shard has 3 or 5 replicas, not {count}"))?;
+                Ok((count != placement.replicas()).then_some(PlacementChange::Replicas(count)))
+            }
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Gateway {
+    /// Returns the placement as this node knows it; `None` if the cluster has one shard.
+    pub fn placement(&self) -> Option<ShardPlacement> {
+        let reader = self.host.stale(SHARD).ok()?;
+        reader.with_order(|order| order.placement().clone())
+    }
+
+    /// Returns the leader of a shard that this node does not serve, if it answers soon.
+    pub async fn remote_leader(&self, shard: ShardId) -> Option<(NodeId, ShardLeader)> {
+        self.host.remote_leader(shard).await
+    }
+
+    /// Executes a command, and returns before the replicas have moved.
+    pub async fn place(
+        &self,
+        command: PlacementCommand,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        loop {
+            self.linearizable_reader(context).await?;
+            self.check_root(context)?;
+            let whole =
+                "the cluster has one shard, which every member stores: see `sicli shard split`";
+            let planned = self.placement().ok_or(whole.to_owned());
+            let planned = planned.and_then(|placement| command.plan(&placement));
+            let Some(change) = planned.map_err(RequestError::Invalid)? else {
+                return Ok(());
+            };
+            let entry = ShardCommand::Placement(change).encode();
+            match self.attempt(SHARD, entry, context).await? {
+                WriteResult::Done { .. } => {
+                    let user = context.caller.name();
+                    tracing::info!(target: "audit", user, "changed the placement: {command:?}");
+                    // The response shows the change.
+                    return self.linearizable_reader(context).await.map(drop).or(Ok(()));
+                }
+                WriteResult::NoSpace => return Err(RequestError::NoSpace),
+                WriteResult::Unknown(reason) => return Err(RequestError::Unknown(reason)),
+                WriteResult::NotDone(_) if self.pause(context).await => {}
+                WriteResult::NotDone(reason) => return Err(RequestError::Unavailable(reason)),
+            }
+        }
+    }
+}

@@ -1,0 +1,265 @@
+//! The shards of one read.
+//!
+//! A reader *gathers* the shards that it needs: each must have applied all that was assigned to it up to the revision of the read.
+//! It waits for that on its own node, and names the revision to the others (`remote`). It then reads their engines as one
+//! (`keyspace`).
+
+use std::{future::pending, sync::Arc};
+
+use bytes::Bytes;
+
+use super::{RemoteShard, ShardPhase, ShardSet, owner_of, slot_of};
+use crate::{
+    ChangeEvent, KeyRange, Reader, Snapshot,
+    env::task::select,
+    keyspace::ShardEngine,
+    mvcc,
+    reader::View,
+    types::{Revision, ShardId},
+};
+
+/// The most events whose previous versions are fetched ahead, and the size of those in bytes.
+const AHEAD_EVENTS: usize = 256;
+const AHEAD_BYTES: usize = 1 << 20;
+
+/// Replicas that have applied everything up to the revision of a read.
+pub struct GatheredShards {
+    /// The number of shards in the cluster.
+    shards: u32,
+    /// The shards by id, each with the revision that it has reached.
+    replicas: Vec<(ShardId, Revision, GatheredReplica)>,
+}
+
+enum GatheredReplica {
+    /// One on this node, with its number of installs.
+    Local(Arc<Reader>, u64),
+    /// Any on the other nodes.
+    Remote(RemoteShard),
+}
+
+impl GatheredShards {
+    /// Waits until each of these shards that this node serves has reached its revision.
+    pub(super) async fn at(system: &Reader, shards: u32, needs: Vec<(ShardId, Revision)>) -> Self {
+        let mut replicas = Vec::with_capacity(needs.len());
+        for (shard, need) in needs {
+            let replica = GatheredReplica::at(system, shard, shards, need).await;
+            replicas.push((shard, need, replica));
+        }
+        GatheredShards { shards, replicas }
+    }
+
+    /// Returns true if no replica was replaced or removed, and none has compacted a revision.
+    pub fn is_valid(&self, revision: Revision) -> bool {
+        self.replicas.iter().all(|(.., replica)| match replica {
+            GatheredReplica::Local(reader, installs) => {
+                reader.is_same(*installs) && reader.compacted() <= revision
+            }
+            GatheredReplica::Remote(shard) => shard.is_valid(revision),
+        })
+    }
+
+    /// Returns the revision that a shard must have reached; `None` if it was not gathered.
+    pub(super) fn need(&self, shard: ShardId) -> Option<Revision> {
+        self.find(shard).map(|(_, need, _)| *need)
+    }
+
+    /// Returns the engine that has a key. Panics if its shard was not gathered.
+    pub(crate) fn engine_of(&self, key: &[u8]) -> ShardEngine<'_> {
+        let found = self.find(owner_of(slot_of(key), self.shards));
+        found.expect("the shard was gathered").2.engine()
+    }
+
+    /// Returns all engines.
+    pub(crate) fn engines(&self) -> impl Iterator<Item = ShardEngine<'_>> {
+        self.replicas.iter().map(|(.., replica)| replica.engine())
+    }
+
+    /// Announces lookups of users' keys in their order, so that other nodes are asked for many at a time.
+    pub(crate) fn expect<'a>(&self, keys: impl Iterator<Item = (&'a Bytes, Revision)>) {
+        if self.remote().next().is_none() {
+            return;
+        }
+        for (key, at) in keys {
+            if let ShardEngine::Remote(shard) = self.engine_of(key) {
+                shard.expect(Bytes::copy_from_slice(&mvcc::stored_key(key)), at);
+            }
+        }
+    }
+
+    fn find(&self, shard: ShardId) -> Option<&(ShardId, Revision, GatheredReplica)> {
+        let place = self.replicas.binary_search_by_key(&shard, |it| it.0);
+        self.replicas.get(place.ok()?)
+    }
+
+    fn remote(&self) -> impl Iterator<Item = &RemoteShard> {
+        self.engines().filter_map(|engine| match engine {
+            ShardEngine::Local(_) => None,
+            ShardEngine::Remote(shard) => Some(shard),
+        })
+    }
+
+    /// Returns the highest revision that a shard is known to have compacted.
+    fn compacted(&self) -> Revision {
+        let each = self.replicas.iter().map(|(.., replica)| match replica {
+            GatheredReplica::Local(reader, _) => reader.compacted(),
+            GatheredReplica::Remote(shard) => shard.compacted(),
+        });
+        each.max().unwrap_or(0)
+    }
+}
+
+impl GatheredReplica {
+    async fn at(system: &Reader, shard: ShardId, shards: u32, need: Revision) -> Self {
+        loop {
+            let changed = system.placement_changed();
+            if system.is_remote(shard) {
+                let local = system.shards.clone();
+                return GatheredReplica::Remote(RemoteShard::new(local, shard, shards, need));
+            }
+            let reader = system.shards.replicas.borrow().get(&shard).cloned();
+            let reached = async {
+                let reader = reader?;
+                let installs = reader.steady_at(need).await?.installs;
+                (reader.is_same(installs)).then_some(GatheredReplica::Local(reader, installs))
+            };
+            select! {
+                biased;
+                Some(replica) = reached => return replica,
+                () = changed => {}
+            }
+        }
+    }
+
+    fn engine(&self) -> ShardEngine<'_> {
+        match self {
+            GatheredReplica::Local(reader, _) => ShardEngine::Local(&reader.db),
+            GatheredReplica::Remote(shard) => ShardEngine::Remote(shard),
+        }
+    }
+}
+
+impl Reader {
+    /// Adds the replicas that have a range at a revision to a view. Without shards it stays as it is.
+    pub(crate) async fn gather(&self, view: View, keys: &KeyRange, at: Revision) -> View {
+        match view.phase {
+            ShardPhase::Sharded(shards) => {
+                Box::pin(self.gather_shards(view, ShardSet::of_keys(keys, shards), at)).await
+            }
+            _ => view,
+        }
+    }
+
+    /// Does the same for these shards of a sharded cluster.
+    pub(crate) async fn gather_shards(&self, mut view: View, set: ShardSet, at: Revision) -> View {
+        let needs = self.with_order(|order| {
+            let needs = set.iter().map(|shard| (shard, order.last(shard).min(at)));
+            (order.shards(), needs.collect())
+        });
+        let (shards, needs) = needs.expect("a view with shards has an order");
+        let gathered = GatheredShards::at(self, shards, needs).await;
+        if set == ShardSet::all(shards) {
+            // The caches of ranges rely on the recent events up to the revision of a read.
+            self.resolve_with(Some((&gathered, at)));
+        }
+        // The next view must explain why a shard refuses this one.
+        let compacted = gathered.compacted();
+        if compacted > view.compacted {
+            let mut own = self.view.clone();
+            if own.wait_for(|it| it.compacted >= compacted).await.is_err() {
+                pending::<()>().await;
+            }
+        }
+        view.gathered = Some(Arc::new(gathered));
+        view
+    }
+
+    /// Returns the view as soon as it is steady and has reached a revision; `None` if the machine is gone before that.
+    pub(super) async fn steady_at(&self, need: Revision) -> Option<View> {
+        let mut view = self.view.clone();
+        let reached = view.wait_for(|view| view.is_steady() && view.revision >= need);
+        reached.await.ok().map(|view| view.clone())
+    }
+
+    /// Returns true if the replica has been neither replaced by a snapshot nor removed since it had so many installs.
+    pub(super) fn is_same(&self, installs: u64) -> bool {
+        self.view.borrow().installs == installs && !self.db.is_closed()
+    }
+}
+
+#[doc(hidden)]
+impl Reader {
+    /// Returns a shard of these for which a read waits: one that is furthest behind on this node, or does not answer.
+    pub fn lagging_shard(&self, shards: ShardSet) -> Option<ShardId> {
+        let lag = |shard: ShardId| match self.is_remote(shard) {
+            true => self.shards.calls.is_overdue(shard).then_some((0, shard)),
+            false => {
+                let reached = self.shard_revision(shard);
+                (reached < self.with_order(|order| order.last(shard))?).then_some((reached, shard))
+            }
+        };
+        shards.iter().filter_map(lag).min().map(|(_, shard)| shard)
+    }
+
+    /// Waits until this node can read one of so many shards at a revision that was assigned to it.
+    pub async fn await_shard(&self, shard: ShardId, shards: u32, need: Revision) {
+        if let GatheredReplica::Remote(it) = GatheredReplica::at(self, shard, shards, need).await {
+            it.reach().await;
+        }
+    }
+
+    /// Fetches the [previous versions](Self::before) of the first events from other nodes together. Returns the number of events
+    /// for which this need not be called again.
+    pub async fn fetch_previous(&self, events: &[ChangeEvent]) -> usize {
+        let (Some(shards), [.., _, last]) = (self.data_shards(), events) else {
+            return events.len();
+        };
+        let (view, events) = (
+            self.steady().await,
+            &events[..events.len().min(AHEAD_EVENTS)],
+        );
+        let owner = |event: &ChangeEvent| owner_of(slot_of(&event.key), shards);
+        let is_wanted = |it: &&ChangeEvent| !it.is_creation() && it.revision > view.compacted;
+        let wanted = events.iter().filter(is_wanted);
+        let wanted: Vec<_> = wanted.filter(|it| self.is_remote(owner(it))).collect();
+        let set = wanted.iter().map(|event| owner(event)).collect();
+        let view = self.gather_shards(view, set, last.revision - 1).await;
+        if let Some(gathered) = &view.gathered {
+            gathered.expect(wanted.iter().map(|it| (&it.key, it.revision - 1)));
+        }
+        let mut bytes = 0;
+        for event in wanted {
+            // The read of the event itself reports an error.
+            let kv = self.version(&view, &event.key, event.revision - 1).await;
+            bytes += kv.ok().flatten().map_or(0, |kv| kv.value.len());
+            if bytes >= AHEAD_BYTES {
+                return events.partition_point(|it| it.revision <= event.revision);
+            }
+        }
+        events.len()
+    }
+
+    /// Returns a snapshot of the system group with the keys of all shards, in the format of one. `None` if a shard has been
+    /// compacted or replaced since it was taken.
+    pub async fn with_all_keys(&self, snapshot: Snapshot) -> Option<Snapshot> {
+        let Some(state) = snapshot.state_of_system() else {
+            return Some(snapshot);
+        };
+        let (view, compacted) = (View::of(&state), state.compacted);
+        let view = self.gather(view, &KeyRange::all(), state.revision).await;
+        let gathered = view.gathered?;
+        let pinned = gathered.engines().filter_map(|engine| match engine {
+            ShardEngine::Local(db) => Some(db.pin()),
+            ShardEngine::Remote(_) => None,
+        });
+        // Its first queries have the other nodes pin their engines.
+        let whole = Snapshot::merged(
+            state,
+            pinned.collect(),
+            gathered.remote().cloned().collect(),
+        );
+        for shard in Vec::from_iter(gathered.remote()) {
+            shard.reach().await;
+        }
+        gathered.is_valid(compacted).then_some(whole)
+    }
+}

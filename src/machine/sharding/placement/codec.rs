@@ -1,0 +1,165 @@
+//! The encoding of the placement and of its changes.
+//!
+//! ```text
+//! placement  version varint | replicas u8 | membership | leaving node varint* | drained node varint*
+//!            | (node varint | zone bytes)* | (place | changed varint | report)*
+//! place      node varint* | leader varint | pinned u8
+//! report     index varint | revision varint | membership
+//! change     1 u8 | version varint | (shard varint | place)*     place
+//!            2 u8 | node varint*                                 leave
+//!            3 u8 | node varint | zone bytes                     zone
+//!            4 u8 | node varint | drained u8                     drain
+//!            5 u8 | replicas u8                                  replicas
+//! ```
+
+use super::{
+    PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement, ShardReport,
+    ZONE_BYTES_MAX,
+};
+use crate::{
+    codec::{DecodeError, Decoder, put_bytes, put_varint},
+    command::list,
+    raft::Membership,
+    settings::{members, put_members},
+    sharding::command::{flag, shard},
+    types::NodeId,
+};
+
+impl ShardPlacement {
+    pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>) {
+        put_varint(out, self.version);
+        out.push(self.replicas);
+        self.membership.encode(out);
+        put_members(out, &self.leaving);
+        put_members(out, &self.drained);
+        put_varint(out, self.zones.len() as u64);
+        for (node, zone) in &self.zones {
+            put_zone(out, *node, zone);
+        }
+        put_varint(out, self.shards.len() as u64);
+        for placed in &self.shards {
+            placed.place.encode(out);
+            put_varint(out, placed.changed);
+            placed.report.encode(out);
+        }
+    }
+
+    pub(in crate::sharding) fn decode(input: &mut Decoder) -> Result<ShardPlacement, DecodeError> {
+        Ok(ShardPlacement {
+            version: input.varint("a version")?,
+            replicas: replicas(input)?,
+            membership: Membership::decode(input)?,
+            leaving: members(input)?,
+            drained: members(input)?,
+            zones: list(input, zone)?.into_iter().collect(),
+            shards: list(input, |input| {
+                Ok(PlacedShard {
+                    place: ShardPlace::decode(input)?,
+                    changed: input.varint("a revision")?,
+                    report: ShardReport::decode(input)?,
+                })
+            })?,
+        })
+    }
+}
+
+impl PlacementChange {
+    pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            PlacementChange::Place(version, places) => {
+                out.push(1);
+                put_varint(out, *version);
+                put_varint(out, places.len() as u64);
+                for (shard, place) in places {
+                    put_varint(out, shard.0.into());
+                    place.encode(out);
+                }
+            }
+            PlacementChange::Leave(nodes) => {
+                out.push(2);
+                put_members(out, nodes);
+            }
+            PlacementChange::Zone(node, zone) => {
+                out.push(3);
+                put_zone(out, *node, zone);
+            }
+            PlacementChange::Drain(node, is_drained) => {
+                out.push(4);
+                put_varint(out, node.0);
+                out.push((*is_drained).into());
+            }
+            PlacementChange::Replicas(replicas) => out.extend([5, *replicas]),
+        }
+    }
+
+    pub(in crate::sharding) fn decode(input: &mut Decoder) -> Result<Self, DecodeError> {
+        Ok(match input.u8("the kind of a change of the placement")? {
+            1 => PlacementChange::Place(
+                input.varint("a version")?,
+                list(input, |input| {
+                    Ok((shard(input)?, ShardPlace::decode(input)?))
+                })?,
+            ),
+            2 => PlacementChange::Leave(members(input)?),
+            3 => zone(input).map(|(node, zone)| PlacementChange::Zone(node, zone))?,
+            4 => PlacementChange::Drain(NodeId(input.varint("a node")?), flag(input)?),
+            5 => PlacementChange::Replicas(replicas(input)?),
+            _ => return Err(input.error("an unknown change of the placement")),
+        })
+    }
+}
+
+impl ShardPlace {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_members(out, &self.nodes);
+        put_varint(out, self.leader.0);
+        out.push(self.is_pinned.into());
+    }
+
+    fn decode(input: &mut Decoder) -> Result<ShardPlace, DecodeError> {
+        let place = ShardPlace {
+            nodes: members(input)?,
+            leader: NodeId(input.varint("a node")?),
+            is_pinned: flag(input)?,
+        };
+        match place.nodes.contains(&place.leader) {
+            true => Ok(place),
+            false => Err(input.error("a leader without a replica")),
+        }
+    }
+}
+
+impl ShardReport {
+    pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>) {
+        put_varint(out, self.index);
+        put_varint(out, self.revision);
+        self.membership.encode(out);
+    }
+
+    pub(in crate::sharding) fn decode(input: &mut Decoder) -> Result<ShardReport, DecodeError> {
+        Ok(ShardReport {
+            index: input.varint("an index")?,
+            revision: input.varint("a revision")?,
+            membership: Membership::decode(input)?,
+        })
+    }
+}
+
+fn replicas(input: &mut Decoder) -> Result<u8, DecodeError> {
+    let replicas = Some(input.u8("a number of replicas")?);
+    (replicas.filter(|it| REPLICA_COUNTS.contains(it)))
+        .ok_or_else(|| input.error("a number of replicas that cannot be"))
+}
+
+fn put_zone(out: &mut Vec<u8>, node: NodeId, zone: &str) {
+    put_varint(out, node.0);
+    put_bytes(out, zone.as_bytes());
+}
+
+fn zone(input: &mut Decoder) -> Result<(NodeId, String), DecodeError> {
+    let node = NodeId(input.varint("a node")?);
+    match String::from_utf8(input.bytes("a zone")?.to_vec()) {
+        Ok(zone) if zone.len() <= ZONE_BYTES_MAX => Ok((node, zone)),
+        _ => Err(input.error("a zone that is no short text")),
+    }
+}

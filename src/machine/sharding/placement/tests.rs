@@ -1,0 +1,160 @@
+//! The places that the plans arrive at, if each move succeeds.
+
+use proptest::{collection::vec, prelude::*};
+
+use super::*;
+use crate::raft::Aim;
+
+fn ids(nodes: impl IntoIterator<Item = u64>) -> BTreeSet<NodeId> {
+    nodes.into_iter().map(NodeId).collect()
+}
+
+/// Returns the placement right after a split, with a node in each of these zones.
+fn split(shards: u32, zones: &[&str]) -> ShardPlacement {
+    let mut placement = ShardPlacement::new(shards, 1, Membership::of_voters([NodeId(1)]));
+    zones.iter().for_each(|zone| join(&mut placement, zone));
+    ShardPlacement {
+        zones: placement.zones,
+        ..ShardPlacement::new(shards, 1, placement.membership)
+    }
+}
+
+fn join(placement: &mut ShardPlacement, zone: &str) {
+    let node = NodeId(placement.zones.len() as u64 + 1);
+    placement.membership.voters.insert(node);
+    placement.change(&PlacementChange::Zone(node, zone.into()), 1);
+}
+
+/// Follows the plans to their end, and returns the number of replicas that were copied.
+fn settle_without(placement: &mut ShardPlacement, down: &[u64]) -> usize {
+    let active = &placement.membership.members() - &ids(down.iter().copied());
+    let mut copied = 0;
+    for _ in 0..1_000 {
+        for shard in &mut placement.shards {
+            copied += shard.joining().count();
+            shard.report.membership = Membership::of_voters(shard.place.nodes.clone());
+        }
+        match placement.plan(&active) {
+            Some(change) => placement.change(&change, 1),
+            None => return copied,
+        };
+    }
+    panic!("the moves do not end: {placement:?}");
+}
+
+fn settle(placement: &mut ShardPlacement) -> usize {
+    settle_without(placement, &[])
+}
+
+/// Returns the numbers of replicas and of leaders of each voter.
+fn loads(placement: &ShardPlacement) -> (Vec<usize>, Vec<usize>) {
+    let count = |has: &dyn Fn(&ShardPlace) -> bool| {
+        placement.shards.iter().filter(|it| has(&it.place)).count()
+    };
+    let of = |id| {
+        let stored = count(&|place| place.nodes.contains(id));
+        (stored, count(&|place| place.leader == *id))
+    };
+    placement.membership.voters.iter().map(of).unzip()
+}
+
+#[test]
+fn five_nodes_share_ten_shards_and_a_sixth_takes_a_sixth() {
+    let mut placement = split(10, &[""; 5]);
+    assert_eq!(settle(&mut placement), 0, "a split only drops replicas");
+    assert_eq!(loads(&placement), (vec![6; 5], vec![2; 5]));
+    join(&mut placement, "");
+    assert_eq!(settle(&mut placement), 5);
+    assert_eq!(loads(&placement).0, [5; 6]);
+}
+
+#[test]
+fn a_drained_node_gives_up_its_replicas_unless_they_have_no_other_place() {
+    let mut placement = split(8, &[""; 4]);
+    settle(&mut placement);
+    let drain = placement.plan_drain(NodeId(2), true).unwrap().unwrap();
+    placement.change(&drain, 1);
+    assert_eq!(settle(&mut placement), 6);
+    assert_eq!(loads(&placement).0, [8, 0, 8, 8]);
+    let refusal = placement.plan_drain(NodeId(1), true).unwrap_err();
+    assert!(refusal.contains("add a node"), "{refusal}");
+    placement.change(&PlacementChange::Leave(ids([1])), 1);
+    settle(&mut placement);
+    assert_eq!(loads(&placement).0, [0, 8, 8, 8]);
+}
+
+#[test]
+fn a_node_that_is_down_keeps_its_replicas_and_gets_none() {
+    let mut placement = split(4, &[""; 3]);
+    join(&mut placement, "");
+    assert_eq!(settle_without(&mut placement, &[4]), 0);
+    assert_eq!(settle_without(&mut placement, &[3]), 0);
+    let before = placement.shards.clone();
+    placement.change(&placement.plan(&ids(1..=4)).unwrap(), 1);
+    assert_eq!(placement.plan(&ids(1..=4)), None, "one move at a time");
+    placement.change(&placement.plan(&ids(1..=3)).unwrap(), 1);
+    assert_eq!(placement.shards, before, "the move is given up");
+}
+
+#[test]
+fn a_replaced_node_stays_until_its_successor_has_started() {
+    let (mut placement, aim) = (split(4, &[""; 3]), Aim::Replace(NodeId(1)));
+    placement.membership.learners.insert(NodeId(4), aim);
+    assert_eq!(settle(&mut placement), 0);
+    assert!(!placement.is_without(NodeId(1)) && !placement.is_ready_for(NodeId(4), aim));
+    placement.change(&PlacementChange::Zone(NodeId(4), String::new()), 1);
+    assert_eq!(settle(&mut placement), 4);
+    assert!(placement.is_ready_for(NodeId(4), aim));
+}
+
+#[test]
+fn a_move_by_hand_stands_until_it_is_unpinned() {
+    let mut placement = split(2, &["a", "b", "c", "c"]);
+    settle(&mut placement);
+    let shard = ShardId(1);
+    let lacking = (&ids(1..=4) - &placement.shard(shard).place.nodes).pop_first();
+    let plan = |placement: &ShardPlacement| placement.plan_move(shard, NodeId(1), lacking.unwrap());
+    let change = plan(&placement).unwrap().unwrap();
+    placement.change(&change, 1);
+    assert!(
+        !placement.admits(&change),
+        "it was planned for another state"
+    );
+    assert_eq!(settle(&mut placement), 1);
+    assert_eq!(plan(&placement), Ok(None));
+    placement.change(&placement.plan_unpin(shard).unwrap().unwrap(), 1);
+    assert_eq!(settle(&mut placement), 1);
+    assert!(placement.shard(shard).is_served_by(NodeId(1)));
+}
+
+proptest! {
+    #[test]
+    fn replicas_and_leaders_even_out(shards in 2..=64_u32, first in 1..8_usize, later in 0..8_usize, has_five: bool) {
+        let mut placement = split(shards, &vec![""; first]);
+        placement.replicas = REPLICA_COUNTS[usize::from(has_five)];
+        settle(&mut placement);
+        (0..later).for_each(|_| join(&mut placement, ""));
+        settle(&mut placement);
+        let replicas = usize::from(placement.replicas).min(first + later);
+        prop_assert!(placement.shards.iter().all(|it| it.place.nodes.len() == replicas));
+        let (stored, led) = loads(&placement);
+        for counts in [stored, led] {
+            prop_assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{counts:?}");
+        }
+    }
+
+    #[test]
+    fn the_replicas_of_a_shard_get_different_zones(shards in 2..=16_u32, zones in vec(0..4_usize, 3..9)) {
+        let names: Vec<_> = zones.iter().map(|zone| ["a", "b", "c", "d"][*zone]).collect();
+        let mut placement = split(shards, &names[..3]);
+        names[3..].iter().for_each(|zone| join(&mut placement, zone));
+        settle(&mut placement);
+        for shard in &placement.shards {
+            let used = BTreeSet::from_iter(shard.place.nodes.iter().map(|id| placement.zone(*id)));
+            prop_assert_eq!(used.len(), BTreeSet::from_iter(&names).len().min(3));
+        }
+        let mut encoded = Vec::new();
+        placement.encode(&mut encoded);
+        prop_assert_eq!(ShardPlacement::decode(&mut crate::codec::Decoder::new(encoded.into())), Ok(placement));
+    }
+}

@@ -1,0 +1,257 @@
+//! The answers of a replica to the queries of other nodes.
+
+use std::{collections::VecDeque, ops::Bound, time::Duration};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::{
+    ShardAnswer, ShardQuery,
+    engine::PAGE_BYTES_MAX,
+    message::{EnginePage, EngineRead, StoredBounds},
+};
+use crate::{
+    MachineError, Reader,
+    env::{
+        rare,
+        task::{Semaphore, timeout},
+    },
+    lsm::{self, DbSnapshot, LsmError, Seq, VALUE_HEAD_BYTES, ValuePart},
+    reader::View,
+    scan_turns::Slices,
+    types::{Revision, ShardId},
+};
+
+/// The most reads that fill a page at a time.
+const READS_MAX: usize = 16;
+
+/// The keys that are counted for one answer, in slices of so many.
+const COUNTED_SLICES: usize = 16;
+const COUNTED_KEYS: usize = 2_048;
+
+/// The size that a version counts beside its key and value, in bytes.
+const VERSION_BYTES: usize = 16;
+
+/// The most engines that are pinned for the backups of other nodes.
+const PINS_MAX: usize = 128;
+
+/// What the answers of a node share. They take no turns of scans: the asker has one, and might wait for itself in a circle.
+pub struct QueryResources {
+    reads: Semaphore,
+    /// The engines as backups have found them, so that a later compaction does not end those. The one used last is at the back.
+    pins: Mutex<VecDeque<PinnedEngine>>,
+}
+
+struct PinnedEngine {
+    shard: ShardId,
+    /// The first and the last revision that it has.
+    span: [Revision; 2],
+    replica: Reader,
+    installs: u64,
+    snapshot: DbSnapshot,
+    /// True if it was read since the last sweep.
+    is_used: bool,
+}
+
+/// A page that is being filled.
+struct PageBuilder {
+    page: EnginePage,
+    bytes_left: usize,
+    slices: Slices<'static>,
+}
+
+impl Default for QueryResources {
+    fn default() -> Self {
+        QueryResources {
+            reads: Semaphore::new(rare::bound("reads for other nodes", READS_MAX, 1)),
+            pins: Mutex::default(),
+        }
+    }
+}
+
+impl QueryResources {
+    /// Releases the engines that no backup has read since the last call.
+    pub fn sweep(&self) {
+        (self.pins.lock()).retain_mut(|pin| std::mem::take(&mut pin.is_used));
+    }
+
+    /// Answers a query about the keys or events of a replica. `None` if it does not reach the revision within `patience`, or is
+    /// replaced or removed meanwhile.
+    pub async fn answer(
+        &self,
+        (shard, replica): (ShardId, &Reader),
+        query: ShardQuery,
+        patience: Duration,
+    ) -> Result<Option<ShardAnswer>, MachineError> {
+        let need = match query {
+            ShardQuery::Read { need, .. } => need,
+            ShardQuery::Events(after) => after.saturating_add(1),
+            ShardQuery::Leader | ShardQuery::Trace { .. } => return Ok(None),
+        };
+        let Ok(Some(view)) = timeout(patience, replica.steady_at(need)).await else {
+            return Ok(None);
+        };
+        let ShardQuery::Read {
+            bytes_max, read, ..
+        } = query
+        else {
+            let bytes_max = rare::bound("the size of remote events", PAGE_BYTES_MAX as usize, 1);
+            let (span, events) = replica.recent.after(need - 1, view.revision, bytes_max);
+            return Ok(Some(ShardAnswer::Events(span, events)));
+        };
+        let _reading = self.reads.acquire().await;
+        let mut builder = PageBuilder {
+            page: EnginePage::default(),
+            bytes_left: bytes_max.min(PAGE_BYTES_MAX) as usize,
+            slices: Slices::default(),
+        };
+        let (filled, at) = match read {
+            EngineRead::Keys(part, keys) => {
+                let at = keys.iter().map(|(_, at)| *at).min();
+                (builder.keys(&replica.db, keys, part).await, at)
+            }
+            EngineRead::Range(bounds, part, keys_max) => {
+                let range = range_of(replica, &bounds).with_part(part);
+                (builder.range(range, part, keys_max).await, Some(bounds.at))
+            }
+            EngineRead::Count(bounds) => {
+                let range = range_of(replica, &bounds).with_part(ValuePart::Head);
+                (builder.count(range).await, Some(bounds.at))
+            }
+            EngineRead::Versions(from, behind) => {
+                match self.entries((shard, replica), &view, [from, need], behind) {
+                    Some(entries) => return builder.versions(entries).await,
+                    None if replica.compacted() > from => (Ok(()), None),
+                    None => return Ok(None),
+                }
+            }
+        };
+        if !replica.is_same(view.installs) {
+            return Ok(None);
+        }
+        builder.page.compacted = replica.compacted();
+        if at.is_none_or(|at| at >= builder.page.compacted) {
+            filled?;
+        }
+        Ok(Some(ShardAnswer::Read(builder.page)))
+    }
+
+    /// Returns the versions of an engine that has all these revisions; `None` if there is none.
+    fn entries(
+        &self,
+        (shard, replica): (ShardId, &Reader),
+        view: &View,
+        [from, through]: [Revision; 2],
+        behind: Option<(Bytes, Seq)>,
+    ) -> Option<lsm::Entries> {
+        let mut pins = self.pins.lock();
+        pins.retain(|pin| pin.replica.is_same(pin.installs));
+        let fits =
+            |it: &PinnedEngine| it.shard == shard && it.span[0] <= from && through <= it.span[1];
+        let mut pin = match pins.iter().position(fits) {
+            Some(place) => pins.remove(place)?,
+            None => PinnedEngine {
+                shard,
+                // In this order: no version that is readable afterwards was removed before.
+                snapshot: replica.db.pin(),
+                span: [replica.compacted(), view.revision],
+                replica: replica.clone(),
+                installs: view.installs,
+                is_used: true,
+            },
+        };
+        if !fits(&pin) || !pin.replica.is_same(pin.installs) {
+            return None;
+        }
+        let entries = match behind {
+            Some((key, seq)) => pin.snapshot.entries_behind(key, seq),
+            None => pin.snapshot.entries(),
+        };
+        pin.is_used = true;
+        pins.push_back(pin);
+        if pins.len() > rare::bound("pinned engines", PINS_MAX, 1) {
+            pins.pop_front();
+        }
+        Some(entries)
+    }
+}
+
+fn range_of(replica: &Reader, StoredBounds { start, end, at }: &StoredBounds) -> lsm::Range {
+    let bounds = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
+    replica.db.range(bounds, *at)
+}
+
+impl PageBuilder {
+    /// Adds a version. False if the page is full then.
+    async fn add(&mut self, key: Bytes, seq: Seq, value: Option<Bytes>, part: ValuePart) -> bool {
+        let value = value.map(|value| match part {
+            ValuePart::Whole => value,
+            ValuePart::Head => value.slice(..value.len().min(VALUE_HEAD_BYTES)),
+        });
+        let bytes = VERSION_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
+        self.bytes_left = self.bytes_left.saturating_sub(bytes);
+        self.page.versions.push((key, seq, value));
+        self.page.count += 1;
+        if self.slices.ends_with(bytes) {
+            self.slices.next().await;
+        }
+        self.bytes_left > 0
+    }
+
+    async fn keys(
+        &mut self,
+        db: &lsm::Db,
+        keys: Vec<(Bytes, Revision)>,
+        part: ValuePart,
+    ) -> Result<(), LsmError> {
+        for (key, at) in keys {
+            let found = db.get_part(&key, || at, part).await?;
+            let (seq, value) = found.map_or((0, None), |it| (it.seq, Some(it.value)));
+            if !self.add(Bytes::new(), seq, value, part).await {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn range(
+        &mut self,
+        mut range: lsm::Range,
+        part: ValuePart,
+        keys_max: u64,
+    ) -> Result<(), LsmError> {
+        while let Some((key, found)) = range.next().await? {
+            let has_room = self.add(key, found.seq, Some(found.value), part).await;
+            if !has_room || self.page.count >= keys_max {
+                self.page.has_more = true;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn count(&mut self, mut range: lsm::Range) -> Result<(), LsmError> {
+        let keys_max = rare::bound("the keys of a remote count", COUNTED_KEYS, 1) as u64;
+        for _ in 0..rare::bound("the slices of a remote count", COUNTED_SLICES, 1) {
+            match range.skip(keys_max).await? {
+                0 => return Ok(()),
+                keys => self.page.count += keys,
+            }
+            self.slices.next().await;
+        }
+        self.range(range, ValuePart::Head, 0).await
+    }
+
+    async fn versions(
+        mut self,
+        mut entries: lsm::Entries,
+    ) -> Result<Option<ShardAnswer>, MachineError> {
+        while let Some((key, seq, value)) = entries.next().await? {
+            if !self.add(key, seq, value, ValuePart::Whole).await {
+                self.page.has_more = true;
+                break;
+            }
+        }
+        Ok(Some(ShardAnswer::Read(self.page)))
+    }
+}

@@ -1,0 +1,265 @@
+//! The engine of a shard on other nodes, as one read sees it.
+//!
+//! A read that meets a compaction finds nothing, and is [invalid](RemoteShard::is_valid) afterwards, like a local one.
+
+use std::{
+    collections::VecDeque,
+    io::ErrorKind,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::{
+    SentQuery, ShardAnswer, ShardQuery,
+    message::{EnginePage, EngineRead, StoredBounds, StoredVersion},
+};
+use crate::{
+    env::{DiskError, rare, task::timeout},
+    lsm::{LsmError, Seq, ValuePart, VersionedValue},
+    sharding::local::LocalShards,
+    types::{Revision, ShardId, key_after},
+};
+
+/// The size of the largest pages of all shards of a read together, and of one at most, in bytes.
+const PAGES_BYTES: u64 = 4 << 20;
+pub(super) const PAGE_BYTES_MAX: u64 = 256 << 10;
+
+/// The keys of a range's first page. It has this part of the largest size, and each further page is so many times as large.
+const FIRST_KEYS: usize = 64;
+const FIRST_SHARE: u64 = 16;
+const GROWTH: u64 = 4;
+
+/// The most keys that are looked up together.
+const LOOKUPS_MAX: usize = 256;
+
+/// The time for which a backup waits for a page.
+const BACKUP_PATIENCE: Duration = Duration::from_secs(30);
+
+/// A shard that has reached a revision by the time that it is read. Clones are the same read.
+#[derive(Clone)]
+pub(crate) struct RemoteShard(Arc<RemoteRead>);
+
+struct RemoteRead {
+    local: Arc<LocalShards>,
+    shard: ShardId,
+    need: Revision,
+    page_bytes: u64,
+    /// True once a query was given up.
+    is_void: AtomicBool,
+    /// The keys that will be looked up in this order, each with its version once that has been fetched.
+    expected: Mutex<VecDeque<(Bytes, Revision, Option<StoredVersion>)>>,
+}
+
+/// The keys of a range, ascending.
+pub(crate) struct RemoteRange {
+    shard: RemoteShard,
+    /// The part of the range that is not fetched; `None` at its end.
+    rest: Option<StoredBounds>,
+    part: ValuePart,
+    /// The most keys and bytes of the next page.
+    limits: (u64, u64),
+    /// The query of the next page. All shards of a range work on their first ones at the same time.
+    call: Option<SentQuery>,
+    page: std::vec::IntoIter<StoredVersion>,
+    /// The number of keys that were counted, and not passed yet.
+    counted: u64,
+}
+
+/// All versions that can be read from a revision on, by key and from new to old.
+pub(crate) struct RemoteVersions {
+    shard: RemoteShard,
+    from: Revision,
+    /// The query of the next page; `None` after the last one.
+    call: Option<SentQuery>,
+    page: std::vec::IntoIter<StoredVersion>,
+}
+
+impl RemoteShard {
+    /// Begins a read of one of so many shards, which must have reached `need`.
+    pub fn new(local: Arc<LocalShards>, shard: ShardId, shards: u32, need: Revision) -> Self {
+        let page_bytes = (PAGES_BYTES / u64::from(shards)).min(PAGE_BYTES_MAX);
+        RemoteShard(Arc::new(RemoteRead {
+            local,
+            shard,
+            need,
+            page_bytes: rare::bound("the size of a remote page", page_bytes as usize, 16) as u64,
+            is_void: false.into(),
+            expected: Mutex::default(),
+        }))
+    }
+
+    /// Returns true if all that was read at a revision is right.
+    pub fn is_valid(&self, revision: Revision) -> bool {
+        !self.0.is_void.load(Relaxed) && self.compacted() <= revision
+    }
+
+    /// Returns the highest compacted revision that any shard on another node has shown.
+    pub fn compacted(&self) -> Revision {
+        self.0.local.remote_compacted.load(Relaxed)
+    }
+
+    /// Waits until a replica has reached the revision.
+    pub async fn reach(&self) {
+        let nothing = EngineRead::Keys(ValuePart::Head, Vec::new());
+        self.receive(&mut self.ask(nothing, 0)).await;
+    }
+
+    /// Announces the lookup of a whole value, so that it is fetched together with an earlier one.
+    pub fn expect(&self, key: Bytes, at: Revision) {
+        self.0.expected.lock().push_back((key, at, None));
+    }
+
+    /// Looks up a stored key.
+    pub async fn get(&self, key: Bytes, at: Revision, part: ValuePart) -> Option<VersionedValue> {
+        let mut keys = vec![(key, at)];
+        {
+            let mut expected = self.0.expected.lock();
+            let is_it = |it: &(Bytes, Revision, _)| (&it.0, it.1) == (&keys[0].0, at);
+            let place = expected.iter().position(is_it).unwrap_or(expected.len());
+            expected.drain(..place);
+            if let Some((.., Some(version))) = expected.pop_front() {
+                return found(version).map(|(_, value)| value);
+            }
+            let next = expected.iter().take(LOOKUPS_MAX);
+            keys.extend(next.map(|(key, at, _)| (key.clone(), *at)));
+        }
+        let mut call = self.ask(EngineRead::Keys(part, keys), self.0.page_bytes);
+        let mut versions = self.receive(&mut call).await.versions.into_iter();
+        let first = versions.next();
+        for (expected, version) in self.0.expected.lock().iter_mut().zip(versions) {
+            expected.2 = Some(version);
+        }
+        found(first?).map(|(_, value)| value)
+    }
+
+    /// Begins to read the stored keys from `start` up to, but without, `end`.
+    pub fn range(&self, [start, end]: [&[u8]; 2], at: Revision, part: ValuePart) -> RemoteRange {
+        let [start, end] = [start, end].map(Bytes::copy_from_slice);
+        let keys = rare::bound("the keys of a remote page", FIRST_KEYS, 1) as u64;
+        let mut range = RemoteRange {
+            shard: self.clone(),
+            rest: (start < end).then_some(StoredBounds { start, end, at }),
+            part,
+            limits: (keys, self.0.page_bytes / FIRST_SHARE),
+            call: None,
+            page: Vec::new().into_iter(),
+            counted: 0,
+        };
+        range.ask();
+        range
+    }
+
+    /// Begins to read all versions that can be read from a revision on.
+    pub fn versions(&self, from: Revision) -> RemoteVersions {
+        RemoteVersions {
+            call: Some(self.ask(EngineRead::Versions(from, None), self.0.page_bytes)),
+            shard: self.clone(),
+            from,
+            page: Vec::new().into_iter(),
+        }
+    }
+
+    fn ask(&self, read: EngineRead, bytes_max: u64) -> SentQuery {
+        let query = ShardQuery::Read {
+            need: self.0.need,
+            bytes_max,
+            read,
+        };
+        self.0.local.ask(self.0.shard, query)
+    }
+
+    async fn receive(&self, call: &mut SentQuery) -> EnginePage {
+        let Some((_, ShardAnswer::Read(page))) = call.answer().await else {
+            self.0.is_void.store(true, Relaxed);
+            return EnginePage::default();
+        };
+        (self.0.local.remote_compacted).fetch_max(page.compacted, Relaxed);
+        page
+    }
+}
+
+fn found((key, seq, value): StoredVersion) -> Option<(Bytes, VersionedValue)> {
+    value.map(|value| (key, VersionedValue { seq, value }))
+}
+
+impl RemoteRange {
+    /// Returns the next key with its version.
+    pub async fn next(&mut self) -> Option<(Bytes, VersionedValue)> {
+        while self.page.len() == 0 && self.rest.is_some() {
+            self.ask();
+            self.page = self.receive().await.versions.into_iter();
+        }
+        found(self.page.next()?)
+    }
+
+    /// Passes at least one key and at most `keys_max`, and returns their number; 0 at the end. Only further calls of this may
+    /// follow.
+    pub async fn skip(&mut self, keys_max: u64) -> u64 {
+        self.counted += self.page.by_ref().count() as u64;
+        while let (0, Some(rest)) = (self.counted, &self.rest) {
+            let count = || self.shard.ask(EngineRead::Count(rest.clone()), 0);
+            self.call.get_or_insert_with(count);
+            self.counted = self.receive().await.count;
+        }
+        let passed = self.counted.min(keys_max);
+        self.counted -= passed;
+        passed
+    }
+
+    /// Asks for the next page, unless that has been done.
+    fn ask(&mut self) {
+        if let (None, Some(rest)) = (&self.call, &self.rest) {
+            let (keys, bytes) = self.limits;
+            let read = EngineRead::Range(rest.clone(), self.part, keys);
+            self.call = Some(self.shard.ask(read, bytes));
+            let bytes = (bytes * GROWTH).min(self.shard.0.page_bytes);
+            self.limits = (keys.saturating_mul(GROWTH), bytes);
+        }
+    }
+
+    /// Receives the page that was asked for, and moves behind it.
+    async fn receive(&mut self) -> EnginePage {
+        let call = self.call.as_mut().expect("a page was asked for");
+        let page = self.shard.receive(call).await;
+        self.call = None;
+        let last = page.versions.last().filter(|_| page.has_more);
+        self.rest = (self.rest.take().zip(last)).map(|(rest, (key, ..))| StoredBounds {
+            start: key_after(key).into(),
+            ..rest
+        });
+        page
+    }
+}
+
+impl RemoteVersions {
+    /// Returns the next version. Errors: no replica answers, or none has the versions any more.
+    pub async fn next(&mut self) -> Result<Option<(Bytes, Seq, Option<Bytes>)>, LsmError> {
+        while let (0, Some(call)) = (self.page.len(), &mut self.call) {
+            let page = timeout(BACKUP_PATIENCE, self.shard.receive(call)).await;
+            let is_answered = !self.shard.0.is_void.load(Relaxed);
+            let page = match page.ok().filter(|_| is_answered) {
+                Some(page) if page.compacted <= self.from => page,
+                Some(_) => return Err(self.error("it was compacted meanwhile: begin again")),
+                None => return Err(self.error("it is unavailable")),
+            };
+            let last = page.versions.last().filter(|_| page.has_more);
+            self.call = last.map(|(key, seq, _)| {
+                let rest = EngineRead::Versions(self.from, Some((key.clone(), *seq)));
+                self.shard.ask(rest, self.shard.0.page_bytes)
+            });
+            self.page = page.versions.into_iter();
+        }
+        Ok(self.page.next())
+    }
+
+    fn error(&self, what: &str) -> LsmError {
+        let shard = format!("shard {}", self.shard.0.shard.0);
+        DiskError::because("read", &shard, ErrorKind::Interrupted, what).into()
+    }
+}

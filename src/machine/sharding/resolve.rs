@@ -1,0 +1,125 @@
+//! The events of all shards in one order, for the watches of a node.
+//!
+//! The events of a shard come from the node's replica, or from a *feed*: a copy that the node fetches from another one whenever the
+//! shard has been assigned a later revision. So an idle shard sends nothing. Only a node with watches has feeds. The others count
+//! those events as no longer in memory, and a later watch reads them from the engines.
+
+use std::collections::BTreeMap;
+
+use super::{GatheredShards, ShardAnswer, ShardPhase, ShardQuery, ShardSet, remote::SentQuery};
+use crate::{
+    Reader,
+    env::rare,
+    events::RecentEvents,
+    types::{Revision, ShardId},
+};
+
+/// The feeds of a node.
+pub(super) type EventFeeds = BTreeMap<ShardId, EventFeed>;
+
+/// The last events of a shard on other nodes.
+pub(super) struct EventFeed {
+    events: RecentEvents,
+    /// The revision up to which they have arrived.
+    revision: Revision,
+    /// The query for later ones.
+    call: Option<SentQuery>,
+}
+
+impl EventFeed {
+    /// Takes the events that have arrived, and asks for further ones if the shard is to reach `last`.
+    fn advance(&mut self, system: &Reader, shard: ShardId, last: Revision) {
+        if let Some(answer) = self.call.as_mut().and_then(SentQuery::try_answer) {
+            self.call = None;
+            if let Some(ShardAnswer::Events([after, through], events)) = answer {
+                if after > self.revision {
+                    rare::probe("the events of a shard on another node had left its memory");
+                    self.events.reset(after);
+                }
+                self.events.extend(events);
+                self.revision = through;
+            }
+        }
+        if self.call.is_none() && self.revision < last {
+            self.call = Some((system.shards).ask(shard, ShardQuery::Events(self.revision)));
+        }
+    }
+}
+
+impl Reader {
+    /// Merges the events up to where all shards are complete. A read may know that its shards are complete up to its revision.
+    pub(super) fn resolve_with(&self, read: Option<(&GatheredShards, Revision)>) {
+        let local = &self.shards;
+        let mut feeds = local.feeds.lock();
+        let Some((mut through, shards)) = self.with_order(|order| {
+            let all = ShardSet::all(order.shards()).iter();
+            let shards = all.map(|shard| (shard, order.last(shard), local.serves(order, shard)));
+            (order.revision(), shards.collect::<Vec<_>>())
+        }) else {
+            return;
+        };
+        let (before, has_watches) = (*local.resolved.borrow(), self.recent.dispatcher.is_in_use());
+        let replicas = local.replicas.borrow();
+        let (mut sources, mut is_complete) = (Vec::with_capacity(shards.len()), true);
+        for (shard, last, is_local) in shards.iter().copied() {
+            if is_local || !has_watches {
+                feeds.remove(&shard);
+            }
+            let reached = if is_local {
+                let replica = replicas.get(&shard);
+                sources.extend(replica.map(|reader| &reader.recent));
+                replica.map_or(0, |reader| reader.revision())
+            } else if has_watches {
+                let feed = feeds.entry(shard).or_insert_with(|| EventFeed {
+                    events: self.recent.share(shards.len(), before),
+                    revision: before,
+                    call: None,
+                });
+                feed.advance(self, shard, last);
+                feed.revision
+            } else {
+                is_complete &= last <= before;
+                continue;
+            };
+            if reached < last {
+                let read =
+                    read.filter(|(it, _)| it.need(shard).is_some_and(|need| reached >= need));
+                through = through.min(reached.max(read.map_or(0, |(_, at)| at)));
+            }
+        }
+        if through > before {
+            sources.extend(feeds.values().map(|feed| &feed.events));
+            match is_complete {
+                true => self.recent.merge(sources.into_iter(), before, through),
+                false => self.recent.reset(through),
+            }
+            feeds.values().for_each(|feed| feed.events.release(through));
+            local.resolved.send_replace(through);
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Reader {
+    /// Shows the watches what all shards have applied. To be called after entries of any group.
+    pub fn resolve(&self) {
+        if self.data_shards().is_some() {
+            self.resolve_with(None);
+        }
+    }
+
+    /// Returns the latest revision up to which watches can have all events.
+    pub fn resolved(&self) -> Revision {
+        let view = self.view.borrow();
+        match view.phase {
+            ShardPhase::Sharded(_) => *self.shards.resolved.borrow(),
+            _ => view.revision,
+        }
+    }
+
+    /// Waits until a revision of a sharded cluster is [resolved](Self::resolved).
+    pub async fn resolves(&self, revision: Revision) {
+        let mut resolved = self.shards.resolved.subscribe();
+        let _ = resolved.wait_for(|resolved| *resolved >= revision).await;
+    }
+}

@@ -1,0 +1,98 @@
+//! A node follows the placement: it announces its zone, starts the replicas that are placed on it, and removes the others.
+
+use std::time::Duration;
+
+use crate::{
+    env::{
+        rare,
+        task::{sleep, timeout},
+    },
+    machine::{PlacedShard, PlacementChange, ShardCommand, ShardPhase},
+    node::{Node, RequestError, WriteResult, shard::SYSTEM},
+    types::{NodeId, ShardId},
+};
+
+/// The number of election timeouts for which a replica outlasts its membership. Other nodes may still take it for the leader, and
+/// it has to refuse their writes.
+const LINGER_TIMEOUTS: u32 = 4;
+
+/// The timeout of a request to the system group.
+const SYSTEM_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[doc(hidden)]
+impl Node {
+    /// Sets the zone of this node, so that the replicas of a shard get different ones. To be called right after the start.
+    pub fn set_zone(&self, zone: &str) {
+        zone.clone_into(&mut self.inner.zone.lock());
+    }
+}
+
+impl Node {
+    /// Returns the shards that this node is to have in a phase, and lacks.
+    pub(super) fn missing_shards(&self, phase: ShardPhase) -> Vec<ShardId> {
+        let roster = self.inner.system.roster.borrow();
+        let is_learner = roster.membership.learners.contains_key(&self.id());
+        drop(roster);
+        let mut shards = match phase {
+            ShardPhase::Splitting(shards) if !is_learner => (1..=shards).map(ShardId).collect(),
+            ShardPhase::Sharded(_) => self.shards_where(|it, node| it.nodes().contains(&node)),
+            _ => Vec::new(),
+        };
+        shards.retain(|shard| self.replica(*shard).is_none());
+        shards
+    }
+
+    fn shards_where(&self, holds: impl Fn(&PlacedShard, NodeId) -> bool) -> Vec<ShardId> {
+        let shards = self.inner.system.reader.with_order(|order| {
+            let all = order.placement().shards();
+            let chosen = all.filter(|(_, placed)| holds(placed, self.id()));
+            chosen.map(|(shard, _)| shard).collect()
+        });
+        shards.unwrap_or_default()
+    }
+
+    /// Returns the replicas of this node that no shard counts on.
+    fn surplus_shards(&self) -> Vec<ShardId> {
+        let mut shards = self.shards_where(PlacedShard::is_without);
+        shards.retain(|shard| self.replica(*shard).is_some());
+        shards
+    }
+
+    /// Tells the system group the zone, unless it knows it. False if that has to be tried again.
+    pub(super) async fn announce_zone(&self) -> bool {
+        let zone = self.inner.zone.lock().clone();
+        let is_due = self.inner.system.reader.with_order(|order| {
+            let placement = order.placement();
+            placement.membership().contains(self.id()) && placement.zone(self.id()) != Some(&zone)
+        });
+        if is_due != Some(true) {
+            return true;
+        }
+        let command = ShardCommand::Placement(PlacementChange::Zone(self.id(), zone));
+        let written = timeout(
+            SYSTEM_TIMEOUT,
+            self.write(SYSTEM, command.encode(), u64::MAX),
+        );
+        matches!(written.await, Ok(Ok(WriteResult::Done { .. })))
+    }
+
+    /// Removes the replicas that no shard counts on. False if that has to be tried again.
+    pub(super) async fn remove_surplus(&self) -> Result<bool, RequestError> {
+        let surplus = self.surplus_shards();
+        if surplus.is_empty() {
+            return Ok(true);
+        }
+        sleep(self.election_timeout() * LINGER_TIMEOUTS).await;
+        for shard in surplus {
+            // This node may be applying old entries, after which the shard has returned to it.
+            let Ok(Ok(_)) = timeout(SYSTEM_TIMEOUT, self.fresh(SYSTEM)).await else {
+                return Ok(false);
+            };
+            if self.surplus_shards().contains(&shard) {
+                rare::probe("a node removed a replica that is placed elsewhere");
+                self.remove_replica(shard).await?;
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,90 @@
+//! The leader of the system group changes the places of the data shards, as the plan says for the members that it hears from.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    env::rare,
+    machine::{PlacementChange, Reader, ShardCommand},
+    node::replica::{
+        group::RaftGroup,
+        proposer::{Proposer, RequestStep},
+    },
+    types::{Index, NodeId},
+};
+
+/// The number of election timeouts without a message after which a member counts as down. A move to it is then given up.
+const DOWN_TIMEOUTS: usize = 20;
+
+/// The state of a leader that places shards.
+pub(super) struct Placer {
+    reader: Reader,
+    /// The number of ticks for which each follower has been silent.
+    silent_ticks: BTreeMap<NodeId, usize>,
+    /// The last entry with places that was proposed here.
+    proposed: Index,
+    /// The version of a settled placement and the members that were up, if these need no change.
+    at_rest: Option<(u64, BTreeSet<NodeId>)>,
+}
+
+impl Placer {
+    /// Creates the state of a replica that starts.
+    pub fn new(reader: Reader) -> Self {
+        Placer {
+            reader,
+            silent_ticks: BTreeMap::new(),
+            proposed: 0,
+            at_rest: None,
+        }
+    }
+
+    /// Proposes the next change of places, if one is due.
+    pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+        if !group.is_leader() || !group.has_applied_own_term() {
+            self.proposed = 0;
+            return self.silent_ticks.clear();
+        }
+        let active = self.active(group);
+        if self.proposed > group.applied() {
+            return;
+        }
+        let placement = self.reader.with_order(|order| {
+            let placement = order.placement();
+            let is_same =
+                |(version, up): &(u64, _)| *version == placement.version() && *up == active;
+            (!self.at_rest.as_ref().is_some_and(is_same)).then(|| placement.clone())
+        });
+        let Some(placement) = placement.flatten() else {
+            return;
+        };
+        let Some(change) = placement.plan(&active) else {
+            self.at_rest = (placement.is_settled()).then_some((placement.version(), active));
+            return;
+        };
+        if let PlacementChange::Place(_, places) = &change {
+            for (shard, place) in places {
+                let before = &placement.shard(*shard).place.nodes;
+                if *before != place.nodes {
+                    tracing::info!("{shard}: moving from {before:?} to {:?}", place.nodes);
+                }
+            }
+        }
+        let command = ShardCommand::Placement(change).encode();
+        if let RequestStep::Proposed(at) = proposer.propose(group, command) {
+            self.proposed = at.index;
+        }
+    }
+
+    /// Counts a tick of silence, and returns the members that are up.
+    fn active(&mut self, group: &RaftGroup) -> BTreeSet<NodeId> {
+        let timeouts = rare::bound("the silence of a member that is down", DOWN_TIMEOUTS, 2);
+        let ticks_max = timeouts * group.limits.election_ticks as usize;
+        let followers = group.raft.status().progress;
+        self.silent_ticks.retain(|id, _| followers.contains_key(id));
+        for (id, follower) in followers {
+            let ticks = self.silent_ticks.entry(id).or_default();
+            *ticks = if follower.active { 0 } else { *ticks + 1 };
+        }
+        let up = self.silent_ticks.iter().filter(|(_, it)| **it < ticks_max);
+        up.map(|(id, _)| *id).chain([group.outbox.node]).collect()
+    }
+}

@@ -1,0 +1,57 @@
+//! The frames of calls: the queries of a node about shards that it lacks, and their answers. They belong to no Raft group.
+//!
+//! ```text
+//! 0 u8 | cluster u64 | sender varint | receiver varint | call | CRC-32 u32 of all bytes before
+//! ```
+//!
+//! No envelope begins with 0, since protobuf has no such field.
+
+use bytes::Bytes;
+
+use super::convert::{ConvertError, verified};
+use crate::{
+    codec::{self, DecodeError, Decoder, put_varint},
+    env::Lane,
+    machine::ShardCall,
+    types::NodeId,
+};
+
+/// The cluster, the sender and the receiver of a call.
+pub type CallAddress = (u64, NodeId, NodeId);
+
+/// Returns true if a frame contains a call instead of an envelope.
+pub fn is_call(frame: &[u8]) -> bool {
+    frame.first() == Some(&0)
+}
+
+/// Encodes a call as a frame, and chooses its lane.
+pub fn encode_call((cluster, from, to): CallAddress, call: &ShardCall) -> (Lane, Bytes) {
+    let mut frame = Vec::with_capacity(256);
+    frame.push(0);
+    frame.extend(cluster.to_le_bytes());
+    put_varint(&mut frame, from.0);
+    put_varint(&mut frame, to.0);
+    call.encode(&mut frame);
+    frame.extend(codec::checksum(&frame).to_le_bytes());
+    let lane = match call.is_bulky() {
+        true => Lane::Snapshot,
+        false => Lane::Bulk,
+    };
+    (lane, frame.into())
+}
+
+/// Decodes the frame of a call.
+pub fn decode_call(frame: Bytes) -> Result<(CallAddress, ShardCall), ConvertError> {
+    let decode = |mut input: Decoder| {
+        input.u8("the kind of a frame")?;
+        let cluster = input.u64("a cluster")?;
+        let (from, to) = (input.varint("a sender")?, input.varint("a receiver")?);
+        let call = ShardCall::decode(&mut input)?;
+        input.finish()?;
+        Ok(((cluster, NodeId(from), NodeId(to)), call))
+    };
+    decode(Decoder::new(verified(frame)?)).map_err(|DecodeError { what, .. }| ConvertError::Field {
+        field: "call",
+        what,
+    })
+}
