@@ -161,6 +161,7 @@ impl Client {
             if let Some(error) = self.record(&mut state, error, is_retryable) {
                 return Err(error);
             }
+            self.connections.routes.lock().forget(self.endpoint);
             self.endpoint = (self.endpoint + 1) % self.connections.len();
             if attempt % self.connections.len() == 0 {
                 let pause = state.backoff.min(self.left(deadline_us));

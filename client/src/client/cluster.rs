@@ -10,7 +10,10 @@ use crate::{
         MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest, cluster_client::ClusterClient,
         maintenance_client::MaintenanceClient,
     },
-    rpc::proto::shards::{ListRequest, ShardMap, SplitRequest, shards_client::ShardsClient},
+    rpc::proto::shards::{
+        ListRequest, PlaceRequest, ShardMap, SplitRequest, place_request,
+        shards_client::ShardsClient,
+    },
     types::NodeId,
 };
 
@@ -80,7 +83,7 @@ impl Client {
     /// Returns the shards as one endpoint knows them.
     pub async fn shards(&mut self) -> Result<ShardMap, ClientError> {
         let send = |channel: Channel, metadata: AttemptMetadata| {
-            let request = metadata.request(ListRequest {});
+            let request = metadata.request(ListRequest::default());
             async move { ShardsClient::new(channel).list(request).await }
         };
         self.read(send).await
@@ -92,6 +95,20 @@ impl Client {
         let send = |channel: Channel, metadata: AttemptMetadata| {
             let request = metadata.request(SplitRequest { shards });
             async move { ShardsClient::new(channel).split(request).await }
+        };
+        // It may be repeated like a read.
+        self.read(send).await
+    }
+
+    /// Changes the members that store the shards. [`Self::shards`] shows when the replicas have moved.
+    pub async fn place(
+        &mut self,
+        command: place_request::Command,
+    ) -> Result<ShardMap, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let command = Some(command);
+            let request = metadata.request(PlaceRequest { command });
+            async move { ShardsClient::new(channel).place(request).await }
         };
         // It may be repeated like a read.
         self.read(send).await

@@ -10,6 +10,7 @@ use super::{
     Login,
     dial::{TlsContext, open},
     login::SharedToken,
+    routes::ShardRoutes,
 };
 use crate::{
     env::task::{spawn, timeout, watch},
@@ -37,6 +38,7 @@ pub struct Connections {
     endpoints: Arc<Vec<ClientEndpoint>>,
     security: ClientSecurity,
     token: SharedToken,
+    pub(super) routes: Arc<Mutex<ShardRoutes>>,
 }
 
 #[derive(Debug)]
@@ -100,6 +102,7 @@ impl Connections {
             endpoints: Arc::new(endpoints.collect::<Result<_, _>>()?),
             security,
             token: SharedToken::default(),
+            routes: Arc::default(),
         })
     }
 

@@ -106,6 +106,7 @@ impl Client {
         lease: i64,
     ) -> impl Future<Output = Result<Stored, ClientError>> + Send {
         boxed(async move {
+            self.route(&key);
             let message = PutRequest {
                 key,
                 value,
@@ -179,6 +180,7 @@ impl Client {
         key: Bytes,
     ) -> impl Future<Output = Result<Deleted, ClientError>> + Send {
         boxed(async move {
+            self.route(&key);
             let message = DeleteRangeRequest {
                 key,
                 ..DeleteRangeRequest::default()
@@ -230,6 +232,9 @@ impl Client {
         message: TxnRequest,
     ) -> impl Future<Output = Result<TxnResponse, ClientError>> + Send {
         boxed(async move {
+            if let Some(key) = first_key(&message) {
+                self.route(key);
+            }
             let send = |channel, metadata: AttemptMetadata| {
                 let request = metadata.request(message.clone());
                 async move { kv(channel).txn(request).await }
@@ -262,6 +267,9 @@ impl Client {
         scan: &'a ScanRequest,
     ) -> impl Future<Output = Result<ScanPage, ClientError>> + Send {
         boxed(async move {
+            if scan.end.is_empty() && !scan.stale && scan.min_revision == 0 {
+                self.route(&scan.start);
+            }
             let message = RangeRequest {
                 key: scan.start.clone(),
                 range_end: scan.end.clone(),
@@ -292,6 +300,16 @@ impl Client {
             })
         })
     }
+}
+
+/// Returns the key that a transaction compares or writes first.
+fn first_key(txn: &TxnRequest) -> Option<&Bytes> {
+    let written = || match &txn.success.first()?.request {
+        Some(request_op::Request::RequestPut(put)) => Some(&put.key),
+        Some(request_op::Request::RequestDeleteRange(delete)) => Some(&delete.key),
+        _ => None,
+    };
+    txn.compare.first().map(|it| &it.key).or_else(written)
 }
 
 impl super::Connections {

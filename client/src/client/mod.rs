@@ -20,6 +20,8 @@
 //! If the cluster has users, a client with a name and a password logs in before its first request, and again when its token
 //! has expired.
 //!
+//! With several shards, a request for a key begins at the endpoint that leads its shard (`routes`).
+//!
 //! The start of a session is an index of the cluster's log. The first write of a session asks a node for it,
 //! which costs one more request.
 //!
@@ -32,7 +34,7 @@
 //!
 //! # Left out
 //! * Watches, locks and elections: `sicli` uses the connections directly for them.
-//! * Locating the leader: every node forwards requests.
+//! * Locating the leader of a cluster with one shard: every node forwards requests.
 
 mod call;
 mod cluster;
@@ -49,6 +51,7 @@ mod lease;
 mod login;
 #[cfg(not(feature = "simulated"))]
 mod page;
+mod routes;
 mod session;
 #[cfg(all(test, not(feature = "simulated")))]
 mod tests;
@@ -71,6 +74,8 @@ pub struct Client {
     connections: Connections,
     /// Index of the endpoint to try first: the last one that responded.
     endpoint: usize,
+    /// True if a request for a key begins at the leader of its shard instead.
+    follows_routes: bool,
     /// Timeout of a call, including all attempts.
     timeout: Duration,
     clock: Clock,
@@ -84,6 +89,7 @@ impl Client {
         Client {
             connections,
             endpoint: 0,
+            follows_routes: true,
             timeout,
             clock,
             session: ClientSession::new(rng),
@@ -97,8 +103,9 @@ impl Client {
         self
     }
 
-    /// Selects the endpoint to try first, by its index.
+    /// Selects the endpoint to try first, by its index. The client then stays with the endpoint that responds, whichever leads.
     pub fn preferring(mut self, endpoint: usize) -> Client {
+        self.follows_routes = false;
         self.endpoint = endpoint % self.connections.len();
         self
     }
