@@ -212,7 +212,8 @@ fn promote(
     })
 }
 
-/// The new member takes over name and URL. The old one keeps its id until it is removed.
+/// The new member may take over name and URL. The old one keeps its id until it is removed, and a URL that is not taken: it may
+/// still vote, or lead.
 fn replace(
     mut members: Members,
     old: NodeId,
@@ -230,9 +231,21 @@ fn replace(
     }
     members.put(Member {
         name: String::new(),
-        peer: None,
         ..before
     })?;
+    let predecessor = match membership.learners.get(&old) {
+        Some(Aim::Replace(first)) => *first,
+        _ => old,
+    };
+    for id in [old, predecessor] {
+        let holder = members.get(id).filter(|it| it.peer.as_ref() == Some(&peer));
+        if let Some(holder) = holder.cloned() {
+            members.put(Member {
+                peer: None,
+                ..holder
+            })?;
+        }
+    }
     let id = members.add(name, peer)?;
     let changes = match membership.learners.get(&old) {
         Some(aim) => vec![

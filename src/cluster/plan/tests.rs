@@ -344,3 +344,19 @@ fn a_replaced_member_gives_up_its_name_and_url_and_keeps_its_vote_until_the_new_
         ]
     );
 }
+
+#[test]
+fn a_replaced_member_stays_reachable_at_a_url_that_nobody_takes() {
+    let replace = |old, peer| AdminCommand::Replace {
+        old: NodeId(old),
+        name: "new".into(),
+        peer: url(peer),
+    };
+    let plan = planned(replace(3, "new:1")).unwrap();
+    assert_eq!(member(&plan, 3).peer, Some(url("c:1")));
+    let mut roster = roster();
+    (roster.membership.learners).insert(NodeId(5), Aim::Replace(NodeId(3)));
+    roster.members = plan.members;
+    let again = plan_at(replace(5, "c:1"), &roster, &[], &[]).unwrap();
+    assert_eq!(member(&again, 3).peer, None);
+}
