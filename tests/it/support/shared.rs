@@ -1,9 +1,8 @@
 //! The resources of the machine that concurrent tests share: ports, and the disk.
 
-use std::net::TcpListener;
-
 use parking_lot::{Condvar, Mutex};
 use sisyphus::env::machine_rng;
+use tokio::net::TcpSocket;
 
 /// The most tests with clusters at a time. More cores bring no further disk, and slow syncs cause elections.
 const TURNS_MAX: usize = 4;
@@ -38,16 +37,18 @@ pub fn await_turn() {
 /// binds them or while a killed server is down.
 const PORTS: std::ops::RangeInclusive<u64> = 10_000..=32_000;
 
-/// Returns unused loopback addresses. All are bound at the same time, so they differ.
+/// Returns different unused loopback addresses. They are tried without listening: a process that another test starts has the sockets
+/// of this one for a moment, and a listening one would keep the server from its address.
 pub fn free_addresses(count: usize) -> Vec<String> {
     let mut rng = machine_rng();
-    let mut listeners = Vec::new();
-    while listeners.len() < count {
-        let port = rng.between(*PORTS.start(), *PORTS.end());
-        listeners.extend(TcpListener::bind(("127.0.0.1", port as u16)));
+    let mut addresses = Vec::new();
+    while addresses.len() < count {
+        let address = format!("127.0.0.1:{}", rng.between(*PORTS.start(), *PORTS.end()));
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        if socket.bind(address.parse().unwrap()).is_ok() && !addresses.contains(&address) {
+            addresses.push(address);
+        }
     }
-    let addresses = listeners.iter().map(TcpListener::local_addr);
     addresses
-        .map(|address| address.unwrap().to_string())
-        .collect()
 }
