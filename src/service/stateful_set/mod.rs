@@ -15,7 +15,7 @@
 //!
 //! A pod that returns later joins as a new member, and discards the data on its old volume (`node/data_dir/removal`).
 //!
-//! A pod that a rollout stops waits while the majority depends on it ([`turn`]).
+//! A pod that a rollout stops waits while the majority depends on it ([`turn`]). That of each data shard counts as well.
 //!
 //! Once the cluster has a leader, a node writes `SISYPHUS_JOIN` to the ConfigMap that the set names in an annotation. Pods take
 //! their variables from there, so none that starts later founds a second cluster.

@@ -78,6 +78,14 @@ impl Reliance {
             _ => Reliance::Needed,
         }
     }
+
+    /// Adds the importance of the node to its data shards. They have fewer voters than the cluster, and may have none that is ready.
+    pub fn with_shards(self, mut shards: impl Iterator<Item = Reliance>) -> Reliance {
+        match self == Reliance::Spare && shards.any(|it| it != Reliance::Spare) {
+            true => Reliance::Needed,
+            false => self,
+        }
+    }
 }
 
 /// The results of the checks of a pod that is to stop.
@@ -168,6 +176,15 @@ mod tests {
         assert_eq!(all(3), [Down, Needed, Spare]);
         assert_eq!(all(4), [Down, Needed, Needed, Spare]);
         assert_eq!(all(5), [Down, Needed, Needed, Spare, Spare]);
+    }
+
+    #[test]
+    fn a_voter_that_the_cluster_can_spare_stays_for_a_shard() {
+        let with = |own: Reliance, shards: &[Reliance]| own.with_shards(shards.iter().copied());
+        assert_eq!(with(Spare, &[Spare, Spare]), Spare);
+        assert_eq!(with(Spare, &[Spare, Needed]), Needed);
+        assert_eq!(with(Spare, &[Down]), Needed);
+        assert_eq!(with(Down, &[Needed]), Down);
     }
 
     #[test]

@@ -119,7 +119,18 @@ impl StatefulSet {
         };
         let unready = self.unready(&others, stops_later).await;
         let names = unready.iter().map(|member| member.name.clone()).collect();
-        (judge(others.len() + 1, others.len() - unready.len()), names)
+        let is_ready = |id: &&NodeId| **id != host.id() && unready.iter().all(|it| it.id != **id);
+        let memberships = host
+            .status()
+            .shards
+            .into_iter()
+            .skip(1)
+            .map(|it| it.roster.membership);
+        let shards = memberships.filter(|it| it.is_voter(host.id()));
+        let shards =
+            shards.map(|it| judge(it.voters.len(), it.voters.iter().filter(is_ready).count()));
+        let own = judge(others.len() + 1, others.len() - unready.len());
+        (own.with_shards(shards), names)
     }
 
     /// Returns a voter that has to leave before this node: its pod is scaled away and serves no more, and the wanted pods would be

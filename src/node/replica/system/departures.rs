@@ -18,13 +18,18 @@ use crate::{
 /// The number of election timeouts without a move and without a request for its removal after which a member returns to the shards.
 const LAPSE_TIMEOUTS: u32 = 100;
 
+/// The same for either of the two, after which the departure of another member takes its place. Two that took turns would pass
+/// their replicas back and forth.
+const TURN_TIMEOUTS: u32 = 10;
+
 /// The members that are leaving the data shards.
 pub(super) struct Departures {
     reader: Reader,
     /// The last entry with such members that was proposed here.
     proposed: Index,
-    /// The number of ticks since a removal was asked for.
-    idle_ticks: u32,
+    /// The number of ticks since the present departure was asked for, and since a shard has moved for it.
+    unasked_ticks: u32,
+    still_ticks: u32,
 }
 
 impl Departures {
@@ -33,7 +38,8 @@ impl Departures {
         Departures {
             reader,
             proposed: 0,
-            idle_ticks: 0,
+            unasked_ticks: 0,
+            still_ticks: 0,
         }
     }
 
@@ -52,12 +58,20 @@ impl Departures {
         }
         // First: the order is at least as new as what Raft knows to be applied.
         let is_applied = self.is_applied(group);
-        let (are_leaving, have_left) = self.reader.with_order(|order| {
+        let (are_leaving, have_left, is_free) = self.reader.with_order(|order| {
             let placement = order.placement();
             let have_left = removed.iter().all(|id| placement.is_without(*id));
-            (*placement.leaving() == removed, have_left)
+            (
+                *placement.leaving() == removed,
+                have_left,
+                placement.leaving().is_empty(),
+            )
         })?;
-        self.idle_ticks = 0;
+        let idle_ticks = self.unasked_ticks.max(self.still_ticks);
+        if !are_leaving && !is_free && idle_ticks < TURN_TIMEOUTS * group.limits.election_ticks {
+            return Some("the shards of another member are moving first: repeat the request");
+        }
+        self.unasked_ticks = 0;
         if is_applied && !are_leaving {
             self.propose(group, proposer, removed);
         }
@@ -78,15 +92,21 @@ impl Departures {
             is_splitting || is_ready == Some(false)
         };
         (group.raft).hold_learners(learners.filter(is_held).map(|(id, _)| id));
-        let awaits_removal = self.reader.with_order(|order| {
-            !order.placement().leaving().is_empty() && order.placement().is_settled()
+        let is_settled = self.reader.with_order(|order| {
+            let placement = order.placement();
+            (!placement.leaving().is_empty()).then(|| placement.is_settled())
         });
-        self.idle_ticks = match awaits_removal {
-            Some(true) if group.is_leader() => self.idle_ticks + 1,
-            _ => 0,
-        };
-        if self.idle_ticks > LAPSE_TIMEOUTS * group.limits.election_ticks {
-            self.idle_ticks = 0;
+        let (unasked, still) = (
+            self.unasked_ticks.saturating_add(1),
+            self.still_ticks.saturating_add(1),
+        );
+        (self.unasked_ticks, self.still_ticks) =
+            match is_settled.flatten().filter(|_| group.is_leader()) {
+                Some(true) => (unasked, still),
+                Some(false) => (unasked, 0),
+                None => (0, 0),
+            };
+        if self.unasked_ticks.min(self.still_ticks) > LAPSE_TIMEOUTS * group.limits.election_ticks {
             self.propose(group, proposer, BTreeSet::new());
         }
     }
@@ -100,7 +120,7 @@ impl Departures {
     fn propose(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, nodes: BTreeSet<NodeId>) {
         let command = ShardCommand::Placement(PlacementChange::Leave(nodes)).encode();
         if let RequestStep::Proposed(at) = proposer.propose(group, command) {
-            self.proposed = at.index;
+            (self.proposed, self.still_ticks) = (at.index, 0);
         }
     }
 }
