@@ -55,7 +55,7 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 14] = [
+const SIM_LAYERS: [(&str, u32); 15] = [
     ("draw", 0),
     ("rare", 1),
     ("plan", 1),
@@ -67,6 +67,7 @@ const SIM_LAYERS: [(&str, u32); 14] = [
     ("oracle", 5),
     ("coverage", 6),
     ("deployment", 7),
+    ("scaling", 7),
     ("world", 7),
     ("client", 8),
     ("scenario", 9),

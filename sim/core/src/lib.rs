@@ -31,6 +31,8 @@ pub mod rare;
 #[cfg(madsim)]
 pub mod runtime;
 #[cfg(madsim)]
+pub mod scaling;
+#[cfg(madsim)]
 pub mod scenario;
 pub mod trace;
 #[cfg(madsim)]

@@ -1,4 +1,4 @@
-//! `cargo sim figures`: measures the simulator and prints a Markdown table for `docs/simulation.md`.
+//! `cargo sim figures`: measures the simulator and prints a Markdown table.
 
 use std::{
     ops::Range,

@@ -26,6 +26,7 @@ mod plans;
 mod replay;
 mod report;
 mod run;
+mod scaling;
 mod shrink;
 mod side;
 mod totals;
@@ -83,6 +84,8 @@ enum SimCommand {
     Uncalled(uncalled::UncalledArgs),
     /// Measures the cost per seed, false alarms and determinism, and prints a Markdown table.
     Figures(figures::FiguresArgs),
+    /// Measures how the write rate of a sharded cluster grows with its nodes, on disks and links of a limited bandwidth.
+    Scaling(scaling::ScalingArgs),
     /// Runs one seed or saved plan and prints the hash of its events.
     Replay(replay::ReplayArgs),
     /// Runs one seed or saved plan and writes an HTML report with a timeline to target/sim/SEED/report.html.
@@ -110,6 +113,7 @@ pub fn main() -> ExitCode {
         SimCommand::Coverage(args) => Ok(coverage::execute(args)),
         SimCommand::Uncalled(args) => uncalled::execute(args),
         SimCommand::Figures(args) => Ok(figures::execute(args)),
+        SimCommand::Scaling(args) => scaling::execute(args),
         SimCommand::Replay(args) => replay::execute(&args),
         SimCommand::Report(args) => report::execute(&args),
         SimCommand::Shrink(args) => shrink::execute(&args),

@@ -1,0 +1,151 @@
+#!/usr/bin/env bash
+# Measures sharded clusters of real processes on one machine. docs/sharding.md explains the figures.
+#
+#   placement   five nodes with ten shards: the share of the data that each stores, and of the shards that it leads
+#   join        a sixth node joins while clients work, who repeat no write of unknown outcome
+#   split       the slowest request while three nodes split the same amount of data into eight shards
+#   slots       transactions over several slots, and single writes beside them, on four shards and on one
+#   idle        CPU time and memory of a node with 64 shards and with one
+#
+#   benches/shards.sh                           builds what it needs, takes about ten minutes and 6 GB of disk
+#   MB=100 BIN=target/dist benches/shards.sh join idle
+#
+# `SHARDS=4 benches/against-etcd.sh` has the latency and the CPU time of single requests. Needs jq. Stops all processes and removes
+# all data at the end, even after an error.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+MB=${MB:-1000}                   # size of the values together
+SECONDS_EACH=${SECONDS_EACH:-10} # duration of each load
+BASE_PORT=${BASE_PORT:-24600}    # 12 ports from here on
+DIR=${DIR:-target}               # data directories are created here
+BIN=${BIN:-}                     # folder of sisyphus and sicli; empty: build them
+
+. benches/three-nodes.sh
+stop_at_end
+need_ports 12
+
+addresses() { echo "127.0.0.1:$(port $(($1 - 1))),127.0.0.1:$(port $(($1 + 5)))"; } # node
+sicli() { "$BIN/sicli" --endpoints "$endpoints" --timeout 10s --output json "$@"; }
+
+serve() { # node flag...
+    "$BIN/sisyphus" serve --data-dir "$work/data/$1" "${@:2}" >"$work/node-$1.log" 2>&1 &
+    pids+=($!)
+}
+
+# Waits until a jq filter is true for the map of the shards.
+await() { # filter
+    for _ in $(seq 1200); do
+        ! sicli shard list 2>/dev/null | jq -e "$1" >/dev/null || return 0
+        sleep 0.5
+    done
+    fail "not within ten minutes: $1"
+}
+
+# Waits until no shard moves, and the numbers of replicas and of leaders of so many nodes differ by one at most.
+await_balance() { # nodes
+    await ".groups[1:] | all(.moving_to == []) and ([[.[].voters[]], [.[].leader]] | map(group_by(.) | map(length))
+        | all(length == $1 and max - min <= 1))"
+}
+
+# Replaces the running cluster by a new one.
+found() { # nodes shards
+    local n
+    { kill -9 "${pids[@]}" && wait "${pids[@]}"; } 2>/dev/null || true
+    rm -rf "$work/data"
+    pids=() members="" endpoints=""
+    for n in $(seq "$1"); do
+        members+="${members:+;}$n=$(addresses "$n")"
+        endpoints+="${endpoints:+,}$(addresses "$n" | cut -d, -f2)"
+    done
+    for n in $(seq "$1"); do serve "$n" --node "$n" --member "$members" --shards "$2"; done
+    await ".shards == $2 and all(.groups[]; .leader != 0)"
+    [ "$2" = 1 ] || await_balance "$1"
+}
+
+fill() { sicli workload --fill --duration 200ms --clients 16 --keys $((MB * 100)) --value-bytes 10000 --prefix data/ >/dev/null; }
+
+# Runs a command beside a light load, and prints the numbers of requests and of failures, and the slowest request.
+beside_load() { # command...
+    local load
+    rm -f "$work/done"
+    while [ ! -e "$work/done" ]; do sicli workload --api etcd --clients 8 --duration 2s --prefix load/; done >"$work/load" &
+    load=$!
+    "$@" >/dev/null
+    touch "$work/done"
+    wait "$load"
+    jq -rs '"\([.[] | .reads.count, .writes.count] | add) requests, \([.[] | .not_done, .unknown, .refused] | add) failed, "
+        + "the slowest took \([.[] | .reads.max_us, .writes.max_us] | max / 1000 | round) ms"' "$work/load"
+}
+
+measure_placement() {
+    found 5 10
+    fill
+    await_balance 5
+    local all n stored
+    all=$(sicli shard list | jq '[.groups[1:][].bytes] | add')
+    for n in 1 2 3 4 5; do
+        stored=$("$BIN/sicli" --endpoints "$(addresses "$n" | cut -d, -f2)" metrics sisyphus_shard_size_bytes | awk '{ sum += $NF } END { printf "%.0f", sum }')
+        echo "placement: node $n stores $((100 * stored / all)) % of $((all / 1000000)) MB, and leads" \
+            "$(sicli shard list | jq "[.groups[1:][] | select(.leader == $n)] | length * 10") % of the shards"
+    done
+}
+
+# Prints the number of replicas that the nodes have started while they ran.
+count_starts() { cat "$work"/node-*.log | grep -c 'started a replica'; }
+
+join_sixth() {
+    serve 6 --name sixth --advertise "$(addresses 6)" --join "$endpoints"
+    await_balance 6
+}
+
+measure_join() {
+    [ "${previous:-}" = placement ] || { found 5 10 && fill; }
+    local began=$SECONDS before
+    before=$(count_starts)
+    beside_load join_sixth >"$work/result"
+    echo "join: $(($(count_starts) - before)) of 30 replicas moved in $((SECONDS - began)) s; $(cat "$work/result")"
+}
+
+measure_split() {
+    found 3 1
+    fill
+    local began=$SECONDS
+    beside_load sicli shard split 8 --confirm >"$work/result"
+    echo "split: $MB MB in $((SECONDS - began)) s; $(cat "$work/result")"
+}
+
+measure_slots() {
+    local shards puts=(workload --clients 16 --reads 0 --duration "${SECONDS_EACH}s") alone
+    for shards in 1 4; do
+        found 3 "$shards"
+        alone=$(sicli "${puts[@]}" | jq .writes.p99_us)
+        sicli workload --workload list-append --clients 64 --duration "${SECONDS_EACH}s" >"$work/lists" &
+        echo -n "slots: $shards shards: p99 of single writes $alone us, and $(sicli "${puts[@]}" | jq .writes.p99_us) us beside "
+        wait $!
+        echo "$(jq '.ops_per_s | round' "$work/lists") transactions/s"
+    done
+}
+
+# Prints the CPU time of all nodes so far, in clock ticks.
+cpu_ticks() { for pid in "${pids[@]}"; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ sum += $12 + $13 } END { print sum }'; }
+
+measure_idle() {
+    local shards before
+    for shards in 1 64; do
+        found 3 "$shards"
+        before=$(cpu_ticks)
+        sleep $((2 * SECONDS_EACH))
+        for pid in "${pids[@]}"; do grep VmRSS "/proc/$pid/status"; done |
+            awk -v shards="$shards" -v ticks=$(($(cpu_ticks) - before)) -v all=$((6 * SECONDS_EACH * $(getconf CLK_TCK))) \
+                '{ kib += $2 } END { printf "idle: %d shards: %.1f %% of a core and %.0f MiB per node\n", shards, 100 * ticks / all, kib / 3072 }'
+    done
+}
+
+echo "machine: $(nproc) cores, $(uname -sr), one synced 4 KiB write takes $(sync_ms) ms"
+[ $# -gt 0 ] || set -- placement join split slots idle
+for name; do
+    declare -F "measure_$name" >/dev/null || fail "there is no measurement $name: choose placement, join, split, slots or idle"
+    "measure_$name"
+    previous=$name
+done

@@ -1,0 +1,197 @@
+//! Disks and links of a limited bandwidth, without faults.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use sisyphus::{
+    env::{Disk, DiskResult, File, Inbound, Lane, MemDisk, Transport},
+    node::Node,
+    types::NodeId,
+};
+use tokio::{
+    sync::mpsc::{Receiver, Sender, channel},
+    time::{Instant, sleep_until},
+};
+
+/// The bandwidth of a node's disk for writes, and that of its link in each direction. It is low to keep a run short.
+pub const BYTES_PER_SECOND: u64 = 5_000_000;
+
+/// The time that a sync or a packet takes beyond its bytes.
+const LATENCY: Duration = Duration::from_millis(1);
+
+/// The most frames that wait on a lane, and the size from which on a packet takes no further ones, in bytes.
+const FRAMES_MAX: usize = 4_096;
+const PACKET_BYTES: usize = 32 << 10;
+
+/// A device that transfers one thing after the other.
+#[derive(Default)]
+struct Bandwidth {
+    /// The end of the last transfer.
+    free_at: Mutex<Option<Instant>>,
+}
+
+impl Bandwidth {
+    /// Queues a transfer, and returns its end.
+    fn transfer(&self, bytes: usize) -> Instant {
+        let mut free_at = self.free_at.lock();
+        let start = free_at.map_or(Instant::now(), |at| at.max(Instant::now()));
+        *free_at.insert(start + Duration::from_micros(bytes as u64 * 1_000_000 / BYTES_PER_SECOND))
+    }
+}
+
+/// All nodes, by id from 1.
+pub(super) type Hardware = Arc<[NodeHardware]>;
+
+/// A node with its link.
+#[derive(Default)]
+pub(super) struct NodeHardware {
+    node: OnceLock<Node>,
+    sending: Bandwidth,
+    receiving: Bandwidth,
+}
+
+impl NodeHardware {
+    /// Has a node receive the frames.
+    pub fn connect(&self, node: Node) {
+        let _ = self.node.set(node);
+    }
+}
+
+/// The lanes from one node to the others. They share its link packet by packet.
+struct LimitedTransport {
+    from: NodeId,
+    hardware: Hardware,
+    lanes: Mutex<BTreeMap<(NodeId, u8), Sender<Bytes>>>,
+}
+
+/// Returns the transport of a node.
+pub(super) fn transport(from: NodeId, hardware: &Hardware) -> Arc<dyn Transport> {
+    Arc::new(LimitedTransport {
+        from,
+        hardware: hardware.clone(),
+        lanes: Mutex::default(),
+    })
+}
+
+impl Transport for LimitedTransport {
+    fn send(&self, to: NodeId, lane: Lane, frame: Bytes) {
+        let mut lanes = self.lanes.lock();
+        let frames = lanes.entry((to, lane as u8)).or_insert_with(|| {
+            let (frames, queued) = channel(FRAMES_MAX);
+            tokio::spawn(carry(self.hardware.clone(), [self.from, to], queued));
+            frames
+        });
+        let _ = frames.try_send(frame);
+    }
+}
+
+async fn carry(hardware: Hardware, ends: [NodeId; 2], mut queued: Receiver<Bytes>) {
+    let [from, to] = ends.map(|id| &hardware[id.0 as usize - 1]);
+    while let Some(first) = queued.recv().await {
+        let (mut bytes, mut packet) = (first.len(), vec![first]);
+        while bytes < PACKET_BYTES
+            && let Ok(frame) = queued.try_recv()
+        {
+            bytes += frame.len();
+            packet.push(frame);
+        }
+        sleep_until(
+            from.sending
+                .transfer(bytes)
+                .max(to.receiving.transfer(bytes))
+                + LATENCY,
+        )
+        .await;
+        if let Some(node) = to.node.get() {
+            packet
+                .into_iter()
+                .for_each(|frame| node.deliver(ends[0], frame));
+        }
+    }
+}
+
+/// A disk or one of its files. Reads are free, and a sync waits for all earlier writes of the disk.
+struct Limited<T>(T, Arc<Bandwidth>);
+
+/// Returns an empty disk.
+pub(super) fn disk() -> Arc<dyn Disk> {
+    Arc::new(Limited(MemDisk::new(), Arc::default()))
+}
+
+#[async_trait]
+impl Disk for Limited<MemDisk> {
+    async fn open(&self, path: &str) -> DiskResult<Arc<dyn File>> {
+        Ok(Arc::new(Limited(self.0.open(path).await?, self.1.clone())))
+    }
+
+    async fn create(&self, path: &str) -> DiskResult<Arc<dyn File>> {
+        Ok(Arc::new(Limited(
+            self.0.create(path).await?,
+            self.1.clone(),
+        )))
+    }
+
+    async fn create_dir(&self, path: &str) -> DiskResult<()> {
+        self.0.create_dir(path).await
+    }
+
+    async fn list(&self, dir: &str) -> DiskResult<Vec<String>> {
+        self.0.list(dir).await
+    }
+
+    async fn link(&self, from: &str, to: &str) -> DiskResult<()> {
+        self.0.link(from, to).await
+    }
+
+    async fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
+        self.0.rename(from, to).await
+    }
+
+    async fn remove(&self, path: &str) -> DiskResult<()> {
+        self.0.remove(path).await
+    }
+
+    async fn sync_dir(&self, dir: &str) -> DiskResult<()> {
+        self.0.sync_dir(dir).await
+    }
+
+    fn first_epoch(&self) -> u64 {
+        1
+    }
+}
+
+#[async_trait]
+impl File for Limited<Arc<dyn File>> {
+    async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
+        self.0.read_at(offset, length).await
+    }
+
+    async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {
+        self.1.transfer(bytes.len());
+        self.0.append(bytes).await
+    }
+
+    async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()> {
+        self.1.transfer(bytes.len());
+        self.0.write_at(offset, bytes).await
+    }
+
+    async fn truncate(&self, length: u64) -> DiskResult<()> {
+        self.0.truncate(length).await
+    }
+
+    async fn sync(&self) -> DiskResult<()> {
+        sleep_until(self.1.transfer(0) + LATENCY).await;
+        self.0.sync().await
+    }
+
+    async fn length(&self) -> DiskResult<u64> {
+        self.0.length().await
+    }
+}
