@@ -141,7 +141,7 @@ pub use self::{
     catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
     contain::is_panic_contained,
     medium::{BackupFile, BackupMedium, MediumError},
-    restore::{accept, restore_with},
+    restore::{RestoreTarget, accept, restore_with},
     sent_snapshot::OWN_FORMAT,
     store::store_on,
     store_error_simulated::StoreError,
@@ -152,7 +152,7 @@ pub(crate) use self::{
     catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
     contain::is_panic_contained,
     names::time_text,
-    restore::{accept, restore_with},
+    restore::{RestoreTarget, accept, restore_with},
     sent_snapshot::OWN_FORMAT,
     survivor::save_survivor,
 };

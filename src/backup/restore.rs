@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{ArchivedLog, BackupError, BackupManifest, BackupReader, RestorePoint};
 use crate::{
     env::Disk,
-    machine::RestoredState,
+    machine::{RestoredState, SnapshotAudit},
     node::{DataDirRestore, NodeConfig, RestoredDataDir},
     types::Revision,
 };
@@ -20,6 +20,16 @@ pub struct RestoreOptions {
     pub revisions_ahead: u64,
     /// The checksum of all keys in the backup, if it is known.
     pub key_hash: Option<u32>,
+}
+
+/// The cluster that a restore founds.
+#[derive(Clone, Copy, Debug)]
+pub struct RestoreTarget {
+    /// The number of revisions that are left out. With `None` the first leader chooses a revision above those of all earlier
+    /// restores; the result then has only a lower bound.
+    pub revisions_ahead: Option<u64>,
+    /// The number of shards that a backup with several is restored into. Any other stays whole, until its cluster is split.
+    pub shards: u32,
 }
 
 /// The result of a restore.
@@ -53,26 +63,28 @@ pub async fn restore(
     options: RestoreOptions,
     on_progress: impl Fn(u64),
 ) -> Result<RestoreResult, BackupError> {
-    let ahead = Some(options.revisions_ahead);
+    let target = RestoreTarget {
+        revisions_ahead: Some(options.revisions_ahead),
+        shards: 1,
+    };
     Box::pin(restore_with(
         backup,
         config,
         disk,
         options,
-        ahead,
+        target,
         on_progress,
     ))
     .await
 }
 
-/// Does the same with this number of revisions instead of that in the options. With `None` the first leader chooses a
-/// revision above those of all earlier restores; the result then has only a lower bound.
+/// Does the same for a target, whose number of revisions counts instead of that in the options.
 pub async fn restore_with(
     mut backup: BackupReader<'_>,
     config: NodeConfig,
     disk: Arc<dyn Disk>,
     options: RestoreOptions,
-    revisions_ahead: Option<u64>,
+    target: RestoreTarget,
     on_progress: impl Fn(u64),
 ) -> Result<RestoreResult, BackupError> {
     let log = match options.until {
@@ -80,6 +92,24 @@ pub async fn restore_with(
         None => None,
     };
     let mut restore = DataDirRestore::begin(config, disk).await?;
+    let (mut audit, mut first) = (SnapshotAudit::default(), Vec::new());
+    while target.shards > 1
+        && audit.has_shards().is_none()
+        && let Some(piece) = backup.next_piece().await?
+    {
+        // The restore reports the same error.
+        let is_valid = audit.add_piece(&piece).await.is_ok();
+        first.push(piece);
+        if !is_valid {
+            break;
+        }
+    }
+    if audit.has_shards() == Some(true) {
+        restore = restore.into_shards(target.shards).await?;
+    }
+    for piece in first {
+        restore.add_piece(&piece).await?;
+    }
     while let Some(piece) = backup.next_piece().await? {
         restore.add_piece(&piece).await?;
         on_progress(backup.read_bytes());
@@ -93,10 +123,10 @@ pub async fn restore_with(
     if let Some((log, until)) = log {
         last_write_ms = replay(log, &mut restored.state, until).await?;
     }
-    accept(restored, revisions_ahead, last_write_ms).await
+    accept(restored, target.revisions_ahead, last_write_ms).await
 }
 
-/// Lets the node start on a restored state. `revisions_ahead` is as for [`restore_with`].
+/// Lets the node start on a restored state. `revisions_ahead` is as in a [`RestoreTarget`].
 pub async fn accept(
     restored: RestoredDataDir,
     revisions_ahead: Option<u64>,
@@ -119,6 +149,9 @@ async fn replay(
     state: &mut RestoredState,
     until: RestorePoint,
 ) -> Result<Option<u64>, BackupError> {
+    if let RestorePoint::Revision(revision) = until {
+        state.end_at(revision);
+    }
     let mut last_write_ms = None;
     let is_reached = |state: &RestoredState| matches!(until, RestorePoint::Revision(revision) if state.revision() >= revision);
     while !is_reached(state)

@@ -9,9 +9,8 @@ use super::{
     two_ports,
 };
 
-/// Maximum number of initial members. Every write waits for a majority; more than seven members make a
-/// cluster slower without making it noticeably safer.
-const MEMBERS_MAX: usize = 7;
+/// Maximum number of initial members, which is that of all members.
+const MEMBERS_MAX: usize = 16;
 
 impl Config {
     /// Validates the configuration. Errors: the first invalid field.

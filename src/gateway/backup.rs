@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Gateway, SHARD};
 use crate::{
     env::task::timeout,
-    machine::{KeyRange, Snapshot},
+    machine::{Caller, KeyRange, Snapshot},
     node::{AppliedEntries, RequestError},
     types::LogPosition,
 };
@@ -41,7 +41,8 @@ impl Gateway {
     }
 
     /// Returns the log entries after a position that this node has applied, of at most `bytes_max` together; at least one if
-    /// there are any. `None` if its log does not contain the position.
+    /// there are any. `None` if its log does not contain the position. With shards, each entry has the changes at its revisions, and
+    /// the result is also `None` if those are compacted.
     pub async fn applied_after(
         &self,
         after: LogPosition,
@@ -49,13 +50,26 @@ impl Gateway {
     ) -> Result<Option<AppliedEntries>, RequestError> {
         let entries = self.host.applied_after(SHARD, after, bytes_max);
         let entries = timeout(NODE_TIMEOUT, entries).await;
+        let mut applied = entries.unwrap_or_else(|_| Err(busy()))?;
         // Afterwards, since the entries may contain the split.
-        if self.host.data_shards().is_some() {
-            let reason = "the log of a cluster with several shards cannot be archived: \
-                          turn `backup.archive_log` off, and rely on scheduled backups";
-            return Err(RequestError::Invalid(reason.to_owned()));
+        if let (Some(applied), Some(_)) = (&mut applied, self.host.data_shards()) {
+            let (reader, context) = (
+                self.host.stale(SHARD)?,
+                self.context(self.request_timeout()),
+            );
+            let added = Box::pin(reader.add_changes(&mut applied.entries, bytes_max));
+            match self
+                .await_shards(&reader, &KeyRange::all(), &context, added)
+                .await?
+            {
+                Ok(true) => {}
+                Ok(false) => return Ok(None),
+                Err(error) => return Err(self.read_error(error, &Caller::Cluster).await),
+            }
+            let last = after.index + applied.entries.len() as u64;
+            applied.states.retain(|state| state.index <= last);
         }
-        entries.unwrap_or_else(|_| Err(busy()))
+        Ok(applied)
     }
 }
 

@@ -1,17 +1,26 @@
 //! A cluster with several shards: the routes of writes, the waits of reads, and the split.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
     env::task::timeout,
     machine::{
-        Access, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand, ShardPhase,
+        Access, Caller, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand, ShardPhase,
         ShardSet, owner_of, since,
     },
     node::{RequestError, WriteResult},
     types::{Revision, ShardId},
 };
+
+/// The timeout of one attempt to begin a split, and the pause after it.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The interval at which a node compares its size with that at which the cluster is to split.
+const SIZE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Gateway {
     /// Returns the group that executes a write to this single slot, or to several.
@@ -93,6 +102,12 @@ impl Gateway {
                         shard.0
                     )));
                 }
+                // Nobody repeats its queries to other nodes any more.
+                (Err(_), None) if reader.is_gone() => {
+                    return Err(RequestError::Unavailable(
+                        "this node is stopping".to_owned(),
+                    ));
+                }
                 // A long scan has no deadline here.
                 (Err(_), None) => patience = self.request_timeout(),
             }
@@ -121,6 +136,27 @@ impl Gateway {
     #[doc(hidden)]
     pub fn split_progress(&self) -> (ShardPhase, u64) {
         (self.host.phase(), self.host.copied_bytes())
+    }
+
+    /// Has the cluster split into so many shards as soon as it can be, once this node stores `from_bytes`.
+    #[doc(hidden)]
+    pub async fn split_from_size(self, shards: u32, from_bytes: u64) {
+        let is_small = |reader: Reader| {
+            reader.phase() == ShardPhase::Whole && reader.stats().bytes() < from_bytes
+        };
+        while self.host.stale(SHARD).is_ok_and(is_small) {
+            self.clock.sleep(SIZE_INTERVAL).await;
+        }
+        loop {
+            let context = self.context(ATTEMPT_TIMEOUT).for_caller(Caller::Cluster);
+            match self.split(shards, &context).await {
+                Ok(()) | Err(RequestError::Failed(_)) => return,
+                Err(RequestError::Invalid(reason)) => {
+                    return tracing::error!("`--shards {shards}` has no effect: {reason}");
+                }
+                Err(_) => self.clock.sleep(ATTEMPT_PAUSE).await,
+            }
+        }
     }
 
     /// Begins to split the cluster into so many shards, unless it has them or is preparing them. With 1 it cancels a split that is

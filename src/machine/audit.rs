@@ -54,6 +54,12 @@ impl SnapshotAudit {
         Some(self.0.announced()?.members.data_dir_ids().collect())
     }
 
+    /// Returns true if the snapshot is that of a cluster with several shards; `None` until the beginning of the stream has arrived.
+    #[doc(hidden)]
+    pub fn has_shards(&self) -> Option<bool> {
+        Some(self.0.announced()?.role.order().is_some())
+    }
+
     /// Returns the contents. Errors: the snapshot is incomplete.
     pub fn finish(self) -> Result<SnapshotSummary, MachineError> {
         let (state, hash) = self.0.finish_audit()?;

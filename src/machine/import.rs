@@ -143,7 +143,7 @@ impl StateImport {
     pub async fn finish_as_lost(mut self, digest: &[u8]) -> Result<RestoredState, MachineError> {
         self.end_history(digest).await?;
         let machine = self.machine;
-        Ok(RestoredState { machine })
+        Ok(RestoredState::of(machine))
     }
 
     /// Makes the history the first entry of the log.

@@ -175,14 +175,14 @@ impl Machine {
         Ok(self.state.applied)
     }
 
-    fn become_installed(&mut self, state: State) {
+    pub(super) fn become_installed(&mut self, state: State) {
         self.frozen = state.applied;
         self.frozen_compacted = state.compacted;
         self.collected = state.compacted;
         self.bounds = self.first_bounds.at(state.version);
         use_formats(&self.db, state.version);
         self.db.compact_history(state.compacted);
-        self.shards.replace(&state.role, self.state.revision);
+        (self.shards).replace(&state.role, state.applied.index, self.state.revision);
         if state.role.order().is_none() {
             self.recent.reset(state.revision);
         }

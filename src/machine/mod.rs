@@ -209,6 +209,8 @@ pub use leases::{GrantedLease, LeaseChange};
 pub use reader::Reader;
 #[doc(hidden)]
 pub use resources::MachineResources;
+#[doc(hidden)]
+pub use restore::FoundedLogs;
 pub use restore::{RestoredState, StateRestore};
 pub use resume_point::ResumePoint;
 pub use scan_turns::ScanTurn;

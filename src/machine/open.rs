@@ -68,7 +68,7 @@ impl Machine {
             .role
             .order()
             .map_or(state.revision, |_| FIRST_REVISION);
-        shards.replace(&state.role, whole_until);
+        shards.replace(&state.role, state.applied.index, whole_until);
         recent.reset(whole_until);
         Ok(Machine {
             durable: db.durable_metadata(),

@@ -69,6 +69,7 @@ impl Machine {
                 (view.revision, view.compacted) = (state.revision, state.compacted);
                 view.origin = state.origin;
             });
+            self.skip_shards();
         }
         Ok(self.nothing_done())
     }

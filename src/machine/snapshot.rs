@@ -105,15 +105,12 @@ impl Snapshot {
         self.at
     }
 
-    /// Returns the snapshot of a cluster with one shard that has the state of a system group, and the keys of its data shards.
-    /// Their sessions are not known as of one revision, so all count as evicted.
+    /// Returns the snapshot of a system group with the keys of its data shards, for a backup.
     pub(super) fn merged(
-        mut state: State,
+        state: State,
         pinned: Vec<lsm::DbSnapshot>,
         remote: Vec<RemoteShard>,
     ) -> Snapshot {
-        state.role = ShardRole::Whole;
-        state.sessions.evict_all(state.applied.index);
         Snapshot::new(&state, state.compacted, pinned, remote)
     }
 

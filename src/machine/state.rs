@@ -112,6 +112,14 @@ impl State {
         }
     }
 
+    /// Continues at the revision of a new role, and makes that a part of the hash: founders with other shards have another origin.
+    pub fn take_role(&mut self) {
+        let mut role = Vec::new();
+        self.role.encode(&mut role);
+        self.hash = mix_bytes(self.hash, &role);
+        self.revision = self.role.order().map_or(self.revision, |it| it.revision());
+    }
+
     /// Panics if `at` is not the position of an entry that may follow the last one: a log that
     /// skips or repeats an entry is a contradiction of our own.
     pub fn assert_next(&self, at: LogPosition) {

@@ -94,7 +94,6 @@ impl Ports<'_> {
         .add_service(ShardsServer::new(ShardsService {
             frontend: frontend.clone(),
             gateway: self.gateway.clone(),
-            archives_log: (self.config.backup.iter()).any(|backup| backup.archive_log),
         }))
         .add_service(AuthServer::new(AuthService::new(frontend)))
         .add_service(watch_server)

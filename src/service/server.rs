@@ -153,10 +153,8 @@ impl Server {
         };
         let mut running = sisyphus_env::task::boxed(assembly.start()).await?;
         if let Some(shards) = startup.shards.filter(|shards| *shards > 1) {
-            let gateway = running.gateway.clone();
-            running
-                .tasks
-                .spawn(super::shards::ask_for_shards(gateway, shards));
+            let (gateway, from_bytes) = (running.gateway.clone(), startup.split_at_bytes);
+            (running.tasks).spawn(gateway.split_from_size(shards, from_bytes));
         }
         metrics.collect_state(running.gateway.clone(), config.cluster.clone());
         let (addresses, further_addresses) = (listeners.addresses(), further.addresses());

@@ -1,16 +1,13 @@
-//! The administration of shards: the gRPC service, and the split that a node's settings ask for.
-
-use std::time::Duration;
+//! The gRPC service for the administration of shards.
 
 use futures_util::future::join_all;
 use tonic::{Request, Response, Status};
 
 use super::grpc::{Frontend, errors};
 use crate::{
-    env::task::sleep,
     gateway::{Gateway, PlacementCommand, SHARD},
-    machine::{Caller, ShardPhase, slots_of},
-    node::{RequestError, ShardStatus},
+    machine::{ShardPhase, slots_of},
+    node::ShardStatus,
     rpc::proto::shards::{
         ListRequest, Node, PlaceRequest, Shard, ShardMap, SplitRequest, place_request::Command,
         shards_server::Shards,
@@ -18,30 +15,10 @@ use crate::{
     types::{NodeId, ShardId},
 };
 
-/// The timeout of one attempt to begin a split, and the pause after it.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-const ATTEMPT_PAUSE: Duration = Duration::from_millis(100);
-
 /// Implementation of the service for shards.
 pub(super) struct ShardsService {
     pub frontend: Frontend,
     pub gateway: Gateway,
-    /// True if this node archives the log, which a split would end.
-    pub archives_log: bool,
-}
-
-/// Has the cluster split into so many shards as soon as it can be.
-pub(super) async fn ask_for_shards(gateway: Gateway, shards: u32) {
-    loop {
-        let context = gateway.context(ATTEMPT_TIMEOUT).for_caller(Caller::Cluster);
-        match gateway.split(shards, &context).await {
-            Ok(()) | Err(RequestError::Failed(_)) => return,
-            Err(RequestError::Invalid(reason)) => {
-                return tracing::error!("`--shards {shards}` has no effect: {reason}");
-            }
-            Err(_) => sleep(ATTEMPT_PAUSE).await,
-        }
-    }
 }
 
 impl ShardsService {
@@ -133,14 +110,7 @@ impl Shards for ShardsService {
     async fn split(&self, request: Request<SplitRequest>) -> Result<Response<ShardMap>, Status> {
         let context = self.frontend.admit("Shards/Split", &request).await?;
         let shards = request.get_ref().shards;
-        let split = match self.archives_log && shards > 1 {
-            true => Err(RequestError::Invalid(
-                "the log of a cluster with several shards cannot be archived: set `backup.archive_log` to false on all \
-                 nodes first, which ends restores to a point in time"
-                    .to_owned(),
-            )),
-            false => self.gateway.split(shards, &context).await,
-        };
+        let split = self.gateway.split(shards, &context).await;
         split.map_err(errors::of_request)?;
         Ok(self.map().await)
     }

@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 38] = [
+const PRODUCTION_ONLY: [&str; 39] = [
     "axum",
     "bcrypt",
     "chrono",

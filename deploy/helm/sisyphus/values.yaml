@@ -20,7 +20,7 @@ initialMembers: 3
 # True to forbid founding a cluster. It is rarely needed: the members record by themselves that theirs has formed.
 founded: false
 
-# The number of shards. Raising it from 1 splits the cluster, which cannot be undone, and ends the archive of the log.
+# The number of shards. Raising it from 1 splits the cluster, which cannot be undone.
 shards: 1
 
 # Fields of sisyphus.toml.

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     backup::{
         BackupError, BackupReader, BackupStore, RestoreOptions, RestorePoint, RestoreResult,
-        accept, restore_with, time_text,
+        RestoreTarget, accept, restore_with, time_text,
     },
     cli::sisyphus::ConfigSource,
     config::Config,
@@ -55,8 +55,8 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         eprintln!("sicli: {notice}");
     }
     let until = until.map(|typed| typed.point);
-    let config = source.load();
-    let config = config.map_err(|error| CommandError::usage(error.to_string()))?;
+    let config = source.load_with_shards();
+    let (config, shards) = config.map_err(|error| CommandError::usage(error.to_string()))?;
     let open_disk = || OsDisk::open(&config.data_dir).map_err(BackupError::from);
     if if_needed {
         let disk = open_disk()?;
@@ -121,7 +121,11 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
             .await
         }
         None => {
-            let restored = restore_with(reader, node, disk, options, bump_revision, on_progress);
+            let target = RestoreTarget {
+                revisions_ahead: bump_revision,
+                shards,
+            };
+            let restored = restore_with(reader, node, disk, options, target, on_progress);
             Box::pin(restored).await.map_err(CommandError::from)
         }
     };

@@ -87,6 +87,9 @@ pub(super) struct Flags {
     /// Number of shards that the keys are divided among, also in a running cluster; more than 1 cannot be undone [default: 1]
     #[arg(long, env = "SISYPHUS_SHARDS", value_name = "N")]
     shards: Option<u32>,
+    /// Size of the store, such as 20GiB, from which on --shards takes effect [default: at once]
+    #[arg(long, env = "SISYPHUS_SPLIT_AT", value_name = "SIZE", value_parser = sisyphus_input::size)]
+    split_at: Option<u64>,
     /// Zone or rack of this node; the replicas of a shard are placed in different ones
     #[arg(long, env = "SISYPHUS_ZONE", value_name = "NAME")]
     zone: Option<String>,
@@ -145,6 +148,10 @@ impl Flags {
             paths.extend(text.map(|text| (path.to_owned(), Value::String(text))));
         }
         paths.extend((self.shards).map(|it| ("startup.shards".to_owned(), it.into())));
+        let split_at = self
+            .split_at
+            .map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+        paths.extend(split_at.map(|it| ("startup.split_at_bytes".to_owned(), it.into())));
         paths.extend(self.tls.into_settings());
         paths.extend(self.auth.into_settings());
         paths.extend(self.backup.into_settings());

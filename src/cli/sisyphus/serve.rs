@@ -51,11 +51,16 @@ pub(in crate::cli) struct ConfigSource {
 impl ConfigSource {
     /// Loads the configuration and starts logging with its filter.
     pub(in crate::cli) fn load(self) -> Result<Config, ProgramError> {
+        Ok(self.load_with_shards()?.0)
+    }
+
+    /// Does the same, and also returns the number of shards that the cluster is to have.
+    pub(in crate::cli) fn load_with_shards(self) -> Result<(Config, u32), ProgramError> {
         let (config, options) = self.load_all()?;
         // These commands write a data directory for the initial members.
         match options.startup.initial_fault() {
             Some(fault) => Err(fault.into()),
-            None => Ok(config),
+            None => Ok((config, options.startup.shards.unwrap_or(1))),
         }
     }
 

@@ -238,7 +238,7 @@ impl Reader {
         events.len()
     }
 
-    /// Returns a snapshot of the system group with the keys of all shards, in the format of one. `None` if a shard has been
+    /// Returns a snapshot of the system group with the keys of all shards. `None` if a shard has been
     /// compacted or replaced since it was taken.
     pub async fn with_all_keys(&self, snapshot: Snapshot) -> Option<Snapshot> {
         let Some(state) = snapshot.state_of_system() else {

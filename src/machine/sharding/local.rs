@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::{
     Courier, ReservedBatch, ShardAnswer, ShardOrder, ShardPhase, ShardQuery, ShardRole, ShardSet,
+    archive::RevisionMarks,
     remote::{Calls, Holders, SentQuery},
     resolve::EventFeeds,
 };
@@ -17,7 +18,7 @@ use crate::{
     Reader,
     env::task::watch,
     lsm::Db,
-    types::{NodeId, Revision, ShardId},
+    types::{Index, NodeId, Revision, ShardId},
 };
 
 /// What the machine of the system group shares with the other tasks of its node.
@@ -38,6 +39,8 @@ pub struct LocalShards {
     pub(super) resolved: watch::Sender<Revision>,
     /// The events from other nodes, and the right to merge.
     pub(super) feeds: Mutex<EventFeeds>,
+    /// The revisions of the last entries, for the archive.
+    pub(super) marks: Mutex<RevisionMarks>,
     /// The state before the last batch of reservations, until the leader takes it.
     reserved: Mutex<Option<ReservedBatch>>,
 }
@@ -53,20 +56,22 @@ impl Default for LocalShards {
             remote_compacted: 0.into(),
             resolved: watch::Sender::new(0),
             feeds: Mutex::default(),
+            marks: Mutex::default(),
             reserved: Mutex::default(),
         }
     }
 }
 
 impl LocalShards {
-    /// Takes the order of a role. If there was none before, the watches have all events up to `whole_until`.
-    pub fn replace(&self, role: &ShardRole, whole_until: Revision) {
+    /// Takes the order of a role as of an entry. If there was none before, the watches have all events up to `whole_until`.
+    pub fn replace(&self, role: &ShardRole, index: Index, whole_until: Revision) {
         let Some(order) = role.order() else {
             return;
         };
         if self.order.lock().is_none() {
             self.resolved.send_replace(whole_until);
         }
+        self.marks.lock().reset(index, order.revision());
         *self.order.lock() = Some(order.clone());
         self.announce_directives();
         self.announce_placement();
@@ -120,6 +125,11 @@ impl Reader {
             ShardPhase::Sharded(shards) => Some(shards),
             _ => None,
         }
+    }
+
+    /// Returns true once the machine has ended.
+    pub fn is_gone(&self) -> bool {
+        self.view.is_closed()
     }
 
     /// Waits until the machine has another role; for ever if it is gone.

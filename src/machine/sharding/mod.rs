@@ -34,7 +34,8 @@
 //!   and each has a decision of its own, which a repeated request can void without affecting the others.
 //! * Watches see one merged stream per node, so that an event is still matched once. A shard that does not advance therefore
 //!   delays all watches, also those of single keys.
-//! * A backup is the merged state in the format of one shard. It can be restored to any number of shards, or exported to etcd.
+//! * A backup is the state of the system group with the merged keys, and its log has the merged changes (`archive`). So it can be
+//!   restored to any number of shards, or exported to etcd. A founder writes only the shards that are placed on it (`seeds`).
 //!
 //! # Invariants
 //!
@@ -49,6 +50,7 @@
 //! * Feeds of single ranges. A node with any watch receives the events of all shards.
 //! * Further splits of a cluster that has several shards.
 
+mod archive;
 mod command;
 mod data;
 mod footprint;
@@ -66,6 +68,7 @@ mod system;
 #[cfg(test)]
 mod tests;
 
+pub(super) use archive::unpack;
 pub use command::{DirectiveBody, OrderedBody, ShardCommand, session_index};
 pub(super) use command::{SHARD_COMMAND, inner_command};
 pub use footprint::{Footprint, TxnBatch, single_slot};
@@ -83,6 +86,7 @@ pub(super) use remote::{RemoteRange, RemoteShard, RemoteVersions};
 pub use reservation::{ClientTxn, ReservedBatch};
 pub use role::ShardPhase;
 pub(super) use role::ShardRole;
+pub(super) use seeds::SeedRound;
 pub use seeds::ShardSeeds;
 pub use slots::{SHARDS_MAX, ShardSet, owner_of, slot_of, slots_of};
 

@@ -128,6 +128,11 @@ impl ShardOrder {
         (self.queue.iter()).any(|it| it.content == DirectiveContent::Undecided)
     }
 
+    /// Returns true once the system group has given up the keys from before the split.
+    pub fn has_handed_over(&self) -> bool {
+        self.seed.is_empty()
+    }
+
     /// Returns the nodes of the shards.
     pub fn placement(&self) -> &ShardPlacement {
         &self.placement
@@ -153,8 +158,8 @@ impl ShardOrder {
 
 /// The changes, which only entries make.
 impl ShardOrder {
-    /// Begins with so many shards, which have the state `seed` at a revision. Their first directive makes each commit an entry.
-    pub(super) fn new(shards: u32, split: Revision, membership: Membership, seed: Bytes) -> Self {
+    /// Begins with shards that have the state `seed` at a revision. Their first directive makes each commit an entry.
+    pub(crate) fn new(placement: ShardPlacement, split: Revision, seed: Bytes) -> Self {
         let marks = ShardMarks {
             last: split,
             applied: split,
@@ -162,10 +167,10 @@ impl ShardOrder {
         };
         let mut order = ShardOrder {
             revision: split,
-            shards: vec![marks; shards as usize],
+            shards: vec![marks; placement.shards().count()],
             queue: VecDeque::new(),
             queued_bytes: 0,
-            placement: ShardPlacement::new(shards, split, membership),
+            placement,
             split,
             seed,
         };
@@ -189,6 +194,11 @@ impl ShardOrder {
         self.revision += Revision::from(count);
         self.shards[shard.0 as usize - 1].last = self.revision;
         self.confirm(shard, applied);
+    }
+
+    /// Leaves out the revisions up to a later one.
+    pub(super) fn skip_to(&mut self, revision: Revision) {
+        self.revision = self.revision.max(revision);
     }
 
     /// Records the report of a shard, unless there is a newer one.

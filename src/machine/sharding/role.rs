@@ -81,7 +81,7 @@ impl ShardRole {
 
     /// Returns true if the keys of this machine live in data shards alone.
     pub fn has_handed_over(&self) -> bool {
-        self.order().is_some_and(|it| it.seed().is_none())
+        self.order().is_some_and(ShardOrder::has_handed_over)
     }
 
     /// Returns the place of the first deletion when a lease ends.

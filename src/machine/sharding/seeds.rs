@@ -1,4 +1,4 @@
-//! The first states of data shards: copies of the system group's keys, divided by slot.
+//! The first states of data shards: copies of the system group's keys, or of a backup, divided by slot.
 //!
 //! They are filled from snapshots, in rounds. The first round copies all versions, and each later one the changes since the round
 //! before. So the last round, which the cluster waits for, is short.
@@ -13,7 +13,7 @@ use crate::{
     config::Limits,
     engine_options::{options, use_formats},
     env::{Disk, task::yield_now},
-    lsm::Db,
+    lsm::{self, Db},
     metadata::bad_metadata,
     mvcc,
     raft::{Base, Membership},
@@ -36,6 +36,24 @@ pub struct ShardSeeds {
     engines: BTreeMap<ShardId, Db>,
     /// The revision up to which they have all versions; 0 before the first round is complete.
     copied: Revision,
+}
+
+/// A round of copying.
+#[derive(Default)]
+pub(crate) struct SeedRound {
+    stream: StreamReader,
+    /// The new contents of the engines, if the round has all versions.
+    restores: BTreeMap<ShardId, lsm::Restore>,
+}
+
+impl SeedRound {
+    /// Ends the round after its last piece.
+    pub async fn finish(self) -> Result<(), MachineError> {
+        for restore in self.restores.into_values() {
+            restore.finish(Bytes::new()).await?;
+        }
+        Ok(())
+    }
 }
 
 impl ShardSeeds {
@@ -75,54 +93,91 @@ impl ShardSeeds {
     ) -> Result<(), MachineError> {
         let (revision, version) = (snapshot.revision(), snapshot.version());
         let is_whole = self.copied == 0 || !snapshot.skip_known(self.copied);
-        let mut restores = BTreeMap::new();
-        for (shard, db) in self.engines.iter().filter(|_| is_whole) {
-            use_formats(db, version);
-            restores.insert(*shard, db.restore().await);
-        }
-        let mut stream = StreamReader::default();
+        let mut round = self.begin_round(is_whole, version).await;
         while let Some(piece) = snapshot.next_piece(PIECE_BYTES).await? {
-            stream.push(&piece);
-            while let Some(item) = stream.next().map_err(bad_metadata)? {
-                let Item::Version(key, seq, value) = item else {
-                    continue;
-                };
-                let value = value.as_deref();
-                let shard = owner_of(slot_of(mvcc::concerned_key(&key, value)), self.shards);
-                match (restores.get_mut(&shard), self.engines.get(&shard)) {
-                    (Some(restore), _) => restore.add(&key, seq, value).await?,
-                    (None, Some(db)) => _ = db.write_joined(&key, seq, value.map(|it| [it, &[]])),
-                    (None, None) => {}
-                }
-            }
-            for db in self.engines.values().filter(|db| db.wants_freeze()) {
-                db.freeze(Bytes::new()).await?;
-            }
+            self.add_piece(&mut round, &piece).await?;
             on_progress(piece.len());
             yield_now().await;
         }
-        for restore in restores.into_values() {
-            restore.finish(Bytes::new()).await?;
-        }
+        round.finish().await?;
         self.copied = revision;
         Ok(())
+    }
+
+    /// Begins a round, whose stream has all versions or the changes since the round before, at a cluster version.
+    pub(crate) async fn begin_round(&self, is_whole: bool, version: u32) -> SeedRound {
+        let mut round = SeedRound::default();
+        for (shard, db) in self.engines.iter().filter(|_| is_whole) {
+            use_formats(db, version);
+            round.restores.insert(*shard, db.restore().await);
+        }
+        round
+    }
+
+    /// Copies the next piece of a round's stream.
+    pub(crate) async fn add_piece(
+        &self,
+        round: &mut SeedRound,
+        piece: &[u8],
+    ) -> Result<(), MachineError> {
+        round.stream.push(piece);
+        while let Some(item) = round.stream.next().map_err(bad_metadata)? {
+            let Item::Version(key, seq, value) = item else {
+                continue;
+            };
+            let value = value.as_deref();
+            let shard = owner_of(slot_of(mvcc::concerned_key(&key, value)), self.shards);
+            match (round.restores.get_mut(&shard), self.engines.get(&shard)) {
+                (Some(restore), _) => restore.add(&key, seq, value).await?,
+                (None, Some(db)) => _ = db.write_joined(&key, seq, value.map(|it| [it, &[]])),
+                (None, None) => {}
+            }
+        }
+        self.settle().await
+    }
+
+    /// Begins to flush the memtables that are full.
+    pub(crate) async fn settle(&self) -> Result<(), MachineError> {
+        for db in self.engines.values().filter(|db| db.wants_freeze()) {
+            db.freeze(Bytes::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the engine of a user's key; `None` if this node lacks its shard.
+    pub(crate) fn engine_of(&self, key: &[u8]) -> Option<&Db> {
+        self.engines.get(&owner_of(slot_of(key), self.shards))
     }
 
     /// Makes each engine the state machine of its shard at the split, durably. The last round must have copied a snapshot with
     /// this [`seed`](Snapshot::seed). Returns the base of their logs.
     pub async fn finish(&self, seed: Bytes) -> Result<Base, MachineError> {
         let whole = State::decode(seed).map_err(bad_metadata)?;
+        let membership = Membership::of_voters(whole.membership.voters.clone());
+        self.finish_as(&whole, |_| membership.clone()).await?;
+        Ok(Base {
+            at: FIRST_POSITION,
+            membership,
+        })
+    }
+
+    /// Makes each engine the state machine of its part of a state, with these members, durably. Returns the bases of their logs.
+    pub(crate) async fn finish_as(
+        &self,
+        whole: &State,
+        members: impl Fn(ShardId) -> Membership,
+    ) -> Result<Vec<(ShardId, Base)>, MachineError> {
+        let mut bases = Vec::new();
         for (shard, db) in &self.engines {
-            db.freeze(whole.of_shard(*shard, self.shards).encode())
-                .await?;
+            let state = whole.of_shard(*shard, self.shards, members(*shard));
+            db.freeze(state.encode()).await?;
+            let (at, membership) = (state.applied, state.membership);
+            bases.push((*shard, Base { at, membership }));
         }
         for db in self.engines.values() {
             db.flush().await?;
         }
-        Ok(Base {
-            at: FIRST_POSITION,
-            membership: Membership::of_voters(whole.membership.voters),
-        })
+        Ok(bases)
     }
 
     /// Closes the engines. Their files may be opened or removed afterwards.
@@ -135,7 +190,7 @@ impl ShardSeeds {
 
 impl State {
     /// Returns the first state of one of so many shards that this state is split into.
-    fn of_shard(&self, shard: ShardId, shards: u32) -> State {
+    fn of_shard(&self, shard: ShardId, shards: u32, membership: Membership) -> State {
         let sessions_max = Bounds::new().of_shard(shards).sessions_max;
         State {
             applied: FIRST_POSITION,
@@ -144,7 +199,7 @@ impl State {
             version: self.version,
             log_time_ms: self.log_time_ms,
             hash: self.hash ^ u64::from(shard.0),
-            membership: Membership::of_voters(self.membership.voters.clone()),
+            membership,
             members: Members::default(),
             sessions: (self.sessions).renumbered(sessions_max, |used| session_index(used, 0)),
             leases: self.leases.clone(),

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::{
-    EntryOutcome, PlacementChange, ShardCommand, ShardOrder, ShardPhase, ShardRole, ShardSet,
-    reservation::ReservedBatch,
+    EntryOutcome, PlacementChange, ShardCommand, ShardOrder, ShardPhase, ShardPlacement, ShardRole,
+    ShardSet, reservation::ReservedBatch,
 };
 use crate::{
     Command, Machine, MachineError, Outcome, Refusal, Reply, Request,
@@ -143,7 +143,8 @@ impl Machine {
         if suffices && !membership.is_joint() {
             self.state.role = ShardRole::Whole;
             let (state, seed) = (&self.state, self.state.encode());
-            let order = ShardOrder::new(copied, state.revision, state.membership.clone(), seed);
+            let placement = ShardPlacement::new(copied, state.revision, state.membership.clone());
+            let order = ShardOrder::new(placement, state.revision, seed);
             self.set_role(ShardRole::System(Box::new(order)));
         }
     }
@@ -152,7 +153,8 @@ impl Machine {
         let whole_until = self.state.revision;
         self.state.revision = role.order().map_or(whole_until, ShardOrder::revision);
         self.state.role = role;
-        self.shards.replace(&self.state.role, whole_until);
+        // The shards have no changes before the split.
+        self.shards.replace(&self.state.role, 0, whole_until);
         let (phase, revision) = (self.state.role.phase(), self.state.revision);
         (self.view).send_modify(|view| (view.phase, view.revision) = (phase, revision));
     }
@@ -165,6 +167,8 @@ impl Machine {
         change(order);
         self.shards.change_order(change);
         let revision = order.revision();
+        // The entry that is being applied. Only a change of members has advanced the state before, and it assigns no revision.
+        (self.shards.marks.lock()).record(self.state.applied.index + 1, revision);
         self.state.revision = revision;
         self.view.send_modify(|view| view.revision = revision);
     }
@@ -204,10 +208,18 @@ impl Machine {
         self.state.revision
     }
 
+    /// Has the shards of a restored cluster continue at the revision of the state, and compact all before it.
+    pub(crate) fn skip_shards(&mut self) {
+        let revision = self.state.revision;
+        self.change_order(|order| order.skip_to(revision));
+        self.direct(Request::Compact(revision));
+    }
+
     /// Tells the placement the present membership.
     pub(crate) fn follow_members(&mut self) {
         let membership = self.state.membership.clone();
         self.change_order(|order| order.follow(&membership));
+        self.shards.announce_placement();
     }
 
     fn change_placement(&mut self, change: &PlacementChange) -> Result<(), &'static str> {

@@ -10,7 +10,9 @@ use super::{
     LOG_DIR,
     files::{create_mark, remove_files},
     identity::{self, Claim, IdentityError},
-    names, owner, shard_dir,
+    names, owner,
+    replicas::with_directory,
+    shard_dir,
 };
 use crate::{
     cluster::Members,
@@ -19,7 +21,7 @@ use crate::{
     machine::MachineError,
     node::{LogStore, NodeConfig, StartError, shard::SYSTEM},
     raft::{Base, HardState, Persist},
-    types::ShardId,
+    types::{NodeId, ShardId},
 };
 
 /// The file that marks an unfinished state.
@@ -69,6 +71,9 @@ impl NewDataDir {
         for dir in [LOG_DIR, &shard_dir(SHARD)] {
             remove_files(&disk, dir).await?;
         }
+        for shard in Vec::from_iter(with_directory(&disk.list("").await?)) {
+            remove_files(&disk, &shard_dir(shard)).await?;
+        }
         Ok(NewDataDir { disk, config })
     }
 
@@ -82,6 +87,11 @@ impl NewDataDir {
         &self.config.limits
     }
 
+    /// The founder.
+    pub fn node(&self) -> NodeId {
+        self.config.node
+    }
+
     /// The members of the new cluster.
     pub fn founders(&self) -> &Members {
         &self.config.founders
@@ -89,18 +99,29 @@ impl NewDataDir {
 
     /// Writes the log, which begins after the durable state, and lets the node start.
     pub async fn complete(self, base: Base) -> Result<(), StartError> {
+        self.complete_with(base, Vec::new()).await
+    }
+
+    /// Does the same with the logs of data shards.
+    pub async fn complete_with(
+        self,
+        base: Base,
+        shards: Vec<(ShardId, Base)>,
+    ) -> Result<(), StartError> {
         let NewDataDir { disk, config } = self;
         let segment_bytes = config.limits.segment_bytes;
         let (mut store, _) = LogStore::open(disk.clone(), LOG_DIR, segment_bytes).await?;
-        let persist = Persist {
-            hard_state: Some(HardState {
-                term: base.at.term,
-                vote: None,
-            }),
-            reset: Some(base),
-            ..Persist::default()
-        };
-        store.append(SHARD, &persist);
+        for (shard, base) in [(SHARD, base)].into_iter().chain(shards) {
+            let persist = Persist {
+                hard_state: Some(HardState {
+                    term: base.at.term,
+                    vote: None,
+                }),
+                reset: Some(base),
+                ..Persist::default()
+            };
+            store.append(shard, &persist);
+        }
         store.commit().await?;
         // Before the confirmation: without a mark and without a confirmed owner, the attempt can still be repeated.
         disk.remove(MARK).await?;

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use super::new_state::{NewDataDir, failed};
+use super::{
+    new_state::{NewDataDir, failed},
+    shard_dir,
+};
 use crate::{
     env::Disk,
     machine::{RestoredState, StateRestore},
@@ -37,6 +40,22 @@ impl DataDirRestore {
         Ok(DataDirRestore { dir, state })
     }
 
+    /// Has the keys of a snapshot with shards go into so many, of which this founder gets its share. To be called before the first
+    /// piece.
+    #[doc(hidden)]
+    pub async fn into_shards(self, shards: u32) -> Result<DataDirRestore, StartError> {
+        let DataDirRestore { dir, state } = self;
+        let (founder, place) = (
+            (dir.node(), dir.founders()),
+            (dir.disk.clone(), shard_dir as _),
+        );
+        let state = state
+            .into_shards(shards, founder, place, dir.limits())
+            .await;
+        let state = state.map_err(failed)?;
+        Ok(DataDirRestore { dir, state })
+    }
+
     /// Adds the next piece of the snapshot's stream.
     pub async fn add_piece(&mut self, piece: &[u8]) -> Result<(), StartError> {
         self.state.add_piece(piece).await.map_err(failed)
@@ -62,15 +81,18 @@ impl RestoredDataDir {
 
     /// Lets the node start on the data directory, `revisions_ahead` after the last revision. Returns the first one.
     pub async fn accept(self, revisions_ahead: u64) -> Result<Revision, StartError> {
-        let founded = self.state.found(self.dir.founders(), revisions_ahead);
-        let (base, revision) = founded.await.map_err(failed)?;
-        self.dir.complete(base).await?;
-        Ok(revision)
+        self.found(Some(revisions_ahead)).await
     }
 
     /// Lets the node start on the data directory. The first leader chooses a revision above those of all earlier restores.
     pub async fn accept_sealed(self) -> Result<(), StartError> {
-        let founded = self.state.found_sealed(self.dir.founders()).await;
-        self.dir.complete(founded.map_err(failed)?).await
+        self.found(None).await.map(drop)
+    }
+
+    async fn found(self, revisions_ahead: Option<u64>) -> Result<Revision, StartError> {
+        let founded = self.state.found_with(self.dir.founders(), revisions_ahead);
+        let logs = founded.await.map_err(failed)?;
+        self.dir.complete_with(logs.base, logs.shards).await?;
+        Ok(logs.revision)
     }
 }

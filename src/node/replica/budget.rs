@@ -1,4 +1,4 @@
-//! A replica's part of the memory that its node has for Raft's logs. All replicas have equal parts.
+//! A replica's part of the memory that its node has for Raft's logs. All replicas have equal parts in bytes.
 
 use super::group::RaftGroup;
 use crate::{config::Limits, machine::MachineResources};
@@ -34,7 +34,9 @@ impl Budget {
             return;
         }
         let node = &self.node;
-        group.limits.log_entries_kept = node.log_entries_kept.div_ceil(replicas as u64);
+        // The entries of the system group are small, and its archive needs those of all shards.
+        let shares = if group.is_system() { 1 } else { replicas };
+        group.limits.log_entries_kept = node.log_entries_kept.div_ceil(shares as u64);
         group.limits.log_bytes_kept = node.log_bytes_kept.div_ceil(replicas as u64);
         group.raft.limit_memory(
             node.uncommitted_bytes_max.div_ceil(replicas),

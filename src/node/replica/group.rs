@@ -1,5 +1,7 @@
 //! The Raft group as one replica takes part in it. Every other component of the replica reads it, and acts through it.
 
+use std::time::Duration;
+
 use super::{applier_queue::ApplierQueue, outbox::Outbox, waiter::Waiter};
 use crate::{
     config::Limits,
@@ -30,6 +32,17 @@ impl RaftGroup {
     /// Returns the time of the node's monotonic clock, in microseconds.
     pub fn now_us(&self) -> u64 {
         self.clock.now_us()
+    }
+
+    /// Returns the time until the next tick. The data shards of a node tick at the same moments, so that they share its wake-ups and
+    /// its packets.
+    pub fn until_tick(&self) -> Duration {
+        let tick_us = self.limits.tick_ms * 1_000;
+        Duration::from_micros(match self.is_system() {
+            true => tick_us,
+            // At least half a tick, also after a timer that has ended early.
+            false => tick_us * 3 / 2 - (self.now_us() + tick_us / 2) % tick_us,
+        })
     }
 
     /// Returns true for the system group.

@@ -18,8 +18,6 @@
 //! | the node's memory, its disk and its stop | `budget`, `slow_disk`, `space`, `step_down` |
 //! | the `duties` of its group | `system`, `data_shard` |
 
-use std::time::Duration;
-
 use self::{
     applied_log::AppliedEntries,
     applier::ApplierJob,
@@ -139,8 +137,7 @@ impl Replica {
     }
 
     fn tick_timer(&self) -> Timer {
-        let tick = Duration::from_millis(self.group.limits.tick_ms);
-        self.group.clock.timer(tick)
+        self.group.clock.timer(self.group.until_tick())
     }
 
     /// Processes the other queued messages, which then share network messages and a sync.

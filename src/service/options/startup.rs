@@ -14,6 +14,10 @@ use crate::{
 /// Maximum number of listen URLs for one purpose.
 const URLS_MAX: usize = 16;
 
+/// Maximum number of initial members of a cluster with one shard. Every write waits for a majority; more than seven members make
+/// it slower without making it noticeably safer.
+const UNSHARDED_MEMBERS_MAX: usize = 7;
+
 /// Further addresses, and the way into a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -30,6 +34,8 @@ pub(crate) struct StartupOptions {
     pub max_txn_ops: Option<NonZero<usize>>,
     /// The number of shards that a cluster with one is split into.
     pub shards: Option<u32>,
+    /// The size of the store from which on it is split, in bytes.
+    pub split_at_bytes: u64,
     /// The zone of the node. The replicas of a shard get different ones.
     pub zone: String,
     /// False turns etcd's JSON API off.
@@ -63,21 +69,29 @@ impl StartupOptions {
             let remedy = format!("use one line of at most {ZONE_BYTES_MAX} bytes");
             return Err(ConfigError::new("startup.zone", zone, problem, &remedy));
         }
-        let archives_log = config.backup.iter().any(|backup| backup.archive_log);
         let (problem, remedy) = match self.shards.unwrap_or(1) {
-            1 => return Ok(()),
-            2..=SHARDS_MAX if !archives_log => return Ok(()),
-            2..=SHARDS_MAX => (
-                "conflicts with the archive of the log, which needs one shard",
-                "set `--backup-archive-log=false`, which ends restores to a point in time"
-                    .to_owned(),
+            1 if config.members.len() > UNSHARDED_MEMBERS_MAX => {
+                let remedy =
+                    format!("list 1 to {UNSHARDED_MEMBERS_MAX} members, or set `--shards`");
+                let problem = "is too many members for one shard";
+                return Err(ConfigError::new(
+                    "members",
+                    config.members.len(),
+                    problem,
+                    &remedy,
+                ));
+            }
+            1 if self.split_at_bytes > 0 => (
+                "leaves nothing to split at `--split-at`",
+                "set `--shards` to the number of shards after the split".to_owned(),
             ),
+            1..=SHARDS_MAX => return Ok(()),
             _ => (
                 "is not a number of shards",
                 format!("use 1 to {SHARDS_MAX}"),
             ),
         };
-        let shards = self.shards.unwrap_or_default();
+        let shards = self.shards.unwrap_or(1);
         Err(ConfigError::new("startup.shards", shards, problem, &remedy))
     }
 

@@ -225,7 +225,7 @@ fn every_method_and_route_is_tried() {
     let tried = METHODS
         .iter()
         .map(|(name, ..)| *name)
-        .chain(["RangeStream", "List", "Split"]);
+        .chain(["RangeStream", "List", "Place", "Split"]);
     assert_eq!(methods, tried.map(String::from).collect());
     // `tests/tidy` checks that the description has all routes.
     let text = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/openapi.json")).unwrap();

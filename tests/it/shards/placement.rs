@@ -98,6 +98,32 @@ async fn a_new_node_takes_its_share_while_no_request_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn two_members_that_are_removed_together_both_leave() {
+    let cluster = Cluster::start_with("shard-leavers", 5, &["--shards", "10"]);
+    await_map(&cluster, 0, |map| has_loads(map, &[6; 5])).await;
+    fill(&mut cluster.client(0), 500).await;
+    let before = all_keys(&mut cluster.client(0), 0).await;
+    let remove = async |id| {
+        let mut client = cluster.client_of(0);
+        while client
+            .known_members()
+            .await
+            .unwrap()
+            .members
+            .iter()
+            .any(|it| it.id == id)
+        {
+            // It may time out while shards move.
+            let _ = client.remove_member(sisyphus::types::NodeId(id)).await;
+        }
+    };
+    let both = async { tokio::join!(remove(4), remove(5)) };
+    tokio::time::timeout(2 * PATIENCE, both).await.unwrap();
+    await_map(&cluster, 0, |map| has_loads(map, &[10; 3])).await;
+    assert_eq!(all_keys(&mut cluster.client_of(0), 0).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn operators_move_replicas_and_change_their_number() {
     let cluster = Cluster::start_with("shard-move", 4, &["--shards", "4", "--zone", "a"]);
     let map = await_map(&cluster, 0, |map| has_loads(map, &[3; 4])).await;

@@ -34,9 +34,6 @@ shards = {{ int .Values.shards }}
 to = {{ .to | quote }}
 every = {{ .every | quote }}
 keep = {{ int .keep }}
-{{- if gt (int $.Values.shards) 1 }}
-archive_log = false
-{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -13,6 +13,13 @@ env:
         fieldPath: metadata.name
   - name: SISYPHUS_ADVERTISE
     value: $(SISYPHUS_NAME).{{ include "sisyphus.domain" . }}:2380,$(SISYPHUS_NAME).{{ include "sisyphus.domain" . }}:2379
+  {{- if gt (int .Values.shards) 1 }}
+  # Empty unless Kubernetes copies this label from the node, as it does from 1.35 on.
+  - name: SISYPHUS_ZONE
+    valueFrom:
+      fieldRef:
+        fieldPath: metadata.labels['topology.kubernetes.io/zone']
+  {{- end }}
   # Members whose pods are scaled away leave the cluster.
   - name: SISYPHUS_STATEFUL_SET
     value: {{ include "sisyphus.name" . }}

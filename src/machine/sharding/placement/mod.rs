@@ -155,6 +155,25 @@ impl ShardPlacement {
         }
     }
 
+    /// Returns the placement of a cluster that begins with shards: each has its number of replicas at once. The zones are not known.
+    pub(crate) fn founding(
+        shards: u32,
+        revision: Revision,
+        membership: Membership,
+    ) -> ShardPlacement {
+        let voters = membership.voters.clone();
+        let mut placement = ShardPlacement::new(shards, revision, membership);
+        placement.zones = voters.iter().map(|id| (*id, String::new())).collect();
+        if let Some(change) = placement.plan(&voters) {
+            placement.change(&change, revision);
+        }
+        for shard in &mut placement.shards {
+            shard.report.membership = Membership::of_voters(shard.place.nodes.clone());
+        }
+        placement.zones.clear();
+        placement
+    }
+
     /// Returns a shard, which must exist.
     pub fn shard(&self, shard: ShardId) -> &PlacedShard {
         &self.shards[shard.0 as usize - 1]

@@ -64,7 +64,9 @@ impl Placer {
             for (shard, place) in places {
                 let before = &placement.shard(*shard).place.nodes;
                 if *before != place.nodes {
-                    tracing::info!("{shard}: moving from {before:?} to {:?}", place.nodes);
+                    let [from, to] = [before, &place.nodes]
+                        .map(|nodes| Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(" "));
+                    tracing::info!("{shard}: moving from {from} to {to}");
                 }
             }
         }

@@ -1,6 +1,7 @@
 //! A client of a run with a split. It has one request at a time, and sends each attempt to any node.
 
 mod reads;
+mod restores;
 
 use std::{
     sync::{
@@ -13,11 +14,11 @@ use std::{
 use parking_lot::Mutex;
 use sisyphus::{
     gateway::{Gateway, RequestContext, WriteReply},
-    machine::{Refusal, Reply, Request},
-    node::RequestError,
+    machine::{Command, Refusal, Reply, Request, owner_of, single_slot},
+    node::{Node, RequestError, WriteResult},
     types::{RequestId, Revision, WriteIdentity},
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{
     history::{AppliedRequest, ClientHistory, violation},
@@ -34,6 +35,9 @@ const CLIENT: Stream = Stream::new("client of shards");
 
 /// The pause of a client without work, and after a failed attempt.
 const PAUSE: Duration = Duration::from_millis(40);
+
+/// The timeout of a single attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The duration of leases in seconds. None expires within a run.
 const LEASE_TTL_S: u64 = 100_000;
@@ -58,6 +62,8 @@ struct ClientTask {
     machine: Option<usize>,
     /// The first revision that it has not watched.
     watched: Revision,
+    /// The backup whose log it archives.
+    archive: Option<restores::Archive>,
 }
 
 impl ShardClient {
@@ -78,6 +84,7 @@ impl ShardClient {
             },
             machine: None,
             watched: 1,
+            archive: None,
         };
         let client = Arc::<ShardClient>::default();
         site.spawn_outside(task.run(client.clone(), watches));
@@ -112,6 +119,9 @@ impl ClientTask {
                     continue;
                 }
                 (None, _, true) => self.watch_on().await,
+                (None, _, false) if self.last.client == 1 && work % 2 == 0 => {
+                    self.archive_on().await
+                }
                 (None, _, false) => self.step().await,
             };
             self.site.report(result);
@@ -153,6 +163,14 @@ impl ClientTask {
         &mut self,
         request: impl FnOnce(Gateway, RequestContext) -> F,
     ) -> Option<A> {
+        (self.ask_node(|_, gateway, context| request(gateway, context))).await
+    }
+
+    /// Does the same with the node itself.
+    async fn ask_node<A: Send + 'static, F: Future<Output = A> + Send + 'static>(
+        &mut self,
+        request: impl FnOnce(Node, Gateway, RequestContext) -> F,
+    ) -> Option<A> {
         let is_wanted = |machine| self.machine.is_none_or(|only| only == machine);
         let nodes = self
             .site
@@ -160,7 +178,11 @@ impl ClientTask {
             .filter(|it| it.is_open() && is_wanted(it.machine));
         let nodes: Vec<_> = nodes.collect();
         let node = (!nodes.is_empty()).then(|| self.source.rng.pick(&nodes));
-        let result = node.map(|node| self.site.request(node, request));
+        let result = node.map(|node| {
+            let host = node.host.clone();
+            self.site
+                .request(node, |gateway, context| request(host, gateway, context))
+        });
         drop(nodes);
         sleep(Duration::from_micros(self.source.rng.below(3_000))).await;
         let Some(result) = result else {
@@ -187,6 +209,22 @@ impl ClientTask {
             history.shown
         };
         let mut is_first = true;
+        if let Request::Txn(txn) = &request
+            && let Some(slot) = single_slot(txn)
+            && self.source.rng.chance(0.4)
+        {
+            let command = Command {
+                id: Some(self.last),
+                ..Command::anonymous(request.clone())
+            };
+            match self
+                .ask_node(|node, _, _| attempt(node, slot, command))
+                .await
+            {
+                Some(Some(WriteResult::NotDone(_))) => return Ok(()),
+                _ => is_first = false,
+            }
+        }
         loop {
             let sent = request.clone();
             let result = self
@@ -264,6 +302,13 @@ impl ClientTask {
             false => Err(violation(format!("{request:?} is refused: {refusal}"))),
         }
     }
+}
+
+/// Sends a command to its data shard once, as for a client without an identity: the gateway's retry would hide a wrong "not done".
+async fn attempt(node: Node, slot: u16, command: Command) -> Option<WriteResult> {
+    let shard = owner_of(slot, node.data_shards()?);
+    let written = node.write(shard, command.encode_tagged(Some(node.new_tag())), u64::MAX);
+    timeout(ATTEMPT_TIMEOUT, written).await.ok()?.ok()
 }
 
 async fn send(

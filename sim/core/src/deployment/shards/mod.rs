@@ -21,7 +21,7 @@ mod requests;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use sisyphus::gateway::PlacementCommand;
+use sisyphus::{gateway::PlacementCommand, types::ShardId};
 
 pub(super) use self::plan::ShardsPlan;
 use self::{client::ShardClient, history::ClientHistory, operator::ShardOperator, plan::ShardStep};
@@ -46,6 +46,12 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
         match step.what {
             ShardStep::Work(requests) => clients.iter().for_each(|it| it.add_work(requests)),
             ShardStep::Split => operator.split(plan.shards).await?,
+            ShardStep::SplitAt(bytes) => {
+                let (shards, node) = (plan.shards, site.nodes().next());
+                drop(node.map(|it| {
+                    site.request(&it, |gateway, _| gateway.split_from_size(shards, bytes))
+                }));
+            }
             ShardStep::Cancel => operator.split(1).await?,
             ShardStep::Add => operator.add(None).await?,
             ShardStep::Replace { machine } => operator.add(Some(machine)).await?,
@@ -57,6 +63,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
             } => operator.drain(machine, is_drained).await?,
             ShardStep::Replicas(count) => operator.place(PlacementCommand::Replicas(count)).await?,
             ShardStep::Fault(ref fault) => site.inject(fault),
+            ShardStep::Mute { shard, machine, ms } => site.mute(ShardId(shard), machine, ms),
             ShardStep::Lossy(is_lossy) => site.set_lossy(is_lossy),
             // Always on one machine: damage may stay unnoticed, and the other copies must be a majority.
             ShardStep::Damage { shard } => {

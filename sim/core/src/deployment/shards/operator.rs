@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use sisyphus::{
     cluster::AdminCommand,
     gateway::{Gateway, PlacementCommand, RequestContext, SHARD},
+    machine::ShardCommand,
     node::RequestError,
     types::{NodeId, ShardId},
 };
@@ -12,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::{
     ORACLE,
-    placement::{Distribution, ReplicaLedger},
+    placement::{Distribution, ReplicaLedger, check_hand_over},
 };
 use crate::{
     deployment::{
@@ -48,6 +49,9 @@ impl Supervisor for ShardOperator {
         let staying =
             (roster.membership.voters.len()).saturating_sub(self.leaving.is_some().into());
         self.ledger.check(self.services.site(), staying.min(3))?;
+        if self.site().nodes().count() == self.used {
+            check_hand_over(self.site())?;
+        }
         self.services.supervise()
     }
 
@@ -251,6 +255,21 @@ impl ShardOperator {
 
     /// Checks that an idle cluster has nothing left to do.
     pub async fn audit(&mut self) -> OracleResult {
+        // As from a leader that was deposed while its request was on its way. No write follows it.
+        let (shard, count, applied) = (ShardId(1), 1, 0);
+        let stray = ShardCommand::Allocate {
+            shard,
+            count,
+            applied,
+        }
+        .encode();
+        let written = self.site().nodes().next().map(|node| {
+            let host = node.host.clone();
+            let write = move |_, _| async move { host.write(SHARD, stray, u64::MAX).await };
+            self.site().request(&node, write)
+        });
+        let has_ended = |_: &Self| written.as_ref().is_none_or(|it| !it.is_empty());
+        self.until("revisions are abandoned", has_ended).await?;
         self.until_all(
             "all revisions are resolved, and no directive waits",
             |node| {

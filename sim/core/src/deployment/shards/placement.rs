@@ -7,6 +7,7 @@ use std::{
 
 use sisyphus::{
     cluster::Roster,
+    gateway::SHARD,
     machine::ShardPlacement,
     types::{NodeId, ShardId},
 };
@@ -60,6 +61,25 @@ impl ReplicaLedger {
             }
         }
         Ok(())
+    }
+}
+
+/// Checks that the system group has given up its keys only if each shard has an entry of its own. All nodes must be up.
+pub(super) fn check_hand_over(site: &Site) -> OracleResult {
+    let replicas = |shard: u32| {
+        site.nodes()
+            .filter_map(move |it| it.host.standing(ShardId(shard)))
+    };
+    let has_entry = |shard: &u32| replicas(*shard).any(|raft| raft.last.index > 1);
+    let shards = site.nodes().find_map(|node| {
+        let system = node.host.stale(SHARD).ok()?;
+        system.with_order(|order| order.has_handed_over().then(|| order.shards()))?
+    });
+    match (1..=shards.unwrap_or(0)).find(|shard| !has_entry(shard)) {
+        Some(shard) => Err(violation(format!(
+            "the keys of shard {shard} were given up before its first entry"
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -28,6 +28,8 @@ pub(in crate::deployment) enum ShardStep {
     Work(u64),
     /// The split begins.
     Split,
+    /// A node begins it when it stores so many bytes, unless it ends before.
+    SplitAt(u64),
     /// It is cancelled.
     Cancel,
     /// A node on the next machine joins.
@@ -44,6 +46,12 @@ pub(in crate::deployment) enum ShardStep {
     Replicas(u32),
     /// A machine fails.
     Fault(MachineFault),
+    /// The frames of one group are lost for `ms`: those of one machine, or all.
+    Mute {
+        shard: u32,
+        machine: Option<usize>,
+        ms: u64,
+    },
     /// The links between peers begin or cease to lose, repeat and delay frames.
     Lossy(bool),
     /// A table of a group on the first machine is damaged.
@@ -84,6 +92,11 @@ impl ShardsPlan {
                     machine,
                     is_drained: rng.chance(0.8),
                 },
+                (8 | 9, _) => ShardStep::Mute {
+                    shard: rng.below(u64::from(shards) + 1) as u32,
+                    machine: rng.chance(0.75).then_some(machine),
+                    ms: log_uniform(rng, 300, 8_000),
+                },
                 _ => ShardStep::Fault(MachineFault::draw(rng, machines)),
             };
             steps.push(TimedStep {
@@ -92,7 +105,11 @@ impl ShardsPlan {
             });
         }
         let place = log_uniform(rng, 1, steps.len() as u64) as usize - 1;
-        steps.insert(place, TimedStep::next(ShardStep::Split));
+        let split = match rng.chance(0.1) {
+            true => ShardStep::SplitAt(log_uniform(rng, 100, 10_000)),
+            false => ShardStep::Split,
+        };
+        steps.insert(place, TimedStep::next(split));
         if rng.chance(0.1) {
             let again = [ShardStep::Cancel, ShardStep::Split].map(TimedStep::next);
             steps.splice(place + 1..place + 1, again);

@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use madsim::net::NetSim;
 use serde::{Deserialize, Serialize};
-use sisyphus::rng::Rng;
+use sisyphus::{rng::Rng, rpc, types::ShardId};
 
 use super::{LINK, MACHINES, Site, station};
 use crate::{
@@ -146,6 +147,21 @@ pub(super) fn hook(site: Weak<Site>, machine: usize) -> Hook {
 }
 
 impl Site {
+    /// Drops the frames of a Raft group for some time, as full queues do: those of one machine in both directions, or all.
+    pub fn mute(&self, shard: ShardId, machine: Option<usize>, ms: u64) {
+        self.muted.lock().push((shard, machine, self.now_ms() + ms));
+    }
+
+    /// Returns true if a frame between two machines is dropped for that reason.
+    pub(super) fn is_muted(&self, ends: [usize; 2], frame: &Bytes) -> bool {
+        let mut muted = self.muted.lock();
+        muted.retain(|(.., until_ms)| *until_ms > self.now_ms());
+        muted.iter().any(|(shard, machine, _)| {
+            machine.is_none_or(|it| ends.contains(&it))
+                && rpc::decode(frame.clone()).is_ok_and(|it| it.shard == *shard)
+        })
+    }
+
     /// Returns the zone of a machine. In two of three runs there are none.
     pub fn zone_of(&self, machine: usize) -> String {
         match self.seed % 3 {

@@ -79,6 +79,8 @@ pub(super) struct Site {
     started: Duration,
     net: SimNet,
     machines: Vec<SiteMachine>,
+    /// The groups whose frames are dropped, each with its machine unless it is all, and the end in milliseconds.
+    muted: Mutex<Vec<(sisyphus::types::ShardId, Option<usize>, u64)>>,
     /// The machine of the network and of the client, which never fails.
     background: SimNode,
     pub ledger: Mutex<SiteLedger>,
@@ -175,6 +177,7 @@ impl Site {
             Site {
                 seed,
                 machines: (0..MACHINES).map(machine).collect(),
+                muted: Mutex::default(),
                 started: clock.elapsed(),
                 clock,
                 net,

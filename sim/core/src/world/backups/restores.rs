@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
-    backup::{BackupError, BackupReader, RestoreOptions, accept, restore, restore_with},
+    backup::{
+        BackupError, BackupReader, RestoreOptions, RestoreTarget, accept, restore, restore_with,
+    },
     config::Limits,
     env::{Disk, File, MemDisk},
     gateway::SHARD,
@@ -208,7 +210,17 @@ async fn run_tool(
             (options.until, options.key_hash) = (until, Some(manifest.contents.key_hash));
             match bump {
                 Some(_) => Box::pin(restore(reader, node, disk, options, |_| ())).await?,
-                None => Box::pin(restore_with(reader, node, disk, options, None, |_| ())).await?,
+                None => {
+                    Box::pin(restore_with(
+                        reader,
+                        node,
+                        disk,
+                        options,
+                        whole(None),
+                        |_| (),
+                    ))
+                    .await?
+                }
             }
         }
         RestoreData::File { bytes, is_import } => {
@@ -224,7 +236,15 @@ async fn run_tool(
                 Box::pin(accept(state, bump, None)).await?
             } else {
                 let reader = BackupReader::file(file, "snapshot.db".to_owned());
-                Box::pin(restore_with(reader, node, disk, options, bump, |_| ())).await?
+                Box::pin(restore_with(
+                    reader,
+                    node,
+                    disk,
+                    options,
+                    whole(bump),
+                    |_| (),
+                ))
+                .await?
             }
         }
     };
@@ -331,5 +351,13 @@ async fn all_keys(reader: &Reader, revision: Revision) -> Result<Vec<KeyValue>, 
             Some(last) => query.keys.start = [&last.key[..], &[0]].concat().into(),
             None => return Ok(keys),
         }
+    }
+}
+
+/// Returns the target of a restore into one shard.
+fn whole(revisions_ahead: Option<u64>) -> RestoreTarget {
+    RestoreTarget {
+        revisions_ahead,
+        shards: 1,
     }
 }

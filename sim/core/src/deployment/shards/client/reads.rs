@@ -179,6 +179,7 @@ impl ClientTask {
 
     /// Reads all keys, all events and a backup from one node.
     pub(super) async fn audit(&mut self) -> OracleResult {
+        self.restore().await?;
         while !self.read(Query::of(KeyRange::all()), false).await? {
             sleep(PAUSE).await;
         }
