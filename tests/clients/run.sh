@@ -4,6 +4,10 @@
 #
 #   BIN=target/release/sisyphus tests/clients/run.sh [etcd3|aetcd|etcd-client]...
 #   BIN=/usr/bin/etcd tests/clients/run.sh             # the same on etcd
+#   SHARDS=4 BIN=target/release/sisyphus tests/clients/run.sh
+#
+# With SHARDS, each cluster is split before its suite begins, and the failures in `expected-failures-shards.txt` are
+# expected as well. This needs `sicli` beside BIN.
 #
 # Requires cargo, python3, jq and etcdctl (on PATH, or ETCDCTL). The suites and what they need are downloaded from
 # PyPI and crates.io to WORK, which later runs reuse. Each suite has a cluster of its own, on 20 ports from PORT on.
@@ -15,11 +19,18 @@ BIN=$(realpath "${BIN:?set it to the program to test}")
 ETCDCTL=$(realpath "${ETCDCTL:-$(command -v etcdctl)}") || exit 1
 WORK=${WORK:-/tmp/sisyphus-clients}
 PORT=${PORT:-28100}
+SHARDS=${SHARDS:-${SISYPHUS_SHARDS:-1}}
 ETCD3=0.12.0
 AETCD=1.0.0
 ETCD_CLIENT=0.21.1
 
-EXPECTED=$(dirname "$(realpath "$0")")/expected-failures.txt
+EXPECTED=("$(dirname "$(realpath "$0")")/expected-failures.txt")
+if [[ $SHARDS != 1 ]]; then
+    SICLI=$(dirname "$BIN")/sicli
+    [[ $(basename "$BIN") != etcd && -x $SICLI ]] || { echo "SHARDS needs sisyphus as BIN, and $SICLI" >&2; exit 1; }
+    EXPECTED+=("${EXPECTED[0]%.txt}-shards.txt")
+    export SISYPHUS_SHARDS=$SHARDS
+fi
 
 mkdir -p "$WORK"
 RUN=$(mktemp -d "$WORK/run.XXXXXX")
@@ -80,7 +91,24 @@ start_cluster() {
         echo "node $i does not answer: see $dir/$i.log" >&2
         exit 1
     done
+    [[ $SHARDS == 1 ]] || await_shards "$dir"
     PORT=$((PORT + 20))
+}
+
+# await_shards DIR: waits until the split is complete, and each node knows a leader of every shard
+await_shards() {
+    local i
+    for i in 0 1 2; do
+        for _ in {1..120}; do
+            "$SICLI" --endpoints "127.0.0.1:$((PORT + i))" --output json shard list 2>/dev/null \
+                | jq -en --argjson shards "$SHARDS" \
+                    'input | .shards == $shards and .splitting_into == 0 and all(.groups[]; .leader > 0)' \
+                    >/dev/null 2>&1 && continue 2
+            sleep 0.5
+        done
+        echo "node $i does not have $SHARDS shards: see $1/$i.log" >&2
+        exit 1
+    done
 }
 
 # lead NODE: makes a node the leader. The other nodes must behave like etcd's followers.
@@ -99,7 +127,7 @@ report() {
     [[ ${2:-0} -gt 0 ]] || echo "    no test has passed: see $RUN/$1.log" | tee -a "$RUN/unexpected"
     [[ $(basename "$BIN") != etcd ]] || { sed 's/^/    /'; return; }
     sort >"$RUN/failed"
-    sed -n "s/^$1: \([^ ]*\).*/\1/p" "$EXPECTED" | sort >"$RUN/expected"
+    sed -n "s/^$1: \([^ ]*\).*/\1/p" "${EXPECTED[@]}" | sort >"$RUN/expected"
     comm -23 "$RUN/failed" "$RUN/expected" | sed 's/^/    failed: /' | tee -a "$RUN/unexpected"
     comm -13 "$RUN/failed" "$RUN/expected" | sed 's/^/    passes now: /' | tee -a "$RUN/unexpected"
 }
