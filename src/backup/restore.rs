@@ -93,8 +93,7 @@ pub async fn restore_with(
     };
     let mut restore = DataDirRestore::begin(config, disk).await?;
     let (mut audit, mut first) = (SnapshotAudit::default(), Vec::new());
-    while target.shards > 1
-        && audit.has_shards().is_none()
+    while audit.has_shards().is_none()
         && let Some(piece) = backup.next_piece().await?
     {
         // The restore reports the same error.
@@ -104,8 +103,20 @@ pub async fn restore_with(
             break;
         }
     }
-    if audit.has_shards() == Some(true) {
-        restore = restore.into_shards(target.shards).await?;
+    match (audit.has_shards(), target.shards) {
+        (Some(true), 1) => tracing::warn!(
+            "the backup has several shards; restoring it as one, for lack of --shards"
+        ),
+        (Some(true), shards) => {
+            tracing::info!("restoring the share of this founder of {shards} shards");
+            restore = restore.into_shards(shards).await?;
+        }
+        (Some(false), shards @ 2..) => {
+            tracing::info!(
+                "the backup has one shard; restoring it whole: `serve --shards {shards}` splits it"
+            );
+        }
+        _ => {}
     }
     for piece in first {
         restore.add_piece(&piece).await?;

@@ -69,7 +69,7 @@ impl ClusterOrigin {
                 return Err(format!(
                     "the sender began with {other}, the receiver with {own}: keep the data of the members that \
                      serve requests together. Stop the node that differs from them and empty its data directory; then \
-                     start it beside them, or import or restore as on them"
+                     start it beside them, or import or restore as on them, with the same --until and --shards"
                 ));
             }
             _ => {}

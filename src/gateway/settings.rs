@@ -41,8 +41,9 @@ impl Gateway {
 
     /// Returns the members with an alarm for lack of space; 0 stands for all.
     pub fn space_alarms(&self) -> BTreeSet<NodeId> {
-        let shards = self.status().shards.into_iter();
-        shards.flat_map(|shard| shard.space_alarms()).collect()
+        // Data shards have the same alarms, but later.
+        let system = self.status().shards.into_iter().next();
+        system.map(|it| it.space_alarms()).unwrap_or_default()
     }
 
     /// Returns the members whose state was replaced because it was wrong, until an operator ends the alarm.

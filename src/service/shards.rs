@@ -79,6 +79,7 @@ async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
             id: member.id.0,
             zone: placement.zone(member.id).unwrap_or_default().to_owned(),
             is_drained: placement.drained().contains(&member.id),
+            is_leaving: placement.leaving().contains(&member.id),
         }));
     map
 }

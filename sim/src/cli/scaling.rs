@@ -32,7 +32,9 @@ pub(super) fn execute(ScalingArgs { nodes, shards }: ScalingArgs) -> Result<Exit
     let mut first = None;
     for (nodes, shards) in clusters.chain(nodes.first().map(|nodes| (*nodes, 1))) {
         let measured = thread::spawn(move || write_rate(nodes, shards)).join();
-        let (rate, failed) = measured.map_err(|_| "the run has panicked")??;
+        let (rate, errors) = measured.map_err(|_| "the run has panicked")??;
+        let example = errors.first().map(|error| format!(", such as: {error}"));
+        let failed = format!("{}{}", errors.len(), example.unwrap_or_default());
         let ratio = rate / *first.get_or_insert(rate);
         out!("| {nodes} | {shards} | {rate:.0} | {ratio:.2} | {failed} |\n");
     }

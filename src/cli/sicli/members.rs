@@ -127,6 +127,13 @@ fn change_error(error: ClientError) -> CommandError {
         ClientError::Unknown { failures } => CommandError::unknown(format!(
             "{failures}; the outcome is unknown: check `sicli cluster members`"
         )),
+        // The endpoints have answered, and replicas move although the members stay as they are.
+        ClientError::Unavailable { ref failures } if failures.contains("`sicli shard list`") => {
+            CommandError {
+                message: format!("the member is not removed yet: {failures}"),
+                ..error.into()
+            }
+        }
         other => other.into(),
     }
 }

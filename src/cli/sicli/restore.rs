@@ -147,7 +147,7 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     };
     let text = format!(
         "restored {source}{changes}: revision {revision}; {continuation}{note}\n{}",
-        next_step(&config, &source, until, bump_revision)
+        next_step(&config, &source, until, bump_revision, shards)
     );
     let value = json!({
         "restored": true, "revision": revision, "continues_at": continues_at, "last_write": last_write,
@@ -175,6 +175,7 @@ fn next_step(
     source: &str,
     until: Option<RestorePoint>,
     bump: Option<u64>,
+    shards: u32,
 ) -> String {
     let own = config.member().name;
     let others = config.members.iter().filter(|member| member.name != own);
@@ -191,8 +192,10 @@ fn next_step(
             let bump = bump
                 .map(|bump| format!(" --bump-revision {bump}"))
                 .unwrap_or_default();
+            let shards = (shards > 1).then(|| format!(" --shards {shards}"));
+            let shards = shards.unwrap_or_default();
             format!(
-                "Restore the same on {} before you start any node: `sicli backup restore {source}{until}{bump}` \
+                "Restore the same on {} before you start any node: `sicli backup restore {source}{until}{bump}{shards}` \
                  and the flags of that node. Then start all with `sisyphus serve`.",
                 others.join(", ")
             )

@@ -26,6 +26,9 @@ const NODE_HEAD: [&str; 5] = ["member", "zone", "replicas", "leads", "state"];
 /// The interval at which the progress of a split or of moves is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The number of such intervals for which a move waits for an election.
+const LEADERLESS_POLLS_MAX: u32 = 30;
+
 #[derive(Debug, Subcommand)]
 pub(super) enum ShardAction {
     /// List the shards with their slots, leaders and sizes, as one endpoint knows them
@@ -57,7 +60,7 @@ pub(super) enum ShardAction {
         /// Number of the shard
         shard: u32,
     },
-    /// Move all replicas off a member, and wait for the end; it still serves requests, and can be removed at once
+    /// Move all replicas off a member, and wait for the end; only `undrain` stops that. The member serves on, and can be removed at once
     Drain {
         /// Id or name of the member
         member: String,
@@ -193,13 +196,24 @@ async fn drain(client: &mut Client, id: u64) -> Result<ShardMap, CommandError> {
     }
 }
 
-/// Reads the map until something has ended.
+/// Reads the map until something has ended. Errors: a shard that is to move stays without a leader.
 async fn follow(
     client: &mut Client,
     mut map: ShardMap,
     has_ended: impl Fn(&ShardMap) -> bool,
 ) -> Result<ShardMap, CommandError> {
+    let mut leaderless_polls = 0;
     while !has_ended(&map) {
+        let mut moving = map.groups.iter().filter(|it| !it.moving_to.is_empty());
+        let stuck = moving.find(|it| it.leader == 0);
+        leaderless_polls = stuck.map_or(0, |_| leaderless_polls + 1);
+        if let Some(shard) = stuck.filter(|_| leaderless_polls > LEADERLESS_POLLS_MAX) {
+            return Err(CommandError::unknown(format!(
+                "shard {} has no leader, so its replicas cannot move: start a majority of the members {}; the move then continues",
+                shard.id,
+                id_list(&shard.voters)
+            )));
+        }
         sleep(POLL_INTERVAL).await;
         map = client.shards().await?;
     }
@@ -229,7 +243,16 @@ fn id_list(ids: &[u64]) -> String {
 fn row(shard: &Shard) -> Vec<String> {
     let slots =
         (shard.end_slot > 0).then(|| format!("{}-{}", shard.first_slot, shard.end_slot - 1));
+    // No replica is at revision 0.
+    let known = |number: u64| {
+        or_dash(
+            (shard.revision > 0)
+                .then(|| number.to_string())
+                .unwrap_or_default(),
+        )
+    };
     let state = match (&shard.moving_to[..], &shard.learners[..]) {
+        _ if shard.leader == 0 => "no leader".to_owned(),
         ([], []) if shard.is_pinned => "pinned".to_owned(),
         ([], []) => String::new(),
         ([], learners) => format!("learners {}", id_list(learners)),
@@ -240,8 +263,8 @@ fn row(shard: &Shard) -> Vec<String> {
         or_dash(slots.unwrap_or_default()),
         id_list(Some(shard.leader).filter(|id| *id != 0).as_slice()),
         id_list(&shard.voters),
-        shard.revision.to_string(),
-        shard.bytes.to_string(),
+        known(shard.revision),
+        known(shard.bytes),
         or_dash(state),
     ]
 }
@@ -253,12 +276,21 @@ fn node_row(node: &Node, map: &ShardMap) -> Vec<String> {
         or_dash(node.zone.clone()),
         replicas_of(node.id, map).to_string(),
         led.count().to_string(),
-        if node.is_drained { "drained" } else { "-" }.to_owned(),
+        match node {
+            Node {
+                is_leaving: true, ..
+            } => "leaving",
+            Node {
+                is_drained: true, ..
+            } => "drained",
+            _ => "-",
+        }
+        .to_owned(),
     ]
 }
 
 fn json_node(node: &Node) -> Value {
-    json!({ "id": node.id, "zone": node.zone, "drained": node.is_drained })
+    json!({ "id": node.id, "zone": node.zone, "drained": node.is_drained, "leaving": node.is_leaving })
 }
 
 fn json_shard(shard: &Shard) -> Value {

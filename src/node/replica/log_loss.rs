@@ -13,6 +13,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReportedLosses {
     recovering: bool,
+    /// True if the replica has begun without entries, as one of a data shard that returns to its node.
+    has_returned: bool,
     conflict: Option<LogConflict>,
 }
 
@@ -22,6 +24,11 @@ impl ReportedLosses {
         let brief = group.raft.brief();
         let losses = ReportedLosses {
             recovering: brief.recovering,
+            has_returned: brief.recovering
+                && match self.recovering {
+                    true => self.has_returned,
+                    false => !group.is_system() && brief.last.index == 0,
+                },
             conflict: brief.conflict,
         };
         let reported = *self;
@@ -29,13 +36,17 @@ impl ReportedLosses {
             return;
         }
         let shard = group.outbox.shard;
-        if losses.recovering && !reported.recovering {
+        if losses.has_returned && !reported.recovering {
+            tracing::info!(
+                "{shard}: this replica is empty, and votes once the leader has filled it"
+            );
+        } else if losses.recovering && !reported.recovering {
             tracing::error!(
                 "{shard}: the disk has lost log entries after {}; this node does not vote until the leader has \
                  restored them",
                 brief.last
             );
-        } else if reported.recovering && !losses.recovering {
+        } else if reported.recovering && !losses.recovering && !reported.has_returned {
             tracing::warn!("{shard}: all lost log entries are restored");
         }
         if let Some(conflict) = losses.conflict.filter(|_| losses != reported) {

@@ -18,10 +18,7 @@ use crate::{gateway::Consistency, rpc::etcd::ETCD_VERSION};
 pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
     let params = Params::parse(uri.query())?;
     let status = app.gateway.status();
-    let mut shards = status.shards.iter();
-    let problem = if shards.any(|shard| !shard.space_alarms().is_empty())
-        && !params.has("exclude", "NOSPACE")
-    {
+    let problem = if !app.gateway.space_alarms().is_empty() && !params.has("exclude", "NOSPACE") {
         Some("ALARM NOSPACE".to_owned())
     } else if params.has("serializable", "true") {
         status.failure

@@ -222,10 +222,11 @@ fn every_method_and_route_is_tried() {
     let services = pool.services().filter(|service| service.name() != "Peer");
     let methods = services.flat_map(|service| service.methods().collect::<Vec<_>>());
     let methods: BTreeSet<String> = methods.map(|method| method.name().to_owned()).collect();
-    let tried = METHODS
-        .iter()
-        .map(|(name, ..)| *name)
-        .chain(["RangeStream", "List", "Place", "Split"]);
+    let tried =
+        METHODS
+            .iter()
+            .map(|(name, ..)| *name)
+            .chain(["RangeStream", "List", "Place", "Split"]);
     assert_eq!(methods, tried.map(String::from).collect());
     // `tests/tidy` checks that the description has all routes.
     let text = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/openapi.json")).unwrap();

@@ -61,6 +61,7 @@ async fn a_drained_node_stores_nothing_and_serves_everything() {
     cluster.restart(0);
     sicli(&cluster, "shard undrain 4");
     await_map(&cluster, 0, |map| has_loads(map, &[3; 4])).await;
+    assert!(!cluster.log(3).contains("ERROR"), "{}", cluster.log(3));
     let mut others = cluster.client(0);
     assert_eq!(
         all_keys(&mut client, 0).await,
@@ -179,6 +180,8 @@ async fn a_request_for_a_shard_without_a_majority_names_it_and_other_keys_work()
         let error = String::from_utf8(output.unwrap().stderr).unwrap();
         assert!(error.contains("shard 1"), "{arguments:?}: {error}");
     }
+    let stuck = format!("shard move 1 --from {} --to {}", lost[0], outsider + 1);
+    assert_refused(&cluster, &stuck, "shard 1 has no leader");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -123,6 +123,26 @@ async fn permissions_hold_in_every_shard_and_for_the_keys_of_a_lease() {
     assert_eq!(sicli(&cluster, "--user root:secret get foreign"), "v");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_alarm_has_ended_when_that_is_acknowledged() {
+    use alarm_request::AlarmAction::{Activate, Deactivate, Get};
+    let cluster = sharded("shard-alarms", 1).await;
+    let url = format!("http://{}", cluster.address(0));
+    let mut client = maintenance_client::MaintenanceClient::connect(url)
+        .await
+        .unwrap();
+    for (action, alarms) in [(Activate, 1), (Deactivate, 0)].repeat(10) {
+        let request = |action: alarm_request::AlarmAction| AlarmRequest {
+            action: action.into(),
+            member_id: 1,
+            alarm: AlarmType::Nospace.into(),
+        };
+        client.alarm(request(action)).await.unwrap();
+        let listed = client.alarm(request(Get)).await.unwrap().into_inner();
+        assert_eq!(listed.alarms.len(), alarms);
+    }
+}
+
 #[test]
 fn transactions_on_lists_across_shards_are_linearizable_while_nodes_fail() {
     let place = Cluster::reserve("chaos-shards", 1);

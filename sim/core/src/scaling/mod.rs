@@ -13,6 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use sisyphus::{
     cluster::{Member, Members},
     config::{HistoryLimit, Limits},
@@ -42,12 +43,16 @@ const MEASURED: Duration = Duration::from_secs(6);
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The number of acknowledged writes, and of failed ones.
+/// The writes so far.
 #[derive(Default)]
-struct WriteCounts([AtomicU64; 2]);
+struct WriteCounts {
+    acknowledged: AtomicU64,
+    /// The errors of the others.
+    errors: Mutex<Vec<String>>,
+}
 
-/// Returns the acknowledged writes per simulated second of a cluster, and the number of failed ones. The thread must be fresh.
-pub fn write_rate(nodes: u64, shards: u32) -> Result<(f64, u64), String> {
+/// Returns the acknowledged writes per simulated second of a cluster, and the errors of failed ones. The thread must be fresh.
+pub fn write_rate(nodes: u64, shards: u32) -> Result<(f64, Vec<String>), String> {
     let runtime = runtime::new(0, madsim::Config::default());
     rare::begin(None, None);
     runtime.block_on(async {
@@ -62,13 +67,11 @@ pub fn write_rate(nodes: u64, shards: u32) -> Result<(f64, u64), String> {
             tokio::spawn(write_on(gateway.clone(), Rng::new(client), counts.clone()));
         }
         sleep(WARM_UP).await;
-        let before = counts.0[0].load(Relaxed);
+        let before = counts.acknowledged.load(Relaxed);
         sleep(MEASURED).await;
-        let written = counts.0[0].load(Relaxed) - before;
-        Ok((
-            written as f64 / MEASURED.as_secs_f64(),
-            counts.0[1].load(Relaxed),
-        ))
+        let written = counts.acknowledged.load(Relaxed) - before;
+        let errors = counts.errors.lock().clone();
+        Ok((written as f64 / MEASURED.as_secs_f64(), errors))
     })
 }
 
@@ -119,10 +122,12 @@ async fn write_on(gateway: Gateway, mut rng: Rng, counts: Arc<WriteCounts>) {
         // Random, so that it cannot be compressed.
         let words = (0..VALUE_BYTES / 8).flat_map(|_| rng.next_u64().to_le_bytes());
         let put = Txn::of(Op::put(key, words.collect()));
-        let has_failed = gateway.write(put, &gateway.context(TIMEOUT)).await.is_err();
-        counts.0[usize::from(has_failed)].fetch_add(1, Relaxed);
-        if has_failed {
-            sleep(WARM_UP).await;
+        match gateway.write(put, &gateway.context(TIMEOUT)).await {
+            Ok(_) => _ = counts.acknowledged.fetch_add(1, Relaxed),
+            Err(error) => {
+                counts.errors.lock().push(error.to_string());
+                sleep(WARM_UP).await;
+            }
         }
     }
 }

@@ -69,14 +69,16 @@ impl Departures {
         })?;
         let idle_ticks = self.unasked_ticks.max(self.still_ticks);
         if !are_leaving && !is_free && idle_ticks < TURN_TIMEOUTS * group.limits.election_ticks {
-            return Some("the shards of another member are moving first: repeat the request");
+            return Some(
+                "the replicas of another member are moving first: see `sicli shard list`, and repeat the request",
+            );
         }
         self.unasked_ticks = 0;
         if is_applied && !are_leaving {
             self.propose(group, proposer, removed);
         }
         let is_ready = is_applied && are_leaving && have_left;
-        (!is_ready).then_some("the member's shards are still moving to the other members, which must be up: see `sicli shard list`, and repeat the request")
+        (!is_ready).then_some("the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, and repeat the request")
     }
 
     /// Holds back the learners that shards wait for, and ends a departure that nobody asks for any more.
