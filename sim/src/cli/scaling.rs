@@ -18,6 +18,7 @@ pub(super) struct ScalingArgs {
 }
 
 /// Measures each cluster, and prints its rate beside that of the first one with shards.
+#[expect(clippy::disallowed_methods, reason = "each run needs a fresh thread")]
 pub(super) fn execute(ScalingArgs { nodes, shards }: ScalingArgs) -> Result<ExitCode, String> {
     out!(
         "Simulated: each node has {} MB/s for its disk and for each direction of its link, and {CLIENTS_PER_NODE} clients that \

@@ -244,12 +244,9 @@ fn row(shard: &Shard) -> Vec<String> {
     let slots =
         (shard.end_slot > 0).then(|| format!("{}-{}", shard.first_slot, shard.end_slot - 1));
     // No replica is at revision 0.
-    let known = |number: u64| {
-        or_dash(
-            (shard.revision > 0)
-                .then(|| number.to_string())
-                .unwrap_or_default(),
-        )
+    let known = |number: u64| match shard.revision {
+        0 => "-".to_owned(),
+        _ => number.to_string(),
     };
     let state = match (&shard.moving_to[..], &shard.learners[..]) {
         _ if shard.leader == 0 => "no leader".to_owned(),

@@ -114,16 +114,15 @@ impl Reader {
             return Ok(false);
         };
         let (mut read, end) = (revisions[0], revisions[entries.len()]);
-        let (mut changes, mut bytes) = (VecDeque::new(), 0);
+        let (mut changes, mut bytes) = (VecDeque::<ChangeEvent>::new(), 0);
         for (place, &through) in revisions[1..].iter().enumerate() {
             let mut out = ARCHIVED.to_vec();
             put_bytes(&mut out, entries[place].payload.data());
             let unchanged = out.len();
             while out.len() <= ENTRY_BYTES_MAX {
-                if let Some(change) =
-                    changes.pop_front_if(|it: &mut ChangeEvent| it.revision <= through)
-                {
-                    put_change(&mut out, &change);
+                if let Some(change) = changes.front().filter(|it| it.revision <= through) {
+                    put_change(&mut out, change);
+                    changes.pop_front();
                 } else if read >= through {
                     break;
                 } else {

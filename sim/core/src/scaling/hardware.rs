@@ -38,6 +38,10 @@ struct Bandwidth {
 
 impl Bandwidth {
     /// Queues a transfer, and returns its end.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "madsim makes this the simulated time"
+    )]
     fn transfer(&self, bytes: usize) -> Instant {
         let mut free_at = self.free_at.lock();
         let start = free_at.map_or(Instant::now(), |at| at.max(Instant::now()));

@@ -4,6 +4,7 @@ mod reads;
 mod restores;
 
 use std::{
+    collections::VecDeque,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -47,8 +48,17 @@ const LEASE_TTL_S: u64 = 100_000;
 pub(super) struct ShardClient {
     /// The number of requests that are not complete.
     work: AtomicU64,
-    /// The machine whose node the client is to check.
-    audited: Mutex<Option<usize>>,
+    /// The tasks that come before those, the present one first.
+    errands: Mutex<VecDeque<Errand>>,
+}
+
+/// A task of a client at the node of a machine.
+#[derive(Clone, Copy)]
+pub(super) enum Errand {
+    /// It reads everything, in each way.
+    Audit(usize),
+    /// It has all nodes remove the history, and then reads the state of this one.
+    ReadStale(usize),
 }
 
 /// The task of a client.
@@ -96,37 +106,39 @@ impl ShardClient {
         self.work.fetch_add(requests, Relaxed);
     }
 
-    /// Has it read everything from one node, in each way.
-    pub fn audit(&self, machine: usize) {
-        *self.audited.lock() = Some(machine);
+    /// Gives it a task.
+    pub fn send(&self, errand: Errand) {
+        self.errands.lock().push_back(errand);
     }
 
     /// Returns true if it has nothing to do.
     pub fn is_idle(&self) -> bool {
-        self.work.load(Relaxed) == 0 && self.audited.lock().is_none()
+        self.work.load(Relaxed) == 0 && self.errands.lock().is_empty()
     }
 }
 
 impl ClientTask {
     async fn run(mut self, client: Arc<ShardClient>, watches: bool) {
         loop {
-            self.machine = *client.audited.lock();
+            let errand = client.errands.lock().front().copied();
             let work = client.work.load(Relaxed);
-            let result = match (self.machine, work, watches) {
-                (Some(_), ..) => self.audit().await,
+            let result = match (errand, work, watches) {
+                (Some(Errand::Audit(machine)), ..) => self.audit(machine).await,
+                (Some(Errand::ReadStale(machine)), ..) => self.read_stale(machine).await,
                 (None, 0, _) => {
                     sleep(PAUSE).await;
                     continue;
                 }
                 (None, _, true) => self.watch_on().await,
-                (None, _, false) if self.last.client == 1 && work % 2 == 0 => {
+                (None, _, false) if self.last.client == 1 && work.is_multiple_of(2) => {
                     self.archive_on().await
                 }
                 (None, _, false) => self.step().await,
             };
             self.site.report(result);
-            if self.machine.is_some() {
-                *client.audited.lock() = None;
+            if errand.is_some() {
+                self.machine = None;
+                client.errands.lock().pop_front();
             }
             // A watch lasts as long as some dozen requests.
             (client.work).fetch_sub(work.min(if watches { 12 } else { 1 }), Relaxed);

@@ -21,10 +21,18 @@ mod requests;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use sisyphus::{gateway::PlacementCommand, types::ShardId};
+use sisyphus::{
+    gateway::{PlacementCommand, SHARD},
+    types::ShardId,
+};
 
 pub(super) use self::plan::ShardsPlan;
-use self::{client::ShardClient, history::ClientHistory, operator::ShardOperator, plan::ShardStep};
+use self::{
+    client::{Errand, ShardClient},
+    history::ClientHistory,
+    operator::ShardOperator,
+    plan::ShardStep,
+};
 use super::site::{Site, Supervisor};
 use crate::{oracle::OracleResult, plan::Corruption};
 
@@ -33,6 +41,9 @@ const ORACLE: &str = "SHRD";
 
 /// The number of clients. The last one watches.
 const CLIENTS: u64 = 5;
+
+/// The time for which a node lags, in milliseconds.
+const LAG_MS: u64 = 9_000;
 
 /// Runs a plan.
 pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
@@ -64,6 +75,12 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
             ShardStep::Replicas(count) => operator.place(PlacementCommand::Replicas(count)).await?,
             ShardStep::Fault(ref fault) => site.inject(fault),
             ShardStep::Mute { shard, machine, ms } => site.mute(ShardId(shard), machine, ms),
+            ShardStep::Lag { machine } => {
+                site.mute(SHARD, Some(machine), LAG_MS);
+                clients.iter().for_each(|it| it.add_work(6));
+                operator.wait(LAG_MS / 3).await?;
+                clients[0].send(Errand::ReadStale(machine));
+            }
             ShardStep::Lossy(is_lossy) => site.set_lossy(is_lossy),
             // Always on one machine: damage may stay unnoticed, and the other copies must be a majority.
             ShardStep::Damage { shard } => {
@@ -84,7 +101,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
         .until("all requests have a result", are_idle)
         .await?;
     for machine in operator.machines() {
-        clients[0].audit(machine);
+        clients[0].send(Errand::Audit(machine));
         let what = format!("machine {machine} has answered a read, a watch and a backup");
         operator.until(&what, |_| clients[0].is_idle()).await?;
     }

@@ -9,7 +9,8 @@ use sisyphus::{
     cluster::Roster,
     gateway::SHARD,
     machine::ShardPlacement,
-    types::{NodeId, ShardId},
+    node::Status,
+    types::{NodeId, Revision, ShardId},
 };
 
 use super::history::violation;
@@ -25,6 +26,10 @@ pub(super) struct ReplicaLedger {
     rosters: BTreeMap<ShardId, Roster>,
     /// The process of each machine, with the shards that it had.
     held: BTreeMap<usize, (Weak<ServingNode>, BTreeSet<ShardId>)>,
+    /// True once a process has ended. It may have applied more than was seen.
+    has_lost_process: bool,
+    /// The highest revision that any replica of each shard has applied.
+    applied: BTreeMap<ShardId, Revision>,
 }
 
 impl ReplicaLedger {
@@ -48,6 +53,7 @@ impl ReplicaLedger {
             }
             *known = roster.clone();
         }
+        self.check_reports(site, &nodes)?;
         for (status, node) in nodes {
             let shards = BTreeSet::from_iter(status.shards.iter().map(|it| it.shard));
             let now = (Arc::downgrade(&node), shards.clone());
@@ -58,6 +64,31 @@ impl ReplicaLedger {
                     let what = format!("{} has removed its replica of {shard}", status.node);
                     return Err(violation(format!("{what}, in which it votes")));
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the system group takes no revision for applied that no replica has applied. It drops directives by that.
+    fn check_reports(&mut self, site: &Site, nodes: &[(Status, Arc<ServingNode>)]) -> OracleResult {
+        let runs = |(machine, (process, _)): (&usize, &(Weak<ServingNode>, _))| {
+            (site.serving(*machine)).is_some_and(|node| process.ptr_eq(&Arc::downgrade(&node)))
+        };
+        self.has_lost_process |= !self.held.iter().all(runs);
+        for replica in nodes.iter().flat_map(|(status, _)| &status.shards[1..]) {
+            let applied = self.applied.entry(replica.shard).or_default();
+            *applied = replica.revision.max(*applied);
+        }
+        for (_, node) in nodes.iter().filter(|_| !self.has_lost_process) {
+            let system = node.host.stale(SHARD).expect("every node has it");
+            let ahead = system.with_order(|order| {
+                let mut shards = self.applied.iter().filter(|_| order.has_handed_over());
+                shards.find(|(shard, applied)| order.applied(**shard) > **applied)
+            });
+            if let Some((shard, applied)) = ahead.flatten() {
+                return Err(violation(format!(
+                    "{shard} has reported more than {applied}, which it has applied"
+                )));
             }
         }
         Ok(())

@@ -52,6 +52,8 @@ pub(in crate::deployment) enum ShardStep {
         machine: Option<usize>,
         ms: u64,
     },
+    /// A node misses the entries of the system group, while its shards go on and are compacted. It is then read.
+    Lag { machine: usize },
     /// The links between peers begin or cease to lose, repeat and delay frames.
     Lossy(bool),
     /// A table of a group on the first machine is damaged.
@@ -92,6 +94,7 @@ impl ShardsPlan {
                     machine,
                     is_drained: rng.chance(0.8),
                 },
+                (10, _) => ShardStep::Lag { machine },
                 (8 | 9, _) => ShardStep::Mute {
                     shard: rng.below(u64::from(shards) + 1) as u32,
                     machine: rng.chance(0.75).then_some(machine),

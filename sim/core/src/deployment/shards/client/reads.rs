@@ -3,10 +3,11 @@
 use std::{io::ErrorKind, time::Duration};
 
 use sisyphus::{
-    gateway::Consistency,
+    gateway::{Consistency, SHARD},
     lsm::LsmError,
     machine::{
-        Access, Caller, HistoryItem, KeyRange, MachineError, Query, SnapshotAudit, WatchSet,
+        Access, Caller, HistoryItem, KeyRange, MachineError, Query, Request, SnapshotAudit,
+        WatchSet,
     },
     node::RequestError,
     types::Revision,
@@ -177,8 +178,31 @@ impl ClientTask {
         history.show(revisions[1], floor).map(|()| true)
     }
 
+    /// Compacts all revisions, has the nodes remove them from their files, and reads the state of one that may not know of this.
+    pub(super) async fn read_stale(&mut self, machine: usize) -> OracleResult {
+        let shown = self.history.lock().shown;
+        self.write(Request::Compact(shown)).await?;
+        for _ in 0..3 {
+            for node in self.site.nodes() {
+                let host = node.host.clone();
+                drop(
+                    (self.site)
+                        .request(&node, |_, _| async move { host.reclaim_space(SHARD).await }),
+                );
+            }
+            sleep(5 * PAUSE).await;
+        }
+        self.machine = Some(machine);
+        for _ in 0..3 {
+            let keys = self.source.keys();
+            self.read(Query::of(keys), true).await?;
+        }
+        Ok(())
+    }
+
     /// Reads all keys, all events and a backup from one node.
-    pub(super) async fn audit(&mut self) -> OracleResult {
+    pub(super) async fn audit(&mut self, machine: usize) -> OracleResult {
+        self.machine = Some(machine);
         self.restore().await?;
         while !self.read(Query::of(KeyRange::all()), false).await? {
             sleep(PAUSE).await;
