@@ -13,6 +13,9 @@ pub(super) const VERSION: u32 = 3;
 /// The version of a manifest whose tables have no large values, which release 0.2 reads.
 pub(super) const PLAIN_VERSION: u32 = 2;
 
+/// The version of release 0.1, which had another checksum.
+const VERSION_CRC32C: u32 = 1;
+
 /// The length of the header.
 pub(super) const HEADER_BYTES: usize = 24;
 
@@ -55,15 +58,23 @@ pub(super) fn header(file: &Bytes) -> Result<u64, BadHeader> {
         return Err(decoder.error("the magic of a manifest").into());
     }
     let version = decoder.u32("the version of the manifest")?;
-    if !(PLAIN_VERSION..=VERSION).contains(&version) {
-        return Err(BadHeader::Version(version));
-    }
     let epoch = decoder.u64("the epoch of the manifest")?;
-    let checksum = decoder.u32("the checksum of the header")?;
-    if checksum != codec::checksum(&file[..HEADER_BYTES - 4]) {
-        return Err(decoder.error("the checksum of the header").into());
+    decoder.u32("the checksum of the header")?;
+    let has_checksum_of = |version| {
+        let mut intact = Vec::new();
+        put_header(&mut intact, version, epoch);
+        intact[HEADER_BYTES - 4..] == file[HEADER_BYTES - 4..HEADER_BYTES]
+    };
+    // A damaged version is damage, which a node repairs by itself.
+    let mut known = PLAIN_VERSION..=VERSION;
+    match has_checksum_of(version) {
+        true if known.contains(&version) => Ok(epoch),
+        true => Err(BadHeader::Version(version)),
+        false if version == VERSION_CRC32C && !known.any(has_checksum_of) => {
+            Err(BadHeader::Version(version))
+        }
+        false => Err(decoder.error("the checksum of the header").into()),
     }
-    Ok(epoch)
 }
 
 /// Appends a frame that will lie at offset `at` of a file that is durable up to `synced`.

@@ -272,11 +272,12 @@ impl Footer {
         if decoder.take(MAGIC.len(), "the magic of a table")? != MAGIC[..] {
             return Err(decoder.error("the magic of a table").into());
         }
-        if !(PLAIN_VERSION..=VERSION).contains(&version) {
-            return Err(BadFooter::Version(version));
-        }
+        // The checksum comes first: a damaged version is damage, which a node repairs by itself.
         if checksum != Footer::checksum(&fields, version) {
             return Err(decoder.error("the checksum of the footer").into());
+        }
+        if !(PLAIN_VERSION..=VERSION).contains(&version) {
+            return Err(BadFooter::Version(version));
         }
         decoder.finish()?;
         Ok(Footer { version, ..footer })

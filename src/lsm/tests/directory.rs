@@ -92,28 +92,51 @@ fn a_missing_file_is_named() {
     });
 }
 
+/// Returns the error of opening a database and reading a key. A table is looked at when it is first read.
+async fn error_of_read(disk: &MemDisk) -> LsmError {
+    match open(disk).await {
+        Ok(db) => db.get(b"key", 1).await.expect_err("an error"),
+        Err(error) => error,
+    }
+}
+
 #[test]
-fn an_unknown_version_is_refused_by_name() {
+fn a_damaged_version_is_damage_and_an_unknown_one_is_refused_by_name() {
     block_on(async {
-        for (path, from_end, found, supported) in [
-            ("db/manifest", None, 258, 3),
-            ("db/000000000001.table", Some(11), 258, 4),
-        ] {
+        for (path, supported) in [("db/manifest", 3), ("db/000000000001.table", 4)] {
             let (disk, _) = sample().await;
-            let offset = from_end.map_or(9, |bytes| disk.contents(path).len() - bytes);
-            // The lowest bit of a byte of the version 2.
-            disk.flip_bit(path, offset);
-            // A table is looked at when it is first read.
-            let error = match open(&disk).await {
-                Ok(db) => db.get(b"key", 1).await.expect_err("an error"),
-                Err(error) => error,
+            let mut bytes = disk.contents(path).to_vec();
+            let (is_table, end) = (path.ends_with("table"), bytes.len());
+            let (version, checksum) = if is_table {
+                (end - 12, end - 16)
+            } else {
+                (8, 20)
             };
+            for found in [1_u32, 258] {
+                bytes[version..version + 4].copy_from_slice(&found.to_le_bytes());
+                replace(&disk, path, &bytes).await;
+                let error = error_of_read(&disk).await;
+                assert!(error.is_damage(), "{error}");
+            }
+            let covered = match is_table {
+                true => [&bytes[end - 48..checksum], &bytes[version..version + 4]].concat(),
+                false => bytes[..checksum].to_vec(),
+            };
+            let valid = crate::codec::checksum(&covered).to_le_bytes();
+            bytes[checksum..checksum + 4].copy_from_slice(&valid);
+            replace(&disk, path, &bytes).await;
             let text = format!(
-                "{path} has format version {found}, this software reads version {supported}: use the version that wrote it"
+                "{path} has format version 258, this software reads version {supported}: use the version that wrote it"
             );
-            assert_eq!(error.to_string(), text);
+            assert_eq!(error_of_read(&disk).await.to_string(), text);
         }
     });
+}
+
+async fn replace(disk: &MemDisk, path: &str, bytes: &[u8]) {
+    let file = disk.open(path).await.expect("a file");
+    let written = file.write_at(0, bytes).await;
+    written.expect("a write");
 }
 
 #[test]

@@ -45,7 +45,6 @@ fn a_flipped_bit_anywhere_is_reported_with_file_and_offset() {
                         assert_eq!(file, "000000000001.table");
                         assert!(offset <= info.bytes, "{offset}");
                     }
-                    LsmError::Version { file, .. } => assert_eq!(file, "000000000001.table"),
                     other => panic!("level {level}, bit at {offset}: {other}"),
                 }
             }
