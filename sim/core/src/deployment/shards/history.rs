@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use sisyphus::{
-    machine::{ChangeEvent, KeyRange, KeyValue, OpResult, Page, Query, Reply, Txn},
+    machine::{ChangeEvent, KeyRange, KeyValue, Page, Query, Reply, Txn},
     types::Revision,
 };
 
@@ -62,6 +62,14 @@ pub(super) struct ClientHistory {
     observations: Vec<Observation>,
 }
 
+/// The model after some revisions.
+#[derive(Clone, Default)]
+struct ModelState {
+    store: ModelStore,
+    /// The leases that have ended.
+    ended: BTreeSet<i64>,
+}
+
 fn expect<T: PartialEq + Debug>(what: impl Debug, found: T, wanted: T) -> OracleResult {
     match found == wanted {
         true => Ok(()),
@@ -108,31 +116,24 @@ impl ClientHistory {
 
     /// Executes the requests on the model, and compares all responses with it.
     pub fn check(&self) -> OracleResult {
-        let (mut store, mut ended) = (ModelStore::default(), BTreeMap::new());
-        for (&revision, requests) in &self.applied {
-            // Before the split, requests without a change have the revision of the last one with a change.
-            let mut requests: Vec<_> = requests.iter().collect();
-            requests.sort_by_key(|(request, _)| rank(request));
-            let mut has_changed = false;
-            for (request, floor) in requests {
-                let events = execute(&store, revision, request)?;
-                if let AppliedRequest::Revoke(lease) = request {
-                    ended.insert(*lease, revision);
+        self.check_from(0, ModelState::default())
+    }
+
+    /// Does that from a revision on. If several requests may have made a revision, one of them must explain all that follows.
+    fn check_from(&self, first: Revision, mut state: ModelState) -> OracleResult {
+        for (&revision, requests) in self.applied.range(first..) {
+            let mut explanations = state.explanations(revision, requests)?;
+            let last = explanations.pop().expect("there is one");
+            for events in explanations {
+                let mut other = state.clone();
+                other.commit(revision, events, requests);
+                if self.check_from(revision + 1, other).is_ok() {
+                    return Ok(());
                 }
-                if events.is_empty() {
-                    continue;
-                }
-                let mut leases = events.iter().flat_map(|it| &it.kv).map(|kv| kv.lease);
-                if has_changed || *floor >= revision || leases.any(|it| ended.contains_key(&it)) {
-                    return Err(violation(format!(
-                        "{request:?}\nhas revision {revision}, which was used or shown before, or at which its lease had ended"
-                    )));
-                }
-                has_changed = true;
-                store.commit(revision, events);
             }
+            state.commit(revision, last, requests);
         }
-        (self.observations.iter()).try_for_each(|it| self.compare(&store, it))
+        (self.observations.iter()).try_for_each(|it| self.compare(&state.store, it))
     }
 
     fn compare(&self, store: &ModelStore, observation: &Observation) -> OracleResult {
@@ -187,21 +188,70 @@ impl ClientHistory {
     }
 }
 
-/// Returns the turn of a request among those with one revision: first one that is known to have changed something.
-fn rank(request: &AppliedRequest) -> u8 {
-    fn changes(results: &[OpResult]) -> bool {
-        results.iter().any(|result| match result {
-            OpResult::Put(_) => true,
-            OpResult::Delete { deleted, .. } => *deleted > 0,
-            OpResult::Txn { results, .. } => changes(results),
-            OpResult::Range(_) => false,
-        })
+impl ModelState {
+    /// Returns the sets of changes that explain the responses with one revision. Errors: there is none.
+    ///
+    /// Before the split, requests without a change have the revision of the last one with a change. A reply that was not kept, or
+    /// that of a revocation, does not tell which one that is.
+    fn explanations(
+        &mut self,
+        revision: Revision,
+        requests: &[(AppliedRequest, Revision)],
+    ) -> Result<Vec<Vec<ChangeEvent>>, Violation> {
+        let (mut found, mut failure) = (Vec::new(), None);
+        for first in 0..requests.len() {
+            match self.changes(revision, requests, first) {
+                Ok(events) if found.contains(&events) => {}
+                Ok(events) => found.push(events),
+                Err(violation) => _ = failure.get_or_insert(violation),
+            }
+        }
+        failure.filter(|_| found.is_empty()).map_or(Ok(found), Err)
     }
-    match request {
-        AppliedRequest::Txn(_, Some(reply)) if changes(&reply.results) => 0,
-        AppliedRequest::Txn(_, None) => 1,
-        AppliedRequest::Revoke(_) => 2,
-        AppliedRequest::Txn(..) => 3,
+
+    /// Returns the changes of a revision if this request came first. Errors: a response contradicts that.
+    fn changes(
+        &mut self,
+        revision: Revision,
+        requests: &[(AppliedRequest, Revision)],
+        first: usize,
+    ) -> Result<Vec<ChangeEvent>, Violation> {
+        let misplaced = |request| {
+            violation(format!(
+                "{request:?}\nhas revision {revision}, which was used or shown before, or at which its lease had ended"
+            ))
+        };
+        let (request, floor) = &requests[first];
+        let events = execute(&self.store, revision, request)?;
+        let mut leases = events.iter().flat_map(|it| &it.kv).map(|kv| kv.lease);
+        if !events.is_empty() && (*floor >= revision || leases.any(|it| self.ended.contains(&it))) {
+            return Err(misplaced(request));
+        }
+        self.store.commit(revision, events.clone());
+        let mut others = (0..requests.len()).filter(|place| *place != first);
+        let checked = others.try_for_each(|place| {
+            let (other, _) = &requests[place];
+            match execute(&self.store, revision, other)?.is_empty() {
+                true => Ok(()),
+                false => Err(misplaced(other)),
+            }
+        });
+        self.store.undo(revision);
+        checked.map(|()| events)
+    }
+
+    fn commit(
+        &mut self,
+        revision: Revision,
+        events: Vec<ChangeEvent>,
+        requests: &[(AppliedRequest, Revision)],
+    ) {
+        self.store.commit(revision, events);
+        for (request, _) in requests {
+            if let AppliedRequest::Revoke(lease) = request {
+                self.ended.insert(*lease);
+            }
+        }
     }
 }
 

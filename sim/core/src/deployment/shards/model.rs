@@ -12,7 +12,7 @@ use sisyphus::{
 type ModelKeys = BTreeMap<Bytes, KeyValue>;
 
 /// All states of the store.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct ModelStore {
     /// The keys after each revision that has changed some.
     states: BTreeMap<Revision, ModelKeys>,
@@ -59,6 +59,13 @@ impl ModelStore {
         }
         self.states.insert(revision, keys);
         self.events.extend(events);
+    }
+
+    /// Takes the last revision back.
+    pub fn undo(&mut self, revision: Revision) {
+        self.states.remove(&revision);
+        let earlier = self.events.partition_point(|it| it.revision < revision);
+        self.events.truncate(earlier);
     }
 
     /// Returns the events of a range within these revisions.
