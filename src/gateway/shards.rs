@@ -71,6 +71,12 @@ impl Gateway {
         };
         leases.sort_unstable();
         leases.dedup();
+        // This node may not know yet that the caller has lost a role, or that logins are required.
+        if leases.is_empty()
+            || (self.latest_settings(context).await?.auth).is_unrestricted(&context.caller)
+        {
+            return Ok(());
+        }
         for id in leases {
             self.lease_keys(id, Access::Write, context).await?;
         }

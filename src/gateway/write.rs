@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{Gateway, RequestContext, SHARD, validate};
 use crate::{
     env::{rare, task::timeout},
-    machine::{AuthError, Command, Refusal, Reply, Request, Txn, since, single_slot},
+    machine::{AuthError, Caller, Command, Refusal, Reply, Request, Txn, since, single_slot},
     node::{RequestError, WriteResult},
     types::{Revision, ShardId, Term},
 };
@@ -78,7 +78,7 @@ impl Gateway {
         request: Request,
         context: &RequestContext,
     ) -> Result<WriteReply, RequestError> {
-        if self.may_have_shards() && !self.settings().auth.is_unrestricted(&context.caller) {
+        if self.may_have_shards() && matches!(context.caller, Caller::User(_)) {
             Box::pin(self.check_leases(&request, context)).await?;
         }
         let slot = match &request {
