@@ -62,6 +62,9 @@ pub(super) struct RunArgs {
     no_shrink: bool,
     #[command(flatten)]
     side: SideArgs,
+    /// Only the deployments that are split into shards: a third of the seeds.
+    #[arg(long, requires = "deployment")]
+    sharded: bool,
     /// Output format: JSON has one line per failure, and one with the totals.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text, conflicts_with = "side")]
     output: OutputFormat,
@@ -99,7 +102,7 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
     let (interrupt, first) = (Interrupt::catch()?, seeds.start);
     let goes_on = || !interrupt.is_raised() && limit.is_none_or(|limit| started.elapsed() < limit);
     if let Some(kind) = args.side.kind() {
-        let run = run_seeds(kind, seeds, jobs, args.twice, goes_on);
+        let run = run_seeds(kind, seeds, jobs, args.twice, args.sharded, goes_on);
         let interrupted = interrupt.release(first + run.seeds);
         let Some((plan, violation)) = &run.first_failure else {
             return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));

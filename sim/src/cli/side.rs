@@ -42,12 +42,14 @@ pub(super) struct SideTotals {
     pub first_failure: Option<(SidePlan, Violation)>,
 }
 
-/// Runs a side run for each seed while `goes_on` returns true, and prints failures and totals.
+/// Runs a side run for each seed while `goes_on` returns true, and prints failures and totals. With `is_sharded` it
+/// skips the seeds without shards.
 pub(super) fn run_seeds(
     kind: SideKind,
     seeds: Range<u64>,
     jobs: usize,
     is_twice: bool,
+    is_sharded: bool,
     goes_on: impl Fn() -> bool,
 ) -> SideTotals {
     let bar = super::progress_bar(super::run::length(&seeds), "seeds");
@@ -57,8 +59,15 @@ pub(super) fn run_seeds(
         true => SidePlan::run_twice,
         false => SidePlan::run,
     };
+    let run = |plan: &SidePlan| {
+        let has_shards = matches!(plan, SidePlan::Deployment(plan) if plan.has_shards());
+        (has_shards || !is_sharded).then(|| run(plan))
+    };
     campaign(seeds, jobs, draw, run, |plan, outcome| {
         bar.inc(1);
+        let Some(outcome) = outcome else {
+            return goes_on();
+        };
         totals.seeds += 1;
         cpu_us += outcome.cpu_us;
         if let Some(violation) = outcome.violation {

@@ -107,6 +107,11 @@ impl DeploymentPlan {
         }
     }
 
+    /// Returns true if the cluster is split into shards.
+    pub fn has_shards(&self) -> bool {
+        matches!(self.scenario, DeploymentScenario::Shards(_))
+    }
+
     /// Checks that the plan names only machines that exist. Errors: the field and its range.
     pub fn check(&self) -> Result<(), String> {
         let (machines, pods) = (0..=MACHINES as u64 - 1, 1..=REPLICAS_MAX as u64);

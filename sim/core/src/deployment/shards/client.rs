@@ -2,6 +2,7 @@
 
 mod reads;
 mod restores;
+mod users;
 
 use std::{
     collections::VecDeque,
@@ -15,7 +16,7 @@ use std::{
 use parking_lot::Mutex;
 use sisyphus::{
     gateway::{Gateway, RequestContext, WriteReply},
-    machine::{Command, Refusal, Reply, Request, owner_of, single_slot},
+    machine::{Caller, Command, Refusal, Reply, Request, owner_of, single_slot},
     node::{Node, RequestError, WriteResult},
     types::{RequestId, Revision, WriteIdentity},
 };
@@ -59,6 +60,8 @@ pub(super) enum Errand {
     Audit(usize),
     /// It has all nodes remove the history, and then reads the state of this one.
     ReadStale(usize),
+    /// It requires logins for a while, and sends requests that its user may not make.
+    Trespass,
 }
 
 /// The task of a client.
@@ -125,6 +128,7 @@ impl ClientTask {
             let result = match (errand, work, watches) {
                 (Some(Errand::Audit(machine)), ..) => self.audit(machine).await,
                 (Some(Errand::ReadStale(machine)), ..) => self.read_stale(machine).await,
+                (Some(Errand::Trespass), ..) => self.trespass().await,
                 (None, 0, _) => {
                     sleep(PAUSE).await;
                     continue;
@@ -183,7 +187,8 @@ impl ClientTask {
         &mut self,
         request: impl FnOnce(Node, Gateway, RequestContext) -> F,
     ) -> Option<A> {
-        let is_wanted = |machine| self.machine.is_none_or(|only| only == machine);
+        let only = self.machine.filter(|it| !self.site.is_retired(*it));
+        let is_wanted = |machine| only.is_none_or(|only| only == machine);
         let nodes = self
             .site
             .nodes()
@@ -227,6 +232,7 @@ impl ClientTask {
         {
             let command = Command {
                 id: Some(self.last),
+                caller: Caller::Cluster,
                 ..Command::anonymous(request.clone())
             };
             match self
@@ -333,6 +339,7 @@ async fn send(
         Request::Compact(revision) => gateway.compact(revision, false, &context).await,
         Request::LeaseRevoke(id) => gateway.revoke_lease(id, &context).await,
         Request::LeaseGrant { id, ttl_s } => Ok(gateway.grant_lease(id, ttl_s, &context).await?.2),
+        Request::Auth(change) => gateway.change_users(change, &context).await,
         _ => unreachable!("no client draws it"),
     }
 }

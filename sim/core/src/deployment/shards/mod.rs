@@ -8,7 +8,7 @@
 //!
 //! # Left out
 //!
-//! Users, the expiry of leases, and the front ends. Their code is the same with shards, but for the gateway's check of a lease's keys.
+//! The expiry of leases, and etcd's front ends. Their code is the same with shards.
 
 mod client;
 mod history;
@@ -33,7 +33,7 @@ use self::{
     operator::ShardOperator,
     plan::ShardStep,
 };
-use super::site::{Site, Supervisor};
+use super::site::{Impairment, MachineFault, Site, Supervisor};
 use crate::{oracle::OracleResult, plan::Corruption};
 
 /// The oracle of one order over all shards.
@@ -74,6 +74,17 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
             } => operator.drain(machine, is_drained).await?,
             ShardStep::Replicas(count) => operator.place(PlacementCommand::Replicas(count)).await?,
             ShardStep::Fault(ref fault) => site.inject(fault),
+            ShardStep::Impair { machine, what, ms } => site.impair(machine, what, ms),
+            ShardStep::Restart { machine } => site.terminate(machine),
+            ShardStep::Lose { machine } => operator.lose(machine).await?,
+            ShardStep::LoseReplies { shard } => {
+                clients.iter().for_each(|it| it.add_work(12));
+                lose_replies(&mut operator, ShardId(shard)).await?;
+            }
+            ShardStep::Trespass => clients[1].send(Errand::Trespass),
+            ShardStep::DamageFile { how, ref prefix } => {
+                site.drive(0).damage(how, prefix, number);
+            }
             ShardStep::Mute { shard, machine, ms } => site.mute(ShardId(shard), machine, ms),
             ShardStep::Lag { machine } => {
                 site.mute(SHARD, Some(machine), LAG_MS);
@@ -91,7 +102,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
     }
     site.disarm();
     site.set_lossy(false);
-    operator.split(plan.shards).await?;
+    operator.complete_split(plan.shards).await?;
     operator.settle().await?;
     for client in &clients {
         client.add_work(2);
@@ -103,8 +114,30 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
     for machine in operator.machines() {
         clients[0].send(Errand::Audit(machine));
         let what = format!("machine {machine} has answered a read, a watch and a backup");
-        operator.until(&what, |_| clients[0].is_idle()).await?;
+        operator
+            .until_repaired(&what, |_| clients[0].is_idle())
+            .await?;
     }
     history.lock().check()?;
     operator.audit().await
+}
+
+/// Drops the frames from the leader of a shard to the nodes without a replica, and has it crash soon afterwards.
+async fn lose_replies(operator: &mut ShardOperator, shard: ShardId) -> OracleResult {
+    operator.wait(1).await?;
+    let site = operator.site().clone();
+    let leader = (site.nodes()).find(|it| it.host.leader(shard) == Some(it.member.node));
+    let Some(machine) = leader.map(|node| node.machine) else {
+        return Ok(());
+    };
+    let others = site.nodes().filter(|it| it.host.standing(shard).is_none());
+    let to = others.fold(0, |set, node| set | 1 << node.machine);
+    site.impair(machine, Impairment::Partition { to, from: 0 }, 1_000);
+    operator.wait(1).await?;
+    site.inject(&MachineFault::Crash {
+        machine,
+        loses_power: false,
+        ms: 1_000,
+    });
+    Ok(())
 }

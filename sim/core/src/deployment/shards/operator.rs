@@ -45,6 +45,7 @@ impl Supervisor for ShardOperator {
             .take_if(|(_, id)| roster.members.was_removed(*id))
         {
             self.services.disable(machine);
+            self.site().retire(machine);
         }
         let staying =
             (roster.membership.voters.len()).saturating_sub(self.leaving.is_some().into());
@@ -113,6 +114,14 @@ impl ShardOperator {
         self.insist("the split is accepted", split).await
     }
 
+    /// Asks for so many shards until that is accepted. A full disk is a reason to refuse them.
+    pub async fn complete_split(&mut self, shards: u32) -> OracleResult {
+        let split = move |gateway: Gateway, context: RequestContext| async move {
+            gateway.split(shards, &context).await.is_ok()
+        };
+        self.insist("the last split is accepted", split).await
+    }
+
     /// Changes the placement, unless that is impossible.
     pub async fn place(&mut self, command: PlacementCommand) -> OracleResult {
         let place = move |gateway: Gateway, context: RequestContext| async move {
@@ -178,6 +187,38 @@ impl ShardOperator {
         self.until("the new member starts", has_started).await
     }
 
+    /// Loses a machine for good and replaces its node, if every group can do without it.
+    pub async fn lose(&mut self, machine: usize) -> OracleResult {
+        self.await_members().await?;
+        let machines = self.machines();
+        if machines.len() < 3 || !machines.contains(&machine) || self.used == MACHINES {
+            return Ok(());
+        }
+        let has_copies = |this: &Self| this.ledger.has_voters(3);
+        self.until("every shard has three voters", has_copies)
+            .await?;
+        self.services.lost.insert(machine);
+        self.site().kill(machine);
+        self.add(Some(machine)).await
+    }
+
+    /// Waits for a state, and meanwhile replaces the nodes whose data is unusable.
+    pub async fn until_repaired(
+        &mut self,
+        what: &str,
+        is_reached: impl Fn(&Self) -> bool,
+    ) -> OracleResult {
+        loop {
+            self.await_members().await?;
+            let ends = |this: &Self| is_reached(this) || !this.services.lost.is_empty();
+            self.until(what, ends).await?;
+            match self.services.lost.first() {
+                Some(&machine) if self.used < MACHINES => self.add(Some(machine)).await?,
+                _ => return self.until(what, is_reached).await,
+            }
+        }
+    }
+
     /// Removes the node of a machine, unless it is the last one.
     pub async fn remove(&mut self, machine: usize) -> OracleResult {
         self.await_members().await?;
@@ -237,10 +278,10 @@ impl ShardOperator {
 
     /// Waits until all faults have ended, and every shard has its replicas.
     pub async fn settle(&mut self) -> OracleResult {
-        self.await_members().await?;
-        self.services.settle().await?;
-        self.until("every shard has its replicas, and no others", |this| {
-            this.distribution().is_some_and(|it| it.is_complete())
+        let what = "the wanted nodes are ready, and every shard has its replicas and no others";
+        self.until_repaired(what, |this| {
+            this.site().is_settled(&this.machines())
+                && this.distribution().is_some_and(|it| it.is_complete())
         })
         .await
     }
@@ -283,7 +324,7 @@ impl ShardOperator {
             node.host.status().shards[0].lsm.table_entries == 0
         })
         .await?;
-        self.until("the replicas and leaders are spread evenly", |this| {
+        self.until_repaired("the replicas and leaders are spread evenly", |this| {
             (this.distribution()).is_some_and(|it| it.is_complete() && it.is_even())
         })
         .await
@@ -294,7 +335,7 @@ impl ShardOperator {
         what: &str,
         holds: impl Fn(&ServingNode) -> bool,
     ) -> OracleResult {
-        self.until(what, |this| {
+        self.until_repaired(what, |this| {
             let mut nodes = this
                 .machines()
                 .into_iter()

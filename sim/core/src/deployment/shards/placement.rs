@@ -69,6 +69,12 @@ impl ReplicaLedger {
         Ok(())
     }
 
+    /// Returns true if every shard has at least so many voters, also in the old half of a joint membership.
+    pub fn has_voters(&self, least: usize) -> bool {
+        let mut memberships = self.rosters.values().map(|it| &it.membership);
+        memberships.all(|it| it.voters.len() >= least && !it.is_joint())
+    }
+
     /// Checks that the system group takes no revision for applied that no replica has applied. It drops directives by that.
     fn check_reports(&mut self, site: &Site, nodes: &[(Status, Arc<ServingNode>)]) -> OracleResult {
         let runs = |(machine, (process, _)): (&usize, &(Weak<ServingNode>, _))| {

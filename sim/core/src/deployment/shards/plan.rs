@@ -4,9 +4,12 @@ use serde::{Deserialize, Serialize};
 use sisyphus::rng::Rng;
 
 use crate::{
-    deployment::{plan::TimedStep, site::MachineFault},
+    deployment::{
+        plan::TimedStep,
+        site::{Impairment, MachineFault},
+    },
     draw::log_uniform,
-    plan::check_ranges,
+    plan::{Corruption, check_ranges},
 };
 
 /// A run with a split. If no step makes it, it follows the last one.
@@ -46,6 +49,20 @@ pub(in crate::deployment) enum ShardStep {
     Replicas(u32),
     /// A machine fails.
     Fault(MachineFault),
+    /// A machine is impaired for `ms`.
+    Impair {
+        machine: usize,
+        what: Impairment,
+        ms: u64,
+    },
+    /// A process is stopped by its signal, and started again.
+    Restart { machine: usize },
+    /// A machine is lost with its disk, and its node is replaced.
+    Lose { machine: usize },
+    /// The nodes without a replica of a shard miss the replies of its leader, which then crashes.
+    LoseReplies { shard: u32 },
+    /// A user tries to write keys that it may not.
+    Trespass,
     /// The frames of one group are lost for `ms`: those of one machine, or all.
     Mute {
         shard: u32,
@@ -58,6 +75,33 @@ pub(in crate::deployment) enum ShardStep {
     Lossy(bool),
     /// A table of a group on the first machine is damaged.
     Damage { shard: u32 },
+    /// A file on the first machine whose path begins like this is damaged. If the node then refuses to serve, it is replaced.
+    DamageFile { how: Corruption, prefix: String },
+}
+
+impl ShardStep {
+    /// Draws one of the steps that harm a machine in other ways than by a crash or an isolation.
+    fn draw_harm(rng: &mut Rng, machine: usize, shards: u32, changes_members: bool) -> ShardStep {
+        let shard = rng.between(1, shards.into()) as u32;
+        match (rng.below(16), changes_members) {
+            (0, _) => ShardStep::Restart { machine },
+            (1, _) => ShardStep::LoseReplies { shard },
+            (2, _) => ShardStep::Trespass,
+            // Not in the same run: the two may destroy a majority of the copies.
+            (3..6, true) => ShardStep::Lose { machine },
+            (3 | 4, false) => ShardStep::DamageFile {
+                how: *rng.pick(&[Corruption::Flip, Corruption::Garbage]),
+                prefix: rng
+                    .pick(&["log/", "shard-", &format!("shard-{shard}/m")])
+                    .to_string(),
+            },
+            _ => ShardStep::Impair {
+                machine,
+                what: Impairment::draw(rng),
+                ms: log_uniform(rng, 300, 8_000),
+            },
+        }
+    }
 }
 
 impl ShardsPlan {
@@ -68,7 +112,7 @@ impl ShardsPlan {
             true => rng.between(1, 4) as usize,
             false => *rng.pick(&[3, 4, 4, 4, 5]),
         };
-        let mut steps = Vec::new();
+        let (mut steps, harm) = (Vec::new(), *rng.pick(&[0.1, 0.3, 0.6]));
         for _ in 0..rng.between(3, 10) {
             steps.push(TimedStep::next(ShardStep::Work(log_uniform(rng, 2, 40))));
             let machines = founders + usize::from(changes_members);
@@ -77,6 +121,9 @@ impl ShardsPlan {
                 rng.below(if founders > 3 { 16 } else { 12 }),
                 changes_members,
             ) {
+                _ if rng.chance(harm) => {
+                    ShardStep::draw_harm(rng, machine, shards, changes_members)
+                }
                 (0..2, true) => ShardStep::Add,
                 (2..4, true) => ShardStep::Remove { machine },
                 (4..6, true) => ShardStep::Replace { machine },

@@ -72,6 +72,8 @@ pub(super) struct FaultState {
     cut: Option<DiskCut>,
     /// The beginning of its last crash or isolation.
     struck_ms: u64,
+    /// True once its node has left the cluster.
+    is_retired: bool,
 }
 
 impl MachineFault {
@@ -258,6 +260,16 @@ impl Site {
         self.machines[machine].faults.lock().down_until_ms <= self.now_ms()
     }
 
+    /// Records that the node of a machine has left the cluster.
+    pub fn retire(&self, machine: usize) {
+        self.machines[machine].faults.lock().is_retired = true;
+    }
+
+    /// Returns true if it has.
+    pub fn is_retired(&self, machine: usize) -> bool {
+        self.machines[machine].faults.lock().is_retired
+    }
+
     /// Returns true if no other machine reaches this one.
     pub fn is_isolated(&self, machine: usize) -> bool {
         self.machines[machine]
@@ -272,12 +284,13 @@ impl Site {
         one != other && (self.is_isolated(one) || self.is_isolated(other))
     }
 
-    /// Returns true if all machines are up and connected.
+    /// Returns true if all machines are up, connected and unimpaired.
     pub fn is_healed(&self) -> bool {
         (0..MACHINES).all(|machine| self.is_up(machine) && !self.is_isolated(machine))
+            && self.impaired_until_ms().is_none()
     }
 
-    /// Returns the time at which all crashes and isolations that have begun are over, in milliseconds.
+    /// Returns the time at which all faults that have begun are over, in milliseconds.
     pub fn healed_ms(&self) -> u64 {
         let ends = self.machines.iter().map(|machine| {
             let faults = machine.faults.lock();
@@ -285,7 +298,7 @@ impl Site {
                 .down_until_ms
                 .max(faults.isolated_until_ms.unwrap_or(0))
         });
-        ends.max().unwrap_or(0)
+        ends.chain(self.impaired_until_ms()).max().unwrap_or(0)
     }
 
     /// Returns the time at which the last crash or isolation began, in milliseconds.

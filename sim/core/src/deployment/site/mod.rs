@@ -3,11 +3,12 @@
 //! A site starts nothing by itself. A scenario does, from a [`Supervisor`] that looks at the machines five times per second.
 //!
 //! * [`process`]: the server, assembled as by `sisyphus serve`; [`links`]: its streams to peers.
-//! * [`faults`]: crashes, power losses and partitions.
+//! * [`faults`]: crashes, power losses and partitions. [`impairments`]: faults under which a process keeps running.
 //! * [`ledger`]: the oracles that hold in every scenario; [`writer`]: the client, and the final reads.
 //! * [`supervisor`]: waiting, and services that are started again.
 
 mod faults;
+mod impairments;
 mod ledger;
 mod links;
 mod process;
@@ -26,9 +27,10 @@ use parking_lot::Mutex;
 use sisyphus::{cluster::Roster, config::Limits, types::NodeId};
 use tokio::sync::Notify;
 
-use self::{faults::FaultState, ledger::SiteLedger};
+use self::{faults::FaultState, impairments::ImpairedState, ledger::SiteLedger};
 pub(super) use self::{
     faults::{DiskCut, MachineFault},
+    impairments::Impairment,
     process::{ServerLaunch, ServingNode, WayIn},
     supervisor::{ServiceManager, Supervisor, files_of},
     writer::{audit, start_writer},
@@ -95,6 +97,7 @@ struct SiteMachine {
     drive: Drive,
     state: Mutex<ProcessSlot>,
     faults: Mutex<FaultState>,
+    impaired: Mutex<ImpairedState>,
 }
 
 /// The process of a machine.
@@ -173,6 +176,7 @@ impl Site {
                 ),
                 state: Mutex::default(),
                 faults: Mutex::default(),
+                impaired: Mutex::default(),
             };
             Site {
                 seed,

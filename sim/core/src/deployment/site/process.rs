@@ -15,7 +15,7 @@ use sisyphus::{
     cluster::{AcceptedStream, Directory, Roster},
     config::Config,
     env::{
-        Clock, Disk, DiskResult,
+        Disk, DiskResult,
         task::{Tasks, watch},
     },
     gateway::{Gateway, SHARD},
@@ -196,7 +196,7 @@ impl ServerProcess {
     async fn start(&self) -> Result<(AssembledNode, Arc<ServingNode>, [Tasks; 2]), StartError> {
         let (site, machine, mut config) = (&self.site, self.machine, self.launch.config.clone());
         let rng = draw(site.seed, START.at(machine as u64), site.now_ms());
-        let (clock, drive) = (Clock::system(), site.drive(machine).clone());
+        let (clock, drive) = (site.boot_clock(machine), site.drive(machine).clone());
         let dialer = Dialer {
             security: ClientSecurity::default(),
             clock: clock.clone(),

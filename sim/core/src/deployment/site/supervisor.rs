@@ -1,6 +1,10 @@
 //! Supervisors: they start processes, and a scenario waits through them.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 
@@ -47,6 +51,7 @@ pub(in crate::deployment) trait Supervisor: Sized {
         loop {
             site.drop_remains();
             site.end_isolations();
+            site.end_impairments();
             self.supervise()?;
             site.record.lock().violation.clone().map_or(Ok(()), Err)?;
             if is_reached(self) {
@@ -69,11 +74,14 @@ pub(in crate::deployment) trait Supervisor: Sized {
     }
 }
 
-/// Servers that are started again whenever they end, as by systemd. None of them may refuse to start, or fail.
+/// Servers that are started again whenever they end, as by systemd. None of them may refuse to start or fail, unless its disk
+/// has failed, or it names a file that was damaged.
 pub(in crate::deployment) struct ServiceManager {
     site: Arc<Site>,
     /// The command lines by machine.
     pub enabled: BTreeMap<usize, ServerLaunch>,
+    /// The machines among them whose data is lost or unusable. They stay down.
+    pub lost: BTreeSet<usize>,
     /// The oracle that a refusal violates.
     oracle: &'static str,
 }
@@ -87,11 +95,17 @@ impl Supervisor for ServiceManager {
         for (&machine, launch) in &self.enabled {
             if let Some(ProcessExit::Refused(reason) | ProcessExit::Failed(reason)) =
                 self.site.take_exit(machine)
+                && !self.site.has_disk_failed(machine)
             {
-                let what = format!("machine {machine} does not serve: {reason}");
-                return Err(Violation::new(self.oracle, what));
+                let damaged = self.site.drive(machine).damaged();
+                if !damaged.iter().any(|file| reason.contains(file.as_str())) {
+                    let what = format!("machine {machine} does not serve: {reason}");
+                    return Err(Violation::new(self.oracle, what));
+                }
+                self.lost.insert(machine);
             }
-            if !self.site.is_running(machine) && self.site.is_up(machine) {
+            let can_start = self.site.is_up(machine) && !self.lost.contains(&machine);
+            if can_start && !self.site.is_running(machine) {
                 self.site.start_server(machine, launch.clone());
             }
         }
@@ -105,6 +119,7 @@ impl ServiceManager {
         ServiceManager {
             site: site.clone(),
             enabled: BTreeMap::new(),
+            lost: BTreeSet::new(),
             oracle,
         }
     }
@@ -112,6 +127,7 @@ impl ServiceManager {
     /// Kills the server of a machine, and does not start it again.
     pub fn disable(&mut self, machine: usize) {
         self.enabled.remove(&machine);
+        self.lost.remove(&machine);
         self.site.kill(machine);
         self.site.take_exit(machine);
     }

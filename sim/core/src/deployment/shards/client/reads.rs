@@ -24,9 +24,12 @@ use crate::{
 const WATCH_TIME: Duration = Duration::from_millis(600);
 
 /// Returns true if a backup has lost a shard: its replica was removed here, or those on other nodes are unavailable or compacted.
-fn is_interrupted(error: &MachineError) -> bool {
+/// After a failure of the disk, any error of that counts.
+fn is_interrupted(error: &MachineError, has_disk_failed: bool) -> bool {
     match error {
-        MachineError::Storage(LsmError::Disk(error)) => error.kind == ErrorKind::Interrupted,
+        MachineError::Storage(LsmError::Disk(error)) => {
+            has_disk_failed || error.kind == ErrorKind::Interrupted
+        }
         error => matches!(error, MachineError::Storage(LsmError::Closed)),
     }
 }
@@ -142,7 +145,13 @@ impl ClientTask {
     /// Takes a backup. Returns true if there is one.
     pub(super) async fn back_up(&mut self) -> Result<bool, Violation> {
         let floor = self.history.lock().shown;
+        let site = self.site.clone();
         let backup = self.ask(|gateway, _| async move {
+            let id = gateway.status().node;
+            let has_disk_failed = || {
+                let own = site.nodes().find(|node| node.member.node == id);
+                own.is_none_or(|node| site.has_disk_failed(node.machine))
+            };
             let (mut snapshot, mut audit) =
                 (gateway.snapshot().await.ok()?, SnapshotAudit::default());
             let mut checked = Ok(());
@@ -154,7 +163,8 @@ impl ClientTask {
                 match history.next_items(1 << 10).await {
                     Ok(Some(more)) => items.extend(more),
                     Ok(None) => break,
-                    Err(error) if error.is_damaged_file() || is_interrupted(&error) => return None,
+                    Err(error) if error.is_damaged_file() => return None,
+                    Err(error) if is_interrupted(&error, has_disk_failed()) => return None,
                     Err(error) => return Some(Err(error)),
                 }
             }
