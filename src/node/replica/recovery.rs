@@ -11,7 +11,7 @@ use crate::{
         shard::SYSTEM,
     },
     raft::{Base, HardState, Membership, Persist, Restored},
-    types::ShardId,
+    types::{LogPosition, ShardId},
 };
 
 /// The durable state with which a replica starts.
@@ -35,7 +35,7 @@ impl RecoveredShard {
             SYSTEM => found(&node.config.founders, restored, store),
             _ => restored,
         };
-        let mut recovered = RecoveredShard::create(node, shard, restored).await?;
+        let mut recovered = RecoveredShard::beside_log(node, shard, restored).await?;
         let (restored, machine) = (&mut recovered.restored, &recovered.machine);
         if machine.members().was_removed(node.config.node) {
             let error = StartError::Removed(node.config.node.0);
@@ -52,8 +52,21 @@ impl RecoveredShard {
         Ok(recovered)
     }
 
-    /// Opens the state machine beside a log, which is all that a replica without entries needs.
+    /// Opens a replica whose log has no entries.
     pub(crate) async fn create(
+        node: &NodeResources,
+        shard: ShardId,
+        restored: Restored,
+    ) -> Result<Self, StartError> {
+        let created = RecoveredShard::beside_log(node, shard, restored).await?;
+        if created.replaces.is_none() {
+            check_gap(shard, created.restored.base.at, &created.machine)?;
+        }
+        Ok(created)
+    }
+
+    /// Opens the state machine beside a log.
+    async fn beside_log(
         node: &NodeResources,
         shard: ShardId,
         restored: Restored,
@@ -149,6 +162,18 @@ fn has_other_voters(log: &Restored) -> bool {
     newest.unwrap_or(&log.base.membership).voters.len() > 1
 }
 
+/// Errors: the state machine ends before the base of its log, because its files have lost their last changes.
+fn check_gap(shard: ShardId, base: LogPosition, machine: &Machine) -> Result<(), StartError> {
+    match machine.applied() {
+        applied if applied.index < base.index => Err(StartError::Gap {
+            shard,
+            base,
+            applied,
+        }),
+        _ => Ok(()),
+    }
+}
+
 /// Makes the log consistent with the state machine, durably.
 ///
 /// The state machine is ahead of the log if the node crashed between the installation of a snapshot and the
@@ -169,13 +194,7 @@ pub(crate) fn reconcile(
         damaged,
         ..
     } = restored;
-    if applied.index < base.index {
-        return Err(StartError::Gap {
-            shard,
-            base,
-            applied,
-        });
-    }
+    check_gap(shard, base, machine)?;
     let through = match applied.index - base.index {
         0 => Some(base),
         ahead => entries.get(ahead as usize - 1).map(|entry| entry.at),
