@@ -5,7 +5,10 @@ use bytes::Bytes;
 use super::{Gateway, RequestContext, SHARD, validate};
 use crate::{
     env::{rare, task::timeout},
-    machine::{AuthError, Caller, Command, Refusal, Reply, Request, Txn, since, single_slot},
+    machine::{
+        AuthError, CALLERS_VERSION, Caller, Command, Refusal, Reply, Request, Txn, since,
+        single_slot,
+    },
     node::{RequestError, WriteResult},
     types::{Revision, ShardId, Term},
 };
@@ -85,6 +88,11 @@ impl Gateway {
             Request::Txn(txn) => single_slot(txn),
             _ => None,
         };
+        if context.caller != Caller::Anonymous && self.host.cluster_version(SHARD) < CALLERS_VERSION
+        {
+            // This node may be behind. Without its caller the command would be refused, and the session would keep that.
+            Box::pin(self.linearizable_reader(context)).await?;
+        }
         let version = self.host.cluster_version(SHARD);
         let caller = context.caller.clone().at_version(version);
         let omits_caller = caller != context.caller;
