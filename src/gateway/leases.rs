@@ -5,7 +5,7 @@ use std::pin::pin;
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
     env::task::timeout,
-    machine::{Access, AuthError, KeyRange, QueryError, Refusal, Request},
+    machine::{Access, AuthError, Expiry, KeyRange, QueryError, Refusal, Request},
     node::{LeaseResult, RequestError},
     rpc::{LeaseRequest, LeaseTime},
 };
@@ -69,12 +69,23 @@ impl Gateway {
         }
     }
 
-    /// Returns the times of a lease, or `None` if it does not exist or has ended.
+    /// Returns the times of a lease, or `None` if it does not exist or has ended. The deadline of a key counts as a lease, so that
+    /// a copy of the key gets one.
     pub async fn lease_time(
         &self,
         id: i64,
         context: &RequestContext,
     ) -> Result<Option<LeaseTime>, RequestError> {
+        if let Some(expiry @ Expiry::At(_)) = Expiry::of(id)
+            && self.linearizable_reader(context).await?.has_deadlines()
+        {
+            let remaining_ms = expiry.remaining_ms(self.log_time_ms());
+            let seconds = remaining_ms.div_ceil(1_000).clamp(1, LEASE_TTL_MAX);
+            return Ok(Some(LeaseTime {
+                granted_s: seconds,
+                remaining_s: seconds,
+            }));
+        }
         match self
             .ask_for_leases(LeaseRequest::TimeToLive(id), context)
             .await?

@@ -11,6 +11,7 @@
 //!
 //! * `context`: the caller, the identity and the deadline of a request.
 //! * `read`, `write` and `admin`: the three kinds of requests.
+//! * `effects`: the requests of a front end that executes commands by itself.
 //! * `local_state`: the gate in front of this node's own state.
 //! * `leader`: the absence of a leader.
 //! * `backup`: the whole state of this node.
@@ -26,6 +27,7 @@
 mod admin;
 mod backup;
 mod context;
+mod effects;
 mod events;
 mod large_writes;
 mod leader;

@@ -251,7 +251,7 @@ impl Gateway {
     }
 
     /// Returns a reader for the caller of this node's own state as soon as that has reached revision `least`.
-    async fn stale_reader(
+    pub(super) async fn stale_reader(
         &self,
         least: Revision,
         context: &RequestContext,

@@ -8,8 +8,8 @@ use super::{Gateway, RequestContext, SHARD};
 use crate::{
     env::task::timeout,
     machine::{
-        Access, Caller, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand, ShardPhase,
-        ShardSet, owner_of, since,
+        Access, Caller, Expiry, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand,
+        ShardPhase, ShardSet, owner_of, since,
     },
     node::{RequestError, WriteResult},
     types::{Revision, ShardId},
@@ -65,10 +65,11 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<(), RequestError> {
         let mut leases = match request {
-            Request::Txn(txn) => Footprint::of(txn).leases().to_vec(),
+            Request::Txn(txn) | Request::Sequence(txn) => Footprint::of(txn).leases().to_vec(),
             Request::LeaseRevoke(id) => vec![*id],
             _ => Vec::new(),
         };
+        leases.retain(|id| Expiry::of(*id).is_none());
         leases.sort_unstable();
         leases.dedup();
         // This node may not know yet that the caller has lost a role, or that logins are required.

@@ -7,7 +7,7 @@ use crate::{
     env::{rare, task::timeout},
     machine::{
         AuthError, CALLERS_VERSION, Caller, Command, Refusal, Reply, Request, Txn, since,
-        single_slot,
+        single_slot, slot_of,
     },
     node::{RequestError, WriteResult},
     types::{Revision, ShardId, Term},
@@ -86,6 +86,7 @@ impl Gateway {
         }
         let slot = match &request {
             Request::Txn(txn) => single_slot(txn),
+            Request::Sequence(txn) => txn.keys_of_sequence().next().map(|key| slot_of(key)),
             _ => None,
         };
         if context.caller != Caller::Anonymous && self.host.cluster_version(SHARD) < CALLERS_VERSION

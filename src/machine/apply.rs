@@ -196,6 +196,7 @@ impl Machine {
             self.state.advance(at, log_time_ms, data, &[]);
             return Ok(Ok(self.nothing_done()));
         }
+        self.begin_entry(log_time_ms);
         let undecodable = |error| MachineError::Command { at, error };
         let needed = version_of_command(data).filter(|needed| *needed <= self.supported);
         let needed = needed.ok_or_else(|| {
@@ -236,6 +237,8 @@ impl Machine {
         let directive = self.directive_of(&request);
         let mut outcome = match request {
             Request::Txn(txn) => self.txn(&txn).await?,
+            Request::Sequence(txn) => Box::pin(self.sequence(&txn)).await?,
+            Request::EnableDeadlines => self.enable_deadlines(),
             Request::Members(members) => Ok(self.replace_members(members)),
             Request::Compact(revision) => self.compact(revision),
             Request::LeaseGrant { id, ttl_s } => self.grant_lease(id, ttl_s),
@@ -354,8 +357,8 @@ impl Machine {
         self.leave_partial_snapshot().await?;
         let (view, leases) = (View::of(&self.state), &self.state.leases);
         let (latest, slices) = (Some(&self.latest), Slices::default());
-        let db = (&self.db).into();
-        match plan(db, latest, view, &self.bounds, leases, txn, slices).await {
+        let (db, txn) = ((&self.db).into(), txn.at_time(self.deadline_time()));
+        match plan(db, latest, view, &self.bounds, leases, &txn, slices).await {
             Ok(plan) => {
                 self.write(plan.changes, plan.reply.revision).await;
                 Ok(Ok(plan.reply))

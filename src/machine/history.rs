@@ -3,12 +3,13 @@
 //! The engine orders versions by key, so the receiver sorts them by revision. A tombstone does not record its place in its
 //! revision. The revision index does, but does not tell deletions from puts. So both are read, and the receiver joins them.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 
 use super::{
-    ClusterSettings, GrantedLease, KeyValue, LeaseChange, MachineError, keyspace::AllVersions, mvcc,
+    ClusterSettings, Expiry, GrantedLease, KeyValue, LeaseChange, MachineError,
+    keyspace::AllVersions, mvcc,
 };
 use crate::{codec::DecodeError, lsm::VersionedValue, types::Revision};
 
@@ -21,11 +22,15 @@ pub struct StoredHistory {
     pub revision: Revision,
     /// The oldest revision that can be read.
     pub compacted: Revision,
-    /// The leases.
+    /// The leases. Those that stand for deadlines are added while the keys are read.
     pub leases: Vec<(i64, GrantedLease)>,
     /// The users and roles.
     pub settings: Arc<ClusterSettings>,
     entries: AllVersions,
+    /// The log time; `None` if keys cannot have deadlines.
+    now_ms: Option<u64>,
+    /// The ids of the added leases.
+    added: BTreeSet<i64>,
     /// The last stored key whose version at the compacted revision was found. Its older versions cannot be read.
     settled: Bytes,
     /// The number of versions after the compacted revision, less the number of their entries in the index.
@@ -54,6 +59,7 @@ impl StoredHistory {
         entries: AllVersions,
         [compacted, revision]: [Revision; 2],
         leases: impl Iterator<Item = LeaseChange>,
+        now_ms: Option<u64>,
         settings: Arc<ClusterSettings>,
     ) -> StoredHistory {
         let leases = leases.filter_map(|lease| match lease {
@@ -66,6 +72,8 @@ impl StoredHistory {
             leases: leases.collect(),
             settings,
             entries,
+            now_ms,
+            added: BTreeSet::new(),
             settled: Bytes::new(),
             unindexed: 0,
         }
@@ -125,7 +133,13 @@ impl StoredHistory {
             return Ok(None);
         };
         let operation = mvcc::record(value.clone()).map_err(wrong)?.operation;
-        let kv = mvcc::decode_record(key, VersionedValue { seq, value })?;
+        let mut kv = mvcc::decode_record(key, VersionedValue { seq, value })?;
+        if let Some((expiry, now_ms)) = Expiry::of(kv.lease).zip(self.now_ms) {
+            let lease = expiry.exported(now_ms);
+            self.leases
+                .extend(self.added.insert(lease.0).then_some(lease));
+            kv.lease = lease.0;
+        }
         Ok(Some(HistoryItem::Put(kv, operation)))
     }
 }

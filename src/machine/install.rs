@@ -197,6 +197,7 @@ impl Machine {
             };
         });
         self.recent.dispatcher.wake_all();
+        self.caches.deadlines.reset(state.log_time_ms);
         self.state = state;
         self.received = 0;
     }

@@ -19,6 +19,7 @@ use super::{
     Access, KeyRange, Machine, MachineError, Outcome, QueryError, Refusal,
     auth::check_lease,
     cursor::{Change, TxnOverlay},
+    deadlines::RESERVED_LEASES,
     keyspace::Keyspace,
     mvcc,
     scan_turns::Slices,
@@ -60,17 +61,33 @@ pub(super) struct Leases {
     by_id: BTreeMap<i64, GrantedLease>,
     /// The number of leases that were ever granted.
     granted: u64,
+    /// True once keys can have `deadlines`. The format of the metadata records it.
+    pub(super) has_deadlines: bool,
 }
 
 impl Leases {
-    /// Returns true if there has ever been a lease.
+    /// Returns true if a key may ever have had a lease or a deadline.
     pub fn were_used(&self) -> bool {
-        self.granted > 0
+        self.granted > 0 || self.has_deadlines
     }
 
     /// Returns true if the lease exists.
     pub fn contains(&self, id: i64) -> bool {
         self.by_id.contains_key(&id)
+    }
+
+    /// Returns true once keys can have deadlines.
+    pub fn has_deadlines(&self) -> bool {
+        self.has_deadlines
+    }
+
+    /// Returns true if a key can have this id as its lease: 0, that of a lease, or a deadline.
+    pub fn can_have_keys(&self, id: i64) -> bool {
+        id == 0 || self.contains(id) || self.is_reserved(id)
+    }
+
+    fn is_reserved(&self, id: i64) -> bool {
+        self.has_deadlines && RESERVED_LEASES.contains(&id)
     }
 
     /// Returns all leases as changes.
@@ -86,12 +103,12 @@ impl Leases {
             .filter_map(|id| Some((*id, *self.by_id.get(id)?)));
         Leases {
             by_id: existing.collect(),
-            granted: self.granted,
+            ..*self
         }
     }
 
     fn grant(&mut self, id: i64, ttl_s: u64) -> Result<GrantedLease, Refusal> {
-        if self.contains(id) {
+        if self.contains(id) || self.is_reserved(id) {
             return Err(Refusal::LeaseExists(id));
         }
         let leases_max = rare::bound("leases", LEASES_MAX, 2);
@@ -161,6 +178,16 @@ impl Machine {
     pub(super) fn grant_lease(&mut self, id: i64, ttl_s: u64) -> Outcome {
         let lease = self.state.leases.grant(id, ttl_s)?;
         self.lease_changes.push(LeaseChange::Set(id, lease));
+        Ok(self.nothing_done())
+    }
+
+    /// Lets keys have deadlines. Errors: a lease has one of their ids.
+    pub(super) fn enable_deadlines(&mut self) -> Outcome {
+        if let Some((id, _)) = self.state.leases.by_id.range(RESERVED_LEASES).next() {
+            return Err(Refusal::LeaseExists(*id));
+        }
+        self.state.leases.has_deadlines = true;
+        self.view.send_modify(|view| view.has_deadlines = true);
         Ok(self.nothing_done())
     }
 

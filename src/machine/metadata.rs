@@ -1,7 +1,8 @@
 //! Encoding of the state that is not in keys: the storage engine's metadata, and the head of a snapshot.
 //!
 //! ```text
-//! metadata  format u8 = 2, or 3 with leases, or 4 with settings too, or 5 with an origin, or 6 with everything
+//! metadata  format u8 = 2, or 3 with leases, or 4 with settings too, or 5 with an origin, or 6 with a role,
+//!           or 7 with deadlines, and a role if there is one
 //!           | term varint | index varint | revision varint | compacted varint | hash u64
 //!           | version varint | log time varint | revision times | membership | members bytes
 //!           | evicted varint | sessions varint | session* | [leases] | [settings] | [origin | corrupt member varint*]
@@ -43,11 +44,14 @@ const FORMAT_SETTINGS: u8 = 4;
 const FORMAT_ORIGIN: u8 = 5;
 /// The format from the beginning of a split on.
 const FORMAT_SHARDS: u8 = 6;
+/// The format once keys can have deadlines.
+const FORMAT_DEADLINES: u8 = 7;
 
 impl State {
     /// Returns the earliest format that can hold the state.
     fn format(&self) -> u8 {
         match self {
+            _ if self.leases.has_deadlines() => FORMAT_DEADLINES,
             _ if !matches!(self.role, ShardRole::Whole) => FORMAT_SHARDS,
             _ if self.origin != Origin::default() || !self.corrupt.is_empty() => FORMAT_ORIGIN,
             _ if self.settings.are_used() => FORMAT_SETTINGS,
@@ -130,7 +134,8 @@ impl State {
             state.origin = Origin::decode(&mut input)?;
             state.corrupt = settings::members(&mut input)?;
         }
-        if format >= FORMAT_SHARDS {
+        state.leases.has_deadlines = format == FORMAT_DEADLINES;
+        if format == FORMAT_SHARDS || format == FORMAT_DEADLINES && input.remaining() > 0 {
             state.role = ShardRole::decode(&mut input)?;
         }
         // A data shard counts by the log of the system group.
@@ -189,7 +194,7 @@ pub(super) fn bad_metadata(error: DecodeError) -> MachineError {
 fn applied(input: &mut Decoder) -> Result<LogPosition, DecodeError> {
     if !matches!(
         input.u8("the format of a metadata")?,
-        FORMAT..=FORMAT_SHARDS
+        FORMAT..=FORMAT_DEADLINES
     ) {
         return Err(input.error("a metadata of an unknown format"));
     }

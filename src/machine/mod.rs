@@ -26,7 +26,7 @@
 //! readers when all are in the memtable (`apply`). A refused transaction leaves no trace. A key has one
 //! version per revision, so two writes of a key in one transaction are refused. Deleting a range twice is
 //! allowed. A range in a transaction is complete, or the transaction is refused; so it is also sorted and filtered
-//! here (`selection`).
+//! here (`selection`). A `sequence` has many writes with a revision each.
 //!
 //! # Watches
 //!
@@ -53,7 +53,7 @@
 //! # Leases
 //!
 //! The state has the leases that exist, and a keyspace with the keys of each (`leases`). The leader measures when they
-//! expire, and ends them by entries.
+//! expire, and ends them by entries. A single key can have a deadline instead (`deadlines`).
 //!
 //! # Users
 //!
@@ -131,6 +131,7 @@ mod command;
 mod compact;
 mod count_cache;
 mod cursor;
+mod deadlines;
 mod dispatcher;
 mod engine_options;
 mod error;
@@ -140,6 +141,7 @@ mod hot_ranges;
 mod import;
 mod install;
 mod key_hash;
+mod key_reads;
 mod keyspace;
 mod latest_keys;
 mod leases;
@@ -159,6 +161,7 @@ mod resume_point;
 mod revision_times;
 mod scan_turns;
 mod selection;
+mod sequence;
 mod session;
 mod session_limit;
 mod settings;
@@ -198,13 +201,17 @@ pub use command::{
     members_of_command, stores_values, version_of_command,
 };
 #[doc(hidden)]
-pub use command::{CommandTag, carry_over, is_carried_over, tag_of_command};
+pub use command::{CommandTag, carry_over, is_carried_over, revisions_of_command, tag_of_command};
+#[doc(hidden)]
+pub use deadlines::{Expiry, expiry_of};
 pub use error::{MachineError, QueryError};
 pub use events::{ChangeEvent, EventPage};
 #[doc(hidden)]
 pub use history::{HistoryItem, StoredHistory};
 pub use import::StateImport;
 pub use install::Install;
+#[doc(hidden)]
+pub use key_reads::KeysAtRevision;
 pub use leases::{GrantedLease, LeaseChange};
 pub use reader::Reader;
 #[doc(hidden)]
@@ -215,6 +222,8 @@ pub use restore::{RestoredState, StateRestore};
 pub use resume_point::ResumePoint;
 pub use scan_turns::ScanTurn;
 pub use selection::{Selection, Selector, SortBy};
+#[doc(hidden)]
+pub use sequence::SEQUENCE_WRITES_MAX;
 pub use session_limit::SESSIONS_MAX;
 pub use settings::ClusterSettings;
 #[doc(hidden)]

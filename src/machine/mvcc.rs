@@ -79,6 +79,12 @@ pub(super) fn attached_key(lease: i64, key: &[u8]) -> Vec<u8> {
     stored
 }
 
+/// Decodes such a key into the lease and the user's key.
+pub(super) fn attachment(stored: &Bytes) -> Option<(i64, Bytes)> {
+    let lease = stored.strip_prefix(&[ATTACHED])?.first_chunk()?;
+    Some((i64::from_be_bytes(*lease), stored.slice(9..)))
+}
+
 /// Returns the first key of a lease's part of its keyspace, and the first one behind that.
 pub(super) fn attached_range(lease: i64) -> (Vec<u8>, Vec<u8>) {
     let end = match (lease as u64).checked_add(1) {

@@ -70,6 +70,8 @@ impl Machine {
             .map_or(state.revision, |_| FIRST_REVISION);
         shards.replace(&state.role, state.applied.index, whole_until);
         recent.reset(whole_until);
+        let caches = Arc::new(ReadCaches::new(events_bytes));
+        caches.deadlines.reset(state.log_time_ms);
         Ok(Machine {
             durable: db.durable_metadata(),
             supported: VERSION,
@@ -85,7 +87,7 @@ impl Machine {
             restarts: 0,
             lease_changes: state.leases.all().collect(),
             unyielded: 0,
-            caches: Arc::new(ReadCaches::new(events_bytes)),
+            caches,
             resources,
             machines,
             all_events_bytes,

@@ -16,7 +16,7 @@ impl Machine {
             let inner = ShardCommand::is_one(data).then(|| inner_command(data));
             let data = inner.flatten().unwrap_or_else(|| data.clone());
             let request = Command::decode(data).map(|command| command.request);
-            let Ok(Request::Txn(txn)) = request else {
+            let Ok(Request::Txn(txn) | Request::Sequence(txn)) = request else {
                 continue;
             };
             let compared = txn.compares.iter().map(|compare| &compare.key);

@@ -8,6 +8,7 @@ use super::{
     auth::check_txn,
     catch_up::HistoryCache,
     count_cache::CountCache,
+    deadlines::DeadlineBoard,
     events::RecentEvents,
     hot_ranges::HotRanges,
     keyspace::Keyspace,
@@ -46,6 +47,7 @@ pub(super) struct ReadCaches {
     pub summaries: RangeSummaries,
     pub hot: HotRanges,
     pub history: HistoryCache,
+    pub deadlines: DeadlineBoard,
 }
 
 impl ReadCaches {
@@ -56,6 +58,7 @@ impl ReadCaches {
             summaries: RangeSummaries::default(),
             hot: HotRanges::new(history_bytes),
             history: HistoryCache::new(history_bytes),
+            deadlines: DeadlineBoard::default(),
         }
     }
 
@@ -84,6 +87,8 @@ pub(super) struct View {
     pub origin: Origin,
     /// The members with an alarm for corruption.
     pub corrupt: BTreeSet<NodeId>,
+    /// True if keys can have deadlines.
+    pub has_deadlines: bool,
     /// The role of the machine.
     pub phase: ShardPhase,
     /// The data shards that a read has [gathered](Reader::gather) for its copy of the view.
@@ -101,6 +106,7 @@ impl View {
             settings: state.settings.clone(),
             origin: state.origin,
             corrupt: state.corrupt.clone(),
+            has_deadlines: state.leases.has_deadlines(),
             phase: state.role.phase(),
             gathered: None,
         }

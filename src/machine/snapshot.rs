@@ -30,6 +30,7 @@ pub struct Snapshot {
     /// The engine may have removed older versions up to this revision.
     collected: Revision,
     leases: Leases,
+    log_time_ms: u64,
     settings: Arc<ClusterSettings>,
     version: u32,
     role: ShardRole,
@@ -87,6 +88,7 @@ impl Snapshot {
             compacted: state.compacted,
             collected,
             leases: state.leases.clone(),
+            log_time_ms: state.log_time_ms,
             settings: state.settings.clone(),
             version: state.version,
             role: state.role.clone(),
@@ -148,6 +150,7 @@ impl Snapshot {
             AllVersions::of(&self.pinned, &self.remote, self.compacted),
             revisions,
             self.leases.all(),
+            self.leases.has_deadlines().then_some(self.log_time_ms),
             self.settings,
         )
     }

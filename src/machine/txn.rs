@@ -236,7 +236,7 @@ impl TxnRun<'_> {
         if previous.is_none() && (value.is_none() || lease.is_none()) {
             return Err(Refusal::KeyNotFound(key.clone()).into());
         }
-        if let Some(id) = lease.filter(|id| *id != 0 && !self.leases.contains(*id)) {
+        if let Some(id) = lease.filter(|id| !self.leases.can_have_keys(*id)) {
             return Err(Refusal::LeaseNotFound(id).into());
         }
         let lease_before = previous.as_ref().map_or(0, |kv| kv.lease);

@@ -41,6 +41,10 @@ pub mod since {
     pub const VALUE_BLOCKS: u32 = 4;
     /// The keys can be divided among several shards.
     pub const SHARDS: u32 = 4;
+    /// An entry can have a sequence of writes.
+    pub const SEQUENCES: u32 = 4;
+    /// Keys can have deadlines.
+    pub const DEADLINES: u32 = 4;
     /// The one version that does not wait for members that have never started.
     pub const MAJORITY_SUFFICES: u32 = 4;
 }

@@ -37,12 +37,21 @@ impl Machine {
             put_place(&self.db, key, change, revision);
         }
         self.unyielded += changes.len();
-        self.recent.add(&changes, revision);
-        self.latest.update(&changes);
-        self.state.revision = revision;
-        self.view.send_modify(|view| view.revision = revision);
+        self.show(&changes, revision);
         if changes.len() > slice {
             spawn(drop_in_slices(changes));
+        }
+    }
+
+    /// Lets readers and watches see a revision whose changes are in the engine.
+    pub(super) fn show(&mut self, changes: &TxnOverlay, revision: Revision) {
+        self.recent.add(changes, revision);
+        self.latest.update(changes);
+        self.state.revision = revision;
+        self.view.send_modify(|view| view.revision = revision);
+        if self.state.leases.has_deadlines() {
+            let stored = changes.values().flat_map(|change| &change.to);
+            stored.for_each(|kv| self.caches.deadlines.record(kv.lease));
         }
     }
 }

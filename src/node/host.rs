@@ -20,6 +20,7 @@ use crate::{
     node::{
         AdminResult, Behind, Failure, LeaseResult, Observer, RaftStatus, RequestError, SpaceStatus,
         StartError, Status, WriteResult,
+        claims::ClaimBoard,
         data_dir::removal,
         remote::{QueryQueue, RemoteWrites},
         replica::{applied_log::AppliedEntries, inputs::LocalRequest, open::ReplicaTasks},
@@ -97,6 +98,8 @@ pub(super) struct NodeShared {
     pub(super) queries: OnceLock<QueryQueue>,
     /// The writes to the other shards.
     pub(super) remote_writes: RemoteWrites,
+    /// The slots that writers on any node have claimed.
+    pub(super) claims: ClaimBoard,
     /// The zone; empty if it is unknown.
     pub(super) zone: Mutex<String>,
     /// The size of what the present split has copied here, in bytes.
@@ -416,7 +419,7 @@ impl Node {
     }
 
     /// Returns all replicas, that of the system group first.
-    fn shards(&self) -> Vec<Arc<Shard>> {
+    pub(super) fn shards(&self) -> Vec<Arc<Shard>> {
         let data = self.inner.data.read();
         let all = [&self.inner.system].into_iter().chain(data.values());
         all.cloned().collect()

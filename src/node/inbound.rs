@@ -34,6 +34,10 @@ impl Node {
             }
             return Ok(());
         }
+        if rpc::is_claim(&frame) {
+            let (address, claim) = rpc::decode_claim(frame)?;
+            return check(address).map(|()| self.take_claim(from, claim));
+        }
         let envelope = rpc::decode(frame)?;
         check((envelope.cluster, envelope.from, envelope.to))?;
         match (envelope.body, self.replica(envelope.shard)) {

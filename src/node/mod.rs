@@ -82,10 +82,12 @@
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
 
+mod claims;
 mod data_dir;
 mod data_replicas;
 mod disk_space;
 mod error;
+mod expiry;
 mod failure;
 mod former;
 mod host;
@@ -116,6 +118,8 @@ use sisyphus_raft as raft;
 use sisyphus_wal as wal;
 use sisyphus_wire as rpc;
 
+#[doc(hidden)]
+pub use claims::Contender;
 pub use data_dir::{
     LOG_DIR,
     force_new_cluster::{Recovery, force_new_cluster},

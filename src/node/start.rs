@@ -14,7 +14,9 @@ use crate::{
         task::{Semaphore, Tasks, channel},
     },
     node::{
-        Environment, Node, NodeConfig, StartError, data_dir,
+        Environment, Node, NodeConfig, StartError,
+        claims::ClaimBoard,
+        data_dir,
         disk_space::SpaceMonitor,
         host::{NodeShared, NodeTasks},
         log_store::writer::{QUEUE_JOBS, Writer},
@@ -85,6 +87,7 @@ fn start_tasks(
         change_turn: Semaphore::new(1),
         queries: OnceLock::new(),
         remote_writes: RemoteWrites::new(environment.rng.fork("remote writes").next_u64()),
+        claims: ClaimBoard::new(BTreeMap::new()),
         zone: Mutex::default(),
         copied_bytes: 0.into(),
         tags: (environment.rng.fork("tags").next_u64(), 0.into()),

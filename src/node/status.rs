@@ -165,6 +165,8 @@ pub(super) struct StatusCell {
     heard_us: Arc<AtomicU64>,
     /// The time at which the node lost its last leader, or started.
     leaderless_since_us: Arc<AtomicU64>,
+    /// The log time less the time of the node's clock, in microseconds. It wraps around.
+    log_offset_us: Arc<AtomicU64>,
     /// The data with which the cluster began, as far as the node knew at its start.
     pub(super) origin: ClusterOrigin,
 }
@@ -173,6 +175,7 @@ impl StatusCell {
     pub(super) fn new(origin: ClusterOrigin, now_us: u64) -> StatusCell {
         StatusCell {
             leaderless_since_us: Arc::new(now_us.into()),
+            log_offset_us: Arc::new(now_us.wrapping_neg().into()),
             origin,
             ..StatusCell::default()
         }
@@ -199,6 +202,18 @@ impl StatusCell {
     /// The other members as this node has seen them as a leader.
     pub(super) fn followers(&self) -> MutexGuard<'_, BTreeMap<NodeId, FollowerStatus>> {
         self.followers.lock()
+    }
+
+    /// Publishes the clock of the log time.
+    pub(super) fn set_log_offset(&self, offset_us: u64) {
+        self.log_offset_us.store(offset_us, Ordering::Relaxed);
+    }
+
+    /// Returns the log time at a time of the node's clock, in milliseconds.
+    pub(super) fn log_time_ms(&self, now_us: u64) -> u64 {
+        let time_us = now_us.wrapping_add(self.log_offset_us.load(Ordering::Relaxed));
+        // The clock may have been set after `now_us` was read.
+        (time_us as i64).max(0) as u64 / 1_000
     }
 
     /// Records a message of the leader.

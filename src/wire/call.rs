@@ -25,12 +25,8 @@ pub fn is_call(frame: &[u8]) -> bool {
 }
 
 /// Encodes a call as a frame, and chooses its lane.
-pub fn encode_call((cluster, from, to): CallAddress, call: &ShardCall) -> (Lane, Bytes) {
-    let mut frame = Vec::with_capacity(256);
-    frame.push(0);
-    frame.extend(cluster.to_le_bytes());
-    put_varint(&mut frame, from.0);
-    put_varint(&mut frame, to.0);
+pub fn encode_call(address: CallAddress, call: &ShardCall) -> (Lane, Bytes) {
+    let mut frame = begin_frame(0, address);
     call.encode(&mut frame);
     frame.extend(codec::checksum(&frame).to_le_bytes());
     let lane = match call.is_bulky() {
@@ -42,16 +38,33 @@ pub fn encode_call((cluster, from, to): CallAddress, call: &ShardCall) -> (Lane,
 
 /// Decodes the frame of a call.
 pub fn decode_call(frame: Bytes) -> Result<(CallAddress, ShardCall), ConvertError> {
+    open_frame(frame, "call", ShardCall::decode)
+}
+
+/// Returns the beginning of a frame that belongs to no Raft group.
+pub(super) fn begin_frame(kind: u8, (cluster, from, to): CallAddress) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(256);
+    frame.push(kind);
+    frame.extend(cluster.to_le_bytes());
+    put_varint(&mut frame, from.0);
+    put_varint(&mut frame, to.0);
+    frame
+}
+
+/// Verifies such a frame, and decodes its address and its content, which errors call `field`.
+pub(super) fn open_frame<T>(
+    frame: Bytes,
+    field: &'static str,
+    content: impl Fn(&mut Decoder) -> Result<T, DecodeError>,
+) -> Result<(CallAddress, T), ConvertError> {
     let decode = |mut input: Decoder| {
         input.u8("the kind of a frame")?;
         let cluster = input.u64("a cluster")?;
         let (from, to) = (input.varint("a sender")?, input.varint("a receiver")?);
-        let call = ShardCall::decode(&mut input)?;
+        let content = content(&mut input)?;
         input.finish()?;
-        Ok(((cluster, NodeId(from), NodeId(to)), call))
+        Ok(((cluster, NodeId(from), NodeId(to)), content))
     };
-    decode(Decoder::new(verified(frame)?)).map_err(|DecodeError { what, .. }| ConvertError::Field {
-        field: "call",
-        what,
-    })
+    decode(Decoder::new(verified(frame)?))
+        .map_err(|DecodeError { what, .. }| ConvertError::Field { field, what })
 }

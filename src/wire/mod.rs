@@ -5,6 +5,7 @@
 //! re-exports this crate, and states the invariants of all conversions.
 
 mod call;
+mod claim;
 mod convert;
 mod envelope;
 mod forward;
@@ -21,6 +22,8 @@ use sisyphus_raft as raft;
 
 #[doc(hidden)]
 pub use call::{decode_call, encode_call, is_call};
+#[doc(hidden)]
+pub use claim::{SlotClaim, decode_claim, encode_claim, is_claim};
 pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};
 pub use envelope::{Envelope, PeerBody, StateHash};
 pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};

@@ -13,8 +13,8 @@ use super::{Access, AuthStore, Caller, User};
 use crate::{
     env::rare,
     machine::{
-        Command, KeyRange, Machine, MachineError, Op, OpResult, Outcome, Refusal, Request, Txn,
-        keyspace::Keyspace, leases::attached_keys, reader::View, since, txn::Stop,
+        Command, Expiry, KeyRange, Machine, MachineError, Op, OpResult, Outcome, Refusal, Request,
+        Txn, keyspace::Keyspace, leases::attached_keys, reader::View, since, txn::Stop,
     },
 };
 
@@ -34,7 +34,7 @@ impl Machine {
     async fn authorise_user(&self, command: &Command) -> Result<(), Stop> {
         let (auth, caller) = (&self.state.settings.auth, &command.caller);
         match &command.request {
-            Request::Txn(txn) => {
+            Request::Txn(txn) | Request::Sequence(txn) => {
                 check_txn((&self.db).into(), &View::of(&self.state), caller, txn).await?;
             }
             // The data shards have its keys, which the gateway has checked.
@@ -57,6 +57,7 @@ impl Machine {
             | Request::ClusterVersion(_)
             | Request::LeaseCheckpoint(_)
             | Request::Unseal(_)
+            | Request::EnableDeadlines
             | Request::Test(_) => {}
         }
         Ok(())
@@ -122,6 +123,8 @@ pub(crate) async fn check_txn(
     };
     let mut leases = Vec::new();
     check_branches(user, txn, &mut leases)?;
+    // The keys of a deadline have nothing in common, and nobody can end it for them.
+    leases.retain(|id| !view.has_deadlines || Expiry::of(*id).is_none());
     for lease in leases {
         check_attached(db, view, user, Access::Write, lease).await?;
     }

@@ -211,8 +211,19 @@ impl AuthStore {
 
     /// Errors: the caller may not read all of these keys.
     pub fn check_read(&self, caller: &Caller, keys: &KeyRange) -> Result<(), AuthError> {
+        self.check_access(caller, Access::Read, keys)
+    }
+
+    /// Errors: the caller does not have this access to all of these keys.
+    #[doc(hidden)]
+    pub fn check_access(
+        &self,
+        caller: &Caller,
+        access: Access,
+        keys: &KeyRange,
+    ) -> Result<(), AuthError> {
         match self.user_of(caller)? {
-            Some(user) => user.check(Access::Read, keys),
+            Some(user) => user.check(access, keys),
             None => Ok(()),
         }
     }

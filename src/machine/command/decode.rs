@@ -9,8 +9,9 @@ use super::{
     FLAG_SKIP_COUNT, FLAG_TAG, FLAG_USER, FLAG_VALUE, KeyRange, Op, Query, RangeEnd, Relation,
     Request, Target, Txn,
     kind::{
-        ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, EXTENDED_TXN, LEASE_CHECKPOINT,
-        LEASE_GRANT, LEASE_REVOKE, MEMBERS, SELECTING_TXN, TEST, TXN, UNSEAL, kind_of_txn,
+        ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, ENABLE_DEADLINES, EXTENDED_TXN,
+        LEASE_CHECKPOINT, LEASE_GRANT, LEASE_REVOKE, MEMBERS, SELECTING_TXN, SEQUENCE, TEST, TXN,
+        UNSEAL, kind_of_txn,
     },
 };
 use crate::{
@@ -80,6 +81,11 @@ fn request(input: &mut Decoder, kind: u8) -> Result<Request, DecodeError> {
             }
             Request::Txn(txn)
         }
+        SEQUENCE => match txn(input, 1)? {
+            txn if txn.is_sequence() => Request::Sequence(txn),
+            _ => return Err(input.error("a transaction that is no sequence")),
+        },
+        ENABLE_DEADLINES => Request::EnableDeadlines,
         LEASE_GRANT => Request::LeaseGrant {
             id: lease(input)?,
             ttl_s: input.varint("the duration of a lease")?,

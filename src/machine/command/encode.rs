@@ -7,8 +7,8 @@ use super::{
     FLAG_SKIP_COUNT, FLAG_TAG, FLAG_USER, FLAG_VALUE, KeyRange, Op, Query, RangeEnd, Relation,
     Request, Target, Txn,
     kind::{
-        ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, LEASE_CHECKPOINT, LEASE_GRANT,
-        LEASE_REVOKE, MEMBERS, TEST, UNSEAL, kind_of_txn,
+        ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, ENABLE_DEADLINES,
+        LEASE_CHECKPOINT, LEASE_GRANT, LEASE_REVOKE, MEMBERS, SEQUENCE, TEST, UNSEAL, kind_of_txn,
     },
 };
 use crate::{
@@ -26,7 +26,7 @@ impl Command {
     #[doc(hidden)]
     pub fn encode_tagged(&self, tag: Option<CommandTag>) -> Bytes {
         let bytes_about = match &self.request {
-            Request::Txn(txn) => txn.bytes_about(),
+            Request::Txn(txn) | Request::Sequence(txn) => txn.bytes_about(),
             _ => 64,
         };
         let mut out = Vec::with_capacity(bytes_about);
@@ -42,6 +42,8 @@ impl Command {
             Request::Alarm { .. } => ALARM,
             Request::CorruptionAlarm { .. } => CORRUPTION_ALARM,
             Request::Unseal(_) => UNSEAL,
+            Request::Sequence(_) => SEQUENCE,
+            Request::EnableDeadlines => ENABLE_DEADLINES,
             Request::Test(_) => TEST,
         });
         let caller = match self.caller {
@@ -64,7 +66,8 @@ impl Command {
             put_varint(&mut out, user.as_of);
         }
         match &self.request {
-            Request::Txn(txn) => put_txn(&mut out, txn),
+            Request::Txn(txn) | Request::Sequence(txn) => put_txn(&mut out, txn),
+            Request::EnableDeadlines => {}
             Request::Members(members) => out.extend_from_slice(&members.encode()),
             Request::Compact(number) | Request::Unseal(number) | Request::Test(number) => {
                 put_varint(&mut out, *number)

@@ -27,6 +27,8 @@ pub(super) const UNSEAL: u8 = 12;
 pub(super) const CORRUPTION_ALARM: u8 = 13;
 /// A transaction that sorts or filters a range.
 pub(super) const SELECTING_TXN: u8 = 14;
+pub(super) const SEQUENCE: u8 = 16;
+pub(super) const ENABLE_DEADLINES: u8 = 17;
 pub(super) const TEST: u8 = 255;
 
 /// Returns the cluster version that introduced the kind and the header of an encoded command, or `None` if this software
@@ -40,6 +42,8 @@ pub fn version_of_command(data: &[u8]) -> Option<u32> {
         CORRUPTION_ALARM => since::CORRUPTION_ALARMS,
         SELECTING_TXN => since::WHOLE_RANGES,
         SHARD_COMMAND => return Some(since::SHARDS),
+        SEQUENCE => since::SEQUENCES,
+        ENABLE_DEADLINES => since::DEADLINES,
         TEST => TEST_VERSION,
         _ => return None,
     };
@@ -73,9 +77,24 @@ fn own_tag(data: &Bytes) -> Option<CommandTag> {
     has_tag.then(|| tag(&mut Decoder::new(data.slice(2..))).ok())?
 }
 
-/// Returns true if an encoded command is a transaction.
+/// Returns true if an encoded command is a transaction or a sequence.
 pub fn is_txn(data: &[u8]) -> bool {
-    matches!(data.first(), Some(&TXN | &EXTENDED_TXN | &SELECTING_TXN))
+    matches!(
+        data.first(),
+        Some(&TXN | &EXTENDED_TXN | &SELECTING_TXN | &SEQUENCE)
+    )
+}
+
+/// Returns the number of revisions that an encoded command needs in a data shard.
+pub fn revisions_of_command(data: &Bytes) -> u16 {
+    let sequence = Some(data).filter(|data| data.first() == Some(&SEQUENCE));
+    match sequence.map(|data| Command::decode(data.clone())) {
+        Some(Ok(Command {
+            request: Request::Sequence(txn),
+            ..
+        })) => txn.success.len() as u16,
+        _ => 1,
+    }
 }
 
 /// Returns true if an encoded command compacts the history.
@@ -85,7 +104,10 @@ pub fn is_compaction(data: &[u8]) -> bool {
 
 /// Returns true if an encoded command would add a directive for data shards, and can wait. The end of a lease cannot.
 pub fn adds_directive(data: &[u8]) -> bool {
-    matches!(data.first(), Some(&LEASE_GRANT | &AUTH | &COMPACT | &ALARM))
+    matches!(
+        data.first(),
+        Some(&LEASE_GRANT | &AUTH | &COMPACT | &ALARM | &ENABLE_DEADLINES)
+    )
 }
 
 /// Returns true if an encoded command may store a value, whichever of its branches is executed.
@@ -93,7 +115,7 @@ pub fn stores_values(data: &Bytes) -> bool {
     let command = Some(data).filter(|data| is_txn(data));
     match command.map(|data| Command::decode(data.clone())) {
         Some(Ok(Command {
-            request: Request::Txn(txn),
+            request: Request::Txn(txn) | Request::Sequence(txn),
             ..
         })) => txn.may_put(),
         _ => false,

@@ -20,7 +20,7 @@
 //!           5: txn with elements marked *   6: lease u64 | seconds varint   7: lease u64
 //!           8: (lease u64 | remaining seconds varint)*   9: change of users   10: member varint | flags u8 (1: active)
 //!           12: revision varint   13: as 10, for corruption   14: txn with a selection
-//!           15: see `sharding/command`
+//!           15: see `sharding/command`   16: txn that is a sequence   17: nothing, enables deadlines
 //! txn       compare* | success: op* | failure: op*
 //! compare   relation u8 | target u8 | key bytes | target 1 to 3: varint, 4: bytes, 5: lease u64 *
 //!           relation u8 | target u8 + 16 | keys | as above                           range *
@@ -62,7 +62,7 @@ mod types;
 pub use decode::{TXN_DEPTH_MAX, list};
 pub use kind::{
     adds_directive, carried_command, carry_over, is_carried_over, is_compaction, is_txn,
-    members_of_command, stores_values, tag_of_command, version_of_command,
+    members_of_command, revisions_of_command, stores_values, tag_of_command, version_of_command,
 };
 pub use outcome::{decode_outcome, encode_outcome};
 pub(crate) use outcome::{kv, put_kv};

@@ -73,6 +73,12 @@ pub enum Request {
     },
     /// Lets a restored cluster serve, from this revision on.
     Unseal(Revision),
+    /// Applies each operation of the success branch at a revision of its own, if the comparisons hold.
+    #[doc(hidden)]
+    Sequence(Txn),
+    /// Lets keys have deadlines.
+    #[doc(hidden)]
+    EnableDeadlines,
     /// Changes nothing. Exists from [`TEST_VERSION`](crate::machine::TEST_VERSION) on, so that tests can
     /// run a cluster whose newer nodes know a kind that the older ones cannot decode.
     Test(u64),

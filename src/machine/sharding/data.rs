@@ -4,12 +4,12 @@ use bytes::Bytes;
 
 use super::{
     DirectiveBody, EntryOutcome, OrderedBody, ShardRole, command::rest, owner_of, session_index,
-    single_slot,
+    single_slot, slot_of,
 };
 use crate::{
     Bounds, Command, Machine, MachineError, OpResult, Outcome, Request, SESSIONS_MAX,
     codec::{DecodeError, Decoder},
-    command::list,
+    command::{list, revisions_of_command},
     encode_outcome,
     env::rare,
     reader::View,
@@ -34,7 +34,7 @@ impl Bounds {
 }
 
 impl Machine {
-    /// Applies the entry at `at`, which brings the shard to `revision` unless it is out of order.
+    /// Applies the entry at `at`, which brings the shard to `revision` unless it is out of order. A sequence begins there.
     pub(super) async fn apply_ordered(
         &mut self,
         at: LogPosition,
@@ -49,6 +49,12 @@ impl Machine {
             return Ok(Err("the entry is out of order"));
         }
         let is_directive = matches!(body, OrderedBody::Directive(_));
+        let last = match &body {
+            OrderedBody::Request { command, .. } => {
+                revision + Revision::from(revisions_of_command(command)) - 1
+            }
+            _ => revision,
+        };
         // No revision in between has changed this shard.
         let before = std::mem::replace(&mut self.state.revision, revision - 1);
         let outcome = match body {
@@ -56,7 +62,9 @@ impl Machine {
                 rare::probe("a shard closed abandoned revisions");
                 Ok(Ok(Ok(self.nothing_done())))
             }
-            OrderedBody::Request { used, command } => self.apply_request(at, used, command).await,
+            OrderedBody::Request { used, command } => {
+                self.apply_request(at, used, last, command).await
+            }
             OrderedBody::Directive(body) => {
                 let applied = Box::pin(self.apply_directive(at, body)).await;
                 applied.map(|()| Ok(Ok(self.nothing_done())))
@@ -69,26 +77,29 @@ impl Machine {
         if let (true, ShardRole::Data { directive, .. }) = (is_directive, &mut self.state.role) {
             *directive = revision;
         }
-        if std::mem::replace(&mut self.state.revision, revision) < revision {
-            self.view.send_modify(|view| view.revision = revision);
+        if std::mem::replace(&mut self.state.revision, last) < last {
+            self.view.send_modify(|view| view.revision = last);
         }
         outcome
     }
 
-    /// Applies the command of a client at the next revision, unless it was applied before.
+    /// Applies the command of a client at the next revisions up to this one, unless it was applied before.
     async fn apply_request(
         &mut self,
         at: LogPosition,
         used: Index,
+        revision: Revision,
         data: Bytes,
     ) -> Result<EntryOutcome, MachineError> {
         let command = Command::decode(data).map_err(|error| MachineError::Command { at, error })?;
-        let (&ShardRole::Data { shard, shards, .. }, Request::Txn(txn)) =
+        let (&ShardRole::Data { shard, shards, .. }, Request::Txn(txn) | Request::Sequence(txn)) =
             (&self.state.role, &command.request)
         else {
             return Ok(Err("the command is no transaction"));
         };
-        if single_slot(txn).is_none_or(|slot| owner_of(slot, shards) != shard) {
+        let is_sequence = matches!(command.request, Request::Sequence(_));
+        let is_foreign = |slot| owner_of(slot, shards) != shard;
+        if !is_sequence && single_slot(txn).is_none_or(is_foreign) {
             return Ok(Err("another shard has the slot"));
         }
         let (sessions, start) = (
@@ -102,9 +113,13 @@ impl Machine {
             self.state.sessions.touch(id.client, used);
             return Ok(Ok(known));
         }
-        let revision = self.state.revision + 1;
         let mut outcome: Outcome = match self.authorise(&command).await {
-            Ok(()) => self.txn(txn).await?,
+            Ok(()) if !is_sequence => self.txn(txn).await?,
+            // It was formed before the split. The session has told that it was not applied then.
+            Ok(()) if txn.keys_of_sequence().any(|key| is_foreign(slot_of(key))) => {
+                Ok(self.conditions_failed())
+            }
+            Ok(()) => Box::pin(self.sequence(txn)).await?,
             Err(Stop::Refused(refusal)) => Err(refusal),
             Err(Stop::Failed(error)) => return Err(error),
         };

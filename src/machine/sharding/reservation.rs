@@ -38,6 +38,8 @@ pub struct ReservedBatch {
     bounds: Bounds,
     /// The leases of the batch that exist.
     leases: Leases,
+    /// The log time of the reservation; `None` if keys cannot have deadlines.
+    now_ms: Option<u64>,
     /// The last revision that was assigned to each shard, by id from 1.
     last: Vec<Revision>,
 }
@@ -67,13 +69,19 @@ impl ClientTxn {
 
 impl ReservedBatch {
     /// Records what a batch that uses these leases needs of the state before it.
-    pub(super) fn new(state: &State, bounds: Bounds, leases: &[i64]) -> ReservedBatch {
+    pub(super) fn new(
+        state: &State,
+        bounds: Bounds,
+        leases: &[i64],
+        now_ms: Option<u64>,
+    ) -> ReservedBatch {
         let order = state.role.order().expect("the cluster has shards");
         let shards = ShardSet::all(order.shards()).iter();
         ReservedBatch {
             view: View::of(state),
             bounds,
             leases: state.leases.select(leases),
+            now_ms,
             last: shards.map(|shard| order.last(shard)).collect(),
         }
     }
@@ -104,7 +112,8 @@ impl ReservedBatch {
         request: &ClientTxn,
     ) -> Result<Option<Bytes>, MachineError> {
         let revision = self.base() + 1 + place as Revision;
-        let planned = self.evaluate(system, revision, request).await;
+        let txn = request.txn.at_time(self.now_ms);
+        let planned = (self.evaluate(system, revision, &request.header, &txn)).await;
         let gathered = self.view.gathered.as_ref();
         if !gathered.is_some_and(|shards| shards.is_valid(self.view.compacted)) {
             return Ok(None);
@@ -112,7 +121,7 @@ impl ReservedBatch {
         let (parts, outcome) = match planned {
             Ok(mut planned) => {
                 planned.reply.revision = revision;
-                let parts = Parts::of(&request.txn, &planned, self.last.len() as u32);
+                let parts = Parts::of(&txn, &planned, self.last.len() as u32);
                 (parts, Ok(planned.reply))
             }
             Err(Stop::Refused(refusal)) => (Vec::new(), Err(refusal)),
@@ -131,7 +140,8 @@ impl ReservedBatch {
         &self,
         system: &Reader,
         revision: Revision,
-        ClientTxn { header, txn, .. }: &ClientTxn,
+        header: &Command,
+        txn: &Txn,
     ) -> Result<TxnPlan, Stop> {
         // The earlier revisions of the batch have not changed what this transaction touches.
         let view = View {

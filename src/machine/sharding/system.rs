@@ -46,6 +46,7 @@ impl Machine {
     ) -> Result<EntryOutcome, MachineError> {
         self.state.assert_next(at);
         self.check_version(self.state.version.max(since::SHARDS))?;
+        self.begin_entry(log_time_ms);
         let command = ShardCommand::decode(data.clone());
         let outcome = match command.map_err(|error| MachineError::Command { at, error })? {
             ShardCommand::Ordered {
@@ -188,6 +189,7 @@ impl Machine {
                 | Request::ClusterVersion(_)
                 | Request::LeaseGrant { .. }
                 | Request::LeaseRevoke(_)
+                | Request::EnableDeadlines
                 | Request::Auth(_)
                 | Request::Alarm { .. }
         );
@@ -241,7 +243,8 @@ impl Machine {
         if self.state.role.order().is_some_and(ShardOrder::is_full) {
             return Err(QUEUE_IS_FULL);
         }
-        (self.shards).offer_reserved(ReservedBatch::new(&self.state, self.bounds, leases));
+        let batch = ReservedBatch::new(&self.state, self.bounds, leases, self.deadline_time());
+        self.shards.offer_reserved(batch);
         self.change_directives(|order| written.iter().for_each(|shards| order.reserve(*shards)));
         Ok(())
     }

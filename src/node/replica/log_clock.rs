@@ -37,6 +37,11 @@ impl LogClock {
         self.base_ms + now_us.saturating_sub(self.since_us) / 1_000
     }
 
+    /// Returns the log time less the time of the node's clock, in microseconds. It wraps around.
+    pub(crate) fn offset_us(&self) -> u64 {
+        (self.base_ms.wrapping_mul(1_000)).wrapping_sub(self.since_us)
+    }
+
     /// Takes over the log time of an applied entry. A leader ignores its own stamps, which are older than
     /// its clock by the time that the commit took.
     pub(crate) fn applied(&mut self, applied_ms: u64, now_us: u64, is_leader: bool) {

@@ -413,6 +413,7 @@ impl Replica {
         let (group, is_stalled) = (&self.group, self.is_stalled());
         let pending = self.proposer.pending.len() + self.forwards.waiting();
         self.progress.publish(group, is_stalled, pending);
+        (self.progress.board).set_log_offset(self.proposer.log_clock().offset_us());
         self.losses.report(group);
         self.step_down.notify(group);
         // During a transfer of leadership no node accepts commands. They wait for the next leader.

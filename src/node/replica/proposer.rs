@@ -51,6 +51,16 @@ impl Proposer {
     /// Proposes an encoded command, stamped with the log time. One that not all members can apply yet is
     /// refused here: a node that met it in its log would have to stop.
     pub fn propose(&mut self, group: &mut RaftGroup, command: Bytes) -> RequestStep {
+        self.propose_at(group, command, None)
+    }
+
+    /// Does the same, with the log time of another group if there is one.
+    pub fn propose_at(
+        &mut self,
+        group: &mut RaftGroup,
+        command: Bytes,
+        log_time_ms: Option<u64>,
+    ) -> RequestStep {
         let is_supported =
             |needed: Option<u32>| needed.is_some_and(|needed| needed <= self.cluster_version);
         // A follower may be behind, and only passes the request on.
@@ -59,7 +69,7 @@ impl Proposer {
                 "not all members support this request yet: upgrade them first",
             );
         }
-        let log_time_ms = self.log_time_ms(group);
+        let log_time_ms = log_time_ms.unwrap_or_else(|| self.log_time_ms(group));
         let at = group.raft.propose(log_time_ms, command);
         if let (Ok(at), Some(observer)) = (&at, &group.outbox.observer) {
             observer.stamped(group.outbox.node, *at, log_time_ms);

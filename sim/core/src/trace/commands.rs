@@ -36,6 +36,8 @@ pub(super) fn describe_entry(data: &Bytes) -> (String, Option<String>) {
 fn describe_request(request: &Request) -> String {
     match request {
         Request::Txn(txn) => describe_txn(txn),
+        Request::Sequence(txn) => format!("step by step: {}", describe_txn(txn)),
+        Request::EnableDeadlines => "enable deadlines".to_owned(),
         Request::Members(members) => format!("list {} members", members.len()),
         Request::Compact(revision) => format!("compact before revision {revision}"),
         Request::ClusterVersion(version) => format!("raise the cluster version to {version}"),

@@ -296,6 +296,9 @@ impl<'a> StoreMoment<'a> {
             | Request::LeaseCheckpoint(_)
             | Request::Unseal(_)
             | Request::Test(_) => {}
+            Request::Sequence(_) | Request::EnableDeadlines => {
+                unreachable!("only deployments have Redis clients")
+            }
         }
         state.revision += u64::from(!effect.changes.is_empty());
         Ok(Reply {

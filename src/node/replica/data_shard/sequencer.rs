@@ -18,7 +18,10 @@ use crate::{
         rare,
         task::{select, timeout, watch},
     },
-    machine::{OrderedBody, Reader, ShardCommand, ShardOrder, ShardPhase, session_index},
+    machine::{
+        OrderedBody, Reader, ShardCommand, ShardOrder, ShardPhase, revisions_of_command,
+        session_index,
+    },
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
@@ -44,7 +47,7 @@ pub(in crate::replica) struct Sequencer {
     /// The requests without a revision.
     arrived: Vec<QueuedWrite>,
     allocation: Option<Allocation>,
-    /// The requests with a revision and a [`session_index`], ascending.
+    /// The requests with their first revision and a [`session_index`], ascending.
     allocated: VecDeque<(Revision, Index, QueuedWrite)>,
     /// The number and the size in bytes of all requests here.
     load: (usize, usize),
@@ -54,6 +57,8 @@ pub(in crate::replica) struct Sequencer {
 
 struct QueuedWrite {
     command: Bytes,
+    /// The number of revisions that it needs.
+    revisions: u16,
     waiter: Waiter,
     arrived_us: u64,
 }
@@ -116,6 +121,7 @@ impl Sequencer {
         }
         self.load = (count, bytes);
         self.arrived.push(QueuedWrite {
+            revisions: revisions_of_command(&command),
             command,
             waiter,
             arrived_us,
@@ -167,10 +173,15 @@ impl Sequencer {
     }
 
     fn allocate(&mut self, group: &RaftGroup) {
-        let writes = std::mem::take(&mut self.arrived);
+        let sums = self.arrived.iter().scan(0_u16, |sum, write| {
+            *sum = sum.checked_add(write.revisions)?;
+            Some(*sum)
+        });
+        let (taken, count) = (1..).zip(sums).last().expect("a request has arrived");
+        let writes = self.arrived.drain(..taken).collect();
         let command = ShardCommand::Allocate {
             shard: group.outbox.shard,
-            count: writes.len() as u16,
+            count,
             applied: self.reader.revision(),
         };
         let (system, (request, result)) =
@@ -207,10 +218,12 @@ impl Sequencer {
             }
             return;
         };
-        let first = last + 1 - allocation.writes.len() as Revision;
+        let needs = |write: &QueuedWrite| Revision::from(write.revisions);
+        let mut next = last + 1 - allocation.writes.iter().map(needs).sum::<Revision>();
         for (place, write) in (0..=u16::MAX).zip(allocation.writes) {
-            let revision = first + Revision::from(place);
-            (self.allocated).push_back((revision, session_index(index, place), write));
+            let first = next;
+            next += needs(&write);
+            (self.allocated).push_back((first, session_index(index, place), write));
         }
     }
 
@@ -227,12 +240,16 @@ impl Sequencer {
             after,
             body,
         };
-        let RequestStep::Proposed(at) = proposer.propose(group, entry.encode()) else {
+        // Deadlines keep their meaning in a backup, which has the keys of all shards and one log time.
+        let log_time_ms = Some(self.system.reader.log_time_ms());
+        let RequestStep::Proposed(at) = proposer.propose_at(group, entry.encode(), log_time_ms)
+        else {
             return None;
         };
         self.proposed = Some(revision);
         if is_request {
             let (.., write) = self.allocated.pop_front()?;
+            self.proposed = Some(revision + Revision::from(write.revisions) - 1);
             self.load = (self.load.0 - 1, self.load.1 - write.command.len());
             proposer.write_times.arrived(write.arrived_us);
             proposer.pending.insert(at, write.waiter);

@@ -27,7 +27,7 @@ use crate::{
     config::HistoryLimit,
     env::task::{Tasks, watch},
     machine::{Caller, LeaseChange, Machine, Reader, ShardPhase},
-    node::{remote::answer_queries, resources::NodeLink, split::keep_shards},
+    node::{expiry::expire_keys, remote::answer_queries, resources::NodeLink, split::keep_shards},
     rpc::LeaseRequest,
 };
 
@@ -47,6 +47,8 @@ pub(super) struct SystemDuties {
     node: NodeLink,
     /// The tasks that give the node its data shards, and serve those to others; `None` until the cluster begins to split.
     split: Option<Tasks>,
+    /// The task that deletes overdue keys; `None` until keys can have deadlines.
+    expiry: Option<Tasks>,
 }
 
 impl SystemDuties {
@@ -68,6 +70,7 @@ impl SystemDuties {
             phase: machine.reader().phase(),
             node,
             split: None,
+            expiry: None,
         }
     }
 
@@ -83,6 +86,10 @@ impl SystemDuties {
             let tasks = self.split.insert(Tasks::default());
             tasks.spawn(keep_shards(self.node.clone()));
             tasks.spawn(answer_queries(self.node.clone()));
+        }
+        if self.expiry.is_none() && self.reader.has_deadlines() && self.node.upgrade().is_some() {
+            let tasks = self.expiry.insert(Tasks::default());
+            tasks.spawn(expire_keys(self.node.clone()));
         }
         if self.split.is_some() {
             self.admin.departures.tick(group, proposer);

@@ -1,0 +1,73 @@
+//! Reads of several single keys at one revision, for front ends that execute commands by themselves.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{
+    ClusterSettings, KeyValue, QueryError, Reader, Refusal, ShardPhase, mvcc, owner_of,
+    reader::View, scan_turns::Slices, slot_of,
+};
+use crate::{lsm::ValuePart, types::Revision};
+
+/// Some keys as they are at one revision.
+pub struct KeysAtRevision {
+    /// The revision.
+    pub revision: Revision,
+    /// The users as of that revision. The read has checked no permission.
+    pub settings: Arc<ClusterSettings>,
+    /// True if keys can have deadlines.
+    pub has_deadlines: bool,
+    /// The keys in the order of the request; `None` for one that does not exist.
+    pub kvs: Vec<Option<KeyValue>>,
+}
+
+impl Reader {
+    /// Reads keys at the latest revision, whoever the caller is. Errors: their values are larger than a reply may be.
+    #[doc(hidden)]
+    pub async fn read_keys(&self, keys: &[Bytes]) -> Result<KeysAtRevision, QueryError> {
+        loop {
+            let mut view = self.steady().await;
+            let revision = view.revision;
+            if let ShardPhase::Sharded(shards) = view.phase {
+                let owners = keys.iter().map(|key| owner_of(slot_of(key), shards));
+                view = Box::pin(self.gather_shards(view, owners.collect(), revision)).await;
+            }
+            if let Some(gathered) = &view.gathered {
+                gathered.expect(keys.iter().map(|key| (key, revision)));
+            }
+            let kvs = self.read_each(&view, keys).await;
+            if self.is_valid(&view, revision) {
+                return Ok(KeysAtRevision {
+                    revision,
+                    settings: view.settings,
+                    has_deadlines: view.has_deadlines,
+                    kvs: kvs?,
+                });
+            }
+        }
+    }
+
+    async fn read_each(
+        &self,
+        view: &View,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<KeyValue>>, QueryError> {
+        let (mut kvs, mut bytes) = (Vec::with_capacity(keys.len()), 0);
+        let (db, mut slices) = (view.keyspace(&self.db), Slices::default());
+        for key in keys {
+            let kv = mvcc::read(db, key, view.revision, ValuePart::Whole).await?;
+            let value_bytes = kv.as_ref().map_or(0, |kv| kv.value.len());
+            bytes += value_bytes;
+            if bytes > self.bounds.reply_bytes_max && !kvs.is_empty() {
+                let bytes_max = self.bounds.reply_bytes_max as u64;
+                return Err(QueryError::Refused(Refusal::ReplyTooLarge { bytes_max }));
+            }
+            kvs.push(kv.map(mvcc::detach));
+            if slices.ends_with(value_bytes) {
+                slices.next().await;
+            }
+        }
+        Ok(kvs)
+    }
+}
