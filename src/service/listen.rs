@@ -4,7 +4,7 @@ use std::{fmt, io, net::SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
-use super::{options::StartupOptions, start_error::StartError};
+use super::{options::NodeOptions, start_error::StartError};
 use crate::config::Config;
 
 /// Maximum number of connections that wait to be accepted. The system may allow fewer.
@@ -71,7 +71,7 @@ impl Listeners {
     }
 }
 
-/// The sockets that serve the same as one of [`Listeners`].
+/// The sockets that serve the same as one of [`Listeners`], and that for Redis clients.
 #[derive(Debug, Default)]
 pub(super) struct FurtherListeners {
     /// For clients.
@@ -80,6 +80,8 @@ pub(super) struct FurtherListeners {
     pub peers: Vec<TcpListener>,
     /// For probes and metrics.
     pub metrics: Vec<TcpListener>,
+    /// For Redis clients.
+    pub resp: Option<TcpListener>,
 }
 
 impl FurtherListeners {
@@ -87,11 +89,11 @@ impl FurtherListeners {
     /// had: the configured one for HTTP, and those of `optional` that are free.
     pub(super) async fn bind(
         config: &Config,
-        options: &StartupOptions,
+        options: &NodeOptions,
         optional: Vec<SocketAddr>,
     ) -> Result<FurtherListeners, StartError> {
         let mut further = FurtherListeners::default();
-        let [clients, peers, metrics] = options.addresses();
+        let [clients, peers, metrics] = options.startup.addresses();
         for (purpose, flag, addresses, listeners) in [
             (
                 "clients",
@@ -120,6 +122,13 @@ impl FurtherListeners {
         further
             .clients
             .extend(optional.into_iter().flat_map(listen_on));
+        if let Some(address) = options.resp.listen.clone() {
+            let bind = |address| bind("Redis clients", address, "--listen-resp");
+            further.resp = Some(match bind(address).await {
+                Err(_) if options.resp.has_fallback => bind("127.0.0.1:0".to_owned()).await?,
+                bound => bound?,
+            });
+        }
         Ok(further)
     }
 

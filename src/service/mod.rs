@@ -10,6 +10,7 @@
 //! | [`grpc`] | etcd's protocol, for etcd's clients, `sicli` and the simulation's workload | yes |
 //! | `http` | HTTP API, probes | no |
 //! | `json` | etcd's protocol as JSON over HTTP | no |
+//! | `resp` | the Redis protocol, which is a crate of its own and keeps the state of its connections | yes |
 //! | `metrics` | Prometheus metrics | no |
 //! | `console` | a page for operators | no |
 //! | `dispatch`, `unary`, `large_responses`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
@@ -70,6 +71,10 @@ pub(crate) mod options;
 #[cfg(not(feature = "simulated"))]
 mod ports;
 mod request;
+#[cfg(not(feature = "simulated"))]
+mod resp;
+#[cfg(feature = "simulated")]
+pub mod resp;
 mod scheduled_backups;
 #[cfg(not(feature = "simulated"))]
 mod server;

@@ -5,26 +5,31 @@ mod member_list;
 
 use std::{iter::once, sync::Arc, time::Duration};
 
+use sisyphus_resp::RespServer;
+
 pub(super) use self::member_list::ask_peer;
 use self::{client_filter::ClientFilter, member_list::PeerHandler};
 use super::{
     auth::Tokens,
     certificates::Certificates,
     client_services::STREAMING_SERVICES,
-    connections::{BodyRules, ConnectionLimits, FileShares, Handler, Http2Settings, ServerPort},
+    connections::{
+        BodyRules, ConnectionLimits, FileShares, Handler, Http2Settings, RespPort, ServerPort,
+    },
     dispatch::{ClientHandler, ServiceHandler},
     grpc::{ClusterService, Frontend},
     http::App,
     listen::{FurtherListeners, Listeners},
     metrics::Metrics,
     options::NodeOptions,
+    resp::SharedServices,
     server::ListenerGroup,
 };
 use crate::{
     cluster::Directory,
     config::{Config, Limits},
     env::{
-        Clock,
+        Clock, machine_rng,
         task::{Tasks, spawn, watch},
     },
     gateway::Gateway,
@@ -76,6 +81,10 @@ impl Ports<'_> {
                 port.tls = port.tls.filter(|_| url.is_encrypted);
                 port.allow_plain |= url.is_plain;
             }
+            clients.push(spawn(port.serve(listener, stopping.clone())));
+        }
+        if let Some(listener) = further.resp {
+            let port = client.speaking("Redis", self.resp_port(&app));
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
         let peer = self.peer_port(&app, files.peers, parting.clone());
@@ -139,6 +148,22 @@ impl Ports<'_> {
                 options: Arc::new(self.options.startup.clone()),
                 inner: self.client_handler(app, files, tasks, stopping),
             },
+        }
+    }
+
+    fn resp_port(&self, app: &App) -> RespPort {
+        let metrics = self.metrics.clone();
+        let host = Box::new(SharedServices {
+            auth: app.authenticator().clone(),
+            count: move |operation, result, us| {
+                metrics.count("resp", operation, result, us as f64 / 1e6);
+            },
+        });
+        let (gateway, clock) = (self.gateway.clone(), self.clock.clone());
+        let allows_flush = self.options.resp.allow_flush;
+        RespPort {
+            server: RespServer::new(gateway, host, clock, machine_rng(), allows_flush),
+            ignores_common_name: self.options.startup.ignores_common_name,
         }
     }
 

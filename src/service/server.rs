@@ -42,6 +42,8 @@ pub struct Server {
     addresses: Addresses,
     /// Further addresses that the node listens on.
     further_addresses: Vec<SocketAddr>,
+    /// The address for Redis clients.
+    resp_address: Option<SocketAddr>,
     running: AssembledNode,
     /// Listeners for clients.
     clients: ListenerGroup,
@@ -101,7 +103,7 @@ impl Server {
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> Result<Server, StartError> {
-        let further = FurtherListeners::bind(&config, &options.startup, optional).await?;
+        let further = FurtherListeners::bind(&config, &options, optional).await?;
         let clock = Clock::system();
         let backups = match config.backup.clone() {
             Some(schedule) => Some((open_backups(&schedule)?, schedule)),
@@ -158,6 +160,7 @@ impl Server {
         }
         metrics.collect_state(running.gateway.clone(), config.cluster.clone());
         let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
+        let resp_address = further.resp.as_ref().and_then(|it| it.local_addr().ok());
         let ports = Ports {
             config: &config,
             options: &options,
@@ -177,6 +180,7 @@ impl Server {
             node,
             addresses,
             further_addresses,
+            resp_address,
             running,
             clients,
             peers,
@@ -199,6 +203,11 @@ impl Server {
         let further = self.further_addresses.iter();
         let further: String = further.map(|address| format!(" also {address}")).collect();
         format!("{}{further}", self.addresses)
+    }
+
+    /// The address for Redis clients; `None` if they are not served.
+    pub(crate) fn resp_address(&self) -> Option<SocketAddr> {
+        self.resp_address
     }
 
     /// The gateway, for direct access without a protocol.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::{code, none, root, sources, workspace::shipped};
 
 /// The layer of every crate of the server, and of every module in `src/`. A module imports modules of lower layers, and itself.
-const LAYERS: [(&str, u32); 26] = [
+const LAYERS: [(&str, u32); 27] = [
     ("base", 0),
     ("codec", 0),
     ("config", 0),
@@ -28,10 +28,11 @@ const LAYERS: [(&str, u32); 26] = [
     ("client", 8),
     ("gateway", 8),
     ("migration", 8),
-    ("service", 9),
-    ("cli", 10),
-    ("bin", 11),
-    ("facade", 11),
+    ("resp", 9),
+    ("service", 10),
+    ("cli", 11),
+    ("bin", 12),
+    ("facade", 12),
 ];
 
 /// Imports within layer 0: a configuration consists of basic types, has a seed, and is typed by users.

@@ -64,6 +64,9 @@ pub(super) struct ChaosArgs {
     /// Number of shards that the cluster is split into
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub shards: u32,
+    /// Use the Redis protocol; for the workload of registers
+    #[arg(long, conflicts_with = "workload")]
+    pub resp: bool,
     /// The server program; by default `sisyphus` beside this one
     #[arg(long, value_name = "FILE")]
     pub server: Option<PathBuf>,
@@ -81,6 +84,8 @@ struct ChaosCluster {
     dir: PathBuf,
     members: String,
     shards: u32,
+    /// The addresses for Redis clients; empty if they are not served.
+    resp: Vec<String>,
     nodes: Vec<ChaosNode>,
 }
 
@@ -113,6 +118,10 @@ pub(super) async fn run(
         dir: dir.clone(),
         members: members.collect::<Vec<_>>().join(";"),
         shards: args.shards,
+        resp: (2 * NODES..3 * NODES)
+            .filter(|_| args.resp)
+            .map(address)
+            .collect(),
         nodes: Vec::new(),
     };
     for number in 1..=NODES {
@@ -122,6 +131,10 @@ pub(super) async fn run(
     let endpoints: Vec<String> = (0..NODES).map(|at| address(at + NODES)).collect();
     let connections = Connections::new(&endpoints).map_err(CommandError::usage)?;
     wait_until_ready(&connections).await?;
+    let connections = match args.resp {
+        true => Connections::new(&cluster.resp).map_err(CommandError::usage)?,
+        false => connections,
+    };
     let history = dir.join("history.jsonl");
     let recorder = files::create(&history).map_err(|error| in_dir(&args.dir, &error))?;
     let recorder = Recorder::to_writer(recorder, InitialState::Absent);
@@ -172,10 +185,10 @@ fn server_beside_this_program() -> Result<PathBuf, CommandError> {
     server.ok_or_else(|| CommandError::usage("no `sisyphus` beside this program: use --server"))
 }
 
-/// Returns free ports: first those for peers, then those for clients.
+/// Returns free ports: first those for peers, then those for clients, then those for Redis clients.
 fn free_ports() -> std::io::Result<Vec<u16>> {
     // All are bound at once, so that they differ.
-    let listeners = (0..2 * NODES).map(|_| TcpListener::bind("127.0.0.1:0"));
+    let listeners = (0..3 * NODES).map(|_| TcpListener::bind("127.0.0.1:0"));
     let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
     let ports = listeners
         .iter()
@@ -196,7 +209,7 @@ fn load(args: &ChaosArgs) -> WorkloadArgs {
         record: None,
         prefix: None,
         fill: false,
-        api: Api::Sisyphus,
+        api: if args.resp { Api::Redis } else { Api::Sisyphus },
     }
 }
 
@@ -221,6 +234,9 @@ impl ChaosCluster {
         // Earlier releases do not know the flag.
         if self.shards > 1 {
             command.arg("--shards").arg(self.shards.to_string());
+        }
+        if let Some(address) = self.resp.get(number - 1) {
+            command.arg("--listen-resp").arg(address);
         }
         command
             .arg("--data-dir")

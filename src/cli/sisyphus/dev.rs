@@ -11,12 +11,18 @@ use super::{
 };
 use crate::{
     config::{Auth, Config, HistoryLimit, InitialMember, Limits, Listen, Tls},
-    service::{Listeners, Server, StartError, divide_files_among, options::NodeOptions},
+    service::{
+        Listeners, Server, StartError, divide_files_among,
+        options::{NodeOptions, RespOptions},
+    },
     types::NodeId,
 };
 
 /// The clients' port of each node; peers use the next one. These are the ports of etcd's local cluster.
 const CLIENT_PORTS: [u16; 7] = [2_379, 22_379, 32_379, 42_379, 52_379, 62_379, 12_379];
+
+/// The port of the first node for Redis clients; the others have the next ones.
+const RESP_PORT: u16 = 6_379;
 
 /// The greatest offset with which all of these are ports.
 const OFFSET_MAX: u16 = 3_000;
@@ -41,10 +47,13 @@ pub(super) struct Dev {
     /// Number of shards that the keys are divided among; more than 1 cannot be undone
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     shards: u32,
-    /// Offset added to all ports (clients 2379, 22379, 32379; peers 2380, 22380, 32380); above 3000,
+    /// Offset added to all ports (clients 2379, 22379, 32379; peers 2380, 22380, 32380; Redis 6379 to 6381); above 3000,
     /// to those of release 0.1
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=50_000))]
     port_offset: u16,
+    /// Let FLUSHDB and FLUSHALL delete all keys, also those of etcd clients
+    #[arg(long)]
+    resp_allow_flush: bool,
     /// Log filter: a level, or target=level,…
     #[arg(
         long,
@@ -77,6 +86,12 @@ impl Dev {
             let former = self.former_addresses(config.node.0);
             let mut options = NodeOptions::default();
             options.startup.shards = Some(self.shards);
+            let resp_port = RESP_PORT + self.port_offset + config.node.0 as u16 - 1;
+            options.resp = RespOptions {
+                listen: Some(format!("127.0.0.1:{resp_port}")),
+                allow_flush: self.resp_allow_flush,
+                has_fallback: true,
+            };
             let server = Server::start_with_optional(config, options, listeners, former).await?;
             let (node, addresses) = (server.node().0, server.describe_addresses());
             servers.push((node, server));
@@ -84,6 +99,9 @@ impl Dev {
         }
         let console = self.member(1).client;
         announce(format_args!("console: http://{console}/ui"));
+        let resp = servers.iter().flat_map(|(_, server)| server.resp_address());
+        let resp = Vec::from_iter(resp.map(|address| address.to_string()));
+        announce(format_args!("redis: {}", resp.join(" ")));
         announce("ready; try `sicli put hello world` and `sicli get hello`; stop with Ctrl-C");
         Ok(servers)
     }

@@ -73,6 +73,12 @@ pub(super) struct Flags {
     /// Additional listen address for probes and metrics, without encryption
     #[arg(long, env = "SISYPHUS_LISTEN_METRICS", value_name = "HOST:PORT")]
     listen_metrics: Option<String>,
+    /// Listen address for Redis clients, with the encryption and the users of the other clients [default: none]
+    #[arg(long, env = "SISYPHUS_LISTEN_RESP", value_name = "HOST:PORT")]
+    listen_resp: Option<String>,
+    /// Let FLUSHDB and FLUSHALL delete all keys, also those of etcd clients such as Kubernetes
+    #[arg(long, env = "SISYPHUS_RESP_ALLOW_FLUSH", switch())]
+    resp_allow_flush: Option<bool>,
     /// Secret by which members authenticate each other without certificates
     #[arg(
         long,
@@ -142,12 +148,14 @@ impl Flags {
             ("listen.http", self.listen_http),
             ("listen.peer", self.listen_peer),
             ("listen.metrics", self.listen_metrics),
+            ("resp.listen", self.listen_resp),
             ("stateful_set", self.stateful_set),
             ("startup.zone", self.zone),
         ] {
             paths.extend(text.map(|text| (path.to_owned(), Value::String(text))));
         }
         paths.extend((self.shards).map(|it| ("startup.shards".to_owned(), it.into())));
+        paths.extend((self.resp_allow_flush).map(|it| ("resp.allow_flush".to_owned(), it.into())));
         let split_at = self
             .split_at
             .map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));

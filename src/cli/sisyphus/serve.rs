@@ -115,6 +115,9 @@ impl Serve {
             let server = Server::start_with(config.clone(), options).await?;
             let node = server.node().0;
             announce(format_args!("node {node}: {}", server.describe_addresses()));
+            if let Some(address) = server.resp_address() {
+                announce(format_args!("redis: {address}"));
+            }
             Ok(vec![(node, server)])
         })
         .await

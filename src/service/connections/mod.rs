@@ -1,4 +1,4 @@
-//! The connections of a port: HTTP/1 and HTTP/2, with and without TLS.
+//! The connections of a port: HTTP/1 and HTTP/2, or the Redis protocol (`resp`), with and without TLS.
 //!
 //! Anyone who reaches a port can open connections, so every resource that a connection takes is limited:
 //!
@@ -32,6 +32,7 @@ mod limits;
 mod oversized;
 mod request_body;
 mod reservation;
+mod resp;
 mod response_body;
 mod slots;
 mod traffic;
@@ -77,6 +78,7 @@ pub(super) use self::{
     http2::Http2Settings,
     inflated_body::InflatedBody,
     request_body::{BodyRules, RequestBody, STREAM_MESSAGE_BYTES_MAX},
+    resp::RespPort,
 };
 use crate::{
     env::task::{JoinSet, Semaphore, select, sleep, timeout, watch},
@@ -93,6 +95,9 @@ const TLS_HANDSHAKE: u8 = 22;
 /// The time that the headers of a request have to arrive, and that an HTTP/1 connection may be idle.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The time for which a server that stops waits for the first byte of a connection.
+const SILENCE_AT_STOP: Duration = Duration::from_secs(1);
+
 /// The pause after a connection could not be accepted, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -104,6 +109,31 @@ pub(super) trait Handler: Clone + Send + Sync + 'static {
     /// Executes a request. Its extensions contain [`Security::Tls`] if it was encrypted, and the [`CommonName`] of the
     /// client's certificate if there is one. Those of a stream and of a range contain its [`ResponseMemory`].
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
+}
+
+/// The protocol that a port speaks after the handshake.
+pub(super) trait PortProtocol: Sized + Send + Sync + 'static {
+    /// The time for which a new connection may be silent.
+    const FIRST_BYTE_TIMEOUT: Duration;
+
+    /// Serves requests until the connection ends.
+    fn drive<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+        port: &Arc<ServerPort<Self>>,
+        stream: S,
+        connection: Arc<OpenConnection>,
+    ) -> impl Future<Output = ()> + Send;
+}
+
+impl<H: Handler> PortProtocol for H {
+    const FIRST_BYTE_TIMEOUT: Duration = HANDSHAKE_TIMEOUT;
+
+    fn drive<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+        port: &Arc<ServerPort<H>>,
+        stream: S,
+        connection: Arc<OpenConnection>,
+    ) -> impl Future<Output = ()> + Send {
+        port.drive_http(stream, connection)
+    }
 }
 
 /// A port that accepts connections.
@@ -128,7 +158,7 @@ pub(super) struct ServerPort<H> {
 }
 
 /// The state of a connection.
-struct OpenConnection {
+pub(super) struct OpenConnection {
     security: Security,
     /// The user in the client's certificate.
     common_name: Option<CommonName>,
@@ -180,7 +210,21 @@ impl Drop for RequestState {
     }
 }
 
-impl<H: Handler> ServerPort<H> {
+impl<H: PortProtocol> ServerPort<H> {
+    /// Returns a port with the same certificates and limits, for another protocol.
+    pub fn speaking<P>(&self, name: &'static str, handler: P) -> ServerPort<P> {
+        ServerPort {
+            name,
+            tls: self.tls.clone(),
+            allow_plain: self.allow_plain,
+            http2: self.http2,
+            bodies: self.bodies,
+            streams: self.streams,
+            limits: self.limits.clone(),
+            handler,
+        }
+    }
+
     /// Accepts connections until `stopping` is true, then waits until all of them have ended. Dropping the future
     /// aborts them.
     pub async fn serve(self, listener: TcpListener, mut stopping: watch::Receiver<bool>) {
@@ -246,13 +290,22 @@ impl<H: Handler> ServerPort<H> {
         stream: TcpStream,
         remote: SocketAddr,
         activity: &Arc<Activity>,
-        stopping: watch::Receiver<bool>,
+        mut stopping: watch::Receiver<bool>,
     ) {
         // A failure to set it affects latency only.
         let _ = stream.set_nodelay(true);
         let mut first = [0];
-        let is_tls = match timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)).await {
-            Ok(Ok(1)) => first[0] == TLS_HANDSHAKE,
+        let stopped = async {
+            drop(stopping.wait_for(|stopping| *stopping).await);
+            sleep(SILENCE_AT_STOP).await;
+        };
+        let peeked = select! {
+            biased;
+            peeked = timeout(H::FIRST_BYTE_TIMEOUT, stream.peek(&mut first)) => peeked.ok(),
+            () = stopped => None,
+        };
+        let is_tls = match peeked {
+            Some(Ok(1)) => first[0] == TLS_HANDSHAKE,
             _ => return,
         };
         let connection = |security, common_name| {
@@ -274,7 +327,7 @@ impl<H: Handler> ServerPort<H> {
                     let certificates = stream.get_ref().1.peer_certificates();
                     let certificate = certificates.and_then(|certificates| certificates.first());
                     let name = certificate.and_then(|certificate| common_name(certificate));
-                    self.drive(stream, connection(Security::Tls, name)).await;
+                    H::drive(self, stream, connection(Security::Tls, name)).await;
                 }
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                     self.log_refusal(remote, &explain(&error))
@@ -291,7 +344,7 @@ impl<H: Handler> ServerPort<H> {
                 remote,
                 "the other side uses TLS, and this port has no certificate",
             ),
-            _ => self.drive(stream, connection(Security::Plain, None)).await,
+            _ => H::drive(self, stream, connection(Security::Plain, None)).await,
         }
     }
 
@@ -300,9 +353,10 @@ impl<H: Handler> ServerPort<H> {
             tracing::warn!(%remote, "TLS handshake refused on the {} port: {reason}{suppressed}", self.name);
         }
     }
+}
 
-    /// Serves requests until the connection ends.
-    async fn drive<S>(self: &Arc<Self>, stream: S, connection: Arc<OpenConnection>)
+impl<H: Handler> ServerPort<H> {
+    async fn drive_http<S>(self: &Arc<Self>, stream: S, connection: Arc<OpenConnection>)
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {

@@ -18,7 +18,7 @@ use super::Metrics;
 /// Labels of a request through any protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(super) struct RequestLabels {
-    /// `grpc` or `http`.
+    /// `grpc`, `http` or `resp`.
     protocol: &'static str,
     /// `range`, `put`, `delete`, `txn`, or `other`.
     operation: &'static str,
@@ -83,7 +83,7 @@ impl Metrics {
     }
 
     /// Counts a request.
-    pub(super) fn count(
+    pub(in crate::service) fn count(
         &self,
         protocol: &'static str,
         operation: &'static str,

@@ -5,6 +5,7 @@
 //! so that a program which cannot apply a setting does not ignore it.
 
 mod api;
+mod resp;
 mod security;
 mod snapshot;
 mod startup;
@@ -13,12 +14,13 @@ use serde::Deserialize;
 use toml::{Table, Value};
 
 pub(crate) use self::{
-    api::ApiOptions, security::SecurityOptions, snapshot::SnapshotOptions, startup::StartupOptions,
+    api::ApiOptions, resp::RespOptions, security::SecurityOptions, snapshot::SnapshotOptions,
+    startup::StartupOptions,
 };
 use crate::config::{Config, ConfigError};
 
 /// The sections of [`NodeOptions`].
-const SECTIONS: [&str; 4] = ["api", "security", "snapshot", "startup"];
+const SECTIONS: [&str; 5] = ["api", "resp", "security", "snapshot", "startup"];
 
 /// The settings of a node that [`Config`] does not have.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -29,6 +31,8 @@ pub(crate) struct NodeOptions {
     /// The memory budget in bytes, from `--memory` or the control group.
     #[serde(skip)]
     pub memory_bytes: Option<u64>,
+    /// The Redis protocol.
+    pub resp: RespOptions,
     /// Restrictions on certificates, and changes of the cluster secret.
     pub security: SecurityOptions,
     /// The file that `Maintenance.Snapshot` sends.
@@ -49,6 +53,7 @@ impl NodeOptions {
         let config = Config::load("", table.into_iter().collect())?;
         let options: NodeOptions = Config::parse_section(sections)?;
         options.api.check()?;
+        options.resp.check()?;
         options.security.check(&config)?;
         options.startup.check(&config)?;
         Ok((config, options))

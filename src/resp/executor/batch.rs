@@ -1,0 +1,195 @@
+//! The commit of a batch. It is divided if it cannot be committed as it is, so that one unit does not make the others fail.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{
+    UnitJob,
+    evaluation::{Evaluation, evaluate},
+};
+use crate::{
+    RespServer,
+    frame::RespFrame,
+    gateway::{Consistency, RequestContext},
+    machine::{Compare, Refusal, Request, Target, Txn, slot_of},
+    node::{Contender, RequestError},
+    types::{RequestId, WriteIdentity},
+    unit::WorkUnit,
+};
+
+/// The number of failed conditions in a row after which the jobs without a busy key go first.
+const LOSSES_MAX: u64 = 3;
+
+/// A task that commits batches.
+pub(super) struct BatchWorker<'a> {
+    server: &'a RespServer,
+    /// Its last request.
+    pub session: RequestId,
+}
+
+/// The result of an attempt.
+enum BatchAttempt {
+    /// The first units are done, with these replies.
+    Done(Vec<RespFrame>),
+    /// One of these conditions has failed.
+    Conflict(Vec<Compare>),
+    /// So many units have this error. It is not their fault.
+    Failed(usize, RequestError),
+    /// Nothing was done, because of one of the units.
+    Refused(RequestError),
+}
+
+impl<'a> BatchWorker<'a> {
+    /// Creates a worker that continues a session.
+    pub fn new(server: &'a RespServer, session: RequestId) -> Self {
+        BatchWorker { server, session }
+    }
+
+    /// Answers each of these jobs, which have one caller.
+    pub async fn run(&mut self, jobs: Vec<UnitJob>) {
+        // The last one is next.
+        let mut groups = vec![jobs];
+        let mut contender = self.server.gateway.contender();
+        while let Some(mut jobs) = groups.pop() {
+            let is_late = |job: &mut UnitJob| self.server.gateway.remaining(&job.context).is_zero();
+            for job in jobs.extract_if(.., is_late) {
+                let reason = "its keys are too busy, or the cluster is too slow".to_owned();
+                let units = job.units.len();
+                job.fail(units, RequestError::Unavailable(reason));
+            }
+            let contexts = jobs.iter().map(|job| &job.context);
+            let Some(context) = contexts.max_by_key(|it| it.deadline_us).cloned() else {
+                continue;
+            };
+            let units = Vec::from_iter(jobs.iter().flat_map(|job| job.units.iter().cloned()));
+            (contender.await_turn(|| slots_of(jobs.iter().flat_map(|job| &job.keys)))).await;
+            let rest = match self.attempt(&units, &context).await {
+                BatchAttempt::Done(replies) => {
+                    contender = self.server.gateway.contender();
+                    answer(jobs, replies)
+                }
+                BatchAttempt::Failed(count, error) => answer(jobs, vec![error.into(); count]),
+                BatchAttempt::Refused(error) if units.len() == 1 => {
+                    answer(jobs, vec![error.into()])
+                }
+                BatchAttempt::Refused(_) => {
+                    groups.push(jobs.split_off(jobs.len().div_ceil(2)));
+                    if let [job] = &mut jobs[..] {
+                        job.units.truncate(job.units.len().div_ceil(2));
+                    }
+                    jobs
+                }
+                BatchAttempt::Conflict(conditions) => {
+                    self.after_conflict(&mut contender, &conditions, jobs, &mut groups, &context)
+                        .await
+                }
+            };
+            groups.push(rest);
+        }
+    }
+
+    async fn attempt(&mut self, units: &[Arc<WorkUnit>], context: &RequestContext) -> BatchAttempt {
+        let failed = |count, error| match error {
+            RequestError::Unavailable(_) | RequestError::Unknown(_) | RequestError::Failed(_) => {
+                BatchAttempt::Failed(count, error)
+            }
+            _ => BatchAttempt::Refused(error),
+        };
+        // The conditions of a commit prove that the keys are current. A result without writes needs a read that does.
+        let mut evaluated = evaluate(self.server, units, Consistency::Stale(0), context).await;
+        if matches!(&evaluated, Ok(it) if it.effects.success.is_empty()) {
+            evaluated = evaluate(self.server, units, Consistency::Linearizable, context).await;
+        }
+        let Evaluation { replies, effects } = match evaluated {
+            Ok(it) if it.effects.success.is_empty() => return BatchAttempt::Done(it.replies),
+            Ok(evaluation) => evaluation,
+            Err(error) => return failed(units.len(), error),
+        };
+        let conditions = effects.compares.clone();
+        match self.commit(effects, context).await {
+            Ok(true) => BatchAttempt::Done(replies),
+            Ok(false) => BatchAttempt::Conflict(conditions),
+            // The keys of a lease that has ended have changed, too.
+            Err(RequestError::Refused(Refusal::LeaseNotFound(_))) => {
+                BatchAttempt::Conflict(conditions)
+            }
+            Err(error) => failed(replies.len(), error),
+        }
+    }
+
+    /// Commits effects once. Returns false if their conditions have failed.
+    async fn commit(
+        &mut self,
+        effects: Txn,
+        context: &RequestContext,
+    ) -> Result<bool, RequestError> {
+        let gateway = &self.server.gateway;
+        let request = match gateway.is_sequence(&effects) {
+            true => Request::Sequence(effects),
+            false if effects.success.len() == 1 => Request::Txn(effects),
+            false => {
+                return Err(RequestError::Invalid(
+                    "the units have several shards".to_owned(),
+                ));
+            }
+        };
+        self.session.sequence += 1;
+        let identity = WriteIdentity {
+            id: self.session,
+            // A session that was evicted while it was idle begins again.
+            session_start: gateway.commit_index(),
+        };
+        let context = context.clone().identified_by(Some(identity));
+        gateway.commit_effects(request, &context).await
+    }
+
+    /// Claims the keys of failed conditions, and returns the jobs to try next. If that does not help, an etcd client keeps writing one of
+    /// them: its jobs become a later group.
+    async fn after_conflict(
+        &self,
+        contender: &mut Contender,
+        conditions: &[Compare],
+        mut jobs: Vec<UnitJob>,
+        groups: &mut Vec<Vec<UnitJob>>,
+        context: &RequestContext,
+    ) -> Vec<UnitJob> {
+        let keys = Vec::from_iter(conditions.iter().map(|it| it.key.clone()));
+        if contender.lose(&slots_of(&keys)) < LOSSES_MAX || jobs.len() == 1 {
+            return jobs;
+        }
+        let found = self
+            .server
+            .gateway
+            .read_keys(&keys, Consistency::Stale(0), context);
+        let kvs = found.await.map(|found| found.kvs).unwrap_or_default();
+        let changed = conditions.iter().zip(kvs).filter(|(condition, kv)| {
+            condition.target != Target::ModRevision(kv.as_ref().map_or(0, |kv| kv.mod_revision))
+        });
+        // They are ascending.
+        let busy = Vec::from_iter(changed.map(|(condition, _)| &condition.key));
+        let is_busy = |job: &mut UnitJob| job.keys.iter().any(|it| busy.binary_search(&it).is_ok());
+        groups.push(jobs.extract_if(.., is_busy).collect());
+        jobs
+    }
+}
+
+/// Returns the slots of keys, ascending.
+fn slots_of<'a>(keys: impl IntoIterator<Item = &'a Bytes>) -> Vec<u16> {
+    let mut slots = Vec::from_iter(keys.into_iter().map(|key| slot_of(key)));
+    slots.sort_unstable();
+    slots.dedup();
+    slots
+}
+
+/// Gives the jobs the replies to their first units. Returns those that have got none.
+fn answer(jobs: Vec<UnitJob>, replies: Vec<RespFrame>) -> Vec<UnitJob> {
+    let (mut jobs, mut replies) = (jobs.into_iter(), replies.into_iter());
+    while replies.len() > 0
+        && let Some(job) = jobs.next()
+    {
+        // The connection may have closed.
+        let _ = (job.replies).send(replies.by_ref().take(job.units.len()).collect());
+    }
+    jobs.collect()
+}
