@@ -9,6 +9,8 @@ use std::{
 
 use indicatif::ProgressBar;
 
+use sisyphus_sim_core::deployment::DeploymentPlan;
+
 use super::{
     OutputFormat,
     interrupt::Interrupt,
@@ -62,9 +64,9 @@ pub(super) struct RunArgs {
     no_shrink: bool,
     #[command(flatten)]
     side: SideArgs,
-    /// Only the deployments that are split into shards: a third of the seeds.
-    #[arg(long, requires = "deployment")]
-    sharded: bool,
+    /// Only the seeds whose deployments have this scenario. A third of all seeds has shards.
+    #[arg(long, requires = "deployment", value_parser = DeploymentPlan::SCENARIOS)]
+    scenario: Option<String>,
     /// Output format: JSON has one line per failure, and one with the totals.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text, conflicts_with = "side")]
     output: OutputFormat,
@@ -102,7 +104,14 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
     let (interrupt, first) = (Interrupt::catch()?, seeds.start);
     let goes_on = || !interrupt.is_raised() && limit.is_none_or(|limit| started.elapsed() < limit);
     if let Some(kind) = args.side.kind() {
-        let run = run_seeds(kind, seeds, jobs, args.twice, args.sharded, goes_on);
+        let run = run_seeds(
+            kind,
+            seeds,
+            jobs,
+            args.twice,
+            args.scenario.as_deref(),
+            goes_on,
+        );
         let interrupted = interrupt.release(first + run.seeds);
         let Some((plan, violation)) = &run.first_failure else {
             return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));

@@ -42,14 +42,14 @@ pub(super) struct SideTotals {
     pub first_failure: Option<(SidePlan, Violation)>,
 }
 
-/// Runs a side run for each seed while `goes_on` returns true, and prints failures and totals. With `is_sharded` it
-/// skips the seeds without shards.
+/// Runs a side run for each seed while `goes_on` returns true, and prints failures and totals. With a `scenario` it
+/// skips the seeds of the others.
 pub(super) fn run_seeds(
     kind: SideKind,
     seeds: Range<u64>,
     jobs: usize,
     is_twice: bool,
-    is_sharded: bool,
+    scenario: Option<&str>,
     goes_on: impl Fn() -> bool,
 ) -> SideTotals {
     let bar = super::progress_bar(super::run::length(&seeds), "seeds");
@@ -60,8 +60,8 @@ pub(super) fn run_seeds(
         false => SidePlan::run,
     };
     let run = |plan: &SidePlan| {
-        let has_shards = matches!(plan, SidePlan::Deployment(plan) if plan.has_shards());
-        (has_shards || !is_sharded).then(|| run(plan))
+        let has = |name| matches!(plan, SidePlan::Deployment(plan) if plan.scenario() == name);
+        scenario.is_none_or(has).then(|| run(plan))
     };
     campaign(seeds, jobs, draw, run, |plan, outcome| {
         bar.inc(1);

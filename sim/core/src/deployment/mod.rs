@@ -1,7 +1,7 @@
 //! The rules around deployments: the ways in which a node enters and leaves a cluster, and first meets its data.
 //!
 //! These rules act over minutes, and between processes. So they have runs of their own, with slow ticks, few writes and a
-//! small harness ([`site`]). A [`DeploymentPlan`] has one of six scenarios:
+//! small harness ([`site`]). A [`DeploymentPlan`] has one of seven scenarios:
 //!
 //! | scenario | the environment | the server's part |
 //! |---|---|---|
@@ -9,6 +9,7 @@
 //! | [`initial_cluster`] | an operator who uses etcd's flags and commands, and makes mistakes | etcd's bootstrap rules |
 //! | [`groups`] | an operator who starts and removes replicas of data shards | several Raft groups on a node |
 //! | [`shards`] | clients of all kinds, and an operator who splits the cluster and changes its members | one keyspace over several groups |
+//! | [`redis`] | the same operator, with Redis and etcd clients on the same keys | the Redis front end, sequences and deadlines |
 //! | [`upgrade`]: migration | directories of release 0.1, and a disk that fails | `sisyphus migrate` |
 //! | [`upgrade`]: adoption | directories of etcd's restore, and a disk that fails | their import at the first start |
 //!
@@ -23,6 +24,8 @@
 //! | `MIGR` | a conversion can be repeated, keeps its source, and yields the known contents or nothing that opens |
 //! | `GRP` | the start and the removal of a replica last; one that returns has its term and vote |
 //! | `SHRD` | all responses, events and backups are those of one unsharded store that executes the requests in the order of their revisions, which follows real time |
+//! | `CNT` | counters show each increment once, in the order of real time and of pipelines, with a version each; transactions are atomic |
+//! | `EXP` | no key expires early or returns, and none expires that has lost its deadline |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
 //! | `LIVE` | after all faults the wanted nodes, and only they, are voters and serve |
 //!
@@ -34,6 +37,7 @@
 mod groups;
 mod initial_cluster;
 mod plan;
+mod redis;
 mod shards;
 mod site;
 mod stateful_set;
@@ -76,6 +80,7 @@ pub fn run_traced(plan: &DeploymentPlan) -> DeploymentOutcome {
             DeploymentScenario::InitialCluster(plan) => initial_cluster::run(&site, plan).await,
             DeploymentScenario::Groups(plan) => groups::run(&site, plan).await,
             DeploymentScenario::Shards(plan) => shards::run(&site, plan).await,
+            DeploymentScenario::Redis(plan) => redis::run(&site, plan).await,
             DeploymentScenario::Migration(plan) => upgrade::migrate(&site, plan).await,
             DeploymentScenario::Adoption(plan) => upgrade::adopt(&site, plan).await,
         };

@@ -28,6 +28,12 @@ const GROUPS: Stream = Stream::new("deployment of groups");
 /// One in so many plans has several groups.
 const PLANS_PER_GROUPS: u64 = 8;
 
+/// The plans with Redis clients.
+const REDIS: Stream = Stream::new("deployment of Redis clients");
+
+/// One in so many of the other plans has them.
+const PLANS_PER_REDIS: u64 = 4;
+
 /// The plans with a split.
 const SHARDS: Stream = Stream::new("deployment of shards");
 
@@ -61,6 +67,8 @@ pub(super) enum DeploymentScenario {
     Groups(GroupsPlan),
     /// A cluster that is split into shards.
     Shards(ShardsPlan),
+    /// The same with Redis clients.
+    Redis(ShardsPlan),
     /// Directories of release 0.1.
     Migration(MigrationPlan),
     /// Directories of etcd's restore.
@@ -99,6 +107,9 @@ impl DeploymentPlan {
                 _ if draw(seed, GROUPS, 0).below(PLANS_PER_GROUPS) == 0 => {
                     DeploymentScenario::Groups(GroupsPlan::draw(rng))
                 }
+                _ if draw(seed, REDIS, 0).below(PLANS_PER_REDIS) == 0 => {
+                    DeploymentScenario::Redis(ShardsPlan::draw(rng))
+                }
                 0..8 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
                 8..14 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),
                 14..17 => DeploymentScenario::Migration(MigrationPlan::draw(rng)),
@@ -107,9 +118,28 @@ impl DeploymentPlan {
         }
     }
 
-    /// Returns true if the cluster is split into shards.
-    pub fn has_shards(&self) -> bool {
-        matches!(self.scenario, DeploymentScenario::Shards(_))
+    /// The names of the scenarios.
+    pub const SCENARIOS: [&str; 7] = [
+        "stateful-set",
+        "initial-cluster",
+        "groups",
+        "shards",
+        "redis",
+        "migration",
+        "adoption",
+    ];
+
+    /// Returns the name of its scenario.
+    pub fn scenario(&self) -> &'static str {
+        DeploymentPlan::SCENARIOS[match self.scenario {
+            DeploymentScenario::StatefulSet(_) => 0,
+            DeploymentScenario::InitialCluster(_) => 1,
+            DeploymentScenario::Groups(_) => 2,
+            DeploymentScenario::Shards(_) => 3,
+            DeploymentScenario::Redis(_) => 4,
+            DeploymentScenario::Migration(_) => 5,
+            DeploymentScenario::Adoption(_) => 6,
+        }]
     }
 
     /// Checks that the plan names only machines that exist. Errors: the field and its range.
@@ -129,7 +159,7 @@ impl DeploymentPlan {
                 Err(format!("`founders` must have 1 to {MACHINES} entries"))
             }
             DeploymentScenario::Groups(plan) => plan.check(),
-            DeploymentScenario::Shards(plan) => plan.check(),
+            DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => plan.check(),
             _ => Ok(()),
         }
     }
@@ -142,7 +172,9 @@ impl DeploymentPlan {
                 DeploymentScenario::StatefulSet(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::InitialCluster(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Groups(plan) => remove(&mut plan.steps, at),
-                DeploymentScenario::Shards(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => {
+                    remove(&mut plan.steps, at)
+                }
                 DeploymentScenario::Migration(plan) => remove(&mut plan.attempts, at),
                 DeploymentScenario::Adoption(plan) => remove(&mut plan.attempts, at),
             };

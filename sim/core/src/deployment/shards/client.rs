@@ -55,7 +55,7 @@ pub(super) struct ShardClient {
 
 /// A task of a client at the node of a machine.
 #[derive(Clone, Copy)]
-pub(super) enum Errand {
+pub(in crate::deployment) enum Errand {
     /// It reads everything, in each way.
     Audit(usize),
     /// It has all nodes remove the history, and then reads the state of this one.

@@ -26,13 +26,12 @@ use sisyphus::{
     types::ShardId,
 };
 
-pub(super) use self::plan::ShardsPlan;
 use self::{
     client::{Errand, ShardClient},
     history::ClientHistory,
-    operator::ShardOperator,
     plan::ShardStep,
 };
+pub(super) use self::{operator::ShardOperator, plan::ShardsPlan};
 use super::site::{Impairment, MachineFault, Site, Supervisor};
 use crate::{oracle::OracleResult, plan::Corruption};
 
@@ -45,17 +44,60 @@ const CLIENTS: u64 = 5;
 /// The time for which a node lags, in milliseconds.
 const LAG_MS: u64 = 9_000;
 
+/// The clients of a run, as its steps see them.
+pub(super) trait StepClients {
+    /// Has each of them make so many further requests.
+    fn add_work(&self, requests: u64);
+
+    /// Returns true if none has anything to do.
+    fn are_idle(&self) -> bool;
+
+    /// Gives one of them a task, if it has such tasks.
+    fn send(&self, _errand: Errand) {}
+}
+
+impl StepClients for Vec<Arc<ShardClient>> {
+    fn add_work(&self, requests: u64) {
+        self.iter().for_each(|client| client.add_work(requests));
+    }
+
+    fn are_idle(&self) -> bool {
+        self.iter().all(|client| client.is_idle())
+    }
+
+    fn send(&self, errand: Errand) {
+        self[usize::from(matches!(errand, Errand::Trespass))].send(errand);
+    }
+}
+
 /// Runs a plan.
 pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
     let mut operator = ShardOperator::found(site, plan.founders).await?;
     let history = Arc::new(Mutex::new(ClientHistory::default()));
     let start = |number| ShardClient::start(site, &history, number, number + 1 == CLIENTS);
     let clients: Vec<_> = (0..CLIENTS).map(start).collect();
+    perform(&mut operator, plan, &clients).await?;
+    for machine in operator.machines() {
+        clients.send(Errand::Audit(machine));
+        let what = format!("machine {machine} has answered a read, a watch and a backup");
+        (operator.until_repaired(&what, |_| clients.are_idle())).await?;
+    }
+    history.lock().check()?;
+    operator.audit().await
+}
+
+/// Performs the steps of a plan, and waits until the cluster has its shards and all requests have a result.
+pub(super) async fn perform(
+    operator: &mut ShardOperator,
+    plan: &ShardsPlan,
+    clients: &impl StepClients,
+) -> OracleResult {
+    let site = operator.site().clone();
     for (number, step) in (0..).zip(&plan.steps) {
         operator.wait(step.after_ms).await?;
         site.note(format_args!("step: {:?}", step.what));
         match step.what {
-            ShardStep::Work(requests) => clients.iter().for_each(|it| it.add_work(requests)),
+            ShardStep::Work(requests) => clients.add_work(requests),
             ShardStep::Split => operator.split(plan.shards).await?,
             ShardStep::SplitAt(bytes) => {
                 let (shards, node) = (plan.shards, site.nodes().next());
@@ -78,19 +120,19 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
             ShardStep::Restart { machine } => site.terminate(machine),
             ShardStep::Lose { machine } => operator.lose(machine).await?,
             ShardStep::LoseReplies { shard } => {
-                clients.iter().for_each(|it| it.add_work(12));
-                lose_replies(&mut operator, ShardId(shard)).await?;
+                clients.add_work(12);
+                lose_replies(operator, ShardId(shard)).await?;
             }
-            ShardStep::Trespass => clients[1].send(Errand::Trespass),
+            ShardStep::Trespass => clients.send(Errand::Trespass),
             ShardStep::DamageFile { how, ref prefix } => {
                 site.drive(0).damage(how, prefix, number);
             }
             ShardStep::Mute { shard, machine, ms } => site.mute(ShardId(shard), machine, ms),
             ShardStep::Lag { machine } => {
                 site.mute(SHARD, Some(machine), LAG_MS);
-                clients.iter().for_each(|it| it.add_work(6));
+                clients.add_work(6);
                 operator.wait(LAG_MS / 3).await?;
-                clients[0].send(Errand::ReadStale(machine));
+                clients.send(Errand::ReadStale(machine));
             }
             ShardStep::Lossy(is_lossy) => site.set_lossy(is_lossy),
             // Always on one machine: damage may stay unnoticed, and the other copies must be a majority.
@@ -104,22 +146,9 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
     site.set_lossy(false);
     operator.complete_split(plan.shards).await?;
     operator.settle().await?;
-    for client in &clients {
-        client.add_work(2);
-    }
-    let are_idle = |_: &_| clients.iter().all(|client| client.is_idle());
-    operator
-        .until("all requests have a result", are_idle)
-        .await?;
-    for machine in operator.machines() {
-        clients[0].send(Errand::Audit(machine));
-        let what = format!("machine {machine} has answered a read, a watch and a backup");
-        operator
-            .until_repaired(&what, |_| clients[0].is_idle())
-            .await?;
-    }
-    history.lock().check()?;
-    operator.audit().await
+    clients.add_work(2);
+    let are_idle = |_: &_| clients.are_idle();
+    operator.until("all requests have a result", are_idle).await
 }
 
 /// Drops the frames from the leader of a shard to the nodes without a replica, and has it crash soon afterwards.

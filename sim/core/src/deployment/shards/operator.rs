@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Starts the servers, splits the cluster and changes its members.
-pub(super) struct ShardOperator {
+pub(in crate::deployment) struct ShardOperator {
     services: ServiceManager,
     /// The number of machines that have had a node.
     used: usize,

@@ -171,6 +171,15 @@ impl ShardsPlan {
         }
     }
 
+    /// Returns the most time by which the clocks of all machines together can get ahead, in milliseconds.
+    pub fn clock_gain_ms(&self) -> u64 {
+        let gains = self.steps.iter().map(|step| match step.what {
+            ShardStep::Impair { what, ms, .. } => what.clock_gain_ms(ms),
+            _ => 0,
+        });
+        gains.sum()
+    }
+
     /// Checks that the plan can run. Errors: the field and its range.
     pub fn check(&self) -> Result<(), String> {
         check_ranges(self, &[("shards", 2..=64), ("work", 0..=1_000)])

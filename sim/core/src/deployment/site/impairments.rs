@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use sisyphus::{env::Clock, rng::Rng};
 
-use super::{DISK, LINK, MACHINES, Site, station};
+use super::{DISK, LINK, MACHINES, Site, station, supervisor::ROUND_MS};
 use crate::{
     disk::DiskFaults,
     draw::log_uniform,
@@ -14,6 +14,9 @@ use crate::{
 
 /// The owner of the model that an impairment gives a link. Lossy links have owner 0.
 const LINK_OWNER: u64 = 1;
+
+/// The drift of the fastest clock.
+const DRIFT_PPM_MIN: i64 = -900_000;
 
 /// A fault of a machine that keeps running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +99,19 @@ impl Impairment {
         }
     }
 
+    /// Returns the most time by which a monotonic clock gets ahead if this is to last so long, in milliseconds.
+    pub fn clock_gain_ms(self, ms: u64) -> u64 {
+        let Impairment::Clock {
+            drift_ppm, leap_ms, ..
+        } = self
+        else {
+            return 0;
+        };
+        let fast_ppm = drift_ppm.clamp(DRIFT_PPM_MIN, 0).unsigned_abs();
+        // A supervisor ends it in its next round.
+        leap_ms + ((ms + 2 * ROUND_MS) * fast_ppm).div_ceil(1_000_000 - fast_ppm)
+    }
+
     fn draw_errors(rng: &mut Rng) -> Impairment {
         let mut rates = [0; 3];
         rates[rng.below(3) as usize] = log_uniform(rng, 5_000, 500_000) as u32;
@@ -118,7 +134,7 @@ impl ImpairedState {
                 offset_ms,
                 drift_ppm,
                 ..
-            } => Some((offset_ms, drift_ppm.max(-900_000))),
+            } => Some((offset_ms, drift_ppm.max(DRIFT_PPM_MIN))),
             _ => None,
         });
         if let Some(clock) = &self.clock {

@@ -28,6 +28,7 @@ use sisyphus::{
         enter,
         grpc::{ClusterService, Frontend},
         node_config,
+        resp::{RespServer, SharedServices},
     },
     types::{Endpoint, NodeId},
 };
@@ -76,6 +77,8 @@ pub(in crate::deployment) struct ServingNode {
     pub member: ClaimedMember,
     pub host: Node,
     pub gateway: Gateway,
+    /// Its Redis front end.
+    pub resp: Arc<RespServer>,
     /// Its applied membership.
     pub roster: watch::Receiver<Roster>,
     /// True if a peer has sent it a list of members while it looked for its place.
@@ -230,13 +233,14 @@ impl ServerProcess {
                 directory: directory.clone(),
                 port: site.net.boot(station(machine)),
             }),
-            clock,
+            clock: clock.clone(),
             rng: rng.fork("host"),
             observer: Some(Arc::new(MemberObserver {
                 site: Arc::downgrade(site),
                 member,
             })),
         };
+        let bcrypt_cost = config.auth.bcrypt_cost;
         let assembly = NodeAssembly {
             node_config: node_config(&config, &local),
             listed_url: initial.map(|initial| initial.client_url.clone()),
@@ -251,7 +255,14 @@ impl ServerProcess {
             backups: None,
         };
         let mut running = assembly.start().await?;
+        let (gateway, passwords) = (running.gateway.clone(), Passwords::new(bcrypt_cost));
+        let auth = Authenticator::new(gateway.clone(), tokens, passwords);
+        let services = Box::new(SharedServices {
+            auth: auth.clone(),
+            count: |_, _, _| {},
+        });
         let node = Arc::new(ServingNode {
+            resp: RespServer::new(gateway, services, clock, rng.fork("resp"), false),
             machine,
             member,
             host: running.host.clone(),
@@ -268,7 +279,7 @@ impl ServerProcess {
         running
             .tasks
             .spawn(site.clone().keep_streams_open(node.clone()));
-        let ports = self.listen(&node, tokens);
+        let ports = self.listen(&node, auth);
         Ok((running, node, ports))
     }
 
@@ -318,7 +329,7 @@ impl ServerProcess {
     }
 
     /// Opens the ports of a node. Returns the tasks of those for clients and for peers.
-    fn listen(&self, node: &Arc<ServingNode>, tokens: Tokens) -> [Tasks; 2] {
+    fn listen(&self, node: &Arc<ServingNode>, auth: Authenticator) -> [Tasks; 2] {
         let (site, machine, id) = (&self.site, self.machine, node.member.node);
         site.note(format_args!("machine {machine} serves as {id}"));
         // A founder that reaches no other one cannot know that it has lost its disk. The others must reject it.
@@ -338,11 +349,6 @@ impl ServerProcess {
         site.net.attach(station(machine), Arc::new(incoming));
 
         let gateway = node.gateway.clone();
-        let auth = Authenticator::new(
-            gateway.clone(),
-            tokens,
-            Passwords::new(self.launch.config.auth.bcrypt_cost),
-        );
         let limits = &self.launch.config.limits;
         let frontend = Frontend::new(gateway, auth, node.member.cluster, id, limits);
         let members = ClusterService::new(frontend, node.directory.clone());

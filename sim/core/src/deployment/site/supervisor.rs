@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The interval at which a supervisor looks at the machines, in milliseconds.
-const ROUND_MS: u64 = 200;
+pub(super) const ROUND_MS: u64 = 200;
 
 /// The longest wait for any state after the faults that have begun, in milliseconds. It covers several turns of a rollout, and two
 /// searches of the leader for members without a pod.
