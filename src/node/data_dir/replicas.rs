@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     env::{Disk, DiskResult},
-    node::{LogStore, LogStoreError, StartError, shard::data_shards},
+    node::{LogStore, StartError, shard::data_shards},
     raft::Restored,
     types::ShardId,
 };
@@ -69,12 +69,7 @@ pub(super) async fn recover(
 ) -> Result<(), StartError> {
     for shard in with_directory(names).filter(|shard| !logs.contains_key(shard)) {
         if !files(disk, &shard_dir(shard)).await?.is_empty() {
-            return Err(StartError::Log(LogStoreError::Corrupt {
-                shard,
-                file: LOG_DIR.to_owned(),
-                offset: 0,
-                what: "no record of this shard is left; replace this node",
-            }));
+            return Err(store.lost_shard(shard, LOG_DIR).into());
         }
     }
     for shard in data_shards().filter(|shard| names.contains(&mark_name(*shard))) {

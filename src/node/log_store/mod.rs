@@ -112,6 +112,8 @@ pub struct LogStore {
     shards: BTreeMap<ShardId, Tail>,
     /// The shards whose term or vote changes with the next commit.
     changed: BTreeSet<ShardId>,
+    /// The corruption from which the logs were salvaged when they were opened.
+    damage: Option<WalError>,
 }
 
 impl LogStore {
@@ -121,6 +123,23 @@ impl LogStore {
             wal,
             shards,
             changed,
+            damage: None,
+        }
+    }
+
+    /// Returns the error of a shard that should have a log and has none.
+    pub(crate) fn lost_shard(&self, shard: ShardId, dir: &str) -> LogStoreError {
+        match self.damage.clone() {
+            Some(damage) => LogStoreError::Lost {
+                damage,
+                what: "no record of a shard is left",
+            },
+            None => LogStoreError::Corrupt {
+                shard,
+                file: dir.to_owned(),
+                offset: 0,
+                what: "no record of this shard is left; replace this node",
+            },
         }
     }
 }

@@ -76,6 +76,7 @@ pub(super) async fn begin_anew(
     let rests = rests(dir, &mut salvage)?;
     let wal = Wal::open_after(disk, dir, segment_bytes, &salvage).await?;
     let mut store = LogStore::new(wal, BTreeMap::new());
+    store.damage = Some(salvage.damage);
     for rest in &rests {
         store.put(rest).await?;
     }
