@@ -136,7 +136,7 @@ impl From<RequestError> for RespFrame {
             RequestError::NoSpace | RequestError::Refused(Refusal::NoSpace) => coded(
                 "OOM command not allowed while the disks are nearly full or their alarm is raised: delete keys, or add space",
             ),
-            RequestError::Unknown(reason) => coded(format_args!(
+            RequestError::Unknown(reason) | RequestError::Failed(reason) => coded(format_args!(
                 "UNKNOWN the command may or may not take effect, so read before you repeat it: {reason}"
             )),
             RequestError::Unavailable(reason) => {

@@ -53,14 +53,9 @@ pub(super) struct StringClient {
 
 /// Returns true if a reply says that its command had no effect. Some runs have tiny bounds, which refuse transactions.
 fn is_refusal(reply: &RedisReply) -> bool {
-    [
-        "TRYAGAIN",
-        "OOM",
-        "ERR more than",
-        "ERR this node has failed",
-    ]
-    .iter()
-    .any(|it| reply.is_error(it))
+    ["TRYAGAIN", "OOM", "ERR more than"]
+        .iter()
+        .any(|it| reply.is_error(it))
 }
 
 fn unexpected(reply: &impl std::fmt::Debug) -> Violation {
