@@ -11,6 +11,7 @@ use std::{
 use bytes::Bytes;
 
 use crate::{
+    env::Clock,
     frame::{Fallible, error},
     machine::{
         Access, Caller, ClusterSettings, Compare, Expiry, KeyRange, KeyValue, Op, Relation, Target,
@@ -42,6 +43,9 @@ pub(crate) struct LoadedKeys {
     /// The node's estimate of the log time, and its wall clock, in milliseconds.
     pub log_time_ms: u64,
     pub wall_ms: u64,
+    /// The time at which scripts are stopped, in microseconds of this clock.
+    pub deadline_us: u64,
+    pub clock: Clock,
     pub key_bytes_max: usize,
     pub value_bytes_max: usize,
 }

@@ -95,6 +95,7 @@ pub(crate) fn info(connection: &mut RespConnection, words: &[Bytes]) -> Fallible
     let server = &connection.server;
     let (version, uptime_s) = (env!("CARGO_PKG_VERSION"), server.clock.now_us() / 1_000_000);
     let (open, accepted) = (server.open.load(Relaxed), server.accepted.load(Relaxed));
+    let scripts = server.scripts.lock().count();
     let sections = [
         (
             "Server",
@@ -108,7 +109,7 @@ pub(crate) fn info(connection: &mut RespConnection, words: &[Bytes]) -> Fallible
         ),
         (
             "Memory",
-            "maxmemory:0 maxmemory_policy:noeviction".to_owned(),
+            format!("maxmemory:0 maxmemory_policy:noeviction number_of_cached_scripts:{scripts}"),
         ),
         ("Persistence", "loading:0 aof_enabled:1".to_owned()),
         (

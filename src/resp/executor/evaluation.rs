@@ -93,6 +93,8 @@ async fn load(
         has_deadlines,
         log_time_ms: gateway.log_time_ms(),
         wall_ms: gateway.wall_ms(),
+        deadline_us: context.deadline_us,
+        clock: server.clock.clone(),
         key_bytes_max: gateway.limits().key_bytes_max,
         value_bytes_max: gateway.limits().value_bytes_max,
     })

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
-use super::{check_length, compile, failure, interpreter};
+use super::{check_length, compile, failure, has_no_writes, interpreter};
 use crate::{
     RespServer,
     commands::keyword,
@@ -46,6 +46,11 @@ impl ScriptCache {
         self.sources.get(&digest.to_ascii_lowercase()).cloned()
     }
 
+    /// Returns the number of sources.
+    pub(crate) fn count(&self) -> usize {
+        self.sources.len()
+    }
+
     /// Adds a source, unless it is there.
     pub(super) fn add(&mut self, digest: String, source: &[u8]) {
         if self.sources.contains_key(&digest) {
@@ -69,6 +74,7 @@ impl RespServer {
         match (keyword(&words[1]).as_str(), &words[2..]) {
             ("load", [source]) => {
                 check_length(source)?;
+                has_no_writes(source)?;
                 let copy = source.clone();
                 let check = move || {
                     let compiled = interpreter().and_then(|lua| compile(&lua, &copy).map(drop));
@@ -78,6 +84,10 @@ impl RespServer {
                 let digest = digest_of(source);
                 self.scripts.lock().add(digest.clone(), source);
                 Ok(RespFrame::text(digest))
+            }
+            ("show", [digest]) => {
+                let source = self.scripts.lock().get(digest).map(RespFrame::Bulk);
+                source.ok_or_else(|| coded("NOSCRIPT No matching script."))
             }
             ("exists", digests @ [_, ..]) => {
                 let exists = |digest: &Bytes| self.scripts.lock().get(digest).is_some().into();

@@ -90,6 +90,9 @@ impl ValueBudget {
                 return self.within(&text, |_| Ok(kind(argument(&text).unwrap_or_default())));
             }
         }
+        if let Some(number) = argument(&table.raw_get("double")?) {
+            return Ok(RespFrame::Bulk(number));
+        }
         let items = table.sequence_values().map(|item| self.reply(&item?));
         items.collect::<mlua::Result<_>>().map(RespFrame::Array)
     }

@@ -10,14 +10,18 @@ use super::{
     InstructionMeter,
     cache::digest_of,
     convert::{ValueBudget, argument},
+    patterns::{self, SearchMode},
 };
 use crate::rng::Rng;
 
 /// The longest text that is decoded, in bytes. Its tree takes many times as much memory.
-const DECODED_BYTES_MAX: usize = 1 << 20;
+const DECODED_BYTES_MAX: usize = 2 << 20;
 
 /// The most levels of a decoded value.
 const DECODED_DEPTH_MAX: usize = 128;
+
+/// The number of steps of a search that count as an instruction.
+const INSTRUCTION_STEPS: u64 = 2;
 
 /// Returns the functions from which `sandbox.lua` makes the libraries.
 pub(super) fn host_functions(
@@ -26,12 +30,11 @@ pub(super) fn host_functions(
     seed: u64,
 ) -> mlua::Result<Table> {
     let host = lua.create_table()?;
-    let functions: [(_, fn(&Lua, Value, &mut ValueBudget) -> _); 5] = [
+    let functions: [(_, fn(&Lua, Value, &mut ValueBudget) -> _); 4] = [
         ("sha1hex", sha1hex),
         ("json_encode", json_encode),
         ("json_decode", json_decode),
         ("pack", pack),
-        ("unpack", unpack),
     ];
     for (name, function) in functions {
         let meter = meter.clone();
@@ -43,7 +46,11 @@ pub(super) fn host_functions(
         host.raw_set(name, lua.create_function(metered)?)?;
     }
     let (counter, rng) = (meter.clone(), RefCell::new(Rng::new(seed)));
-    let charge = move |_: &Lua, instructions: f64| counter.charge((instructions as u32).into());
+    let charge = move |_: &Lua, instructions: f64| {
+        (counter.charge((instructions as u32).into())).map(|()| counter.count.get())
+    };
+    let counter = meter.clone();
+    let search = move |_: &Lua, search| charge_search(&counter, search);
     let random = move |_: &Lua, seed: Option<f64>| {
         if let Some(seed) = seed {
             rng.replace(Rng::new(seed.to_bits()));
@@ -51,10 +58,32 @@ pub(super) fn host_functions(
         Ok(rng.borrow_mut().unit())
     };
     host.raw_set("charge", lua.create_function(charge)?)?;
+    let counter = meter.clone();
+    let unpack =
+        move |lua: &Lua, (text, at): (LuaString, _)| unpack(lua, &counter, &text.as_bytes(), at);
+    host.raw_set("unpack", lua.create_function(unpack)?)?;
+    host.raw_set("search", lua.create_function(search)?)?;
     host.raw_set("random", lua.create_function(random)?)?;
     host.raw_set("bits", lua.create_function(bits)?)?;
     host.raw_set("null", Value::NULL)?;
     Ok(host)
+}
+
+/// Counts the steps of a search by its mode, text, pattern and offset. Returns the number of its matches.
+fn charge_search(
+    meter: &InstructionMeter,
+    (mode, text, pattern, from): (LuaString, LuaString, LuaString, usize),
+) -> mlua::Result<u64> {
+    let mode = match &*mode.as_bytes() {
+        b"plain" => SearchMode::Plain,
+        b"gsub" => SearchMode::All,
+        b"gmatch" => SearchMode::AllUnanchored,
+        _ => SearchMode::First,
+    };
+    let (text, steps_max) = (text.as_bytes(), (meter.remaining() + 1) * INSTRUCTION_STEPS);
+    let from = from.min(text.len());
+    let (steps, matches) = patterns::cost(&text, &pattern.as_bytes(), from, mode, steps_max);
+    meter.charge(steps / INSTRUCTION_STEPS).map(|()| matches)
 }
 
 fn one(text: LuaString) -> MultiValue {
@@ -68,9 +97,13 @@ fn text_of(value: &Value, budget: &mut ValueBudget) -> mlua::Result<bytes::Bytes
     Ok(text)
 }
 
-fn encoded_text_of(value: &Value, budget: &mut ValueBudget) -> mlua::Result<bytes::Bytes> {
-    let text = Some(text_of(value, budget)?).filter(|text| text.len() <= DECODED_BYTES_MAX);
-    text.ok_or_else(|| Error::runtime(format!("at most {DECODED_BYTES_MAX} bytes are decoded")))
+fn check_decodable(text: &[u8]) -> mlua::Result<()> {
+    match text.len() <= DECODED_BYTES_MAX {
+        true => Ok(()),
+        false => Err(Error::runtime(format!(
+            "at most {DECODED_BYTES_MAX} bytes are decoded"
+        ))),
+    }
 }
 
 fn sha1hex(lua: &Lua, value: Value, budget: &mut ValueBudget) -> mlua::Result<MultiValue> {
@@ -137,7 +170,9 @@ fn to_json(value: &Value, budget: &mut ValueBudget) -> mlua::Result<Json> {
 }
 
 fn json_decode(lua: &Lua, value: Value, budget: &mut ValueBudget) -> mlua::Result<MultiValue> {
-    let json = serde_json::from_slice(&encoded_text_of(&value, budget)?);
+    let text = text_of(&value, budget)?;
+    check_decodable(&text)?;
+    let json = serde_json::from_slice(&text);
     lua.pack_multi(from_json(lua, json.map_err(Error::runtime)?)?)
 }
 
@@ -211,14 +246,19 @@ fn to_packed(value: &Value, budget: &mut ValueBudget) -> mlua::Result<Packed> {
     })
 }
 
-fn unpack(lua: &Lua, value: Value, budget: &mut ValueBudget) -> mlua::Result<MultiValue> {
-    let text = encoded_text_of(&value, budget)?;
-    let (mut rest, mut values) = (&text[..], MultiValue::new());
-    while !rest.is_empty() {
-        let packed = rmpv::decode::read_value_with_max_depth(&mut rest, DECODED_DEPTH_MAX);
-        values.push_back(from_packed(lua, packed.map_err(Error::runtime)?)?);
-    }
-    Ok(values)
+/// Decodes the value at an offset of a text. Also returns the offset behind it.
+fn unpack(
+    lua: &Lua,
+    meter: &InstructionMeter,
+    text: &[u8],
+    at: usize,
+) -> mlua::Result<(Value, usize)> {
+    check_decodable(text)?;
+    let mut rest = text.get(at..).unwrap_or_default();
+    let packed = rmpv::decode::read_value_with_max_depth(&mut rest, DECODED_DEPTH_MAX);
+    let next = text.len() - rest.len();
+    meter.charge_call(next.saturating_sub(at))?;
+    Ok((from_packed(lua, packed.map_err(Error::runtime)?)?, next))
 }
 
 fn from_packed(lua: &Lua, packed: Packed) -> mlua::Result<Value> {

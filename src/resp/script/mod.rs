@@ -3,11 +3,13 @@
 //! Each run has an interpreter of its own, on a thread that no task needs, so nothing passes from one to the next. `sandbox.lua` removes
 //! what could reach beyond it or escape its limits. A script runs on a workspace like any command: only its effects are replicated.
 //!
-//! A script that fails keeps its earlier writes, as in Redis. One that exceeds a limit has no effect.
+//! A script that fails keeps its earlier writes, as in Redis. One that exceeds a limit has no effect. An instruction on long strings
+//! is slow, so the deadline of the request is a limit too.
 
 mod cache;
 mod convert;
 mod libraries;
+mod patterns;
 
 use std::{
     cell::{Cell, RefCell},
@@ -28,7 +30,8 @@ use self::{
 use crate::{
     RespServer,
     commands::integer,
-    frame::{Fallible, RespFrame, coded, error},
+    env::Clock,
+    frame::{Fallible, RespFrame, coded, error, shown},
     table::{CommandKind, CommandSpec},
     unit::run_command,
     workspace::Workspace,
@@ -36,7 +39,7 @@ use crate::{
 
 /// The most instructions of a script, and the number of them between two checks.
 const INSTRUCTIONS_MAX: u64 = 50_000_000;
-const HOOK_INSTRUCTIONS: u32 = 1_000;
+const HOOK_INSTRUCTIONS: u32 = 200;
 
 /// The number of instructions that a command or a function of a library counts as, and the number of its bytes that count as one.
 const CALL_INSTRUCTIONS: u64 = 200;
@@ -56,8 +59,12 @@ pub(crate) struct ScriptCall {
 }
 
 /// The instructions of a run so far. Clones share them.
-#[derive(Clone, Default)]
-struct InstructionMeter(Rc<Cell<u64>>);
+#[derive(Clone)]
+struct InstructionMeter {
+    count: Rc<Cell<u64>>,
+    clock: Clock,
+    deadline_us: u64,
+}
 
 /// Returns the keys and the other arguments among the words of an EVAL.
 pub(crate) fn split_keys(words: &[Bytes]) -> Fallible<(&[Bytes], &[Bytes])> {
@@ -70,11 +77,36 @@ pub(crate) fn split_keys(words: &[Bytes]) -> Fallible<(&[Bytes], &[Bytes])> {
 /// Returns the first line of a source if that has flags, and the code. Line numbers stay.
 fn split_header(source: &[u8]) -> (&[u8], &[u8]) {
     let header = source.iter().take_while(|byte| **byte != b'\n');
-    source.split_at(if source.starts_with(b"#!lua") {
+    source.split_at(if source.starts_with(b"#!") {
         header.count()
     } else {
         0
     })
+}
+
+/// Returns true if the first line of a source says that it does not write. Errors: the line is invalid.
+fn has_no_writes(source: &[u8]) -> Fallible<bool> {
+    let header = String::from_utf8_lossy(split_header(source).0);
+    let (mut words, mut has_no_writes) = (header.split_whitespace(), false);
+    let invalid =
+        |what: &str, word: &str| error(format_args!("{what}: {}", shown(word.as_bytes())));
+    if let Some(engine) = words.next().filter(|it| *it != "#!lua") {
+        return Err(invalid("Unexpected engine in script shebang", engine));
+    }
+    for option in words {
+        let flags = option.strip_prefix("flags=");
+        for flag in flags
+            .ok_or_else(|| invalid("Unknown lua shebang option", option))?
+            .split(',')
+        {
+            match flag {
+                "no-writes" => has_no_writes = true,
+                "" | "allow-oom" | "allow-stale" | "no-cluster" | "allow-cross-slot-keys" => {}
+                _ => return Err(invalid("Unexpected flag in script shebang", flag)),
+            }
+        }
+    }
+    Ok(has_no_writes)
 }
 
 fn check_length(source: &[u8]) -> Fallible<()> {
@@ -120,13 +152,20 @@ fn failure(cause: &mlua::Error) -> RespFrame {
 impl InstructionMeter {
     /// Counts instructions. Errors: the script has had too many.
     fn charge(&self, instructions: u64) -> mlua::Result<()> {
-        self.0.set(self.0.get() + instructions);
-        match self.0.get() <= INSTRUCTIONS_MAX {
-            true => Ok(()),
-            false => Err(mlua::Error::runtime(format!(
-                "the script exceeds {INSTRUCTIONS_MAX} instructions, and had no effect"
-            ))),
-        }
+        self.count.set(self.count.get() + instructions);
+        let limit = match self.count.get() <= INSTRUCTIONS_MAX {
+            true if self.clock.now_us() <= self.deadline_us => return Ok(()),
+            true => "`limits.request_timeout_ms`".to_owned(),
+            false => format!("{INSTRUCTIONS_MAX} instructions"),
+        };
+        Err(mlua::Error::runtime(format!(
+            "the script exceeds {limit}, and had no effect"
+        )))
+    }
+
+    /// Returns the number of instructions that are left.
+    fn remaining(&self) -> u64 {
+        INSTRUCTIONS_MAX.saturating_sub(self.count.get())
     }
 
     /// Counts a call that handles so many bytes.
@@ -155,9 +194,8 @@ impl ScriptCall {
         };
         let source =
             source.ok_or_else(|| coded("NOSCRIPT No matching script. Please use EVAL."))?;
-        let flags = split_header(&source).0.split(|it| b"=, \r".contains(it));
         Ok(ScriptCall {
-            is_read_only: is_read_only || flags.into_iter().any(|flag| flag == b"no-writes"),
+            is_read_only: has_no_writes(&source)? || is_read_only,
             source,
             keys: keys.to_vec(),
             arguments: arguments.to_vec(),
@@ -166,9 +204,14 @@ impl ScriptCall {
 
     /// Runs the script, and returns its reply.
     pub fn run(&self, keys: &mut Workspace) -> RespFrame {
-        let (mark, meter) = (keys.mark(), InstructionMeter::default());
+        let meter = InstructionMeter {
+            count: Rc::default(),
+            clock: keys.loaded.clock.clone(),
+            deadline_us: keys.loaded.deadline_us,
+        };
+        let mark = keys.mark();
         let result = self.interpret(keys, &meter);
-        keys.instructions += meter.0.get() + CALL_INSTRUCTIONS;
+        keys.instructions += meter.count.get() + CALL_INSTRUCTIONS;
         meter.charge(0).and(result).unwrap_or_else(|cause| {
             keys.roll_back(mark);
             failure(&cause)

@@ -39,16 +39,36 @@ function string.rep(text, count)
   charge(count / 8)
   return raw_rep(text, count)
 end
-string.gfind = nil
+local raw_find = string.find
 for _, name in ipairs {"find", "match", "gmatch", "gsub"} do
   local search = string[name]
-  string[name] = function(text, pattern, ...)
-    local is_plain = name == "find" and select(2, ...)
-    if type(pattern) == "string" and #pattern > 256 and not is_plain then error("pattern too complex", 2) end
-    if type(text) == "string" and #text > 1024 then charge(#text / 64) end
-    return search(text, pattern, ...)
+  string[name] = function(text, pattern, third, ...)
+    local mode, from = name, 0
+    if name == "find" or name == "match" then
+      if not is_place(third) then error("the position is out of range", 2) end
+      from = math.modf(third or 1)
+      from = math.max(0, from < 0 and from + string.len(text) or from - 1)
+    end
+    if name == "find" and (... or not raw_find(pattern, "^[^%z]-[%^$*+?.([%%-]")) then mode = "plain" end
+    if mode ~= "plain" and string.len(pattern) > 256 then error("pattern too complex", 2) end
+    local matches = host.search(mode, text, pattern, from)
+    if name == "gsub" and type(third) == "string" then charge(matches * #third / 8) end
+    return search(text, pattern, third, ...)
   end
 end
+
+-- These would compare or call for ever within one instruction.
+local raw_sort = table.sort
+function table.sort(list, is_less)
+  return raw_sort(list, function(a, b)
+    if is_less then return (is_less(a, b)) end
+    return a < b
+  end)
+end
+string.gfind, table.foreach, table.foreachi = nil, nil, nil
+
+-- The time of a script is the count of its instructions.
+os = {clock = function() return charge(0) / 2e7 end}
 
 function math.randomseed(seed) host.random(seed + 0) end
 function math.random(low, high)
@@ -63,7 +83,6 @@ redis = {
   pcall = command, sha1hex = host.sha1hex, log = nothing, set_repl = nothing,
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3, REPL_ALL = 3, REDIS_VERSION = "7.2.4", REDIS_VERSION_NUM = 0x070204,
 }
-server = redis
 function redis.call(...)
   local reply = command(...)
   if type(reply) == "table" and reply.err then error(reply) end
@@ -80,7 +99,18 @@ function redis.setresp(version)
 end
 
 cjson = {encode = host.json_encode, decode = host.json_decode, null = host.null}
-cmsgpack = {unpack = host.unpack}
+cmsgpack = {}
+function cmsgpack.unpack_limit(text, limit, offset)
+  local values, count = {}, 0
+  offset = offset or 0
+  while count < limit and offset < #text do
+    count = count + 1
+    values[count], offset = host.unpack(text, offset)
+  end
+  return offset < #text and offset or -1, raw_unpack(values, 1, count)
+end
+function cmsgpack.unpack_one(text, offset) return cmsgpack.unpack_limit(text, 1, offset) end
+function cmsgpack.unpack(text) return select(2, cmsgpack.unpack_limit(text, #text)) end
 function cmsgpack.pack(...)
   local parts = {...}
   for place = 1, select("#", ...) do parts[place] = host.pack(parts[place]) end
@@ -104,14 +134,23 @@ function bit.tohex(number, digits)
   return text:sub(9 - math.min(8, math.abs(digits)))
 end
 
-local globals = setmetatable({}, {
-  __index = function(_, name)
-    local value = G[name]
-    if value == nil then error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end
-    return value
-  end,
-  __newindex = function() error("Attempt to modify a readonly table", 2) end,
-  __metatable = false,
-})
+local function refuse() error("Attempt to modify a readonly table", 2) end
+local sealed = {}
+local function readonly(index, metatable)
+  local view = setmetatable({}, {__index = index, __newindex = refuse, __metatable = metatable or false})
+  sealed[view] = true
+  return view
+end
+function G.setmetatable(object, metatable)
+  if sealed[object] then refuse() end
+  return setmetatable(object, metatable)
+end
+redis, cjson, cmsgpack, bit = readonly(redis), readonly(cjson), readonly(cmsgpack), readonly(bit)
+server = redis
+local globals = readonly(function(_, name)
+  local value = G[name]
+  if value == nil then error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end
+  return value
+end, readonly({}))
 G._G = globals
 return raw_pcall(setfenv(script, globals))
