@@ -91,6 +91,8 @@ pub(in crate::deployment) struct ServingNode {
     /// The accepted streams by machine, with their senders.
     pub(super) streams: Mutex<BTreeMap<usize, (Weak<ServingNode>, AcceptedStream)>>,
     is_open: AtomicBool,
+    /// True once it has stopped, which ends the connections of its clients. Its process may continue.
+    pub(super) has_stopped: watch::Sender<bool>,
 }
 
 /// A process of the server.
@@ -184,6 +186,7 @@ impl ServerProcess {
                 drop(peers);
             };
             Box::pin(running.stop(close_clients, close_peers)).await;
+            node.has_stopped.send_replace(true);
             match failed {
                 None => return ProcessExit::Stopped,
                 Some(reason) if !failure.is_repairable() => return ProcessExit::Failed(reason),
@@ -275,6 +278,7 @@ impl ServerProcess {
             secrets: self.launch.secrets.clone(),
             streams: Mutex::default(),
             is_open: AtomicBool::new(true),
+            has_stopped: watch::Sender::new(false),
         });
         running
             .tasks

@@ -51,7 +51,7 @@ async fn write(site: Arc<Site>) {
 }
 
 impl Site {
-    /// Executes a request in the process of a node. The result is lost if that ends.
+    /// Executes a request in the process of a node. The result is lost if the node stops.
     pub fn request<A: Send + 'static, F: Future<Output = A> + Send + 'static>(
         &self,
         node: &ServingNode,
@@ -60,8 +60,15 @@ impl Site {
         let context = node.gateway.context(TIMEOUT).for_caller(Caller::Cluster);
         let (work, (sender, receiver)) =
             (request(node.gateway.clone(), context), oneshot::channel());
-        // The caller may not wait for the result.
-        self.spawn_on(node.machine, async move { drop(sender.send(work.await)) });
+        let mut has_stopped = node.has_stopped.subscribe();
+        self.spawn_on(node.machine, async move {
+            tokio::select! {
+                biased;
+                // The caller may not wait for the result.
+                result = work => drop(sender.send(result)),
+                _ = has_stopped.wait_for(|it| *it) => {}
+            }
+        });
         receiver
     }
 }
