@@ -2,7 +2,7 @@
 //!
 //! It is an ordinary client of both, so everything is written anew: revisions and versions begin from 1 there. All keys are
 //! read at one revision. A lease keeps its id and gets its whole duration again, as after the election of a leader, so that
-//! it does not end before its owner has found the other store.
+//! it does not end before its owner has found the other store. The deadline of a Redis key becomes a lease with the time that is left.
 //!
 //! An export that was interrupted is repeated with `--overwrite`.
 
@@ -15,6 +15,7 @@ use serde_json::json;
 use super::{CommandError, CommandResult, NO, args::login, output::Output};
 use crate::{
     client::{Client, Login, ScanRequest},
+    machine::Expiry,
     rpc::proto::{
         etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op},
         mvccpb::KeyValue,
@@ -126,7 +127,7 @@ impl Export {
             self.leases.insert(id, true);
         }
         for id in self.source.leases().await? {
-            self.copy_lease(id).await?;
+            self.copy_lease(id, id).await?;
         }
         let mut scan = ScanRequest {
             limit: PAGE_KEYS,
@@ -154,7 +155,14 @@ impl Export {
     }
 
     async fn copy_key(&mut self, kv: KeyValue) -> Result<(), CommandError> {
-        if kv.lease != 0 && !self.copy_lease(kv.lease).await? {
+        // With the id of a deadline, a lease would be in the way after a move back.
+        let is_deadline = Expiry::of(kv.lease).is_some() && !self.leases.contains_key(&kv.lease);
+        let lease = if is_deadline {
+            kv.lease & i64::MAX
+        } else {
+            kv.lease
+        };
+        if lease != 0 && !self.copy_lease(kv.lease, lease).await? {
             // The lease has ended since the revision that is read, and the key with it.
             return Ok(());
         }
@@ -166,18 +174,18 @@ impl Export {
         self.puts.push(PutRequest {
             key: kv.key,
             value: kv.value,
-            lease: kv.lease,
+            lease,
             ..PutRequest::default()
         });
         Ok(())
     }
 
-    /// Creates a lease, unless it exists. Returns false if it has ended.
-    async fn copy_lease(&mut self, id: i64) -> Result<bool, CommandError> {
+    /// Creates a lease with the time of one in the source, unless it exists. Returns false if that has ended.
+    async fn copy_lease(&mut self, source: i64, id: i64) -> Result<bool, CommandError> {
         if let Some(exists) = self.leases.get(&id) {
             return Ok(*exists);
         }
-        let lease = self.source.lease_time(id, false).await?;
+        let lease = self.source.lease_time(source, false).await?;
         let exists = lease.ttl > 0;
         if exists {
             self.target.grant_lease(lease.granted_ttl, id).await?;
