@@ -45,6 +45,7 @@ install_debian() {
   [ -d /run/systemd/system ] || return 0
   for package; do
     case $package in
+      redis-server) as_root systemctl disable --now redis-server ;;
       etcd-server | prometheus) as_root systemctl disable --now "${package%-server}" ;;
     esac
   done
@@ -113,7 +114,7 @@ need_rust() {
 need_test_tools() {
   need_rust
   need_debian etcd=etcd-server etcdctl=etcd-client chromium,chromium-browser,google-chrome,chrome=chromium \
-    script=bsdutils mount tar gzip
+    redis-server,valkey-server=redis-server script=bsdutils mount tar gzip
 }
 
 # await COMMAND...: repeats a command until it succeeds, for a minute at most.

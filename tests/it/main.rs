@@ -18,6 +18,7 @@ mod program;
 mod protocol;
 mod record;
 mod releases;
+mod resp;
 mod robustness;
 mod safety;
 mod shards;

@@ -10,7 +10,7 @@ async fn with_lease(id: i64) -> Bench {
     bench
 }
 
-fn leased(key: &'static str, value: Option<&'static str>, lease: Option<i64>) -> Op {
+pub(super) fn leased(key: &'static str, value: Option<&'static str>, lease: Option<i64>) -> Op {
     Op::PutLeased {
         key: bytes(key),
         value: value.map(bytes),
@@ -20,11 +20,11 @@ fn leased(key: &'static str, value: Option<&'static str>, lease: Option<i64>) ->
 }
 
 impl Bench {
-    async fn request(&mut self, request: Request) -> Outcome {
+    pub(super) async fn request(&mut self, request: Request) -> Outcome {
         self.apply(Command::anonymous(request).encode()).await
     }
 
-    async fn grant(&mut self, id: i64) -> Outcome {
+    pub(super) async fn grant(&mut self, id: i64) -> Outcome {
         self.request(Request::LeaseGrant { id, ttl_s: 10 }).await
     }
 

@@ -12,6 +12,7 @@ use crate::{
 };
 
 mod compaction;
+mod deadlines;
 mod leases;
 mod long_ranges;
 mod members;

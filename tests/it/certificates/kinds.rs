@@ -2,7 +2,9 @@
 
 use super::{
     assert_invalid,
-    openssl::{FOR_CLIENTS, assert_refused, is_served, prepared, presenting, serve, sicli},
+    openssl::{
+        FOR_CLIENTS, assert_refused, is_served, prepared, presenting, response, serve, sicli,
+    },
     start, write_through_all,
 };
 
@@ -202,4 +204,24 @@ issue sha1 ca $HOST -sha1; openssl pkey -in node.key -aes128 -passout pass:word 
         "RSA with 1024 bits",
     )
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn redis_clients_need_the_same_certificates() {
+    let Some(cluster) = prepared("certificates-redis", 1, "issue stranger stranger $HOST") else {
+        return;
+    };
+    let mut cluster = cluster.serving_redis();
+    serve(&mut cluster, FOR_CLIENTS).await;
+    let ask = |options: &str| {
+        response(
+            &cluster,
+            cluster.redis_address(0),
+            options,
+            b"SET a 1\r\nQUIT\r\n",
+        )
+    };
+    super::wait_until("a write", || ask(&presenting("user")) == b"+OK\r\n+OK\r\n").await;
+    assert_eq!(ask(&presenting("stranger")), b"");
+    assert_eq!(ask(""), b"");
 }

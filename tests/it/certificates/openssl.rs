@@ -74,6 +74,11 @@ pub fn presenting(name: &str) -> String {
 
 /// Returns true if OpenSSL's client with these options gets any response to a request.
 pub fn is_served(cluster: &Cluster, address: &str, options: &str) -> bool {
+    response(cluster, address, options, b"GET /version HTTP/1.0\r\n\r\n").starts_with(b"HTTP/")
+}
+
+/// Returns all that OpenSSL's client with these options receives after a request.
+pub fn response(cluster: &Cluster, address: &str, options: &str, request: &[u8]) -> Vec<u8> {
     let mut client = shell(
         cluster,
         &format!("exec openssl s_client -quiet -connect {address} {options}"),
@@ -84,11 +89,7 @@ pub fn is_served(cluster: &Cluster, address: &str, options: &str) -> bool {
         .stderr(Stdio::null());
     let mut client = client.spawn().unwrap();
     // A refused client may have ended already.
-    let _ = client
-        .stdin
-        .take()
-        .unwrap()
-        .write_all(b"GET /version HTTP/1.0\r\n\r\n");
+    let _ = client.stdin.take().unwrap().write_all(request);
     let mut response = Vec::new();
     client
         .stdout
@@ -97,7 +98,7 @@ pub fn is_served(cluster: &Cluster, address: &str, options: &str) -> bool {
         .read_to_end(&mut response)
         .unwrap();
     client.wait().unwrap();
-    response.starts_with(b"HTTP/")
+    response
 }
 
 /// Asserts that the first node refuses a client at one of its addresses, and logs this reason.

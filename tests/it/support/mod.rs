@@ -40,6 +40,8 @@ pub struct Cluster {
     dir: PathBuf,
     /// The way in which nodes start from now on.
     pub launch: Launch,
+    /// The addresses of the first nodes for Redis clients.
+    redis: Vec<String>,
 }
 
 /// The way in which the processes of a cluster start.
@@ -120,7 +122,19 @@ impl Cluster {
             nodes: nodes.collect(),
             dir,
             launch: Launch::default(),
+            redis: Vec::new(),
         }
+    }
+
+    /// Lets the nodes serve Redis clients from their next start on.
+    pub fn serving_redis(mut self) -> Cluster {
+        self.redis = free_addresses(self.nodes.len());
+        self
+    }
+
+    /// Address of a node for Redis clients.
+    pub fn redis_address(&self, at: usize) -> &str {
+        &self.redis[at]
     }
 
     /// Directory for files of the test.
@@ -294,6 +308,7 @@ impl Cluster {
         let process = command
             .arg("serve")
             .args(own)
+            .args(self.redis.get(at).map(|it| format!("--listen-resp={it}")))
             .args(arguments)
             .stdout(log.try_clone().unwrap())
             .stderr(log)

@@ -36,6 +36,13 @@ pub const ETCDCTL: Tool = Tool {
     package: "etcd-client",
 };
 
+/// The server of Redis or Valkey, from version 7.
+pub const REDIS: Tool = Tool {
+    names: &["redis-server", "valkey-server"],
+    probe: "--version",
+    package: "redis-server",
+};
+
 /// A browser with Chromium's options and debugging protocol.
 pub const CHROMIUM: Tool = Tool {
     names: &[

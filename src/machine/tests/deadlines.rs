@@ -1,0 +1,71 @@
+//! Deadlines and sequences.
+
+use super::*;
+use crate::env::task::block_on;
+
+async fn with_deadlines() -> Bench {
+    let mut bench = Bench::new(tiny()).await;
+    bench.machine.state.version = since::DEADLINES;
+    bench.request(Request::EnableDeadlines).await.unwrap();
+    bench
+}
+
+fn expiring(key: &'static str, ms: u64) -> Op {
+    leases::leased(key, Some("1"), Some(Expiry::After(ms).lease()))
+}
+
+#[test]
+fn a_key_is_deleted_only_after_its_deadline() {
+    block_on(async {
+        let mut bench = with_deadlines().await;
+        bench.ops(vec![expiring("a", 1_000)]).await;
+        let lease = bench.get("a", 0).await.unwrap().lease;
+        let deadline_ms = log_time_ms(2) + 1_000;
+        assert_eq!(Expiry::of(lease), Some(Expiry::At(deadline_ms)));
+        bench.move_by_snapshot(200).await;
+        let reader = bench.machine.reader();
+        assert_eq!(reader.overdue_keys(deadline_ms, 9).await.unwrap(), []);
+        let overdue = reader.overdue_keys(deadline_ms + 1, 9).await.unwrap();
+        assert_eq!(overdue, [(bytes("a"), lease)]);
+        while reader.log_time_ms() <= deadline_ms {
+            assert!(bench.get("a", 0).await.is_some());
+            bench.txn(expiry_of(&bytes("a"), lease)).await.unwrap();
+        }
+        assert_eq!(bench.get("a", 0).await, None);
+    });
+}
+
+#[test]
+fn no_lease_has_the_id_of_a_deadline() {
+    block_on(async {
+        let id = Expiry::At(5).lease();
+        let exists = Err(Refusal::LeaseExists(id));
+        assert_eq!(with_deadlines().await.grant(id).await, exists);
+        let mut bench = Bench::new(tiny()).await;
+        bench.machine.state.version = since::DEADLINES;
+        bench.grant(id).await.unwrap();
+        assert_eq!(bench.request(Request::EnableDeadlines).await, exists);
+    });
+}
+
+#[test]
+fn each_step_of_a_sequence_has_a_revision_unless_a_condition_fails() {
+    block_on(async {
+        let mut bench = with_deadlines().await;
+        let sequence = Request::Sequence(Txn {
+            compares: vec![Compare::of(
+                bytes("a"),
+                Relation::Equal,
+                Target::ModRevision(0),
+            )],
+            ..always(vec![put("a", "1"), delete(single("absent")), put("a", "2")])
+        });
+        let before = bench.machine.revision();
+        for succeeded in [true, false] {
+            let reply = bench.request(sequence.clone()).await.unwrap();
+            assert_eq!((reply.succeeded, reply.revision), (succeeded, before + 2));
+        }
+        assert_eq!(bench.get("a", before + 1).await.unwrap().value, "1");
+        assert_eq!(bench.get("a", 0).await.unwrap().version, 2);
+    });
+}

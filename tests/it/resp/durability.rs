@@ -1,0 +1,147 @@
+//! Values and deadlines through failures, splits, backups and exports.
+
+use std::{
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use super::{
+    client::{Redis, eventually},
+    connect, sicli, start,
+};
+use crate::{
+    etcd::{migration::run, process::Etcd},
+    support::{Cluster, needs},
+};
+
+/// Writes a key without a deadline, and one that lasts for an hour.
+fn write_session(redis: &mut Redis) {
+    redis.expect("SET|lasting|1", "+OK");
+    redis.expect("SET|session|2|EX|3600", "+OK");
+}
+
+#[track_caller]
+fn assert_session(redis: &mut Redis) {
+    assert_eq!(redis.succeed("MGET|lasting|session"), "*\t$1\t$2\t;");
+    assert_eq!(redis.number("TTL|lasting"), -1);
+    let seconds = redis.number("TTL|session");
+    assert!((3_000..=3_600).contains(&seconds), "{seconds}");
+}
+
+/// Waits until an etcd client, which causes no deletion, finds a key absent.
+fn await_absence(cluster: &Cluster, key: &str) {
+    let get = || {
+        cluster
+            .sicli()
+            .args(["get", "--prefix", ""])
+            .output()
+            .unwrap()
+    };
+    let is_absent = |it: &std::process::Output| !String::from_utf8_lossy(&it.stdout).contains(key);
+    eventually(|| Some(get()).filter(|it| it.status.success() && is_absent(it)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_and_a_counter_outlive_the_leader() {
+    let (mut cluster, _) = start("resp-failover", 3, &[]);
+    let leader = cluster.leader().await;
+    let (mut redis, began) = (connect(&cluster, (leader + 1) % 3), Instant::now());
+    redis.expect("SET|lock|mine|NX|PX|4000", "+OK");
+    let (mut done, mut unknown) = (0, 0);
+    while done < 200 {
+        if done == 100 && cluster.running().len() == 3 {
+            cluster.kill(leader);
+        }
+        match redis.call("INCR|hits") {
+            reply if reply.starts_with(':') => done += 1,
+            reply if reply.starts_with("-UNKNOWN") => unknown += 1,
+            reply => assert!(reply.starts_with("-TRYAGAIN"), "{reply}"),
+        }
+    }
+    assert!((done..=done + unknown).contains(&redis.number("GET|hits")));
+    await_absence(&cluster, "lock");
+    assert!(began.elapsed() >= Duration::from_secs(4));
+}
+
+#[test]
+fn without_a_majority_commands_fail_and_the_connection_stays() {
+    let (mut cluster, mut redis) = start("resp-minority", 3, &["--limit=request_timeout_ms=1500"]);
+    redis.succeed("SET|a|1");
+    [1, 2].into_iter().for_each(|at| cluster.kill(at));
+    let reply = redis.call("SET|a|2");
+    assert!(
+        reply.starts_with("-UNKNOWN") || reply.starts_with("-TRYAGAIN"),
+        "{reply}"
+    );
+    redis.expect("GET|a", "-TRYAGAIN");
+    cluster.restart(1);
+    let value = redis.succeed("GET|a");
+    assert!(value == "$1" || value == "$2" && reply.starts_with("-UNKNOWN"));
+}
+
+#[test]
+fn deadlines_survive_a_restart_a_split_and_a_backup() {
+    let (mut cluster, mut redis) = start("resp-deadlines", 1, &[]);
+    write_session(&mut redis);
+    redis.expect("SET|brief|1|PX|1500", "+OK");
+    cluster.kill(0);
+    cluster.restart(0);
+    let mut redis = connect(&cluster, 0);
+    assert_session(&mut redis);
+    sicli(&cluster, "shard split 3 --confirm");
+    assert_session(&mut redis);
+    await_absence(&cluster, "brief");
+
+    let place = cluster.dir().join("backups").display().to_string();
+    redis.expect("SET|later|1|PX|3000", "+OK");
+    sicli(&cluster, &format!("backup save {place}"));
+    let mut restored = Cluster::reserve("resp-restored", 1).serving_redis();
+    let restore = ["backup", "restore", &place];
+    run(restored.sicli().args(restore).args(restored.arguments(0)));
+    restored.restart(0);
+    assert_session(&mut connect(&restored, 0));
+    await_absence(&restored, "later");
+}
+
+#[test]
+fn an_export_turns_a_deadline_into_a_lease() {
+    let (Some(etcd), Some(etcdctl)) = (Etcd::start("resp-etcd"), needs::tool(&needs::ETCDCTL))
+    else {
+        return;
+    };
+    let (cluster, mut redis) = start("resp-export", 1, &[]);
+    write_session(&mut redis);
+    sicli(&cluster, &format!("export --to {}", etcd.address));
+    let ask = |words: &[&str]| {
+        run(Command::new(etcdctl)
+            .args(["--endpoints", &etcd.address])
+            .args(words))
+    };
+    let leases = ask(&["lease", "list"]);
+    let lease = ask(&[
+        "lease",
+        "timetolive",
+        "--keys",
+        leases.lines().last().unwrap(),
+    ]);
+    assert!(
+        lease.contains("TTL(3") && lease.contains("[session]"),
+        "{lease}"
+    );
+}
+
+/// The sample has metadata of format 7, and sequences and the entry that enables deadlines in its log.
+#[test]
+fn a_node_starts_on_the_sample_with_deadlines() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/deadlines.tar.gz");
+    let mut cluster = Cluster::reserve("resp-sample", 1).serving_redis();
+    let unpack = "tar -xzf \"$0\" && mv data \"$1\"";
+    let mut shell = Command::new("sh");
+    shell.args(["-c", unpack, sample]).arg(cluster.data_dir(0));
+    run(shell.current_dir(cluster.dir()));
+    cluster.restart(0);
+    let mut redis = connect(&cluster, 0);
+    assert_session(&mut redis);
+    assert_eq!(redis.number("GET|hits"), 3);
+    assert!((500..=600).contains(&redis.number("TTL|hits")));
+}

@@ -1,0 +1,78 @@
+//! Input and scripts beyond the limits.
+
+use super::{client::Redis, connect, start};
+
+#[test]
+fn malformed_or_oversized_input_closes_only_its_connection() {
+    let (cluster, mut other) = start("resp-malformed", 1, &[]);
+    let long_line = "a".repeat(1 << 17);
+    for (input, error) in [
+        ("*1\r\n$99999999999\r\n", "Protocol error"),
+        ("*2000000000\r\n", "Protocol error"),
+        ("*1\r\n*1\r\n", "Protocol error"),
+        ("*1\r\n$-1\r\n", "Protocol error"),
+        ("*1\r\n$1\r\nabc\r\n", "Protocol error"),
+        ("SET \"a\r\n", "Protocol error"),
+        (&long_line, "Protocol error"),
+        ("POST / HTTP/1.1\r\n\r\nSET before 2\r\n", "HTTP"),
+    ] {
+        let mut redis = connect(&cluster, 0);
+        redis.send_bytes(format!("SET before 1\r\n{input}").as_bytes());
+        assert_eq!(redis.reply(), "+OK");
+        let reply = redis.reply();
+        assert!(reply.contains(error), "{input:.40}: {reply}");
+        assert_eq!(redis.reply(), "");
+    }
+    other.expect("GET|before", "$1");
+    other.expect("SETRANGE|before|400000000|x", "-ERR string exceeds");
+    other.expect("LPUSH|list|1", "-ERR unknown command 'LPUSH'");
+}
+
+#[test]
+fn announced_commands_take_bounded_memory() {
+    let (cluster, mut other) = start("resp-memory", 1, &["--memory=256MiB"]);
+    let announce = |_| {
+        let mut redis = Redis::connect(cluster.redis_address(0));
+        redis.send_bytes(b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1000000\r\n");
+        redis.send_bytes(&[b'v'; 60_000]);
+        redis
+    };
+    let stalled = Vec::from_iter((0..400).map(announce));
+    other.expect("SET|a|small", "+OK");
+    drop(stalled);
+    other.expect(&format!("SET|a|{}", "v".repeat(1_000_000)), "+OK");
+    cluster.assert_peak_below(0, 256);
+}
+
+#[test]
+fn a_script_beyond_a_limit_ends_and_has_no_effect() {
+    let (_cluster, mut redis) = start("resp-scripts", 1, &[]);
+    let long = "local s = ('a'):rep(2 ^ 22)";
+    for body in [
+        "while true do end",
+        "while true do pcall(function() while true do end end) end",
+        "local t = {} for i = 1, 1e9 do t[i] = ('x'):rep(1000) .. i end",
+        "return ('a'):rep(5000):find(('.-'):rep(20) .. 'b')",
+        "for _ in ('a'):rep(5000):gmatch(('a*'):rep(20) .. 'b') do end",
+        &format!("{long} return s:find(s:sub(2 ^ 21) .. 'b', 1, true)"),
+        &format!("{long} return s:gsub('()', ('%1'):rep(2 ^ 20))"),
+        &format!("{long} local t = {{}} for i = 1, 1e5 do t[i] = s end table.sort(t)"),
+        &format!("{long} while true do local _ = s:upper() end"),
+    ] {
+        let reply = redis.call(&format!("EVAL|redis.call('set', 'a', 1) {body}|0"));
+        assert!(reply.contains("had no effect"), "{body}: {reply}");
+        redis.expect("EXISTS|a", ":0");
+    }
+    // No thread is left behind.
+    redis.expect("EVAL|return ('a=1'):match('(%a)=(%d)')|0", "$a");
+    for name in [
+        "io",
+        "require",
+        "loadstring",
+        "dofile",
+        "debug",
+        "os.execute",
+    ] {
+        redis.expect(&format!("EVAL|return {name}('a')|0"), "-ERR");
+    }
+}
