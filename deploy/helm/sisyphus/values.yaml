@@ -23,6 +23,12 @@ founded: false
 # The number of shards. Raising it from 1 splits the cluster, which cannot be undone.
 shards: 1
 
+redis:
+  # Serves Redis clients on port 6379, with the encryption and the users of the other clients.
+  enabled: false
+  # True to let FLUSHDB and FLUSHALL delete all keys, also those of etcd clients.
+  allowFlush: false
+
 # Fields of sisyphus.toml.
 history: 1h
 log: info

@@ -26,6 +26,12 @@ env:
   # Probes and scrapes keep working when clients must present certificates.
   - name: SISYPHUS_LISTEN_METRICS
     value: "[::]:2381"
+  {{- if (.Values.redis).enabled }}
+  - name: SISYPHUS_LISTEN_RESP
+    value: "[::]:6379"
+  - name: SISYPHUS_RESP_ALLOW_FLUSH
+    value: {{ .Values.redis.allowFlush | default false | quote }}
+  {{- end }}
   # For `kubectl exec POD -- sicli …`.
   - name: SISYPHUS_ENDPOINTS
     value: $(SISYPHUS_NAME).{{ include "sisyphus.domain" . }}:2379

@@ -30,6 +30,9 @@ spec:
         {{- end }}
       ports:
         - port: clients
+        {{- if (.Values.redis).enabled }}
+        - port: redis
+        {{- end }}
     {{- with .Values.networkPolicy.metrics }}
     - from:
         {{- toYaml . | nindent 8 }}

@@ -45,3 +45,8 @@ spec:
     - name: clients
       port: 2379
       targetPort: clients
+    {{- if (.Values.redis).enabled }}
+    - name: redis
+      port: 6379
+      targetPort: redis
+    {{- end }}

@@ -91,6 +91,10 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
+            {{- if (.Values.redis).enabled }}
+            - name: redis
+              containerPort: 6379
+            {{- end }}
           # The server responds only after it has recovered its log; allow up to five minutes.
           startupProbe:
             httpGet:
