@@ -21,7 +21,7 @@ pub(crate) enum CommandKind {
     Read(KeyCommand),
     /// It reads and writes them.
     Write(KeyCommand),
-    /// It writes them, and seldom reads them.
+    /// It writes them, and reads them only with certain options.
     Overwrite(KeyCommand),
     /// Its reply follows from its words.
     Constant(fn(&[Bytes]) -> Fallible),
@@ -162,6 +162,20 @@ impl CommandSpec {
             self.kind,
             Write(_) | Overwrite(_) | Keyspace(KeyspaceCommand::Flush)
         )
+    }
+
+    /// Returns true if it reads its keys, with these words.
+    pub fn reads(&self, words: &[Bytes]) -> bool {
+        let is_time = |it: &Bytes| {
+            [b"ex", b"px"]
+                .iter()
+                .any(|name| it.eq_ignore_ascii_case(*name))
+        };
+        match (self.kind, words) {
+            (Overwrite(_), [_, _, _, option, _]) if is_time(option) => false,
+            (Overwrite(_), _) => self.name == "set" && words.len() > 3,
+            _ => true,
+        }
     }
 
     /// Returns true if it runs on a workspace.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     frame::{Fallible, RespFrame},
     script::ScriptCall,
-    table::{CommandKind, CommandSpec, KeyCommand},
+    table::{CommandSpec, KeyCommand},
     types::Revision,
     workspace::Workspace,
 };
@@ -72,7 +72,7 @@ impl WorkUnit {
         for call in self.calls() {
             match call {
                 PreparedCall::Keys(spec, _, words) => {
-                    let is_read = !matches!(spec.kind, CommandKind::Overwrite(_));
+                    let is_read = spec.reads(words);
                     spec.keys(words).for_each(|key| each(key, is_read));
                 }
                 PreparedCall::Script(script) => script.keys.iter().for_each(|key| each(key, true)),

@@ -63,7 +63,7 @@ impl<'a> BatchWorker<'a> {
                 continue;
             };
             let units = Vec::from_iter(jobs.iter().flat_map(|job| job.units.iter().cloned()));
-            (contender.await_turn(|| slots_of(jobs.iter().flat_map(|job| &job.keys)))).await;
+            (contender.await_turn(|| slots_of(jobs.iter().flat_map(UnitJob::keys)))).await;
             let rest = match self.attempt(&units, &context).await {
                 BatchAttempt::Done(replies) => {
                     contender = self.server.gateway.contender();
@@ -168,7 +168,7 @@ impl<'a> BatchWorker<'a> {
         });
         // They are ascending.
         let busy = Vec::from_iter(changed.map(|(condition, _)| &condition.key));
-        let is_busy = |job: &mut UnitJob| job.keys.iter().any(|it| busy.binary_search(&it).is_ok());
+        let is_busy = |job: &mut UnitJob| job.keys().any(|it| busy.binary_search(&it).is_ok());
         groups.push(jobs.extract_if(.., is_busy).collect());
         jobs
     }

@@ -1,7 +1,7 @@
 //! The executor: it forms batches of the units that write.
 //!
 //! Each shard has a queue of *jobs*, and there is one for those with keys of several shards. A job is a run of units of one connection.
-//! A few workers take jobs from each queue, and commit them (`batch`). A job whose keys another worker has waits for the next batch,
+//! A few workers take jobs from each queue, and commit them (`batch`). A job with a key that another worker has read waits for the next batch,
 //! since one of the two would have to run again. So all increments of a counter that arrive during a commit share the next one.
 
 mod batch;
@@ -29,8 +29,8 @@ use crate::{
     unit::WorkUnit,
 };
 
-/// The most batches in progress for one queue.
-const WORKERS_MAX: usize = 3;
+/// The most batches in progress for one queue. With more, each has fewer units, and a write costs more CPU time.
+const WORKERS_MAX: usize = 2;
 
 /// The most units of a batch, and the most jobs that are looked at for one.
 pub(crate) const UNITS_MAX: usize = 512;
@@ -50,7 +50,7 @@ pub(crate) struct JobQueues {
 #[derive(Default)]
 struct JobQueue {
     waiting: VecDeque<UnitJob>,
-    /// The keys of the jobs that workers have.
+    /// The keys that the jobs of workers read. Writes that read nothing do not conflict with each other.
     held: BTreeSet<Bytes>,
     workers: usize,
 }
@@ -58,14 +58,23 @@ struct JobQueue {
 /// Consecutive units of one connection.
 struct UnitJob {
     units: Vec<Arc<WorkUnit>>,
-    /// The keys that they name.
-    keys: Vec<Bytes>,
+    /// The keys that they name, each with true if it is likely to be read.
+    keys: Vec<(Bytes, bool)>,
     context: RequestContext,
     /// Receives the replies to the first units, at least one. The others have had no effect.
     replies: oneshot::Sender<Vec<RespFrame>>,
 }
 
 impl UnitJob {
+    fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.keys.iter().map(|(key, _)| key)
+    }
+
+    fn read_keys(&self) -> impl Iterator<Item = Bytes> {
+        let read = self.keys.iter().filter(|(_, is_read)| *is_read);
+        read.map(|(key, _)| key.clone())
+    }
+
     /// Answers so many units with the same error.
     fn fail(self, units: usize, error: RequestError) {
         // The connection may have closed.
@@ -84,8 +93,8 @@ impl JobQueue {
         {
             let is_taken = |key| self.held.contains(key) || awaited.contains(key);
             let is_other = |first: &UnitJob| first.context.caller != job.context.caller;
-            if job.keys.iter().any(is_taken) || batch.first().is_some_and(is_other) {
-                awaited.extend(job.keys.iter().cloned());
+            if job.keys().any(is_taken) || batch.first().is_some_and(is_other) {
+                awaited.extend(job.keys().cloned());
                 passed.push(job);
             } else {
                 units += job.units.len();
@@ -93,7 +102,7 @@ impl JobQueue {
             }
         }
         (passed.into_iter().rev()).for_each(|job| self.waiting.push_front(job));
-        (self.held).extend(batch.iter().flat_map(|job| job.keys.iter().cloned()));
+        self.held.extend(batch.iter().flat_map(UnitJob::read_keys));
         batch
     }
 }
@@ -140,7 +149,7 @@ impl RespServer {
             let mut queues = self.queues.lock();
             let queue = queues.queues.entry(id).or_default();
             // The worker that has a key takes the job when it is done.
-            let is_free = !job.keys.iter().any(|key| queue.held.contains(key));
+            let is_free = !job.keys().any(|key| queue.held.contains(key));
             queue.waiting.push_back(job);
             let needs_worker = is_free && queue.workers < WORKERS_MAX;
             queue.workers += usize::from(needs_worker);
@@ -154,14 +163,14 @@ impl RespServer {
     }
 
     /// Returns the queue of the first unit, the number of units that can go there with it, and their keys.
-    fn route(&self, units: &[Arc<WorkUnit>]) -> (QueueId, usize, Vec<Bytes>) {
+    fn route(&self, units: &[Arc<WorkUnit>]) -> (QueueId, usize, Vec<(Bytes, bool)>) {
         let (mut shard, mut keys) = (None, Vec::new());
         for (count, unit) in units.iter().enumerate() {
             let (before, mut is_together) = (keys.len(), true);
-            unit.visit_keys(|key, _| {
+            unit.visit_keys(|key, is_read| {
                 let own = self.gateway.shard_of_key(key);
                 is_together &= *shard.get_or_insert(own) == own;
-                keys.push(key.clone());
+                keys.push((key.clone(), is_read));
             });
             match count {
                 _ if is_together => {}
@@ -195,7 +204,7 @@ impl RespServer {
                 }
                 jobs
             };
-            held.extend(jobs.iter().flat_map(|job| job.keys.iter().cloned()));
+            held.extend(jobs.iter().flat_map(UnitJob::read_keys));
             worker.run(jobs).await;
         }
     }
