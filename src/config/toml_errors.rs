@@ -44,6 +44,6 @@ pub(super) fn of_fields(table: &Table, error: &Error) -> ConfigError {
         &path,
         value,
         &problem,
-        "see docs/configuration.md for all fields",
+        "see docs/settings.md for all fields",
     )
 }

@@ -6,7 +6,7 @@ use toml::Value;
 /// The flags for clients.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct AuthFlags {
-    /// Kind of the tokens that clients receive for their password: simple, or jwt with its options
+    /// Kind of the tokens that clients receive for their password: simple, or jwt with its options [default: simple]
     #[arg(
         long,
         env = "SISYPHUS_AUTH_TOKEN",
@@ -14,7 +14,7 @@ pub(super) struct AuthFlags {
         value_name = "KIND"
     )]
     auth_token: Option<String>,
-    /// Seconds after which an unused simple token expires
+    /// Seconds after which an unused simple token expires [default: 300]
     #[arg(
         long,
         env = "SISYPHUS_AUTH_TOKEN_TTL",
@@ -22,7 +22,7 @@ pub(super) struct AuthFlags {
         value_name = "SECONDS"
     )]
     auth_token_ttl: Option<u32>,
-    /// Effort to hash a password; each step doubles it
+    /// Effort to hash a password; each step doubles it [default: 10]
     #[arg(long, env = "SISYPHUS_BCRYPT_COST", value_name = "STEPS")]
     bcrypt_cost: Option<u32>,
     /// Further host name at which browsers may open the console; repeat the flag, or separate names with ','
@@ -34,7 +34,7 @@ pub(super) struct AuthFlags {
         value_delimiter = ','
     )]
     console_hosts: Vec<String>,
-    /// Milliseconds between the progress notifications of an idle watch
+    /// Milliseconds between the progress notifications of an idle watch [default: 10000]
     #[arg(
         long,
         env = "SISYPHUS_WATCH_PROGRESS_INTERVAL_MS",

@@ -14,13 +14,13 @@ pub(super) struct BackupFlags {
         value_name = "DESTINATION"
     )]
     backup_to: Option<String>,
-    /// Time between two backups, for example 6h
+    /// Time between two backups [default: 6h]
     #[arg(long, env = "SISYPHUS_BACKUP_EVERY", value_name = "DURATION")]
     backup_every: Option<String>,
-    /// Number of backups to keep
+    /// Number of backups to keep [default: 28]
     #[arg(long, env = "SISYPHUS_BACKUP_KEEP", value_name = "NUMBER")]
     backup_keep: Option<u32>,
-    /// Archive all changes between two backups as well, so that every point in time can be restored
+    /// Archive all changes between two backups as well, so that every point in time can be restored [default: true]
     #[arg(long, env = "SISYPHUS_BACKUP_ARCHIVE_LOG", value_name = "BOOL", value_parser = sisyphus_input::boolean)]
     backup_archive_log: Option<bool>,
     /// Format of the file that `etcdctl snapshot save` receives; etcd's tools restore only `etcd` [default: sisyphus]

@@ -23,6 +23,8 @@ mod import;
 mod log_filter;
 mod migrate;
 mod output;
+#[cfg(test)]
+mod reference_tests;
 mod run;
 mod serve;
 mod systemd;

@@ -1,9 +1,9 @@
 //! Checks `deploy/` and `docs/` against the server: configurations, metrics, flags.
 
-use std::{collections::BTreeSet, process::Command};
+use std::collections::BTreeSet;
 
-use sisyphus::config::{BackupSchedule, Config, Limits};
-use toml::{Table, Value};
+use sisyphus::config::{BackupSchedule, Config};
+use toml::Value;
 
 use crate::api::{
     client::send,
@@ -17,11 +17,6 @@ const ALERTS: &str = include_str!("../../../deploy/prometheus/alerts.yaml");
 const ALERT_TESTS: &str = include_str!("../../../deploy/prometheus/alerts.test.yaml");
 const OPERATIONS: &str = include_str!("../../../docs/operations.md");
 const RECOVERY: &str = include_str!("../../../docs/recovery.md");
-const SETTINGS: &str = concat!(
-    include_str!("../../../docs/configuration.md"),
-    include_str!("../../../docs/tls.md"),
-    include_str!("../../../docs/users.md"),
-);
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
 
@@ -189,37 +184,5 @@ fn every_alert_has_a_runbook_and_a_test() {
         ] {
             assert!(text.contains(&needed), "{place} lacks {needed}");
         }
-    }
-}
-
-#[test]
-fn the_manual_documents_every_limit_and_every_flag() {
-    let limits = Table::try_from(Limits::default()).unwrap();
-    for (name, default) in &limits {
-        let row = format!("| `{name}` | {default} |");
-        assert!(
-            SETTINGS.contains(&row),
-            "docs/configuration.md lacks: {row}"
-        );
-    }
-    let help = Command::new(env!("CARGO_BIN_EXE_sisyphus"))
-        .args(["serve", "--help"])
-        .output()
-        .unwrap();
-    let help = String::from_utf8(help.stdout).unwrap();
-    let words = help.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_');
-    let documented: BTreeSet<&str> = words
-        .filter(|word| word.starts_with("SISYPHUS_") || word.starts_with("--"))
-        .filter(|word| !["SISYPHUS_", "--help"].contains(word))
-        .collect();
-    assert!(
-        documented.len() >= 20,
-        "the test has found too few flags: {documented:?}"
-    );
-    for word in documented {
-        assert!(
-            SETTINGS.contains(&format!("`{word}")),
-            "docs/configuration.md lacks {word}"
-        );
     }
 }
