@@ -13,6 +13,7 @@ mod etcd_snapshots;
 mod format1;
 mod full_disk;
 mod kube;
+mod manual;
 mod peers;
 mod program;
 mod protocol;

@@ -43,6 +43,20 @@ pub const REDIS: Tool = Tool {
     package: "redis-server",
 };
 
+/// The client of Redis.
+pub const REDIS_CLI: Tool = Tool {
+    names: &["redis-cli"],
+    probe: "--version",
+    package: "redis-tools",
+};
+
+/// The HTTP client.
+pub const CURL: Tool = Tool {
+    names: &["curl"],
+    probe: "--version",
+    package: "curl",
+};
+
 /// A browser with Chromium's options and debugging protocol.
 pub const CHROMIUM: Tool = Tool {
     names: &[
