@@ -16,7 +16,7 @@
 //! | layer | modules | purpose |
 //! |---|---|---|
 //! | 9 | `bin/`, `cli/` | programs and their command lines |
-//! | 8 | [`service`] | protocol front ends: etcd's gRPC API, HTTP, metrics |
+//! | 8 | [`service`], `resp/` | protocol front ends: etcd's gRPC API, HTTP, Redis, metrics |
 //! | 7 | [`gateway`], [`client`], [`backup`], [`migration`] | validation, deadlines and retries of requests; the client library (`client/`); backups; the import of an etcd's data |
 //! | 6 | [`node`] | the replica loop, the log store and snapshots: the only link between Raft and the disk |
 //! | 5 | `wire/`, [`rpc`] | conversion between protobuf (`proto/`) and domain types; connections between peers |

@@ -17,7 +17,7 @@ replicas: 3
 # The number of pods that found the cluster. At most `replicas` at the first installation; do not change it later.
 initialMembers: 3
 
-# True to forbid founding a cluster. It is rarely needed: the members record by themselves that theirs has formed.
+# True to forbid bootstrapping a cluster. It is rarely needed: the members record by themselves that theirs has formed.
 founded: false
 
 # The number of shards. Raising it from 1 splits the cluster, which cannot be undone.
