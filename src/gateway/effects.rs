@@ -48,11 +48,11 @@ impl Gateway {
         replicas.map_or(voters, |replicas| replicas.min(voters)) / 2
     }
 
-    /// Reads keys at one revision, without a check of permissions. Those that are overdue are deleted first, so a key that one client
-    /// has found expired is gone for all.
+    /// Reads keys at one revision, those with `true` with their values, without a check of permissions. Those that are overdue are
+    /// deleted first, so a key that one client has found expired is gone for all.
     pub async fn read_keys(
         &self,
-        keys: &[Bytes],
+        keys: &[(Bytes, bool)],
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<KeysAtRevision, RequestError> {
@@ -68,7 +68,7 @@ impl Gateway {
 
     async fn read_stored(
         &self,
-        keys: &[Bytes],
+        keys: &[(Bytes, bool)],
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<KeysAtRevision, RequestError> {
@@ -79,7 +79,7 @@ impl Gateway {
             }
         };
         let range = match keys {
-            [key] => KeyRange::single(key.clone()),
+            [(key, _)] => KeyRange::single(key.clone()),
             _ => KeyRange::all(),
         };
         let read = pin!(reader.read_keys(keys));

@@ -23,18 +23,19 @@ pub struct KeysAtRevision {
 }
 
 impl Reader {
-    /// Reads keys at the latest revision, whoever the caller is. Errors: their values are larger than a reply may be.
+    /// Reads keys at the latest revision, whoever the caller is. A key with `false` gets an empty value. Errors: the values are larger
+    /// than a reply may be.
     #[doc(hidden)]
-    pub async fn read_keys(&self, keys: &[Bytes]) -> Result<KeysAtRevision, QueryError> {
+    pub async fn read_keys(&self, keys: &[(Bytes, bool)]) -> Result<KeysAtRevision, QueryError> {
         loop {
             let mut view = self.steady().await;
             let revision = view.revision;
             if let ShardPhase::Sharded(shards) = view.phase {
-                let owners = keys.iter().map(|key| owner_of(slot_of(key), shards));
+                let owners = keys.iter().map(|(key, _)| owner_of(slot_of(key), shards));
                 view = Box::pin(self.gather_shards(view, owners.collect(), revision)).await;
             }
             if let Some(gathered) = &view.gathered {
-                gathered.expect(keys.iter().map(|key| (key, revision)));
+                gathered.expect(keys.iter().map(|(key, _)| (key, revision)));
             }
             let kvs = self.read_each(&view, keys).await;
             if self.is_valid(&view, revision) {
@@ -51,12 +52,20 @@ impl Reader {
     async fn read_each(
         &self,
         view: &View,
-        keys: &[Bytes],
+        keys: &[(Bytes, bool)],
     ) -> Result<Vec<Option<KeyValue>>, QueryError> {
         let (mut kvs, mut bytes) = (Vec::with_capacity(keys.len()), 0);
         let (db, mut slices) = (view.keyspace(&self.db), Slices::default());
-        for key in keys {
-            let kv = mvcc::read(db, key, view.revision, ValuePart::Whole).await?;
+        for (key, wants_value) in keys {
+            let part = if *wants_value {
+                ValuePart::Whole
+            } else {
+                ValuePart::Head
+            };
+            let mut kv = mvcc::read(db, key, view.revision, part).await?;
+            if let (Some(kv), false) = (&mut kv, wants_value) {
+                kv.value = Bytes::new();
+            }
             let value_bytes = kv.as_ref().map_or(0, |kv| kv.value.len());
             bytes += value_bytes;
             if bytes > self.bounds.reply_bytes_max && !kvs.is_empty() {

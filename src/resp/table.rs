@@ -35,6 +35,16 @@ pub(crate) enum CommandKind {
     Connection(ConnectionCommand),
 }
 
+/// The part of a key that a command is likely to read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyUse {
+    /// None.
+    Blind,
+    /// Its revision and its deadline.
+    Presence,
+    Value,
+}
+
 /// A command.
 pub(crate) struct CommandSpec {
     /// Its name in lower case.
@@ -164,17 +174,20 @@ impl CommandSpec {
         )
     }
 
-    /// Returns true if it reads its keys, with these words.
-    pub fn reads(&self, words: &[Bytes]) -> bool {
+    /// Returns what it reads of its keys, with these words.
+    pub fn key_use(&self, words: &[Bytes]) -> KeyUse {
         let is_time = |it: &Bytes| {
             [b"ex", b"px"]
                 .iter()
                 .any(|name| it.eq_ignore_ascii_case(*name))
         };
-        match (self.kind, words) {
-            (Overwrite(_), [_, _, _, option, _]) if is_time(option) => false,
-            (Overwrite(_), _) => self.name == "set" && words.len() > 3,
-            _ => true,
+        match (self.kind, self.name, words) {
+            (_, "set", [_, _, _, option, _]) if is_time(option) => KeyUse::Blind,
+            (_, "set", [_, _, _, _, ..]) => KeyUse::Value,
+            (Overwrite(_), ..) => KeyUse::Blind,
+            (_, "del" | "unlink" | "exists" | "touch" | "type" | "setnx" | "msetnx", _)
+            | (_, "ttl" | "pttl" | "expiretime" | "pexpiretime", _) => KeyUse::Presence,
+            _ => KeyUse::Value,
         }
     }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     frame::{Fallible, RespFrame},
     script::ScriptCall,
-    table::{CommandSpec, KeyCommand},
+    table::{CommandSpec, KeyCommand, KeyUse},
     types::Revision,
     workspace::Workspace,
 };
@@ -67,20 +67,24 @@ impl WorkUnit {
         (self.calls().iter()).any(|call| matches!(call, PreparedCall::Script(_)))
     }
 
-    /// Visits the keys that it names, each with true if it is likely to be read. A script may use further ones.
-    pub fn visit_keys(&self, mut each: impl FnMut(&Bytes, bool)) {
+    /// Visits the keys that it names, each with the part that it reads. A script may use further ones.
+    pub fn visit_keys(&self, mut each: impl FnMut(&Bytes, KeyUse)) {
         for call in self.calls() {
             match call {
                 PreparedCall::Keys(spec, _, words) => {
-                    let is_read = spec.reads(words);
-                    spec.keys(words).for_each(|key| each(key, is_read));
+                    let key_use = spec.key_use(words);
+                    spec.keys(words).for_each(|key| each(key, key_use));
                 }
-                PreparedCall::Script(script) => script.keys.iter().for_each(|key| each(key, true)),
+                PreparedCall::Script(script) => {
+                    script.keys.iter().for_each(|key| each(key, KeyUse::Value))
+                }
                 PreparedCall::Done(_) => {}
             }
         }
         if let WorkUnit::Block(_, watched) = self {
-            watched.iter().for_each(|(key, _)| each(key, true));
+            watched
+                .iter()
+                .for_each(|(key, _)| each(key, KeyUse::Presence));
         }
     }
 

@@ -3,10 +3,7 @@
 //! Commands never wait. One that reads a key which was not loaded finds it absent, and the key is recorded. The whole result is then
 //! discarded, and the batch runs again with that key.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
@@ -35,7 +32,8 @@ pub(crate) struct StringValue {
 
 /// The state that all runs of a batch begin with.
 pub(crate) struct LoadedKeys {
-    pub kvs: BTreeMap<Bytes, Option<KeyValue>>,
+    /// Each has true if its value is loaded.
+    pub kvs: BTreeMap<Bytes, (Option<KeyValue>, bool)>,
     pub settings: Arc<ClusterSettings>,
     pub caller: Caller,
     /// True if stored keys can have deadlines.
@@ -60,8 +58,8 @@ pub(crate) struct Workspace {
     pub rng: Rng,
     /// The number of instructions that scripts have executed.
     pub instructions: u64,
-    /// The keys that were read and are not loaded.
-    pub missing: BTreeSet<Bytes>,
+    /// The keys that were read and are not loaded, each with true if its value is needed.
+    pub missing: BTreeMap<Bytes, bool>,
     /// The loaded keys that were read, with their revisions.
     read: BTreeMap<Bytes, Revision>,
     /// The writes of the earlier units.
@@ -89,7 +87,7 @@ impl Workspace {
             loaded,
             rng,
             instructions: 0,
-            missing: BTreeSet::new(),
+            missing: BTreeMap::new(),
             read: BTreeMap::new(),
             earlier: StringWrites::new(),
             own: StringWrites::new(),
@@ -101,11 +99,20 @@ impl Workspace {
 
     /// Reads a key. Errors: the caller may not.
     pub fn get(&mut self, key: &Bytes) -> Fallible<Option<StringValue>> {
+        self.read(key, true)
+    }
+
+    /// Does the same for a command that does not use the bytes, which may be left out.
+    pub fn peek(&mut self, key: &Bytes) -> Fallible<Option<StringValue>> {
+        self.read(key, false)
+    }
+
+    fn read(&mut self, key: &Bytes, wants_value: bool) -> Fallible<Option<StringValue>> {
         self.check(Access::Read, key)?;
         if let Some(written) = self.own.get(key).or_else(|| self.earlier.get(key)) {
             return Ok(written.clone());
         }
-        Ok(self.stored(key).map(|kv| StringValue {
+        Ok(self.stored(key, wants_value).map(|kv| StringValue {
             bytes: kv.value.clone(),
             lease: kv.lease,
         }))
@@ -120,13 +127,16 @@ impl Workspace {
     pub fn is_at(&mut self, key: &Bytes, revision: Revision) -> Fallible<bool> {
         self.check(Access::Read, key)?;
         let is_written = self.earlier.contains_key(key);
-        Ok(!is_written && self.stored(key).map_or(0, |kv| kv.mod_revision) == revision)
+        Ok(!is_written && self.stored(key, false).map_or(0, |kv| kv.mod_revision) == revision)
     }
 
-    fn stored(&mut self, key: &Bytes) -> Option<&KeyValue> {
-        let Some(kv) = self.loaded.kvs.get(key) else {
+    fn stored(&mut self, key: &Bytes, wants_value: bool) -> Option<&KeyValue> {
+        let loaded = self.loaded.kvs.get(key);
+        let Some((kv, _)) =
+            loaded.filter(|(kv, has_value)| *has_value || !wants_value || kv.is_none())
+        else {
             if (1..=self.loaded.key_bytes_max).contains(&key.len()) {
-                self.missing.insert(key.clone());
+                *self.missing.entry(key.clone()).or_default() |= wants_value;
             }
             return None;
         };
@@ -150,7 +160,7 @@ impl Workspace {
     /// Deletes a key. Returns true if it existed.
     pub fn delete(&mut self, key: &Bytes) -> Fallible<bool> {
         self.check(Access::Write, key)?;
-        let exists = self.get(key)?.is_some();
+        let exists = self.peek(key)?.is_some();
         if exists {
             self.write(key, None)?;
         }

@@ -126,7 +126,7 @@ fn conditions(options: &[Bytes]) -> Fallible<[bool; 4]> {
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.
 pub(crate) fn ttl(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
     let unit = TimeUnit::of_command(&name_of(words));
-    let Some(value) = keys.get(&words[1])? else {
+    let Some(value) = keys.peek(&words[1])? else {
         return Ok(RespFrame::Integer(-2));
     };
     let since_ms = if unit.is_absolute {

@@ -15,7 +15,7 @@ pub(crate) fn del(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 
 /// EXISTS and TOUCH.
 pub(crate) fn exists(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
-    count(words, |key| Ok(keys.get(key)?.is_some()))
+    count(words, |key| Ok(keys.peek(key)?.is_some()))
 }
 
 fn count(words: &[Bytes], mut counts: impl FnMut(&Bytes) -> Fallible<bool>) -> Fallible {
@@ -25,7 +25,7 @@ fn count(words: &[Bytes], mut counts: impl FnMut(&Bytes) -> Fallible<bool>) -> F
 }
 
 pub(crate) fn key_type(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
-    Ok(RespFrame::status(match keys.get(&words[1])? {
+    Ok(RespFrame::status(match keys.peek(&words[1])? {
         Some(_) => "string",
         None => "none",
     }))

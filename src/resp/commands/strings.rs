@@ -149,7 +149,7 @@ pub(crate) fn mset(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 pub(crate) fn msetnx(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
     let mut are_absent = true;
     for [key, _] in pairs(words)? {
-        are_absent &= keys.get(key)?.is_none();
+        are_absent &= keys.peek(key)?.is_none();
     }
     if are_absent {
         mset(keys, words)?;

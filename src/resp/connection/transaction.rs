@@ -141,7 +141,8 @@ impl RespConnection {
         // No other key can ever change.
         let can_exist = |key: &&Bytes| (1..=gateway.limits().key_bytes_max).contains(&key.len());
         let keys = Vec::from_iter(keys.iter().filter(can_exist).cloned());
-        let found = (gateway.read_keys(&keys, Consistency::Linearizable, &context)).await?;
+        let wanted = Vec::from_iter(keys.iter().map(|key| (key.clone(), false)));
+        let found = (gateway.read_keys(&wanted, Consistency::Linearizable, &context)).await?;
         for key in &keys {
             (found.settings.auth).check_read(&self.caller, &KeyRange::single(key.clone()))?;
         }

@@ -158,6 +158,7 @@ impl<'a> BatchWorker<'a> {
         if contender.lose(&slots_of(&keys)) < LOSSES_MAX || jobs.len() == 1 {
             return jobs;
         }
+        let keys = Vec::from_iter(keys.into_iter().map(|key| (key, false)));
         let found = self
             .server
             .gateway

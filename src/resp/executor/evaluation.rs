@@ -1,6 +1,6 @@
 //! The evaluation of units: it loads their keys, and runs them until they need no further ones.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
@@ -11,6 +11,7 @@ use crate::{
     machine::{SEQUENCE_WRITES_MAX, Txn},
     node::RequestError,
     rng::Rng,
+    table::KeyUse,
     unit::WorkUnit,
     workspace::{LoadedKeys, Workspace},
 };
@@ -20,6 +21,9 @@ const BATCH_BYTES: usize = 256 << 10;
 
 /// The number of instructions of scripts after which no further unit is run.
 const BATCH_INSTRUCTIONS: u64 = 1 << 20;
+
+/// The most runs of a batch. Each loads the undeclared keys that the one before has lacked, so their cost grows with its square.
+const RUNS_MAX: usize = 100;
 
 /// The result of the first units of a batch, at least one. It holds only if its conditions do.
 pub(super) struct Evaluation {
@@ -35,22 +39,22 @@ pub(super) async fn evaluate(
     consistency: Consistency,
     context: &RequestContext,
 ) -> Result<Evaluation, RequestError> {
-    let (mut keys, gateway) = (BTreeSet::new(), &server.gateway);
+    let (mut keys, gateway) = (BTreeMap::<Bytes, bool>::new(), &server.gateway);
     let lengths = 1..=gateway.limits().key_bytes_max;
     for unit in units {
-        unit.visit_keys(|key, is_read| {
-            if is_read && lengths.contains(&key.len()) {
-                keys.insert(key.clone());
+        unit.visit_keys(|key, key_use| {
+            if key_use != KeyUse::Blind && lengths.contains(&key.len()) {
+                *keys.entry(key.clone()).or_default() |= key_use == KeyUse::Value;
             }
         });
     }
     let has_scripts = units.iter().any(|unit| unit.has_scripts());
     // The same in each run, or a script might ask for other keys for ever.
     let seed = if has_scripts { server.draw() } else { 0 };
-    loop {
+    for _ in 0..RUNS_MAX {
         let loaded = load(server, &keys, consistency, context).await?;
         let workspace = Workspace::new(loaded, Rng::new(seed));
-        let (replies, mut workspace) = match has_scripts {
+        let (replies, workspace) = match has_scripts {
             true => {
                 let units = units.to_vec();
                 (server.run_lua(context, move || run(workspace, &units))).await?
@@ -61,21 +65,25 @@ pub(super) async fn evaluate(
             let effects = workspace.into_effects();
             return Ok(Evaluation { replies, effects });
         }
-        if gateway.remaining(context).is_zero() {
-            let reason = "a script reads too many keys that it has not declared";
-            return Err(RequestError::Unavailable(reason.to_owned()));
+        for (key, wants_value) in workspace.missing {
+            *keys.entry(key).or_default() |= wants_value;
         }
-        keys.append(&mut workspace.missing);
     }
+    Err(RequestError::Invalid(format!(
+        "the script had no effect, because it looks up {RUNS_MAX} undeclared keys one after the other: pass them in KEYS"
+    )))
 }
 
 async fn load(
     server: &RespServer,
-    keys: &BTreeSet<Bytes>,
+    keys: &BTreeMap<Bytes, bool>,
     consistency: Consistency,
     context: &RequestContext,
 ) -> Result<LoadedKeys, RequestError> {
-    let (gateway, keys) = (&server.gateway, Vec::from_iter(keys.iter().cloned()));
+    let (gateway, keys) = (
+        &server.gateway,
+        Vec::from_iter(keys.iter().map(|(key, it)| (key.clone(), *it))),
+    );
     let (kvs, settings, has_deadlines) = match consistency {
         Consistency::Stale(_) if keys.is_empty() => {
             gateway.await_local_state(context).await?;
@@ -87,7 +95,9 @@ async fn load(
         }
     };
     Ok(LoadedKeys {
-        kvs: keys.into_iter().zip(kvs).collect(),
+        kvs: (keys.into_iter().zip(kvs))
+            .map(|((key, has_value), kv)| (key, (kv, has_value)))
+            .collect(),
         settings,
         caller: context.caller.clone(),
         has_deadlines,

@@ -25,6 +25,7 @@ use crate::{
     gateway::{Consistency, RequestContext},
     machine::Refusal,
     node::RequestError,
+    table::KeyUse,
     types::{RequestId, ShardId},
     unit::WorkUnit,
 };
@@ -125,7 +126,9 @@ impl RespServer {
         loop {
             match evaluate(self, units, Consistency::Linearizable, context).await {
                 Ok(evaluation) => return evaluation.replies,
-                Err(RequestError::Refused(Refusal::ReplyTooLarge { .. })) if units.len() > 1 => {
+                Err(
+                    RequestError::Refused(Refusal::ReplyTooLarge { .. }) | RequestError::Invalid(_),
+                ) if units.len() > 1 => {
                     units = &units[..units.len() / 2];
                 }
                 Err(error) => return vec![error.into(); units.len()],
@@ -167,10 +170,10 @@ impl RespServer {
         let (mut shard, mut keys) = (None, Vec::new());
         for (count, unit) in units.iter().enumerate() {
             let (before, mut is_together) = (keys.len(), true);
-            unit.visit_keys(|key, is_read| {
+            unit.visit_keys(|key, key_use| {
                 let own = self.gateway.shard_of_key(key);
                 is_together &= *shard.get_or_insert(own) == own;
-                keys.push((key.clone(), is_read));
+                keys.push((key.clone(), key_use != KeyUse::Blind));
             });
             match count {
                 _ if is_together => {}

@@ -83,15 +83,29 @@ impl ValueBudget {
     }
 
     fn table(&mut self, table: &Table) -> mlua::Result<RespFrame> {
-        let kinds: [(_, fn(Bytes) -> RespFrame); 2] =
-            [("err", RespFrame::Error), ("ok", RespFrame::Status)];
-        for (field, kind) in kinds {
+        let error: fn(Bytes) -> RespFrame = RespFrame::Error;
+        for (field, kind) in [("err", error), ("ok", RespFrame::Status)] {
             if let text @ Value::String(_) = table.raw_get(field)? {
                 return self.within(&text, |_| Ok(kind(argument(&text).unwrap_or_default())));
             }
         }
         if let Some(number) = argument(&table.raw_get("double")?) {
             return Ok(RespFrame::Bulk(number));
+        }
+        for (field, is_map) in [("map", true), ("set", false)] {
+            if let Value::Table(members) = table.raw_get(field)? {
+                let mut items = Vec::new();
+                for pair in members.pairs() {
+                    let (key, value): (Value, Value) = pair?;
+                    items.push(self.reply(&key)?);
+                    items.extend(is_map.then(|| self.reply(&value)).transpose()?);
+                }
+                return Ok(if is_map {
+                    RespFrame::Map(items)
+                } else {
+                    RespFrame::Array(items)
+                });
+            }
         }
         let items = table.sequence_values().map(|item| self.reply(&item?));
         items.collect::<mlua::Result<_>>().map(RespFrame::Array)

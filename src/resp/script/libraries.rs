@@ -23,6 +23,9 @@ const DECODED_DEPTH_MAX: usize = 128;
 /// The number of steps of a search that count as an instruction.
 const INSTRUCTION_STEPS: u64 = 2;
 
+/// A function of one value, which counts the size of what it handles.
+type ValueFunction = fn(&Lua, Value, &mut ValueBudget) -> mlua::Result<MultiValue>;
+
 /// Returns the functions from which `sandbox.lua` makes the libraries.
 pub(super) fn host_functions(
     lua: &Lua,
@@ -30,7 +33,7 @@ pub(super) fn host_functions(
     seed: u64,
 ) -> mlua::Result<Table> {
     let host = lua.create_table()?;
-    let functions: [(_, fn(&Lua, Value, &mut ValueBudget) -> _); 4] = [
+    let functions: [(_, ValueFunction); 4] = [
         ("sha1hex", sha1hex),
         ("json_encode", json_encode),
         ("json_decode", json_decode),

@@ -76,3 +76,36 @@ fn a_script_beyond_a_limit_ends_and_has_no_effect() {
         redis.expect(&format!("EVAL|return {name}('a')|0"), "-ERR");
     }
 }
+
+#[test]
+fn commands_that_return_no_values_work_on_large_ones() {
+    let (_cluster, mut redis) = start("resp-large", 1, &[]);
+    for key in ["a", "b", "c"] {
+        redis.expect(&format!("SETRANGE|{key}|6000000|x"), ":6000001");
+    }
+    redis.expect("MGET|a|b|c", "-ERR");
+    redis.expect("WATCH|a|b|c", "+OK");
+    redis.expect("EXISTS|a|b|c", ":3");
+    redis.expect(
+        "EVAL|return redis.call('exists', 'a') + #redis.call('get', 'a')|0",
+        ":6000002",
+    );
+    redis.expect("DEL|a|b|c", ":3");
+}
+
+#[test]
+fn a_script_with_many_undeclared_keys_is_told_to_declare_them() {
+    let (_cluster, mut redis) = start("resp-undeclared", 1, &["--limit=request_timeout_ms=1m"]);
+    redis.expect(
+        "EVAL|for i = 1, 500 do redis.call('set', i, 1) end|0",
+        "$-1",
+    );
+    let sum = "EVAL|local n = 0 for i = 1, ARGV[1] do n = n + redis.call('get', i) end return n|0";
+    redis.expect(&format!("{sum}|50"), ":50");
+    assert!(
+        redis
+            .call(&format!("{sum}|500"))
+            .contains("pass them in KEYS")
+    );
+    redis.expect("EVAL|return {map = {a = 1}}|0", "*\t$a\t:1\t;");
+}
