@@ -1,7 +1,12 @@
 //! Flags for clients: their authentication, with the names that etcd uses, and the section `[api]`.
 
+use std::time::Duration;
+
 use clap::Args;
 use toml::Value;
+
+use super::flags::integer;
+use crate::service::options::units_of;
 
 /// The flags for clients.
 #[derive(Clone, Debug, Default, Args)]
@@ -19,11 +24,12 @@ pub(super) struct AuthFlags {
         long,
         env = "SISYPHUS_AUTH_TOKEN_TTL",
         hide_env_values = true,
-        value_name = "SECONDS"
+        value_name = "SECONDS",
+        value_parser = |text: &str| units_of(text, Duration::from_secs(1))
     )]
     auth_token_ttl: Option<u32>,
     /// Effort to hash a password; each step doubles it [default: 10]
-    #[arg(long, env = "SISYPHUS_BCRYPT_COST", value_name = "STEPS")]
+    #[arg(long, env = "SISYPHUS_BCRYPT_COST", value_name = "STEPS", value_parser = integer::<u32>)]
     bcrypt_cost: Option<u32>,
     /// Further host name at which browsers may open the console; repeat the flag, or separate names with ','
     #[arg(
@@ -39,7 +45,8 @@ pub(super) struct AuthFlags {
         long,
         env = "SISYPHUS_WATCH_PROGRESS_INTERVAL_MS",
         hide_env_values = true,
-        value_name = "MS"
+        value_name = "MS",
+        value_parser = |text: &str| units_of(text, Duration::from_millis(1))
     )]
     watch_progress_interval_ms: Option<u32>,
 }

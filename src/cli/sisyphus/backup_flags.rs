@@ -18,7 +18,7 @@ pub(super) struct BackupFlags {
     #[arg(long, env = "SISYPHUS_BACKUP_EVERY", value_name = "DURATION")]
     backup_every: Option<String>,
     /// Number of backups to keep [default: 28]
-    #[arg(long, env = "SISYPHUS_BACKUP_KEEP", value_name = "NUMBER")]
+    #[arg(long, env = "SISYPHUS_BACKUP_KEEP", value_name = "NUMBER", value_parser = super::flags::integer::<u32>)]
     backup_keep: Option<u32>,
     /// Archive all changes between two backups as well, so that every point in time can be restored [default: true]
     #[arg(long, env = "SISYPHUS_BACKUP_ARCHIVE_LOG", value_name = "BOOL", value_parser = sisyphus_input::boolean)]

@@ -1,6 +1,6 @@
 //! Flags and environment variables of `serve`, converted to settings that override the file.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, str::FromStr};
 
 use clap::Args;
 use toml::{Table, Value};
@@ -38,7 +38,7 @@ pub(super) struct Flags {
     #[arg(long, env = "SISYPHUS_ADVERTISE", value_name = "PEER,CLIENT")]
     advertise: Option<String>,
     /// Id of this node among the initial members
-    #[arg(long, alias = "node-id", env = "SISYPHUS_NODE", value_name = "NUMBER")]
+    #[arg(long, alias = "node-id", env = "SISYPHUS_NODE", value_name = "NUMBER", value_parser = integer::<u64>)]
     node: Option<u64>,
     /// Derive the node id from the host name: pod NAME-2 is node 3
     #[arg(
@@ -91,7 +91,7 @@ pub(super) struct Flags {
     #[arg(long, env = "SISYPHUS_STATEFUL_SET", value_name = "NAME")]
     stateful_set: Option<String>,
     /// Number of shards that the keys are divided among, also in a running cluster; more than 1 cannot be undone [default: 1]
-    #[arg(long, env = "SISYPHUS_SHARDS", value_name = "N")]
+    #[arg(long, env = "SISYPHUS_SHARDS", value_name = "N", value_parser = integer::<u32>)]
     shards: Option<u32>,
     /// Size of the store, such as 20GiB, from which on --shards takes effect [default: at once]
     #[arg(long, env = "SISYPHUS_SPLIT_AT", value_name = "SIZE", value_parser = sisyphus_input::size)]
@@ -210,6 +210,11 @@ fn node_of(hostname: &str) -> Result<u64, ConfigError> {
                 "use --node NUMBER",
             )
         })
+}
+
+/// Parses the number of a flag. A variable from a file with other line ends has a space behind it.
+pub(super) fn integer<T: FromStr>(text: &str) -> Result<T, T::Err> {
+    text.trim().parse()
 }
 
 fn number(path: &str, text: &str) -> Result<Value, ConfigError> {

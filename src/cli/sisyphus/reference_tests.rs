@@ -36,8 +36,13 @@ fn flag_row(arg: &Arg) -> String {
     let help = arg.get_help().unwrap().to_string();
     let (meaning, default) = help.split_once(" [default: ").unwrap_or((&help, ""));
     let value = arg.get_value_names().map_or("", |names| &names[0]);
+    let gap = if arg.is_require_equals_set() {
+        "="
+    } else {
+        " "
+    };
     let (fields, default) = (fields(flag), default.trim_end_matches(']'));
-    format!("| `--{flag}` {value} | `{variable}` | {fields} | {default} | {meaning} |\n")
+    format!("| `--{flag}{gap}{value}` | `{variable}` | {fields} | {default} | {meaning} |\n")
 }
 
 /// Returns the range of a limit, as its error states it.

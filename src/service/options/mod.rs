@@ -9,13 +9,14 @@ mod resp;
 mod security;
 mod snapshot;
 mod startup;
+mod typed;
 
 use serde::Deserialize;
 use toml::{Table, Value};
 
 pub(crate) use self::{
     api::ApiOptions, resp::RespOptions, security::SecurityOptions, snapshot::SnapshotOptions,
-    startup::StartupOptions,
+    startup::StartupOptions, typed::units_of,
 };
 use crate::config::{Config, ConfigError};
 
@@ -48,6 +49,7 @@ impl NodeOptions {
         settings: Vec<(String, Value)>,
     ) -> Result<(Config, NodeOptions), ConfigError> {
         let mut table = Config::merge(text, settings)?;
+        typed::convert(&mut table)?;
         let sections = SECTIONS.iter().filter_map(|name| table.remove_entry(*name));
         let sections: Table = sections.collect();
         let config = Config::load("", table.into_iter().collect())?;
