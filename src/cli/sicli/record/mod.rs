@@ -79,6 +79,15 @@ struct Recording {
 }
 
 pub(super) async fn run(args: &RecordArgs, output: &Output) -> CommandResult {
+    if args.to.starts_with("https://") {
+        return Err(CommandError::usage(
+            "the proxy has no TLS: give --to a port without it",
+        ));
+    }
+    // Before the file is emptied, which another proxy at this address may be writing.
+    let listener = TcpListener::bind(&args.listen)
+        .await
+        .map_err(|error| CommandError::usage(format!("--listen {}: {error}", args.listen)))?;
     let place = args.file.display();
     let file = files::create_unbuffered(&args.file)
         .map_err(|error| CommandError::usage(format!("{place}: {error}")))?;
@@ -88,9 +97,6 @@ pub(super) async fn run(args: &RecordArgs, output: &Output) -> CommandResult {
         recorded: AtomicU64::new(0),
         skipped: AtomicU64::new(0),
     });
-    let listener = TcpListener::bind(&args.listen)
-        .await
-        .map_err(|error| CommandError::usage(format!("--listen {}: {error}", args.listen)))?;
     eprintln!(
         "sicli: recording {} on {}; stop with Ctrl-C",
         args.to, args.listen
@@ -169,6 +175,10 @@ impl Recording {
 
     /// Counts a request that may have written and that the history cannot express.
     fn skip(&self) {
-        self.skipped.fetch_add(1, Ordering::Relaxed);
+        if self.skipped.fetch_add(1, Ordering::Relaxed) == 0 {
+            eprintln!(
+                "sicli: a request that may write cannot be recorded: the checker may find its keys not linearizable"
+            );
+        }
     }
 }
