@@ -138,7 +138,7 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     let last_write = last_write_ms.map(time_text);
     let changes = match (&last_write, until) {
         (Some(time), _) => format!(" and the changes until {time}"),
-        (None, Some(_)) => ", after which there were no changes".to_owned(),
+        (None, Some(_)) => ", after which no changes are archived".to_owned(),
         (None, None) => String::new(),
     };
     let continuation = match bump_revision {
@@ -196,7 +196,7 @@ fn next_step(
             let shards = shards.unwrap_or_default();
             format!(
                 "Restore the same on {} before you start any node: `sicli backup restore {source}{until}{bump}{shards}` \
-                 and the flags of that node. Then start all with `sisyphus serve`.",
+                 and the flags of that node. Then start all with `sisyphus serve{shards}`.",
                 others.join(", ")
             )
         }

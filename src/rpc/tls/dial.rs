@@ -57,7 +57,7 @@ pub async fn connect(
         }
         (Scheme::Https, None) => {
             return Err(format!(
-                "{endpoint} requires TLS: name the trusted authority"
+                "{endpoint} requires TLS: name its CA certificate, with --cacert in sicli"
             ));
         }
     };
