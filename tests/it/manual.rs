@@ -3,7 +3,11 @@
 //! Ports and absolute paths are replaced by those of the test. A command that runs until Ctrl-C becomes a job. If the page shows output,
 //! its first line must appear, with any numbers. `tests/kubernetes` and `tests/clients` run the pages on those subjects.
 
-#![expect(clippy::disallowed_methods, reason = "the tests run a shell")]
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the tests run a shell"
+)]
 
 use std::{fs, path::Path, process::Command};
 
