@@ -84,14 +84,16 @@ impl Departures {
     /// Holds back the learners that shards wait for, and ends a departure that nobody asks for any more.
     pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
         let learners = group.raft.membership().learners.clone().into_iter();
-        let is_splitting = matches!(self.reader.phase(), ShardPhase::Splitting(_));
+        // After a restart, the log may have a split that the state does not show yet.
+        let is_behind = !group.has_applied_own_term();
         let is_applied = self.is_applied(group);
+        let is_splitting = matches!(self.reader.phase(), ShardPhase::Splitting(_));
         let is_held = |(id, aim): &(NodeId, Aim)| {
             let is_ready = |order: &ShardOrder| order.placement().is_ready_for(*id, *aim);
             let is_ready = self
                 .reader
                 .with_order(|order| is_applied && is_ready(order));
-            is_splitting || is_ready == Some(false)
+            is_behind || is_splitting || is_ready == Some(false)
         };
         (group.raft).hold_learners(learners.filter(is_held).map(|(id, _)| id));
         let is_settled = self.reader.with_order(|order| {

@@ -91,9 +91,7 @@ impl SystemDuties {
             let tasks = self.expiry.insert(Tasks::default());
             tasks.spawn(expire_keys(self.node.clone()));
         }
-        if self.split.is_some() {
-            self.admin.departures.tick(group, proposer);
-        }
+        self.admin.departures.tick(group, proposer);
         if self.is_sharded() {
             self.placer.tick(group, proposer);
             self.reader.repeat_queries(group.limits.election_ticks);
