@@ -72,9 +72,11 @@ impl Gateway {
         leases.retain(|id| Expiry::of(*id).is_none());
         leases.sort_unstable();
         leases.dedup();
-        // This node may not know yet that the caller has lost a role, or that logins are required.
+        // This node may not know yet that the caller has lost a role, that logins are required, or that there are shards. Without
+        // them the state machine checks.
         if leases.is_empty()
             || (self.latest_settings(context).await?.auth).is_unrestricted(&context.caller)
+            || !self.may_have_shards()
         {
             return Ok(());
         }

@@ -81,7 +81,7 @@ impl Gateway {
         request: Request,
         context: &RequestContext,
     ) -> Result<WriteReply, RequestError> {
-        if self.may_have_shards() && matches!(context.caller, Caller::User(_)) {
+        if matches!(context.caller, Caller::User(_)) {
             Box::pin(self.check_leases(&request, context)).await?;
         }
         let slot = match &request {
