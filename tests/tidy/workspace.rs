@@ -102,7 +102,8 @@ fn a_simulated_crate_does_not_reach_the_machine() {
         let folder = file.split('/').nth(1).unwrap();
         let is_crate = root().join("src").join(folder).join("Cargo.toml").exists();
         if is_crate && folder != "env" && !file.contains("/tests") {
-            let code = code(&text);
+            // The method of Lua's interpreter is no item of `env`.
+            let code = code(&text).replace(".set_memory_limit(", "");
             let used = PRODUCTION_ONLY.iter().filter(|item| code.contains(**item));
             breaches.extend(used.map(|item| format!("{file}: {item}")));
         }

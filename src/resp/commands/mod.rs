@@ -1,4 +1,6 @@
 //! The commands on keys. Each is a function of a workspace and of its words, of which the table has checked the number.
+//!
+//! A command never waits, and has no effect but on its workspace, so it can run again. Its error is a reply, with Redis' text.
 
 pub(crate) mod bits;
 pub(crate) mod counters;

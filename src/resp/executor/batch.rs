@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     UnitJob,
-    evaluation::{Evaluation, evaluate},
+    evaluation::{BatchEvaluation, evaluate},
 };
 use crate::{
     RespServer,
@@ -101,7 +101,7 @@ impl<'a> BatchWorker<'a> {
         if matches!(&evaluated, Ok(it) if it.effects.success.is_empty()) {
             evaluated = evaluate(self.server, units, Consistency::Linearizable, context).await;
         }
-        let Evaluation { replies, effects } = match evaluated {
+        let BatchEvaluation { replies, effects } = match evaluated {
             Ok(it) if it.effects.success.is_empty() => return BatchAttempt::Done(it.replies),
             Ok(evaluation) => evaluation,
             Err(error) => return failed(units.len(), error),

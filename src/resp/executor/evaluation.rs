@@ -26,7 +26,7 @@ const BATCH_INSTRUCTIONS: u64 = 1 << 20;
 const RUNS_MAX: usize = 100;
 
 /// The result of the first units of a batch, at least one. It holds only if its conditions do.
-pub(super) struct Evaluation {
+pub(super) struct BatchEvaluation {
     pub replies: Vec<RespFrame>,
     /// Their steps, and the conditions.
     pub effects: Txn,
@@ -38,7 +38,7 @@ pub(super) async fn evaluate(
     units: &[Arc<WorkUnit>],
     consistency: Consistency,
     context: &RequestContext,
-) -> Result<Evaluation, RequestError> {
+) -> Result<BatchEvaluation, RequestError> {
     let (mut keys, gateway) = (BTreeMap::<Bytes, bool>::new(), &server.gateway);
     let lengths = 1..=gateway.limits().key_bytes_max;
     for unit in units {
@@ -63,7 +63,7 @@ pub(super) async fn evaluate(
         };
         if workspace.missing.is_empty() {
             let effects = workspace.into_effects();
-            return Ok(Evaluation { replies, effects });
+            return Ok(BatchEvaluation { replies, effects });
         }
         for (key, wants_value) in workspace.missing {
             *keys.entry(key).or_default() |= wants_value;
