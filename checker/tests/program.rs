@@ -206,3 +206,18 @@ fn a_violation_is_printed_before_anything_optional() {
     child.kill().unwrap();
     child.wait().unwrap();
 }
+
+#[test]
+fn the_page_never_replaces_the_history() {
+    let history = write_history("own-page", correct_events(SHAPE, 1));
+    let before = fs::read(&history).unwrap();
+    let mut program = program();
+    program
+        .arg(&history)
+        .arg("--html")
+        .arg(path("../tmp/own-page"));
+    let output = program.output().unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("name another file"));
+    assert_eq!(fs::read(&history).unwrap(), before);
+}

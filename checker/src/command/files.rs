@@ -63,6 +63,11 @@ impl Read for JoinedFiles {
     }
 }
 
+/// Returns true if both paths lead to one existing file.
+pub(super) fn are_same(one: &Path, other: &Path) -> bool {
+    matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+}
+
 /// Writes a page.
 pub(super) fn write(path: &Path, page: &str) -> io::Result<()> {
     std::fs::write(path, page)

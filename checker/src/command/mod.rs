@@ -136,6 +136,7 @@ struct CheckRun<'a> {
 impl CheckRun<'_> {
     fn execute(&self) -> Result<Answer, String> {
         let (args, began) = (self.args, Instant::now());
+        refuse_page_over_history(args)?;
         let options = ReadOptions {
             initial: args.initial.clone(),
             clock_error_us: args.clock_error.as_ref().map(as_us),
@@ -228,6 +229,17 @@ fn judge(
         facts,
     };
     Ok((Box::new(history.judge(resources())?), account))
+}
+
+/// Errors: the page would replace the history.
+fn refuse_page_over_history(args: &CheckArgs) -> Result<(), String> {
+    match &args.html {
+        Some(page) if files::are_same(page, &args.file) => Err(format!(
+            "--html {} is the history itself; name another file for the page",
+            page.display()
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Errors: no operation has a completion. Any system could have produced such a history.
