@@ -56,7 +56,7 @@ pub(super) struct RecordArgs {
     /// Address of the server
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379")]
     pub to: String,
-    /// History file to write
+    /// History file to write; an existing one is replaced
     pub file: PathBuf,
 }
 
