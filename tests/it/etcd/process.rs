@@ -7,19 +7,20 @@
 )]
 
 use std::{
-    fs::{self, File},
-    path::Path,
+    fs::File,
+    path::{Path, PathBuf},
     process::{Child, Command},
 };
 
 use crate::{
     etcd::store::Store,
-    support::{free_addresses, needs},
+    support::{empty_dir, free_addresses, needs, remove_after_test},
 };
 
 /// A running etcd, killed when dropped.
 pub struct Etcd {
     process: Child,
+    data_dir: PathBuf,
     pub address: String,
 }
 
@@ -32,16 +33,15 @@ impl Etcd {
     /// Does the same, after `prepare` was called for its data directory.
     pub fn start_on(name: &str, prepare: impl FnOnce(&Path)) -> Option<Etcd> {
         let program = needs::tool(&needs::ETCD)?;
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
-        prepare(&dir.join("data"));
+        let dir = empty_dir(name);
+        let data_dir = dir.join("data");
+        prepare(&data_dir);
         let [address, peer] = free_addresses(2).try_into().unwrap();
         let log = File::create(dir.join("log")).unwrap();
         let [client_url, peer_url] = [&address, &peer].map(|address| format!("http://{address}"));
         let process = Command::new(program)
             .arg("--data-dir")
-            .arg(dir.join("data"))
+            .arg(&data_dir)
             .args(["--listen-client-urls", &client_url])
             .args(["--advertise-client-urls", &client_url])
             .args(["--listen-peer-urls", &peer_url])
@@ -51,7 +51,11 @@ impl Etcd {
             .stderr(log)
             .spawn();
         let process = process.expect("etcd can be started");
-        Some(Etcd { process, address })
+        Some(Etcd {
+            process,
+            data_dir,
+            address,
+        })
     }
 
     /// Connects as soon as it listens.
@@ -75,5 +79,6 @@ impl Drop for Etcd {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
+        remove_after_test(self.data_dir.clone());
     }
 }

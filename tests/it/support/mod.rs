@@ -24,7 +24,7 @@ use sisyphus::{
     rpc::proto::etcdserverpb::StatusResponse,
 };
 
-pub use self::shared::free_addresses;
+pub use self::shared::{empty_dir, free_addresses, remove_after_test};
 
 /// Timeout of every step; long enough for a loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -107,9 +107,7 @@ impl Cluster {
     /// Reserves addresses for `size` nodes without starting them.
     pub fn reserve(name: &str, size: usize) -> Cluster {
         shared::await_turn();
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
+        let dir = empty_dir(name);
         let mut addresses = free_addresses(2 * size).into_iter();
         let mut address = || addresses.next().unwrap();
         let nodes = (1..=size).map(|id| Node {
@@ -415,6 +413,7 @@ impl Drop for Cluster {
                 tail.iter().rev().for_each(|line| eprintln!("  {line}"));
             }
         }
+        (0..self.nodes.len()).for_each(|at| remove_after_test(self.data_dir(at)));
     }
 }
 

@@ -1,5 +1,11 @@
 //! The resources of the machine that concurrent tests share: ports, and the disk.
 
+use std::{
+    cell::RefCell,
+    fs,
+    path::{Path, PathBuf},
+};
+
 use parking_lot::{Condvar, Mutex};
 use sisyphus::env::machine_rng;
 use tokio::net::TcpSocket;
@@ -31,6 +37,44 @@ pub fn await_turn() {
         };
     }
     TURN.with(|_| {});
+}
+
+/// The free space that a test with servers needs: their reserve, below which they refuse puts, and room for its data.
+const FREE_BYTES_MIN: u64 = 2 << 30;
+
+/// Returns an empty directory for the servers of a test.
+pub fn empty_dir(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).unwrap();
+    let space = rustix::fs::statvfs(&dir).unwrap();
+    let free_mib = (space.f_bavail * space.f_frsize) >> 20;
+    let needed_mib = FREE_BYTES_MIN >> 20;
+    assert!(
+        free_mib >= needed_mib,
+        "the disk of {} has {free_mib} MiB free, and the test needs {needed_mib}: free space, for example with `cargo clean`",
+        dir.display()
+    );
+    dir
+}
+
+/// A directory that is removed when this is dropped.
+struct Leftover(PathBuf);
+
+impl Drop for Leftover {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Removes the data of a stopped server when the test ends, which may read it until then. A failure keeps it.
+pub fn remove_after_test(dir: PathBuf) {
+    thread_local! {
+        static LEFTOVERS: RefCell<Vec<Leftover>> = const { RefCell::new(Vec::new()) };
+    }
+    if !std::thread::panicking() {
+        LEFTOVERS.with_borrow_mut(|leftovers| leftovers.push(Leftover(dir)));
+    }
 }
 
 /// Ports below the ephemeral range. The system does not assign them to outgoing connections before the server
