@@ -25,6 +25,7 @@
 //! | `GRP` | the start and the removal of a replica last; one that returns has its term and vote |
 //! | `SHRD` | all responses, events and backups are those of one unsharded store that executes the requests in the order of their revisions, which follows real time |
 //! | `CNT` | counters show each increment once, in the order of real time and of pipelines, with a version each; transactions are atomic |
+//! | `CMD` | Redis commands on keys that one client owns get the expected replies, at any node and after refusals |
 //! | `EXP` | no key expires early or returns, and none expires that has lost its deadline |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
 //! | `LIVE` | after all faults the wanted nodes, and only they, are voters and serve |

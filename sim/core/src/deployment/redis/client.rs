@@ -1,4 +1,4 @@
-//! A client that has one request at a time, through the Redis front end or the gateway of any node. It repeats none.
+//! A client that has one request at a time, through the Redis front end or the gateway of any node.
 
 use std::{
     sync::{
@@ -48,14 +48,20 @@ const INCREMENT: &str =
 pub(super) struct StringClient {
     site: Arc<Site>,
     ledger: Arc<Mutex<StringLedger>>,
-    rng: Rng,
+    pub rng: Rng,
 }
 
-/// Returns true if a reply says that its command had no effect. Some runs have tiny bounds, which refuse transactions.
-fn is_refusal(reply: &RedisReply) -> bool {
-    ["TRYAGAIN", "OOM", "ERR more than"]
-        .iter()
-        .any(|it| reply.is_error(it))
+/// Returns true if a reply says that its command had no effect. Some runs have tiny bounds, which refuse transactions, and a
+/// pause of its node ends a script.
+pub(super) fn is_refusal(reply: &RedisReply) -> bool {
+    [
+        "TRYAGAIN",
+        "OOM",
+        "ERR more than",
+        "ERR the script exceeds `limits.request_timeout_ms`",
+    ]
+    .iter()
+    .any(|it| reply.is_error(it))
 }
 
 fn unexpected(reply: &impl std::fmt::Debug) -> Violation {
@@ -84,12 +90,13 @@ impl StringClient {
                 continue;
             }
             let key = *self.rng.pick(&COUNTERS);
-            let result = match self.rng.below(16) {
+            let result = match self.rng.below(17) {
                 0..5 => self.pipeline(key).await,
                 5 | 6 => self.increment_watching(key).await,
                 7 => self.increment_as_etcd(key).await,
                 8 | 9 => self.transfer().await,
                 10 | 11 => self.set_expiring().await,
+                12 => self.run_errand().await,
                 _ => self.look_at_expiring().await,
             };
             self.site.report(result);
@@ -110,7 +117,7 @@ impl StringClient {
     }
 
     /// Uses a new connection. `None` if its node ends meanwhile.
-    async fn connect<A: Send + 'static, F: Future<Output = A> + Send + 'static>(
+    pub async fn connect<A: Send + 'static, F: Future<Output = A> + Send + 'static>(
         &mut self,
         talk: impl FnOnce(RedisSession) -> F,
     ) -> Option<A> {
@@ -122,7 +129,7 @@ impl StringClient {
     }
 
     /// Sends a pipeline. Without a connection each command has an unknown outcome.
-    async fn send(&mut self, commands: Vec<String>) -> Vec<RedisReply> {
+    pub async fn send(&mut self, commands: Vec<String>) -> Vec<RedisReply> {
         let unknown = vec![RedisReply::Error("UNKNOWN".to_owned()); commands.len()];
         let replies = self.connect(|mut session| async move { session.send(&commands).await });
         replies.await.unwrap_or(unknown)
@@ -255,7 +262,8 @@ impl StringClient {
             Ok(Ok(written)) if written.reply.succeeded => {
                 ledger.counter(key).raise(value, floor)?
             }
-            Ok(Err(RequestError::Unknown(_))) | Err(_) => {}
+            // All front ends report both as an unknown outcome.
+            Ok(Err(RequestError::Unknown(_) | RequestError::Failed(_))) | Err(_) => {}
             Ok(_) => ledger.counter(key).possible -= 1,
         }
         Ok(())

@@ -1,13 +1,14 @@
 //! Redis clients beside etcd clients on the same keys, under the steps of a run with [shards](super::shards).
 //!
 //! * [`session`]: a connection, whose bytes arrive in random pieces. [`client`]: the requests.
-//! * [`ledger`]: the oracles of counters and of expiry.
+//! * [`ledger`]: the oracles of counters and of expiry. [`errands`]: commands whose replies are known.
 //!
 //! # Left out
 //!
-//! Logins and the replies of most commands, which are compared with a real Redis instead.
+//! Logins and flushes, which have tests with real processes, and the options of most commands, which are compared with a real Redis.
 
 mod client;
+mod errands;
 mod ledger;
 mod session;
 

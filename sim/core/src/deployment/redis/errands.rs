@@ -1,0 +1,157 @@
+//! Short sequences of commands on keys that no other client uses, so that each reply is known.
+//!
+//! Each step goes to any node, and the keys are in different slots. A refused step is repeated, which shows that it had no effect.
+
+use super::{
+    client::{StringClient, is_refusal},
+    session::{RedisReply, RedisSession},
+};
+use crate::oracle::{OracleResult, Violation};
+
+/// The most attempts of a step.
+const ATTEMPTS_MAX: usize = 3;
+
+/// The most pages of a scan, which finds a few keys.
+const PAGES_MAX: usize = 20;
+
+/// Steps: the commands of one connection, separated by `;`, and the last reply. `@` stands for the prefix of the keys. `SCAN`
+/// stands for all its pages.
+type Errand = &'static [(&'static str, &'static str)];
+
+const ERRANDS: &[Errand] = &[
+    &[
+        ("MSET|@a|1|@b|2", "OK"),
+        ("DEL|@a|@b|@c", "2"),
+        ("EXISTS|@a|@b", "0"),
+        ("TYPE|@a", "none"),
+    ],
+    &[
+        ("SET|@a|1|EX|9000", "OK"),
+        ("RENAME|@a|@b", "OK"),
+        ("MGET|@a|@b", "[nil 1]"),
+        ("PERSIST|@b", "1"),
+        ("TTL|@b", "-1"),
+    ],
+    &[
+        ("SET|@a|1", "OK"),
+        ("COPY|@a|@b", "1"),
+        ("MSETNX|@b|2|@c|3", "0"),
+        ("RENAMENX|@a|@b", "0"),
+        ("MGET|@a|@b|@c", "[1 1 nil]"),
+    ],
+    &[
+        ("APPEND|@a|ab", "2"),
+        ("SETRANGE|@a|1|cd", "3"),
+        ("GETRANGE|@a|0|1", "ac"),
+        ("GETSET|@a|z", "acd"),
+        ("GETDEL|@a", "z"),
+        ("STRLEN|@a", "0"),
+    ],
+    &[
+        ("INCRBYFLOAT|@a|1.5", "1.5"),
+        ("GETEX|@a|EX|9000", "1.5"),
+        ("DELIFEQ|@a|2", "0"),
+        ("DELIFEQ|@a|1.5", "1"),
+        ("TTL|@a", "-2"),
+    ],
+    &[
+        ("SETBIT|@a|1|1", "0"),
+        ("GETBIT|@a|1", "1"),
+        ("BITCOUNT|@a", "1"),
+    ],
+    &[
+        ("MSET|@a|1|@b|2|@c|3", "OK"),
+        ("SCAN|@*", "[@a @b @c]"),
+        ("UNLINK|@b", "1"),
+        ("KEYS|@[ab]", "[@a]"),
+    ],
+    &[
+        ("MULTI;SET|@a|1;DISCARD", "OK"),
+        ("MULTI;SET|@a|1;NOTHING;EXEC", "EXECABORT"),
+        ("MULTI;SET|@a|1;RESET", "RESET"),
+        ("GET|@a", "nil"),
+    ],
+    &[
+        ("SET|@a|text", "OK"),
+        ("MULTI;INCR|@a;SET|@b|1;EXEC", "[ERR OK]"),
+        ("FLUSHDB", "ERR"),
+        ("WATCH|@a;UNWATCH;MGET|@a|@b", "[text 1]"),
+    ],
+    &[(
+        "SCRIPT|LOAD|return 1;EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",
+        "1",
+    )],
+];
+
+impl StringClient {
+    /// Runs an errand, until a step has no certain result.
+    pub(super) async fn run_errand(&mut self) -> OracleResult {
+        let prefix = format!("own-{:016x}-", self.rng.next_u64());
+        for (step, expected) in *self.rng.pick(ERRANDS) {
+            let [step, expected] = [step, expected].map(|it| it.replace('@', &prefix));
+            let Some(reply) = self.run_step(&step).await else {
+                break;
+            };
+            if shown(&reply) != expected {
+                let what = format!("{step} is answered with {reply:?}, and not {expected}");
+                return Err(Violation::new("CMD", what));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the last reply of a step; `None` if it is unknown, or each attempt was refused.
+    async fn run_step(&mut self, step: &str) -> Option<RedisReply> {
+        for _ in 0..ATTEMPTS_MAX {
+            let mut replies = match step.strip_prefix("SCAN|").map(str::to_owned) {
+                Some(pattern) => vec![self.connect(|session| scan(session, pattern)).await?],
+                None => (self.send(step.split(';').map(str::to_owned).collect())).await,
+            };
+            let last = replies.pop().expect("a reply");
+            let is_unknown = replies
+                .iter()
+                .chain([&last])
+                .any(|it| it.is_error("UNKNOWN"));
+            if is_unknown || replies.iter().any(is_refusal) {
+                break;
+            }
+            if !is_refusal(&last) {
+                return Some(last);
+            }
+        }
+        None
+    }
+}
+
+/// Returns the keys of all pages, or the first reply that is no page.
+async fn scan(mut session: RedisSession, pattern: String) -> RedisReply {
+    let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
+    for _ in 0..PAGES_MAX {
+        let command = [format!("SCAN|{cursor}|MATCH|{pattern}|COUNT|1")];
+        let reply = session.send(&command).await.remove(0);
+        let RedisReply::Array(parts) = &reply else {
+            return reply;
+        };
+        let [RedisReply::Text(next), RedisReply::Array(page)] = &parts[..] else {
+            return reply;
+        };
+        keys.extend_from_slice(page);
+        if next == "0" {
+            return RedisReply::Array(keys);
+        }
+        cursor.clone_from(next);
+    }
+    RedisReply::Error("the scan does not end".to_owned())
+}
+
+/// Returns a reply as errands write it. Of an error only the code counts.
+fn shown(reply: &RedisReply) -> String {
+    match reply {
+        RedisReply::Text(text) => text.clone(),
+        RedisReply::Error(text) => text.split(' ').next().unwrap_or_default().to_owned(),
+        RedisReply::Null => "nil".to_owned(),
+        RedisReply::Array(items) => {
+            format!("[{}]", Vec::from_iter(items.iter().map(shown)).join(" "))
+        }
+    }
+}
