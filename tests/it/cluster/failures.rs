@@ -170,6 +170,10 @@ async fn a_diverged_replica_rebuilds_its_state_once() {
     cluster.power_loss(NodeId(1));
     write_with_retries(cluster.at(2), "k", "with it").await;
     cluster.start(NodeId(1)).await;
+    // A state from a snapshot may be rebuilt again until a majority has confirmed it, so two comparisons pass first.
+    for number in 0..130 {
+        write_with_retries(cluster.at(3), &format!("k{number}"), "y").await;
+    }
     // After a second divergence the node no longer starts.
     let applied = cluster.at(3).status().shards[0].raft.applied;
     make_diverge(&cluster, (applied / 64 + 1) * 64).await;
