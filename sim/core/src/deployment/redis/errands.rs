@@ -16,9 +16,9 @@ const PAGES_MAX: usize = 20;
 
 /// Steps: the commands of one connection, separated by `;`, and the last reply. `@` stands for the prefix of the keys. `SCAN`
 /// stands for all its pages.
-type Errand = &'static [(&'static str, &'static str)];
+type RedisErrand = &'static [(&'static str, &'static str)];
 
-const ERRANDS: &[Errand] = &[
+const ERRANDS: &[RedisErrand] = &[
     &[
         ("MSET|@a|1|@b|2", "OK"),
         ("DEL|@a|@b|@c", "2"),
