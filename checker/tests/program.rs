@@ -211,13 +211,14 @@ fn a_violation_is_printed_before_anything_optional() {
 fn the_page_never_replaces_the_history() {
     let history = write_history("own-page", correct_events(SHAPE, 1));
     let before = fs::read(&history).unwrap();
-    let mut program = program();
-    program
-        .arg(&history)
-        .arg("--html")
-        .arg(path("../tmp/own-page"));
-    let output = program.output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("name another file"));
-    assert_eq!(fs::read(&history).unwrap(), before);
+    let link = path("own-page-link");
+    let _ = fs::remove_file(&link);
+    fs::hard_link(&history, &link).unwrap();
+    for page in [path("../tmp/own-page"), link] {
+        let output = program().arg(&history).arg("--html").arg(page).output();
+        let output = output.unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("name another file"));
+        assert_eq!(fs::read(&history).unwrap(), before);
+    }
 }

@@ -65,7 +65,7 @@ impl Read for JoinedFiles {
 
 /// Returns true if both paths lead to one existing file.
 pub(super) fn are_same(one: &Path, other: &Path) -> bool {
-    matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+    same_file::is_same_file(one, other).unwrap_or(false)
 }
 
 /// Writes a page.
