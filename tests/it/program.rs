@@ -10,9 +10,10 @@ use std::{
     net::TcpStream,
     path::{Path, PathBuf},
     process::{Child, ChildStdout, Command, Output, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
     time::{Duration, Instant},
 };
+
+use crate::support::TempDir;
 
 /// Maximum time from the start of the program until all addresses are printed; measured at 0.2 s.
 const STARTUP_TIME_MAX: Duration = Duration::from_secs(2);
@@ -20,37 +21,16 @@ const STARTUP_TIME_MAX: Duration = Duration::from_secs(2);
 /// Maximum time from a signal until the program exits, without requests in progress.
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// A temporary directory with a configuration, removed when dropped.
-struct TempDir(PathBuf);
-
-impl TempDir {
-    fn new() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let count = COUNT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("program-{}-{count}", std::process::id());
-        let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-        std::fs::create_dir_all(&path).unwrap();
-        TempDir(path)
-    }
-
-    /// Writes the configuration of a single node. The system selects the ports.
-    fn config(&self, more: &str) -> PathBuf {
-        let text = format!(
-            "node = 1\ndata_dir = {:?}\nlog = \"off\"\n{more}\n[[members]]\nid = 1\n\
-             peer = \"127.0.0.1:0\"\nclient = \"127.0.0.1:0\"\n",
-            self.0.join("data")
-        );
-        let file = self.0.join("sisyphus.toml");
-        std::fs::write(&file, text).unwrap();
-        file
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        // `cargo clean` removes leftovers.
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
+/// Writes the configuration of a single node. The system selects the ports.
+fn config_in(dir: &TempDir, more: &str) -> PathBuf {
+    let text = format!(
+        "node = 1\ndata_dir = {:?}\nlog = \"off\"\n{more}\n[[members]]\nid = 1\n\
+         peer = \"127.0.0.1:0\"\nclient = \"127.0.0.1:0\"\n",
+        dir.path().join("data")
+    );
+    let file = dir.path().join("sisyphus.toml");
+    std::fs::write(&file, text).unwrap();
+    file
 }
 
 fn program() -> Command {
@@ -149,7 +129,7 @@ fn serve(config: &Path) -> Command {
 #[test]
 fn a_signal_stops_the_server() {
     let dir = TempDir::new();
-    let config = dir.config("");
+    let config = config_in(&dir, "");
     for signal in ["-TERM", "-INT"] {
         let mut node = RunningServer::start(&mut serve(&config));
         let line = node.line();
@@ -164,7 +144,7 @@ fn a_signal_stops_the_server() {
 #[test]
 fn the_memory_budget_is_a_size_with_a_minimum() {
     let dir = TempDir::new();
-    let config = dir.config("");
+    let config = config_in(&dir, "");
     let (code, errors) = run(serve(&config).args(["--memory", "512"]));
     assert_eq!(code, Some(2));
     assert!(errors.contains("use at least 128MiB"), "{errors}");
@@ -179,7 +159,7 @@ fn the_memory_budget_is_a_size_with_a_minimum() {
 #[test]
 fn flags_override_the_environment_which_overrides_the_file() {
     let dir = TempDir::new();
-    let config = dir.config("cluster = \"file\"");
+    let config = config_in(&dir, "cluster = \"file\"");
     let cluster = |program: &mut Command| {
         let mut node = RunningServer::start(program);
         let line = node.line();
@@ -187,7 +167,7 @@ fn flags_override_the_environment_which_overrides_the_file() {
         let (_, rest) = status.split_once("\"cluster\":").unwrap();
         rest.split([',', '}']).next().unwrap().to_owned()
     };
-    let dir = |name: &str| dir.0.join(name);
+    let dir = |name: &str| dir.path().join(name);
     let file = cluster(&mut serve(&config));
     let environment = cluster(
         serve(&config)
@@ -207,7 +187,7 @@ fn flags_override_the_environment_which_overrides_the_file() {
 #[test]
 fn an_invalid_configuration_exits_with_2_and_names_the_field() {
     let dir = TempDir::new();
-    let good = dir.config("");
+    let good = config_in(&dir, "");
     let refused = |program: &mut Command, words: &[&str]| {
         let (code, error) = run(program);
         assert_eq!(code, Some(2), "{error}");
@@ -235,7 +215,7 @@ fn an_invalid_configuration_exits_with_2_and_names_the_field() {
         &mut serve(Path::new("/nowhere")),
         &["--config = /nowhere", "No such file"],
     );
-    refused(&mut serve(&dir.config("flavour = 3")), &["flavour"]);
+    refused(&mut serve(&config_in(&dir, "flavour = 3")), &["flavour"]);
     refused(
         program().args(["serve", "--node", "1"]),
         &["members", "--member", "sisyphus dev"],
@@ -246,7 +226,7 @@ fn an_invalid_configuration_exits_with_2_and_names_the_field() {
 #[test]
 fn a_failed_start_exits_with_1() {
     let dir = TempDir::new();
-    let config = dir.config("");
+    let config = config_in(&dir, "");
     let mut node = RunningServer::start(&mut serve(&config));
     let line = node.line();
     let (code, error) = run(&mut serve(&config));
@@ -271,7 +251,7 @@ fn dev_starts_three_nodes_quickly() {
     let mut cluster = RunningServer::start(
         program()
             .args(["dev", "--port-offset", &offset, "--data-dir"])
-            .arg(&dir.0),
+            .arg(dir.path()),
     );
     let lines: Vec<String> = (0..3).map(|_| cluster.line()).collect();
     assert!(began.elapsed() < STARTUP_TIME_MAX, "{:?}", began.elapsed());
@@ -283,7 +263,7 @@ fn dev_starts_three_nodes_quickly() {
         .arg("dev")
         .args(offset)
         .arg("--data-dir")
-        .arg(&dir.0));
+        .arg(dir.path()));
     assert!(
         code == Some(1) && error.contains("--port-offset"),
         "{error}"

@@ -1,12 +1,6 @@
 //! Real nodes on loopback, with data directories that are removed at the end of the test.
 
-#![expect(clippy::disallowed_methods, reason = "tests clean up after themselves")]
-
-use std::{
-    path::{Path, PathBuf},
-    sync::atomic::{AtomicU32, Ordering},
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 use sisyphus::{
     config::{Auth, Config, HistoryLimit, InitialMember, Limits, Listen, Tls},
@@ -14,36 +8,10 @@ use sisyphus::{
     types::NodeId,
 };
 
+pub use crate::support::TempDir;
+
 /// Timeout of every step; long enough for a loaded machine, and not reached in a successful test.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A temporary directory, removed when dropped.
-pub struct TempDir(PathBuf);
-
-impl TempDir {
-    pub fn new() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let name = format!(
-            "api-{}-{}",
-            std::process::id(),
-            COUNT.fetch_add(1, Ordering::Relaxed)
-        );
-        let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-        std::fs::create_dir_all(&path).unwrap();
-        TempDir(path)
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        // `cargo clean` removes leftovers.
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 /// Returns the configuration of a node in a cluster of `count` nodes on loopback. The system selects the ports.
 pub fn config(node: u64, count: u64, dir: &Path) -> Config {

@@ -16,11 +16,11 @@ use std::{
     process::Command,
 };
 
+use crate::support::empty_dir;
+
 /// Unpacks a sample into a new directory of this test.
 fn unpack(archive: &str, test: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("format-1-{test}"));
-    let _ = fs::remove_dir_all(&dir);
-    fs::create_dir_all(&dir).unwrap();
+    let dir = empty_dir(&format!("format-1-{test}"));
     let archive = format!(
         "{}/tests/data/0.1.0/{archive}.tar.gz",
         env!("CARGO_MANIFEST_DIR")

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::{
     robustness::run,
-    support::{Cluster, PATIENCE},
+    support::{Cluster, PATIENCE, empty_dir},
 };
 
 /// The oldest release whose files every later one reads.
@@ -46,10 +46,7 @@ impl Kept {
             entries.filter(|entry| entry.path().is_dir() && entry.file_name() != "0.1.0");
         let releases = releases.map(|entry| {
             let version = entry.file_name().into_string().unwrap();
-            let dir =
-                Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{test}-files-of-{version}"));
-            let _ = fs::remove_dir_all(&dir);
-            fs::create_dir_all(&dir).unwrap();
+            let dir = empty_dir(&format!("{test}-files-of-{version}"));
             let archive = entry.path().join("files.tar.gz");
             run(Command::new("tar")
                 .arg("-xzf")

@@ -24,7 +24,7 @@ use sisyphus::{
     rpc::proto::etcdserverpb::StatusResponse,
 };
 
-pub use self::shared::{empty_dir, free_addresses, remove_after_test};
+pub use self::shared::{TempDir, empty_dir, free_addresses, remove_after_test};
 
 /// Timeout of every step; long enough for a loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);

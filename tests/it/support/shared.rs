@@ -4,10 +4,11 @@ use std::{
     cell::RefCell,
     fs,
     path::{Path, PathBuf},
+    sync::atomic::{AtomicU32, Ordering},
 };
 
 use parking_lot::{Condvar, Mutex};
-use sisyphus::env::machine_rng;
+use sisyphus::env::{free_bytes, machine_rng};
 use tokio::net::TcpSocket;
 
 /// The most tests with clusters at a time. More cores bring no further disk, and slow syncs cause elections.
@@ -47,8 +48,7 @@ pub fn empty_dir(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&dir);
     fs::create_dir_all(&dir).unwrap();
-    let space = rustix::fs::statvfs(&dir).unwrap();
-    let free_mib = (space.f_bavail * space.f_frsize) >> 20;
+    let free_mib = free_bytes(&dir).unwrap() >> 20;
     let needed_mib = FREE_BYTES_MIN >> 20;
     assert!(
         free_mib >= needed_mib,
@@ -59,9 +59,21 @@ pub fn empty_dir(name: &str) -> PathBuf {
 }
 
 /// A directory that is removed when this is dropped.
-struct Leftover(PathBuf);
+pub struct TempDir(PathBuf);
 
-impl Drop for Leftover {
+impl TempDir {
+    pub fn new() -> Self {
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let count = COUNT.fetch_add(1, Ordering::Relaxed);
+        TempDir(empty_dir(&format!("temp-{}-{count}", std::process::id())))
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
@@ -70,10 +82,10 @@ impl Drop for Leftover {
 /// Removes the data of a stopped server when the test ends, which may read it until then. A failure keeps it.
 pub fn remove_after_test(dir: PathBuf) {
     thread_local! {
-        static LEFTOVERS: RefCell<Vec<Leftover>> = const { RefCell::new(Vec::new()) };
+        static LEFTOVERS: RefCell<Vec<TempDir>> = const { RefCell::new(Vec::new()) };
     }
     if !std::thread::panicking() {
-        LEFTOVERS.with_borrow_mut(|leftovers| leftovers.push(Leftover(dir)));
+        LEFTOVERS.with_borrow_mut(|leftovers| leftovers.push(TempDir(dir)));
     }
 }
 

@@ -30,7 +30,9 @@ mod v0_2_storage_page;
 #[rustfmt::skip]
 mod v0_2_store_comment;
 
-use std::{env, error::Error, fs, path::Path, process::Command};
+use std::{env, error::Error, fs, process::Command};
+
+use crate::support::empty_dir;
 
 /// The variable that is set in the process of an example.
 const IN_OWN_PROCESS: &str = "EXAMPLE_IN_OWN_PROCESS";
@@ -44,9 +46,7 @@ fn run_in_empty_directory(module: &str, example: fn()) {
     let (_, module) = module
         .split_once("::")
         .expect("the path begins with the crate");
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(module.replace("::", "-"));
-    let _ = fs::remove_dir_all(&dir);
-    fs::create_dir_all(&dir).unwrap();
+    let dir = empty_dir(&module.replace("::", "-"));
     let mut process = Command::new(env::current_exe().unwrap());
     let process = process.args(["--exact", &format!("{module}::runs")]);
     let output = process.env(IN_OWN_PROCESS, "1").current_dir(&dir).output();
