@@ -150,19 +150,7 @@ impl Gateway {
     }
 
     /// Reads all keys of a query, filters and sorts them, and applies its limit. Errors: the result is too large for one
-    /// response.
-    pub async fn read_selected(
-        &self,
-        query: Query,
-        selection: &Selection,
-        consistency: Consistency,
-        context: &RequestContext,
-    ) -> Result<ReadReply, RequestError> {
-        self.read_selected_within(query, selection, consistency, context, |_| ready(Ok(())))
-            .await
-    }
-
-    /// Does the same, with the `grow` of [`Self::read_whole_within`].
+    /// response. `grow` is that of [`Self::read_whole_within`].
     #[doc(hidden)]
     pub async fn read_selected_within<F: Future<Output = Result<(), RequestError>>>(
         &self,

@@ -247,12 +247,8 @@ impl RestoredState {
         Ok((logs.base, logs.revision))
     }
 
-    /// Does the same, but leaves the revision to the first leader, which chooses one above those of all earlier restores.
-    pub async fn found_sealed(self, founders: &Members) -> Result<Base, MachineError> {
-        Ok(self.found_with(founders, None).await?.base)
-    }
-
-    /// Does the one with a number of revisions, and the other without. Also for a founder with shards.
+    /// Does the same, also for a founder with shards. Without a number it leaves the revision to the first leader, which chooses
+    /// one above those of all earlier restores.
     #[doc(hidden)]
     pub async fn found_with(
         self,
