@@ -11,7 +11,7 @@ struct WorkloadArguments {
     operations: usize,
     #[arg(long, default_value_t = 10)]
     clients: usize,
-    /// Operations in a thousand whose outcome is unknown
+    /// Operations whose outcome is unknown, per mille
     #[arg(long, default_value_t = 50)]
     unknown: u32,
     /// Plant one anomaly

@@ -10,7 +10,7 @@ pub(super) const PLAIN: &str = "backup";
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The place of the backups is invalid.
-    #[error("{place:?} is not a place for backups: {reason}; use a directory or s3://BUCKET/PATH")]
+    #[error("{place:?} is not a backup destination: {reason}; use a directory or s3://BUCKET/PATH")]
     Place {
         /// The place.
         place: String,
@@ -70,10 +70,10 @@ pub enum BackupError {
         expected: u32,
     },
     /// The backup has later data than the moment to be restored.
-    #[error("{0} is later than that moment: name an earlier backup, or none")]
+    #[error("{0} is later than that timestamp or revision: name an earlier backup, or none")]
     Later(String),
     /// The backup has no archived log.
-    #[error("{0} is a single file without a log: only its own moment can be restored")]
+    #[error("{0} is a single file without a log: only its own revision can be restored")]
     NoLog(String),
     /// The archived log ends before the revision to be restored.
     #[error("revision {revision} is not archived: the log of the backup ends at revision {last}")]

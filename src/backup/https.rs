@@ -83,7 +83,7 @@ pub(super) fn trusting(
     let bundle = variables.get(AUTHORITIES)?;
     let authorities = match bundle {
         Some(file) => authorities_in(file).map_err(|error| {
-            format!("{AUTHORITIES}={file}: {error}; name a PEM file with authorities")
+            format!("{AUTHORITIES}={file}: {error}; name a PEM file with CA certificates")
         })?,
         None => {
             // It is set for all programs of a machine, which ignore a missing file as well.

@@ -88,7 +88,7 @@ impl BackupStore {
             Err(error) if error.is_absent() => return Ok(None),
             stored => stored?,
         };
-        let what = "its checksum does not fit (delete it to use the log up to its last segment)";
+        let what = "checksum mismatch (delete it to use the log up to its last segment)";
         let mark = LogMark::decode(&stored).ok_or_else(|| self.damaged(backup, LOG_MARK, what));
         mark.map(Some)
     }

@@ -117,7 +117,7 @@ impl ArchivedLog<'_> {
             let skipped = segment.skip_to(self.last);
             skipped.map_err(|error| damaged(error.what))?;
             if segment.last() != name.end() {
-                return Err(damaged("its name does not fit"));
+                return Err(damaged("its last entry differs from that in its name"));
             }
             self.last = segment.last();
             return Ok(Some(segment));

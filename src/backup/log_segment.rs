@@ -187,7 +187,7 @@ impl LogSegment {
             .ok_or(damaged("it is too short"))?;
         let expected = checksum(&content[..body]).to_le_bytes();
         if content[body..] != expected {
-            return Err(damaged("its checksum does not fit"));
+            return Err(damaged("checksum mismatch"));
         }
         content.truncate(body);
         segment_in(&mut Decoder::new(content.into()))

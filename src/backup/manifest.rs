@@ -124,7 +124,7 @@ impl BackupManifest {
         let manifest: BackupManifest = serde_json::from_slice(text).map_err(invalid)?;
         match manifest.checksum == manifest.expected_checksum() {
             true => Ok(manifest),
-            false => Err("its checksum does not fit".to_owned()),
+            false => Err("checksum mismatch".to_owned()),
         }
     }
 

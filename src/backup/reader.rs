@@ -130,7 +130,7 @@ impl<'a> BackupReader<'a> {
                     part.ok().filter(|part| sha256(part) == expected.sha256)
                 });
                 let read = read.await?;
-                let wrong = || store.damaged(name, &file, "its checksum does not fit");
+                let wrong = || store.damaged(name, &file, "checksum mismatch");
                 self.rest = read.ok_or_else(wrong)?.into();
                 self.file = file;
                 Ok(Some(self.split()))
@@ -146,7 +146,7 @@ impl<'a> BackupReader<'a> {
                 }
                 let bytes = file.read_at(self.read_bytes, piece_bytes()).await?;
                 if bytes.is_empty() {
-                    let wrong = || damaged("its checksum does not fit".to_owned());
+                    let wrong = || damaged("checksum mismatch".to_owned());
                     return snapshot.is_intact().then_some(None).ok_or_else(wrong);
                 }
                 self.read_bytes += bytes.len() as u64;

@@ -108,7 +108,7 @@ pub async fn restore_with(
             "the backup has several shards; restoring it as one, for lack of --shards"
         ),
         (Some(true), shards) => {
-            tracing::info!("restoring the share of this founder of {shards} shards");
+            tracing::info!("restoring this initial member's share of {shards} shards");
             restore = restore.into_shards(shards).await?;
         }
         (Some(false), shards @ 2..) => {

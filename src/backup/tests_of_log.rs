@@ -128,11 +128,11 @@ fn every_moment_after_a_backup_can_be_restored() {
             ),
             (
                 RestorePoint::Revision(first - 1),
-                "is later than that moment",
+                "is later than that timestamp or revision",
             ),
             (
                 RestorePoint::Time(since_ms - 1),
-                "is later than that moment",
+                "is later than that timestamp or revision",
             ),
         ] {
             let error = restored(&store, &backup, until)

@@ -116,7 +116,7 @@ impl ClusterView {
         if is_comparable && hello.founders_digest != self.founders_digest {
             return reject(
                 format!(
-                    "{} and {} have different founding members: make `members` the same",
+                    "{} and {} have different initial members: make `members` the same",
                     sender(),
                     receiver()
                 ),

@@ -24,7 +24,7 @@ impl Gateway {
         if let Err(RequestError::Unavailable(reason)) = fresh {
             return Err(RequestError::Unavailable(format!(
                 "{reason}, so this node may lack writes: ask another one, or save the data of a lone survivor with \
-                 `sicli backup save PLACE --survivor DATA_DIR`"
+                 `sicli backup save DESTINATION --survivor DATA_DIR`"
             )));
         }
         fresh?;

@@ -13,7 +13,7 @@ pub enum ImportError {
     )]
     NoChecksum,
     /// The checksum does not fit the file.
-    #[error("the snapshot is damaged, because its checksum does not fit: copy it again")]
+    #[error("the snapshot is damaged (checksum mismatch): copy it again")]
     WrongChecksum,
     /// The file violates the format of bbolt.
     #[error("the snapshot cannot be read: {0}")]

@@ -241,7 +241,7 @@ fn restarted(config: &Config, owner: &Identity, founders: Members) -> LocalMembe
     let own = config.member();
     if own.id != node && own.id != NodeId(0) {
         tracing::info!(
-            "`node` = {} was the id of {} when the cluster was founded; now it is member {}",
+            "`node` = {} was the id of {} when the cluster was bootstrapped; now it is member {}",
             own.id.0,
             own.name,
             node.0

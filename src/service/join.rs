@@ -77,7 +77,7 @@ async fn try_join(
         return Err(ClientError::Refused {
             endpoint: config.join.join(","),
             reason: format!(
-                "it belongs to cluster {cluster:x}, and `cluster` = {:?} is {:x}; a cluster that was founded with \
+                "it belongs to cluster {cluster:x}, and `cluster` = {:?} is {:x}; a cluster that was bootstrapped with \
                  etcd's settings has the name {:?}",
                 config.cluster,
                 config.cluster_id(),

@@ -136,7 +136,7 @@ impl LogArchiver {
         let was_cut = self.is_cut.swap(is_cut, Ordering::Relaxed);
         if is_cut && !was_cut {
             tracing::warn!(
-                "the log does not reach back to entry {}, the last archived one: moments after it can be restored from the \
+                "the log does not reach back to entry {}, the last archived one: later timestamps can be restored from the \
                  next backup on; if this repeats, raise `limits.log_bytes_kept`",
                 log.mark.at
             );

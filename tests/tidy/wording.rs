@@ -1,4 +1,4 @@
-//! Limits for wording: comments that open with a question word, and type names with two meanings.
+//! Limits for wording: comments that open with a question word, and type names with two meanings. Also the terms of messages.
 //!
 //! Both limits are ratchets: lower them when the figures fall, never raise them.
 
@@ -15,6 +15,21 @@ const SHARED_NAMES_MAX: usize = 16;
 /// A comment names its subject with a noun or a verb instead.
 const QUESTION_WORDS: [&str; 10] = [
     "What", "Who", "Whose", "Whom", "Whether", "Which", "Where", "When", "Why", "How",
+];
+
+/// Phrases that no message may contain, with the standard term.
+const TERMS: [(&str, &str); 11] = [
+    ("found a cluster", "bootstrap"),
+    ("was founded", "bootstrapped"),
+    ("founding member", "initial member"),
+    ("an authority", "CA"),
+    ("no authority", "CA"),
+    ("a place for", "destination"),
+    ("that moment", "timestamp"),
+    ("the figures", "statistics"),
+    ("does not fit", "checksum mismatch"),
+    ("of a hundred", "p99"),
+    (" in step ", "up to date"),
 ];
 
 /// Returns the number and the text of the first line of every doc comment.
@@ -143,4 +158,18 @@ fn comments_and_types_are_found_in_every_form() {
     ] {
         assert_eq!(defined_type(line), None, "{line}");
     }
+}
+
+#[test]
+fn messages_use_the_terms_that_operators_search_for() {
+    let mut found = Vec::new();
+    for (file, text) in sources(&["src", "checker/src", "client/src"]) {
+        let lines = text.lines().enumerate();
+        for (at, line) in lines.filter(|(_, line)| !line.trim_start().starts_with("//")) {
+            let used = TERMS.iter().filter(|(phrase, _)| line.contains(phrase));
+            let line = at + 1;
+            found.extend(used.map(|(phrase, term)| format!("{file}:{line}: {term}, not {phrase}")));
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
 }

@@ -133,7 +133,7 @@ async fn main() -> Result<()> {
     for program in &programs {
         println!("{}", program.version()?);
     }
-    print_row("workload", "size", "figure", ["sisyphus", "etcd", "ratio"]);
+    print_row("workload", "size", "metric", ["sisyphus", "etcd", "ratio"]);
     let is_chosen = |name: &str| options.only.iter().any(|text| name.contains(text));
     let (load, mut failures) = (Duration::from_secs(options.seconds), 0);
     for (name, workload) in WORKLOADS.iter().filter(|(name, _)| is_chosen(name)) {

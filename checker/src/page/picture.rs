@@ -125,7 +125,7 @@ impl Picture<'_> {
                 "failed": failed_us.is_some(),
                 "oracle": self.verdict,
                 "title": self.title,
-                "property": "Every operation takes effect at one moment between its request and its response.",
+                "property": "Every operation takes effect at one instant between its request and its response.",
                 "reference": "Herlihy and Wing, 1990",
                 "message": self.message,
                 "us": failed_us.unwrap_or(end),

@@ -14,7 +14,7 @@ image:
 # The number of pods: 1, 3, 5 or 7. A smaller number removes the members whose pods end. 0 pauses the cluster.
 replicas: 3
 
-# The number of pods that found the cluster. At most `replicas` at the first installation; do not change it later.
+# The number of pods that bootstrap the cluster. At most `replicas` at the first installation; do not change it later.
 initialMembers: 3
 
 # True to forbid bootstrapping a cluster. It is rarely needed: the members record by themselves that theirs has formed.
@@ -74,7 +74,7 @@ securityContext: {}
 preStopSeconds: 5
 # The longest time that a pod in a rollout waits for another member while the majority depends on it. 60: no wait.
 terminationGracePeriodSeconds: 86400
-# For a role of the cloud, such as eks.amazonaws.com/role-arn, which gives access to the place of the backups.
+# For a role of the cloud, such as eks.amazonaws.com/role-arn, which gives access to the destination of the backups.
 serviceAccountAnnotations: {}
 
 # The Job before each installation and upgrade. Without it, no secret is generated and no upgrade is checked.
@@ -94,7 +94,7 @@ tls:
   # A Secret with tls.crt, tls.key and ca.crt. cert-manager creates it if `issuer` has a name.
   secretName: sisyphus-tls
   issuer: { kind: Issuer, name: "" }
-  # True to reject clients without a certificate of the same authority.
+  # True to reject clients without a certificate of the same CA.
   clientCertAuth: false
   # A Secret with the client certificate of the backup Job. Default: one from the issuer, or else the members' own.
   clientSecretName: ""
@@ -138,7 +138,7 @@ backup:
   every: 6h
   # The number of backups to keep.
   keep: 28
-  # A cron schedule. A CronJob then takes the backups in the place of the servers, which need no credentials.
+  # A cron schedule. A CronJob then takes the backups instead of the servers, which need no credentials.
   schedule: ""
   # A Secret whose entries are environment variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION …
   secretName: ""
@@ -149,5 +149,5 @@ backup:
   volumeMounts: []
   # The name of the backup with which the cluster begins, if no pod has data.
   restore: ""
-  # A later moment to which its archived changes are applied: a time such as "2026-12-24T18:00:00Z", a revision, or "latest".
+  # A later point to which its archived changes are applied: a timestamp such as "2026-12-24T18:00:00Z", a revision, or "latest".
   restoreUntil: ""

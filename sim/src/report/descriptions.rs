@@ -101,7 +101,7 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
         ),
         "API" => (
             "Responses",
-            "Every field of a response is true for one moment of the call, and a refused call has no effect.",
+            "Every field of a response is true for one instant of the call, and a refused call has no effect.",
             "the API's guarantees",
         ),
         "WAT" => (

@@ -15,7 +15,7 @@ pub(super) fn oracle(code: &str) -> Option<(&'static str, &'static str, &'static
         ),
         "REST" => (
             "Restores",
-            "A restore leads to the state that the lost cluster had at the wanted moment, or fails. Revisions never go back.",
+            "A restore leads to the state that the lost cluster had at the wanted timestamp, or fails. Revisions never go back.",
         ),
         "QUAR" => (
             "Quarantine",

@@ -263,7 +263,7 @@ async fn save_data_dir(place: &str, dir: &Path, output: &Output) -> CommandResul
     let is_inside = resolve_path(Path::new(place)).is_ok_and(|place| place.starts_with(&root));
     if is_inside && !place.contains("://") {
         return Err(unusable(
-            &"it must not change: save to a place outside of it",
+            &"it must not change: save to a destination outside of it",
         ));
     }
     let (disk, bar) = (Arc::new(ReadOnlyDisk::unlocked(&root)), progress(None));

@@ -92,7 +92,7 @@ pub(super) fn apply(common: &mut Common) -> Result<(), CommandError> {
 /// Executes a command other than `show`.
 pub(super) fn run(command: ConfigCommand, common: Common, output: &Output) -> CommandResult {
     let file = path().ok_or_else(|| {
-        CommandError::usage("there is no place for contexts: set HOME or SICLI_CONFIG")
+        CommandError::usage("there is no directory for contexts: set HOME or SICLI_CONFIG")
     })?;
     let mut saved = SavedContexts::load(&file)?;
     let done = match command {

@@ -55,7 +55,7 @@ fn describe(migrated: &Migrated, from: &Path, to: &Path) -> String {
             log_records,
         } => format!(
             "migrated an embedded store: {tables} tables and {log_records} log records\n\
-             Open {to} in the place of {from}."
+             Open {to} instead of {from}."
         ),
     }
 }

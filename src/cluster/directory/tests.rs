@@ -80,7 +80,7 @@ fn a_rejection_names_both_sides() {
             .starts_with("node 7 of cluster c1 is not a peer of node 2")
     );
     assert!(rejection(|hello| hello.from = NodeId(2)).contains("is not a peer"));
-    assert!(rejection(|hello| hello.founders_digest = 6).contains("different founding members"));
+    assert!(rejection(|hello| hello.founders_digest = 6).contains("different initial members"));
 }
 
 #[test]

@@ -92,7 +92,7 @@ impl BboltPage {
         if end > self.bytes.len() || flags & !IS_BUCKET != 0 {
             return Err(BboltError::Damaged {
                 offset: self.offset,
-                what: "an element that does not fit into its page",
+                what: "an element beyond the end of its page",
             });
         }
         Ok(BucketEntry {

@@ -98,7 +98,7 @@ impl RestoredLog {
         while let Some(record) = next_record(&mut bytes)? {
             checksum = crc32c::crc32c_append(checksum, &record.data);
             if checksum != record.checksum {
-                return Err(damaged("a checksum does not fit"));
+                return Err(damaged("checksum mismatch"));
             }
             match record.kind {
                 METADATA => {

@@ -265,7 +265,7 @@ fn decode(input: Bytes) -> Result<(u32, Option<Identity>), DecodeError> {
     let body = input.len().saturating_sub(CHECKSUM_BYTES);
     let mut end = Decoder::new(input.slice(body..));
     if end.u32("a checksum")? != codec::checksum(&input[..body]) {
-        return Err(decoder.error("the checksum does not fit"));
+        return Err(decoder.error("checksum mismatch"));
     }
     if version != VERSION {
         return Ok((version, None));

@@ -141,24 +141,22 @@ impl Authorities {
             .anchors
             .iter()
             .position(|anchor| ptr::eq(anchor, path.anchor()));
-        let (_, root) = &self.trusted[at.ok_or("has no trusted authority")?];
+        let (_, root) = &self.trusted[at.ok_or("has no trusted CA")?];
         let may_sign = |der: &[u8]| Certificate::parse(der).is_ok_and(|issuer| issuer.is_authority);
         let intermediates = || path.intermediate_certificates();
         if !root.is_authority || !intermediates().all(|issuer| may_sign(&issuer.der())) {
-            Err(
-                "was issued by a certificate that is no authority: that needs CA:TRUE and keyCertSign",
-            )
+            Err("was issued by a certificate that is not a CA: that needs CA:TRUE and keyCertSign")
         } else if root.is_early(now) || root.is_expired(now) {
             Err(
-                "was issued by an authority that has expired or is not valid yet: renew it in trusted_ca_file",
+                "was issued by a CA that has expired or is not valid yet: renew it in trusted_ca_file",
             )
         } else if !root.permits(usage) {
-            Err("was issued by an authority whose extended key usage excludes this use")
+            Err("was issued by a CA whose extended key usage excludes this use")
         } else if root
             .path_length_max
             .is_some_and(|max| intermediates().count() > max as usize)
         {
-            Err("has more intermediate authorities than the trusted one permits")
+            Err("has more intermediate CAs than the trusted one permits")
         } else {
             Ok(())
         }
@@ -192,7 +190,7 @@ impl Authorities {
         );
         let kind = kinds.find_map(|kind| kind)?;
         Some(refusal(format!(
-            "has an authority that is not supported: {kind}"
+            "has a CA certificate that is not supported: {kind}"
         )))
     }
 }
@@ -223,9 +221,9 @@ fn convert(error: webpki::Error) -> CertificateError {
             CertificateError::BadSignature
         }
         Error::CertExpired { .. } | Error::CertNotValidYet { .. } | Error::InvalidCertValidity => {
-            refusal("has an intermediate authority that has expired or is not valid yet: renew it")
+            refusal("has an intermediate CA that has expired or is not valid yet: renew it")
         }
-        Error::EndEntityUsedAsCa => refusal("was issued by a certificate that is no authority"),
+        Error::EndEntityUsedAsCa => refusal("was issued by a certificate that is not a CA"),
         Error::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
         other => refusal(format!("is invalid: {other}")),
     }

@@ -59,7 +59,7 @@ fn explain_tls(error: &rustls::Error) -> String {
             let reason = match alert {
                 AlertDescription::CertificateExpired => "it has expired",
                 AlertDescription::UnknownCA => {
-                    "its authority is not in the other side's trusted_ca_file"
+                    "its CA certificate is not in the other side's trusted_ca_file"
                 }
                 AlertDescription::CertificateRequired => "there is none, and it is required",
                 AlertDescription::CertificateRevoked => "it is revoked",
@@ -87,7 +87,7 @@ fn explain_certificate(error: &CertificateError) -> String {
         }
         // A bad signature means another authority of the same name.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "the other side's certificate was issued by an authority that is not in trusted_ca_file"
+            "the other side's certificate was issued by a CA that is not in trusted_ca_file"
                 .to_owned()
         }
         CertificateError::NotValidForNameContext {

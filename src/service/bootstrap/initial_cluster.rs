@@ -151,8 +151,7 @@ async fn confirmed_list<F: Future<Output = ListResult>>(
     let peers = other_peers(config);
     if peers.is_empty() {
         let problem = "needs a running member to ask, and --initial-cluster lists no other one";
-        let remedy =
-            "use the value that `etcdctl member add` prints, or the state `new` to found a cluster";
+        let remedy = "use the value that `etcdctl member add` prints, or the state `new` to bootstrap a cluster";
         return Err(ConfigError::new("initial-cluster-state", "existing", problem, remedy).into());
     }
     let mut reasons = vec![String::new(); peers.len()];

@@ -99,7 +99,7 @@ fn a_private_authority_is_trusted_if_a_variable_names_it() {
     let bare = [("SSL_CERT_FILE", &absent), ("SSL_CERT_DIR", &absent)];
     let error = refused(list().envs(bare), 3);
     assert!(
-        error.contains("authority that is not in AWS_CA_BUNDLE"),
+        error.contains("a CA that is not in AWS_CA_BUNDLE"),
         "{error}"
     );
 }

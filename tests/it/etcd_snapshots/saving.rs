@@ -191,7 +191,7 @@ async fn sicli_saves_its_own_format_and_restores_that_of_etcd() {
     let mut bytes = fs::read(&file).unwrap();
     bytes[5_000] ^= 1;
     for (bytes, reason) in [
-        (&bytes[..], "checksum does not fit"),
+        (&bytes[..], "checksum mismatch"),
         (&bytes[..8_192], "incomplete"),
     ] {
         fs::write(&file, bytes).unwrap();

@@ -154,7 +154,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The changes since the latest backup are not archived"
-          description: "A restore returns to the backup, and not to a later moment."
+          description: "A restore returns to the backup, and not to a later point in time."
           runbook: "docs/runbooks.md#sisyphuslognotarchived"
 
       - alert: SisyphusMemoryHigh

@@ -68,7 +68,7 @@ spec:
       initContainers:
         # Does nothing in a pod that has its data, or whose cluster is running.
         - name: restore
-          command: [sicli, backup, restore, --if-needed, {{ required "backup.to: the place of the backup" .to | quote }}, {{ .restore | quote }}
+          command: [sicli, backup, restore, --if-needed, {{ required "backup.to: the destination of the backup" .to | quote }}, {{ .restore | quote }}
             {{- with .restoreUntil }}, --until, {{ include "sisyphus.text" . | quote }}{{ end }}]
           {{- include "sisyphus.memberContainer" $ | nindent 10 }}
       {{- end }}

@@ -4,7 +4,7 @@ use super::table::{EtcdSetting, OBSOLETE_FLAGS, SECTIONS, Treatment};
 use crate::rpc::etcd::ETCD_VERSION;
 
 const USAGE: &str = "\
-SisyphusDB in the place of etcd
+SisyphusDB as a replacement for etcd
 
 Usage:
   etcd [FLAG...]           run a member; every flag also has a variable, such as ETCD_DATA_DIR

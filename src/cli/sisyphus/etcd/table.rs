@@ -87,7 +87,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
     ("Cluster", &[
         setting("initial-advertise-peer-urls", Urls, Translated, "address for peers in the member list; only one is published"),
         setting("initial-cluster", Text, Translated, "`NAME=URL` of up to seven members, in any order"),
-        setting("initial-cluster-state", Choice(&["new", "existing"]), Translated, "`new` bootstraps a cluster, unless a peer reports that `etcdctl member add` has added this node; `existing` takes the place that `member add` has prepared"),
+        setting("initial-cluster-state", Choice(&["new", "existing"]), Translated, "`new` bootstraps a cluster, unless a peer reports that `etcdctl member add` has added this node; `existing` joins as the member that `member add` has added"),
         setting("initial-cluster-token", Text, Translated, "distinguishes clusters with the same initial members"),
         setting("strict-reconfig-check", Switch, Ignored, "a change that would lose the quorum is always refused"),
         graduated("max-learners", Number, Ignored, "a cluster has up to 16 members, learners included"),

@@ -204,7 +204,7 @@ impl KeyFamily {
             KeyFamily::Curve(..) => "a key of the curve P-384 that includes its public key",
             KeyFamily::Edwards => "an Ed25519 key",
         };
-        let problem = format!("it holds no {half} key that fits sign-method");
+        let problem = format!("it holds no {half} key that matches sign-method");
         let remedy = format!("use {kind}, in PEM format and without a password");
         unusable(file, problem, &remedy)
     }
