@@ -70,7 +70,8 @@ fn create(args: &CertArgs) -> Result<Vec<PathBuf>, String> {
         write(&ca, &made.pem()).map_err(|error| text(&error))?;
     }
     let key = KeyPair::from_pem(&read(&ca_key)?);
-    let key = key.map_err(|error| format!("{}: {error}", ca_key.display()))?;
+    let key =
+        key.map_err(|error| format!("{} has no private key in PEM: {error}", ca_key.display()))?;
     // Certificates refer to their authority by its name, which is always the same.
     let issuer = Issuer::new(authority(args.days).map_err(|error| text(&error))?, key);
     for (name, hosts) in [("server", &args.hosts[..]), ("client", &[])] {
@@ -123,7 +124,7 @@ fn read(file: &Path) -> Result<String, String> {
         reason = "the command works with files of the user"
     )]
     let read = std::fs::read(file);
-    let text = read.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let text = read.and_then(|bytes| sisyphus_input::text(&bytes).map_err(io::Error::other));
     text.map_err(|error| format!("{}: {error}", file.display()))
 }
 

@@ -51,7 +51,9 @@ pub(super) async fn explain(error: CommandError, connections: &Connections) -> C
     if are_strangers {
         return CommandError::unknown(reasons.join("; "));
     }
-    reasons.insert(0, error.message);
+    // Errors of TLS name the setting of a node.
+    let own = "is not in the file of --cacert";
+    reasons.insert(0, error.message.replace("is not in trusted_ca_file", own));
     CommandError {
         code: error.code,
         message: reasons.join("; "),

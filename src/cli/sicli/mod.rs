@@ -74,7 +74,7 @@ use self::{
 use super::runtime;
 use crate::{
     client::{Client, ClientError, ClientSecurity, Connections, Login},
-    config::TlsFiles,
+    config::{ConfigError, TlsFiles},
     env::{Clock, machine_rng},
     rpc::tls::TlsContext,
 };
@@ -195,7 +195,8 @@ impl ClusterSession {
         let certificates = [&common.cert, &common.key, &common.cacert];
         let endpoints = &local_cluster::endpoints(&common, is_online).await;
         Ok(ClusterSession {
-            connections: open_connections("--endpoints", endpoints, &login, certificates).await?,
+            connections: open_connections(["--endpoints", "--"], endpoints, &login, certificates)
+                .await?,
             timeout: common.timeout,
         })
     }
@@ -321,7 +322,8 @@ async fn execute_remotely(
         }
         ClientCommand::Export(args) => {
             let certificates = [&args.to_cert, &args.to_key, &args.to_cacert];
-            let target = open_connections("--to", &args.to, &args.to_user, certificates).await?;
+            let target =
+                open_connections(["--to", "--to-"], &args.to, &args.to_user, certificates).await?;
             export::run(client(), client_of(target, timeout), &args, output).await
         }
         ClientCommand::Cluster(ClusterCommand::Status) => {
@@ -346,9 +348,9 @@ async fn execute_remotely(
 }
 
 /// Returns the connections to the endpoints of a flag, as a user, with the certificate, private key and authorities in
-/// these files.
+/// these files. The flags of the files begin with `prefix`.
 async fn open_connections(
-    flag: &str,
+    [flag, prefix]: [&str; 2],
     endpoints: &[String],
     login: &Option<Login>,
     [cert, key, cacert]: [&Option<PathBuf>; 3],
@@ -363,13 +365,25 @@ async fn open_connections(
         true => None,
         false => {
             let loaded = TlsContext::load("client", &files, Vec::new(), Clock::system()).await;
-            Some(loaded.map_err(|error| CommandError::usage(error.to_string()))?)
+            Some(loaded.map_err(|error| unusable_file(prefix, &error))?)
         }
     };
     let login = login.clone();
     let security = ClientSecurity { tls, login };
     Connections::secured(&with_ports(endpoints), security)
         .map_err(|reason| CommandError::usage(format!("{flag}: {reason}")))
+}
+
+/// Returns the error about a file for TLS, with its flag instead of the field of a configuration.
+fn unusable_file(prefix: &str, error: &ConfigError) -> CommandError {
+    let flag = match &error.field[..] {
+        "client.cert_file" => "cert",
+        "client.key_file" => "key",
+        "client.trusted_ca_file" => "cacert",
+        _ => return CommandError::usage(error.to_string()),
+    };
+    let (file, problem, remedy) = (&error.value, &error.problem, &error.remedy);
+    CommandError::usage(format!("{prefix}{flag} {file} {problem}; {remedy}"))
 }
 
 /// Adds the usual port to the endpoints that have none.

@@ -212,7 +212,9 @@ fn identity(
     })?;
     let copy = readable(leaf).map_err(|error| cert.problem(error))?;
     let matched = CertifiedKey::new(vec![copy], signer.clone()).keys_match();
-    matched.map_err(|error| cert.problem(error))?;
+    matched.map_err(|error| {
+        cert.problem(format_args!("it does not match the private key ({error})"))
+    })?;
     Ok(Some(Arc::new(CertifiedKey::new(chain, signer))))
 }
 

@@ -116,5 +116,5 @@ async fn clients_need_a_certificate_of_a_trusted_authority() {
     let other = cluster.dir().join("other");
     run(cluster.sicli().arg("cert").arg(&other));
     let stranger = other.join("ca.pem").display().to_string();
-    refused(&["--cacert", &stranger], "not in trusted_ca_file");
+    refused(&["--cacert", &stranger], "not in the file of --cacert");
 }

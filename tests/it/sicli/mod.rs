@@ -1,5 +1,6 @@
 //! Tests of the command-line client: arguments, output, exit codes.
 
+mod certificates;
 mod contexts;
 mod errors;
 mod input;
