@@ -16,6 +16,12 @@ pub(crate) fn read(path: &Path) -> Result<String, String> {
     fs::read_to_string(path).map_err(|error| named(path, &error))
 }
 
+/// Reads a file that a user may have edited, in any encoding and with any line ends.
+pub(crate) fn read_typed(path: &Path) -> Result<String, String> {
+    let text = |bytes: Vec<u8>| sisyphus_input::text(&bytes).map_err(io::Error::other);
+    (fs::read(path).and_then(text)).map_err(|error| named(path, &error))
+}
+
 /// Reads a file; `None` if it cannot be read.
 pub(crate) fn bytes(path: &Path) -> Option<Vec<u8>> {
     fs::read(path).ok()

@@ -105,7 +105,7 @@ impl AnyPlan {
 
     /// Reads a saved plan of any kind. Errors: the path, and the defect.
     pub fn load(path: &Path) -> Result<AnyPlan, String> {
-        let text = files::read(path)?;
+        let text = files::read_typed(path)?;
         let named = |error: String| format!("{}: {error}", path.display());
         let fields = serde_json::from_str::<Map<String, Value>>(&text);
         if fields.map_err(|error| named(error.to_string()))?.len() != 1 {

@@ -60,6 +60,27 @@ mod simulated {
     }
 
     #[test]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "saved plans are on the real disk"
+    )]
+    fn a_plan_is_loaded_as_editors_save_it() {
+        let path = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("edited-plan.json");
+        for plan in AnyPlan::of_seed(7) {
+            let json = match &plan {
+                AnyPlan::Cluster(plan) => plan.to_json(),
+                AnyPlan::Side(plan) => plan.to_json(),
+            };
+            let text = format!("\u{feff}{}", json.replace('\n', "\r\n"));
+            let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            for bytes in [text.into_bytes(), utf16] {
+                std::fs::write(&path, bytes).unwrap();
+                assert_eq!(AnyPlan::load(&path).as_ref(), Ok(&plan));
+            }
+        }
+    }
+
+    #[test]
     fn a_seed_is_reproducible() {
         let seed = first_seed();
         for seed in seed..seed + 10 {

@@ -102,7 +102,7 @@ impl Mutant {
         let mut mutants = Vec::new();
         for path in files::with_extension(dir, "toml")? {
             let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-            let mutant = Mutant::parse(&stem, &files::read(&path)?);
+            let mutant = Mutant::parse(&stem, &files::read_typed(&path)?);
             mutants.push(mutant.map_err(|error| format!("{}: {error}", path.display()))?);
         }
         match mutants.is_empty() {

@@ -56,7 +56,7 @@ impl Plan {
         if bytes.len() > FILE_BYTES_MAX {
             return Err(told(format!("{} bytes are no plan", bytes.len())));
         }
-        let text = String::from_utf8(bytes).map_err(|error| told(error.to_string()))?;
+        let text = sisyphus_input::text(&bytes).map_err(|error| told(error.to_string()))?;
         Plan::parse(&text).map_err(told)
     }
 
