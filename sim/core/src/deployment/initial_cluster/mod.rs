@@ -206,7 +206,8 @@ impl EtcdOperator {
                 }
                 let launch = etcd_launch(machine, &name, &list, false);
                 if self.run_stray(machine, launch).await? {
-                    let what = format!("{name} founds a cluster, although it is listed as added");
+                    let what =
+                        format!("{name} bootstraps a cluster, although it is listed as added");
                     return Err(Violation::new("BOOT", what));
                 }
             }

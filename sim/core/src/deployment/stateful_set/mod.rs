@@ -247,7 +247,7 @@ impl ReleaseOperator<'_> {
                 && controller.site.is_settled(&pods)
         };
         let what =
-            "the rollout is complete, the members are the pods, and the founding is recorded";
+            "the rollout is complete, the members are the pods, and the bootstrap is recorded";
         self.controller.until(what, is_settled).await
     }
 

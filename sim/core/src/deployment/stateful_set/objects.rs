@@ -108,8 +108,9 @@ impl KubernetesObjects {
     pub fn describe(&self) -> Vec<String> {
         let (wanted, update) = (self.wanted(), self.update);
         let founding = self.join.as_ref().map_or("not recorded", |_| "recorded");
-        let set =
-            format!("the set wants {wanted} pods of revision {update}; the founding is {founding}");
+        let set = format!(
+            "the set wants {wanted} pods of revision {update}; the bootstrap is {founding}"
+        );
         let pods = self.pods.iter().map(|(ordinal, pod)| {
             let since = |deletion: PodDeletion| format!(", deleted at {} ms", deletion.signal_ms);
             let deleted = pod.deletion.map(since).unwrap_or_default();

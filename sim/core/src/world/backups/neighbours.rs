@@ -45,7 +45,7 @@ impl World {
         let offsets_ms = [-200_000_000, -60_000, 60_000];
         clock.set_skew(*draw(self.plan.seed, NEIGHBOUR, 0).pick(&offsets_ms), 0);
         let saved = Box::pin(self.save_other_cluster(&store, &clock)).await;
-        saved.expect("neither disk nor place fails");
+        saved.expect("neither disk nor destination fails");
         let mut place = copy.0.lock().clone();
         for (file, text) in FOREIGN {
             place.insert(file, StoredFile::new(file.1, text.into(), None));
