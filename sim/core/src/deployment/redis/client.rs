@@ -46,8 +46,8 @@ const INCREMENT: &str =
 
 /// The task of a client.
 pub(super) struct StringClient {
-    site: Arc<Site>,
-    ledger: Arc<Mutex<StringLedger>>,
+    pub site: Arc<Site>,
+    pub ledger: Arc<Mutex<StringLedger>>,
     pub rng: Rng,
 }
 
@@ -105,7 +105,7 @@ impl StringClient {
     }
 
     /// Waits a moment, and returns a node that serves.
-    async fn node(&mut self) -> Arc<ServingNode> {
+    pub async fn node(&mut self) -> Arc<ServingNode> {
         sleep(Duration::from_micros(self.rng.below(3_000))).await;
         loop {
             let nodes = Vec::from_iter(self.site.nodes().filter(|node| node.is_open()));
@@ -378,7 +378,7 @@ impl StringClient {
         Ok(exists)
     }
 
-    /// Waits until the keys with deadlines are gone, and checks the others and the counters.
+    /// Waits until the keys with deadlines are gone, and checks the others, the counters, an export and logins.
     pub async fn audit(mut self) {
         let result = self.check_all().await;
         self.site.report(result);
@@ -398,6 +398,7 @@ impl StringClient {
                 sleep(PAUSE).await;
             }
         }
-        Ok(())
+        self.check_export().await?;
+        self.check_logins().await
     }
 }

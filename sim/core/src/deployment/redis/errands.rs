@@ -15,8 +15,8 @@ const ATTEMPTS_MAX: usize = 3;
 const PAGES_MAX: usize = 20;
 
 /// Steps: the commands of one connection, separated by `;`, and the last reply. `@` stands for the prefix of the keys. `SCAN`
-/// stands for all its pages.
-type RedisErrand = &'static [(&'static str, &'static str)];
+/// stands for all its pages, and the reply `?` for any text.
+pub(super) type RedisErrand = &'static [(&'static str, &'static str)];
 
 const ERRANDS: &[RedisErrand] = &[
     &[
@@ -84,20 +84,31 @@ const ERRANDS: &[RedisErrand] = &[
 ];
 
 impl StringClient {
-    /// Runs an errand, until a step has no certain result.
+    /// Runs any errand.
     pub(super) async fn run_errand(&mut self) -> OracleResult {
         let prefix = format!("own-{:016x}-", self.rng.next_u64());
-        for (step, expected) in *self.rng.pick(ERRANDS) {
-            let [step, expected] = [step, expected].map(|it| it.replace('@', &prefix));
+        let errand = *self.rng.pick(ERRANDS);
+        self.run_steps(errand, &prefix).await.map(drop)
+    }
+
+    /// Runs an errand, until a step has no certain result. Returns true if all had one.
+    pub(super) async fn run_steps(
+        &mut self,
+        errand: RedisErrand,
+        prefix: &str,
+    ) -> Result<bool, Violation> {
+        for (step, expected) in errand {
+            let [step, expected] = [step, expected].map(|it| it.replace('@', prefix));
             let Some(reply) = self.run_step(&step).await else {
-                break;
+                return Ok(false);
             };
-            if shown(&reply) != expected {
+            let is_any = expected == "?" && matches!(reply, RedisReply::Text(_));
+            if !is_any && shown(&reply) != expected {
                 let what = format!("{step} is answered with {reply:?}, and not {expected}");
                 return Err(Violation::new("CMD", what));
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Returns the last reply of a step; `None` if it is unknown, or each attempt was refused.

@@ -10,7 +10,7 @@ pub(super) struct StringLedger {
     /// The keys that were set with a lifetime.
     pub expiring: BTreeMap<String, ExpiringKey>,
     /// The most time by which wrong clocks can shorten a lifetime, in milliseconds.
-    clock_gain_ms: u64,
+    pub clock_gain_ms: u64,
     /// True once the final checks have passed.
     pub is_audited: bool,
 }

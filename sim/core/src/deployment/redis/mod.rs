@@ -2,14 +2,17 @@
 //!
 //! * [`session`]: a connection, whose bytes arrive in random pieces. [`client`]: the requests.
 //! * [`ledger`]: the oracles of counters and of expiry. [`errands`]: commands whose replies are known.
+//! * [`export`] and [`logins`]: checks after the last step.
 //!
 //! # Left out
 //!
-//! Logins and flushes, which have tests with real processes, and the options of most commands, which are compared with a real Redis.
+//! Flushes, which have tests with real processes, and the options of most commands, which are compared with a real Redis.
 
 mod client;
 mod errands;
+mod export;
 mod ledger;
+mod logins;
 mod session;
 
 use std::sync::{

@@ -1,8 +1,9 @@
 //! A client of a run with a split. It has one request at a time, and sends each attempt to any node.
 
 mod reads;
+mod restored_node;
 mod restores;
-mod users;
+pub(super) mod users;
 
 use std::{
     collections::VecDeque,
@@ -62,6 +63,8 @@ pub(in crate::deployment) enum Errand {
     ReadStale(usize),
     /// It requires logins for a while, and sends requests that its user may not make.
     Trespass,
+    /// It restores a backup into shards, and uses the node that starts on them.
+    StartRestored,
 }
 
 /// The task of a client.
@@ -129,6 +132,7 @@ impl ClientTask {
                 (Some(Errand::Audit(machine)), ..) => self.audit(machine).await,
                 (Some(Errand::ReadStale(machine)), ..) => self.read_stale(machine).await,
                 (Some(Errand::Trespass), ..) => self.trespass().await,
+                (Some(Errand::StartRestored), ..) => self.start_restored().await,
                 (None, 0, _) => {
                     sleep(PAUSE).await;
                     continue;

@@ -26,12 +26,16 @@ use sisyphus::{
     types::ShardId,
 };
 
+pub(super) use self::{
+    client::users::{GUEST, guest_setup},
+    operator::ShardOperator,
+    plan::ShardsPlan,
+};
 use self::{
     client::{Errand, ShardClient},
     history::ClientHistory,
     plan::ShardStep,
 };
-pub(super) use self::{operator::ShardOperator, plan::ShardsPlan};
 use super::site::{Impairment, MachineFault, Site, Supervisor};
 use crate::{oracle::OracleResult, plan::Corruption};
 
@@ -82,6 +86,9 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
         let what = format!("machine {machine} has answered a read, a watch and a backup");
         (operator.until_repaired(&what, |_| clients.are_idle())).await?;
     }
+    clients.send(Errand::StartRestored);
+    let what = "a node has started on a restored backup";
+    (operator.until_repaired(what, |_| clients.are_idle())).await?;
     history.lock().check()?;
     operator.audit().await
 }
@@ -110,6 +117,7 @@ pub(super) async fn perform(
             ShardStep::Replace { machine } => operator.add(Some(machine)).await?,
             ShardStep::Remove { machine } => operator.remove(machine).await?,
             ShardStep::Move { shard, from, to } => operator.move_replica(shard, from, to).await?,
+            ShardStep::Unpin { shard } => operator.unpin(ShardId(shard)).await?,
             ShardStep::Drain {
                 machine,
                 is_drained,

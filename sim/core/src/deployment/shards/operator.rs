@@ -1,6 +1,9 @@
 //! The operator of a run with a split.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use sisyphus::{
     cluster::AdminCommand,
@@ -31,6 +34,8 @@ pub(in crate::deployment) struct ShardOperator {
     /// The machine whose node is being removed, with its id.
     leaving: Option<(usize, NodeId)>,
     ledger: ReplicaLedger,
+    /// The shards that were moved by hand, and not unpinned since.
+    moved: BTreeSet<ShardId>,
 }
 
 impl Supervisor for ShardOperator {
@@ -88,6 +93,7 @@ impl ShardOperator {
             used: nodes,
             leaving: None,
             ledger: ReplicaLedger::default(),
+            moved: BTreeSet::new(),
         };
         (0..nodes).for_each(|machine| operator.enable(machine, (0..nodes).collect(), false));
         operator.services.settle().await?;
@@ -147,10 +153,17 @@ impl ShardOperator {
                 *others.iter().cycle().nth(to)?,
             ))
         });
+        self.moved.insert(ShardId(shard));
         match moved {
             Some(command) => self.place(command).await,
             None => Ok(()),
         }
+    }
+
+    /// Leaves a shard to the balancing again.
+    pub async fn unpin(&mut self, shard: ShardId) -> OracleResult {
+        self.moved.remove(&shard);
+        self.place(PlacementCommand::Unpin(shard)).await
     }
 
     /// Drains the node of a machine, or ends that.
@@ -325,7 +338,7 @@ impl ShardOperator {
         })
         .await?;
         self.until_repaired("the replicas and leaders are spread evenly", |this| {
-            (this.distribution()).is_some_and(|it| it.is_complete() && it.is_even())
+            (this.distribution()).is_some_and(|it| it.is_complete() && it.is_even(&this.moved))
         })
         .await
     }

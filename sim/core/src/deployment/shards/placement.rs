@@ -173,8 +173,9 @@ impl Distribution {
         self.holders.len() == self.placement.shards().count() && self.holders.values().all(is_right)
     }
 
-    /// Returns true if no shard lacks a zone that it could have, and nodes without zones have equal shares. Pins excuse both.
-    pub fn is_even(&self) -> bool {
+    /// Returns true if no shard lacks a zone that it could have, and nodes without zones have equal shares. Pins excuse both,
+    /// and only the `moved` shards may have one.
+    pub fn is_even(&self, moved: &BTreeSet<ShardId>) -> bool {
         let all = || self.storing.values();
         let zones = BTreeSet::from_iter(all().map(|(zone, ..)| zone));
         let is_spread = |nodes: &BTreeSet<NodeId>| {
@@ -184,8 +185,12 @@ impl Distribution {
         let is_level = |count: fn(&(String, usize, usize)) -> usize| {
             all().map(count).max() <= all().map(|it| count(it) + 1).min()
         };
-        self.placement.shards().any(|(_, it)| it.place.is_pinned)
-            || self.holders.values().all(is_spread)
-                && (zones.len() > 1 || is_level(|it| it.1) && is_level(|it| it.2))
+        let pinned = self.placement.shards().filter(|(_, it)| it.place.is_pinned);
+        let pinned = BTreeSet::from_iter(pinned.map(|(shard, _)| shard));
+        if !pinned.is_empty() {
+            return pinned.is_subset(moved);
+        }
+        self.holders.values().all(is_spread)
+            && (zones.len() > 1 || is_level(|it| it.1) && is_level(|it| it.2))
     }
 }

@@ -43,6 +43,8 @@ pub(in crate::deployment) enum ShardStep {
     Remove { machine: usize },
     /// A replica moves from the node of one machine to that of another. Both count among those that qualify, in a circle.
     Move { shard: u32, from: usize, to: usize },
+    /// A shard is left to the balancing again.
+    Unpin { shard: u32 },
     /// A node is drained, or that ends.
     Drain { machine: usize, is_drained: bool },
     /// The shards get so many replicas.
@@ -154,6 +156,12 @@ impl ShardsPlan {
                 what,
             });
         }
+        let moved = steps.iter().rev().find_map(|step| match step.what {
+            ShardStep::Move { shard, .. } => Some(shard),
+            _ => None,
+        });
+        let unpin = moved.filter(|_| rng.chance(0.5));
+        steps.extend(unpin.map(|shard| TimedStep::next(ShardStep::Unpin { shard })));
         let place = log_uniform(rng, 1, steps.len() as u64) as usize - 1;
         let split = match rng.chance(0.1) {
             true => ShardStep::SplitAt(log_uniform(rng, 100, 10_000)),

@@ -25,16 +25,16 @@ use crate::{
 
 /// A backup with the log after it, from any nodes.
 pub(super) struct Archive {
-    pieces: Vec<Bytes>,
+    pub pieces: Vec<Bytes>,
     has_shards: bool,
-    revision: Revision,
+    pub revision: Revision,
     segments: Vec<AppliedEntries>,
     /// The last archived entry.
     end: LogPosition,
 }
 
 impl Archive {
-    async fn begin(gateway: Gateway) -> Option<Archive> {
+    pub async fn begin(gateway: Gateway) -> Option<Archive> {
         let (mut snapshot, mut pieces) = (gateway.snapshot().await.ok()?, Vec::new());
         let mut audit = SnapshotAudit::default();
         while let Some(piece) = snapshot.next_piece(1 << 10).await.ok()? {

@@ -17,17 +17,17 @@ use super::{ClientTask, LEASE_TTL_S, PAUSE, send};
 use crate::{deployment::shards::history::violation, oracle::OracleResult};
 
 /// The user, and its role.
-const GUEST: &str = "guest";
+pub(in crate::deployment) const GUEST: &str = "guest";
 
 /// The lease with a key that no other client writes.
 const LEASE: i64 = 7;
 const LEASED_KEY: &str = "0";
 
-/// Returns the changes after which the user may write `a` and `b`, and clients must log in.
-fn setup() -> Vec<AuthChange> {
+/// Returns the changes after which the user may write `a` and `b`, and clients must log in. `hash` is that of its password.
+pub(in crate::deployment) fn guest_setup(hash: Option<Bytes>) -> Vec<AuthChange> {
     let account = |name: &str| {
         let (user, role) = (name.to_owned(), name.to_owned());
-        let (name, password) = (user.clone(), None);
+        let (name, password) = (user.clone(), hash.clone());
         [
             AuthChange::AddUser { name, password },
             AuthChange::AddRole(role.clone()),
@@ -70,7 +70,7 @@ impl ClientTask {
             return Ok(());
         };
         self.applied(leased, reply.revision, Some(reply), floor)?;
-        for change in setup() {
+        for change in guest_setup(None) {
             if let Err(Refusal::Auth(AuthError::TooMany)) =
                 self.insist(Request::Auth(change), Caller::Cluster).await
             {
