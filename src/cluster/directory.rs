@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 
-use super::{ClusterOrigin, ClusterView, Hello, Member, Members, PeerRejected, StatedOrigin};
+use super::{
+    ClusterOrigin, ClusterView, Hello, Member, Members, NotStartedClaim, PeerRejected, StatedOrigin,
+};
 use crate::{
     env::{Clock, LogLimit, task::watch},
     types::{Endpoint, NodeId, Scheme},
@@ -27,6 +29,8 @@ struct SharedView {
     /// The last rejection of each peer.
     rejected: Mutex<BTreeMap<NodeId, String>>,
     warnings: LogLimit,
+    /// True if this node is an initial member.
+    is_initial: bool,
 }
 
 /// An accepted stream of a peer. As long as it exists, this node also connects to the URL that the peer announced.
@@ -42,6 +46,7 @@ impl Directory {
     pub fn new(view: ClusterView, clock: Clock) -> Directory {
         Directory {
             shared: Arc::new(SharedView {
+                is_initial: view.founders_digest != 0,
                 view: watch::channel(view).0,
                 origin: watch::Sender::new(ClusterOrigin::default()),
                 rejected: Mutex::default(),
@@ -94,6 +99,28 @@ impl Directory {
         admitted.map_err(|reason| format!("{from} connects to {to}, but {reason}"))
     }
 
+    /// Returns the claim for a stream to `to`; `None` if that node is known to have started.
+    #[doc(hidden)]
+    pub fn claim_about(&self, to: NodeId) -> Option<NotStartedClaim> {
+        let is_initial = self.shared.is_initial;
+        (self.shared.view.borrow().awaits(to)).then_some(NotStartedClaim { is_initial })
+    }
+
+    /// Checks the claim of the sender of an accepted stream. Errors: the reason for rejecting it.
+    #[doc(hidden)]
+    pub fn admit_claim(&self, from: NodeId, claim: Option<NotStartedClaim>) -> Result<(), String> {
+        let view = self.shared.view.borrow();
+        if !claim.is_some_and(|claim| view.is_rival(from, claim)) {
+            return Ok(());
+        }
+        let to = view.node;
+        Err(format!(
+            "{from} has bootstrapped a second cluster of this name, without the data of {to}: listing new nodes in \
+             `members` does not add them. Back up what clients have written to the new nodes, stop them, empty their \
+             data directories, and start them with --join and the client address of {to}"
+        ))
+    }
+
     /// Replaces the pending members; an empty list if none are pending.
     pub fn set_pending(&self, members: Members) {
         if self.shared.view.borrow().pending != members {
@@ -125,7 +152,9 @@ impl Directory {
     /// applied its log before there is a leader, and returns the last list in that log.
     pub fn latest(&self, applied: &Members) -> Members {
         let view = self.shared.view.borrow();
-        let members = match applied.is_empty() {
+        // Before the first applied list, the members are those of today's configuration.
+        let is_configured = applied.iter().all(|member| !member.started);
+        let members = match is_configured && !view.pending.is_empty() {
             true => &view.pending,
             false => applied,
         };

@@ -55,6 +55,7 @@ mod directory;
 mod members;
 mod origin;
 mod plan;
+mod rivals;
 mod roster;
 mod view;
 
@@ -72,5 +73,7 @@ pub use members::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Member, Members, MembersErr
 #[doc(hidden)]
 pub use origin::{ClusterOrigin, StatedOrigin};
 pub use plan::{LeaderView, MembershipPlan, plan};
+#[doc(hidden)]
+pub use rivals::NotStartedClaim;
 pub use roster::Roster;
 pub use view::ClusterView;

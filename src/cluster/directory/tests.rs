@@ -271,3 +271,30 @@ fn pending_members_are_accepted() {
     directory.set_pending(Members::default());
     assert!(stream.check().is_err() && directory.accept(hello).is_err());
 }
+
+/// Returns the members 1 to `count`, of which these have started.
+fn with_started(count: u64, started: &[u64]) -> Members {
+    Members::founding(members(count).iter().map(|member| Member {
+        started: started.contains(&member.id.0),
+        ..member.clone()
+    }))
+}
+
+#[test]
+fn only_a_stranger_that_denies_the_start_of_a_node_is_a_rival() {
+    let (old, new) = (NodeId(1), NodeId(2));
+    let (receiver, sender) = (directory(1, 3), directory(2, 3));
+    let is_admitted = |claim| receiver.admit_claim(new, claim).is_ok();
+    sender.set_agreed(&with_started(3, &[2, 3]));
+    let added = Some(NotStartedClaim { is_initial: false });
+    assert!(is_admitted(sender.claim_about(old)), "a late start");
+    // As after a restart with a longer list, before the log is applied.
+    receiver.set_pending(with_started(1, &[1]));
+    receiver.set_learned(with_started(3, &[2, 3]));
+    assert!(!is_admitted(sender.claim_about(old)) && is_admitted(added));
+    assert_eq!(receiver.latest(&members(3)).len(), 1);
+    receiver.set_agreed(&with_started(1, &[1]));
+    assert!(!is_admitted(added));
+    sender.set_agreed(&with_started(3, &[1, 2]));
+    assert!(is_admitted(sender.claim_about(old)), "a later addition");
+}

@@ -4,7 +4,7 @@ use tonic::{Request, metadata::MetadataMap};
 
 use super::secret::{Signer, hello_text};
 use crate::{
-    cluster::{Hello, StatedOrigin},
+    cluster::{Hello, NotStartedClaim, StatedOrigin},
     rpc::proto::peer,
     types::{InvalidEndpoint, NodeId},
 };
@@ -15,9 +15,19 @@ const ORIGIN: &str = "sisyphus-origin";
 /// The metadata that is present if the sender waits for that data.
 const LACKS_DATA: &str = "sisyphus-lacks-data";
 
-/// Returns the request for a stream of a sender with this origin.
-pub(super) fn with_origin<T>(stream: T, origin: Option<StatedOrigin>) -> Request<T> {
+/// The metadata that is present if the receiver has never started in the sender's cluster. It is 1 from an initial member.
+const NOT_STARTED: &str = "sisyphus-not-started";
+
+/// Returns the request for a stream of a sender with this origin and this claim.
+pub(super) fn request<T>(
+    stream: T,
+    origin: Option<StatedOrigin>,
+    claim: Option<NotStartedClaim>,
+) -> Request<T> {
     let mut request = Request::new(stream);
+    if let Some(NotStartedClaim { is_initial }) = claim {
+        (request.metadata_mut()).insert(NOT_STARTED, u32::from(is_initial).into());
+    }
     if let Some(StatedOrigin { digest, lacks_data }) = origin {
         request.metadata_mut().insert(ORIGIN, digest.into());
         if lacks_data {
@@ -33,6 +43,12 @@ pub(super) fn origin(metadata: &MetadataMap) -> Option<StatedOrigin> {
         digest: metadata.get(ORIGIN)?.to_str().ok()?.parse().ok()?,
         lacks_data: metadata.contains_key(LACKS_DATA),
     })
+}
+
+/// Returns the claim of the sender of a stream.
+pub(super) fn claim(metadata: &MetadataMap) -> Option<NotStartedClaim> {
+    let is_initial = metadata.get(NOT_STARTED)? == "1";
+    Some(NotStartedClaim { is_initial })
 }
 
 /// Converts a hello for sending, and signs it if there is a secret.

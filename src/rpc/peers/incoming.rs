@@ -9,7 +9,7 @@ use super::{
     secret::{REMEDY, Signer, hello_text, rejection_text},
 };
 use crate::{
-    cluster::{AcceptedStream, Directory, Hello, PeerRejected, StatedOrigin},
+    cluster::{AcceptedStream, Directory, Hello, NotStartedClaim, PeerRejected, StatedOrigin},
     env::{
         Inbound,
         task::{select, watch},
@@ -66,11 +66,13 @@ impl PeerService {
         mut stream: Streaming<Batch>,
         security: Security,
         origin: Option<StatedOrigin>,
+        claim: Option<NotStartedClaim>,
     ) -> Result<(), StreamEnd> {
         let mut stopping = self.stopping.clone();
         let mut changes = self.directory.watch();
         let (hello, signer, accepted) = self.accept(&mut stream, security).await?;
-        let admitted = self.directory.admit_origin(hello.from, origin);
+        let admitted = (self.directory.admit_claim(hello.from, claim))
+            .and_then(|()| self.directory.admit_origin(hello.from, origin));
         admitted.map_err(|reason| self.refuse(&hello, Code::FailedPrecondition, reason))?;
         let traffic = self.traffic.of(accepted.from());
         loop {
@@ -178,9 +180,10 @@ impl Peer for PeerService {
     ) -> Result<Response<DeliverEnd>, Status> {
         let security = request.extensions().get().copied();
         let origin = hello::origin(request.metadata());
+        let claim = hello::claim(request.metadata());
         let stream = request.into_inner();
         let rejection = match self
-            .receive(stream, security.unwrap_or(Security::Plain), origin)
+            .receive(stream, security.unwrap_or(Security::Plain), origin, claim)
             .await
         {
             Ok(()) => None,

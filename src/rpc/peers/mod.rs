@@ -20,7 +20,7 @@
 //! * A queue holds at most the frames and bytes of its lane's [`QueueLimits`].
 //! * No frame is delivered before the stream's hello was verified. Cluster, sender and receiver must match, and
 //!   while a cluster forms also the list of initial members. So must the data with which both began
-//!   (`cluster/origin`). Otherwise the stream is rejected with an error
+//!   (`cluster/origin`), and their lists (`cluster/rivals`). Otherwise the stream is rejected with an error
 //!   that names both sides.
 //! * There are streams to and from the members in the [`Directory`](crate::cluster::Directory) only, which follows the
 //!   replicated member list. A removed member is informed when it connects, because it may have missed its

@@ -286,7 +286,8 @@ impl LaneTask {
         *self.queue.lock() = Some(queue);
         tracing::debug!(peer = self.to.0, lane = ?self.lane, endpoint = %url, "connected");
         let mut peer = PeerClient::new(channel);
-        let mut stream = pin!(peer.deliver(hello::with_origin(batches, origin)));
+        let request = hello::request(batches, origin, directory.claim_about(self.to));
+        let mut stream = pin!(peer.deliver(request));
         let ended = match timeout(ACCEPTED_AFTER, stream.as_mut()).await {
             Ok(ended) => ended,
             Err(_) => {

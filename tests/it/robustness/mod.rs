@@ -14,6 +14,7 @@ mod memory;
 mod memory_budget;
 mod output;
 mod pipes;
+mod rivals;
 mod slow_requests;
 mod strangers;
 pub mod tls;

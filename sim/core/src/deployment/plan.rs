@@ -6,6 +6,7 @@ use sisyphus::rng::Rng;
 use super::{
     groups::GroupsPlan,
     initial_cluster::InitialClusterPlan,
+    rival::RivalPlan,
     shards::ShardsPlan,
     site::MACHINES,
     stateful_set::{REPLICAS_MAX, StatefulSetPlan},
@@ -73,6 +74,8 @@ pub(super) enum DeploymentScenario {
     Migration(MigrationPlan),
     /// Directories of etcd's restore.
     Adoption(AdoptionPlan),
+    /// A second cluster with the same name.
+    Rival(RivalPlan),
 }
 
 /// A step with the pause before it.
@@ -111,7 +114,8 @@ impl DeploymentPlan {
                     DeploymentScenario::Redis(ShardsPlan::draw(rng))
                 }
                 0..8 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
-                8..14 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),
+                8..13 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),
+                13 => DeploymentScenario::Rival(RivalPlan::draw(rng)),
                 14..17 => DeploymentScenario::Migration(MigrationPlan::draw(rng)),
                 _ => DeploymentScenario::Adoption(AdoptionPlan::draw(rng)),
             },
@@ -119,7 +123,7 @@ impl DeploymentPlan {
     }
 
     /// The names of the scenarios.
-    pub const SCENARIOS: [&str; 7] = [
+    pub const SCENARIOS: [&str; 8] = [
         "stateful-set",
         "initial-cluster",
         "groups",
@@ -127,6 +131,7 @@ impl DeploymentPlan {
         "redis",
         "migration",
         "adoption",
+        "rival",
     ];
 
     /// Returns the name of its scenario.
@@ -139,6 +144,7 @@ impl DeploymentPlan {
             DeploymentScenario::Redis(_) => 4,
             DeploymentScenario::Migration(_) => 5,
             DeploymentScenario::Adoption(_) => 6,
+            DeploymentScenario::Rival(_) => 7,
         }]
     }
 
@@ -159,6 +165,7 @@ impl DeploymentPlan {
                 Err(format!("`founders` must have 1 to {MACHINES} entries"))
             }
             DeploymentScenario::Groups(plan) => plan.check(),
+            DeploymentScenario::Rival(plan) => plan.check(),
             DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => plan.check(),
             _ => Ok(()),
         }
@@ -171,6 +178,7 @@ impl DeploymentPlan {
             let was_there = match &mut plan.scenario {
                 DeploymentScenario::StatefulSet(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::InitialCluster(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Rival(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Groups(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => {
                     remove(&mut plan.steps, at)

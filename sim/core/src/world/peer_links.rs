@@ -99,7 +99,10 @@ impl PeerReceiver {
         // The sender opens another stream, with its present knowledge.
         streams.remove(&from);
         let stream = self.directory.accept(sender.hello(self.node))?;
-        let admitted = self.directory.admit_origin(from, origin);
+        let admitted = (self
+            .directory
+            .admit_claim(from, sender.claim_about(self.node)))
+        .and_then(|()| self.directory.admit_origin(from, origin));
         admitted.map_err(|reason| PeerRejected {
             reason,
             is_permanent: false,

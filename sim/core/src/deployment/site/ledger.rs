@@ -1,6 +1,9 @@
 //! The properties of every deployment: one cluster, one leader per term, one state per index, and one disk per member.
 
-use std::{collections::BTreeMap, sync::Weak};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Weak,
+};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -45,6 +48,8 @@ pub(in crate::deployment) struct SiteLedger {
     groups: GroupLedger,
     /// True once a majority has lost its data.
     pub is_majority_lost: bool,
+    /// The nodes that an operator has started as a second cluster. They count for nothing here, and get no writes.
+    pub rivals: BTreeSet<NodeId>,
 }
 
 /// The observer of one process.
@@ -65,7 +70,8 @@ impl SiteLedger {
         let roster = node.roster.borrow();
         let is_newer =
             roster.since.index > self.roster.since.index || self.roster.members.is_empty();
-        if is_newer && self.cluster == Some(node.member.cluster) {
+        let is_own = !self.rivals.contains(&node.member.node);
+        if is_newer && is_own && self.cluster == Some(node.member.cluster) {
             self.roster = roster.clone();
         }
     }
@@ -117,6 +123,9 @@ impl Observer for MemberObserver {
         };
         if let Event::Applied { hash, .. } = event {
             site.mix_in(mix(node.0 ^ mix(site.now_ms())) ^ hash);
+        }
+        if site.ledger.lock().rivals.contains(&node) {
+            return;
         }
         match event {
             _ if shard != SHARD => {

@@ -103,7 +103,10 @@ impl Site {
             }
         };
         let origin = sender.directory.origin().borrow().stated();
-        if receiver.directory.admit_origin(from, origin).is_err() {
+        let claim = sender.directory.claim_about(to);
+        let admitted = (receiver.directory.admit_claim(from, claim))
+            .and_then(|()| receiver.directory.admit_origin(from, origin));
+        if admitted.is_err() {
             return false;
         }
         if !sender.has_its_disk {

@@ -34,7 +34,8 @@ async fn write(site: Arc<Site>) {
     let mut rng = draw(site.seed, WRITER, 0);
     for number in 0_u64.. {
         tokio::time::sleep(Duration::from_millis(rng.below(PAUSE_MS_MAX))).await;
-        let nodes: Vec<_> = site.nodes().filter(|node| node.is_open()).collect();
+        let mut nodes: Vec<_> = site.nodes().filter(|node| node.is_open()).collect();
+        nodes.retain(|node| !site.ledger.lock().rivals.contains(&node.member.node));
         if nodes.is_empty() {
             continue;
         }
