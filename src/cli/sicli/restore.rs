@@ -13,8 +13,8 @@ use super::{
 };
 use crate::{
     backup::{
-        BackupError, BackupReader, BackupStore, RestoreOptions, RestorePoint, RestoreResult,
-        RestoreTarget, accept, restore_with, time_text,
+        BackupError, BackupManifest, BackupReader, BackupStore, RestoreOptions, RestorePoint,
+        RestoreResult, RestoreTarget, accept, restore_with, time_text,
     },
     cli::sisyphus::ConfigSource,
     config::Config,
@@ -32,8 +32,8 @@ pub(super) struct RestoreArgs {
     /// `latest`
     #[arg(long, value_name = "TIMESTAMP", value_parser = restore_point)]
     until: Option<TypedPoint>,
-    /// Revisions to leave out after the backup: more than were lost. 0 if none were lost; old revisions then stay readable
-    /// [default: up to the time of the first start, in microseconds]
+    /// Number of revisions to skip, so that no lost revision is used again. With 0, old revisions stay readable
+    /// [default: the revision becomes the time of the first start, in microseconds]
     #[arg(long, value_name = "NUMBER")]
     bump_revision: Option<u64>,
     /// Do nothing if the data directory has data, or if this member belongs to a running cluster, which has its data
@@ -99,6 +99,11 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         (name, manifest) = find(&store, backup.as_deref(), until).await?;
         options.key_hash = Some(manifest.contents.key_hash);
         (survivor, note) = (manifest.survivor().map(|node| node.0), caveat(&manifest));
+        if until.is_none() && has_later_entries(&store, &name, &manifest).await {
+            eprintln!(
+                "sicli: the changes that were archived after {name} are left out; --until latest restores them too"
+            );
+        }
         let reader = BackupReader::stored(&store, &name, &manifest);
         (reader, manifest.stored_bytes, format!("{place} {name}"))
     };
@@ -155,6 +160,14 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
     });
     output.answer(&text, &value)?;
     Ok(0)
+}
+
+/// Returns true if a backup has a readable log after it.
+async fn has_later_entries(store: &BackupStore, name: &str, manifest: &BackupManifest) -> bool {
+    match store.log(name, manifest.contents.at).await {
+        Ok(mut log) => matches!(log.next().await, Ok(Some(_))),
+        Err(_) => false,
+    }
 }
 
 /// Restores a file in etcd's format, with the same revisions as one in ours.

@@ -381,7 +381,11 @@ async fn a_cluster_returns_to_the_moment_before_a_mistake() {
     );
 
     (0..3).for_each(|at| cluster.wipe(at));
-    let revision = revision.to_string();
+    let (revision, copy) = (revision.to_string(), Cluster::reserve("backup-plain", 1));
+    let plain = ["backup", "restore", &place];
+    let said = copy.sicli().args(plain).args(copy.arguments(0)).output();
+    let said = String::from_utf8(said.unwrap().stderr).unwrap();
+    assert!(said.contains("--until latest restores them too"), "{said}");
     for at in 0..3 {
         let restore = ["backup", "restore", &place, "--until", &revision];
         run(cluster.sicli().args(restore).args(cluster.arguments(at)));
