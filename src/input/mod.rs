@@ -21,7 +21,7 @@ mod quantity;
 pub use self::{
     address::{CLIENT_PORT, with_host, with_port},
     encoding::{has_byte_order_mark, is_utf16, text, to_utf8},
-    quantity::{boolean, duration, size},
+    quantity::{boolean, duration, seconds, size},
 };
 
 /// An input that is not understood. The message says what is.

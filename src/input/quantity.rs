@@ -36,6 +36,17 @@ pub fn duration(text: &str) -> Result<Duration, InvalidInput> {
     })
 }
 
+/// Parses the lifetime of a lease: a number of seconds, or a duration of whole seconds. Returns the seconds.
+pub fn seconds(text: &str) -> Result<i64, InvalidInput> {
+    let whole = || {
+        let duration = duration(text).ok().filter(|it| it.subsec_nanos() == 0)?;
+        i64::try_from(duration.as_secs()).ok()
+    };
+    let seconds = text.trim().parse().ok().or_else(whole);
+    (seconds.filter(|seconds| *seconds > 0))
+        .ok_or_else(|| InvalidInput::new("expected 1 or more whole seconds, such as 10, 10s or 5m"))
+}
+
 /// Parses a number of bytes. `KB`, `MB` and `GB` are powers of 1000; `KiB`, `Ki`, `K` and their like are powers of 1024.
 pub fn size(text: &str) -> Result<u64, InvalidInput> {
     let text = text.trim();
@@ -123,5 +134,15 @@ mod tests {
             [false; 5].map(Ok)
         );
         assert!(boolean("").is_err() && boolean("2").is_err());
+    }
+
+    #[test]
+    fn a_lifetime_has_whole_seconds() {
+        for (text, expected) in [("10", 10), ("+10", 10), ("10s", 10), ("1.5m", 90)] {
+            assert_eq!(seconds(text), Ok(expected), "{text}");
+        }
+        for text in ["0", "0s", "-1", "1.5s", "500ms", "ten", ""] {
+            assert!(seconds(text).is_err(), "{text}");
+        }
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct ElectArgs {
     /// Value that the leader announces; without one, the leaders are printed
     pub value: Option<OsString>,
     /// Seconds after which another candidate is elected if this client fails
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(long, default_value_t = 10, value_parser = sisyphus_input::seconds)]
     pub ttl: i64,
 }
 

@@ -27,7 +27,7 @@ pub(super) enum LeaseCommand {
 #[derive(Debug, ClapArgs)]
 pub(super) struct GrantArgs {
     /// Seconds after which the lease ends without a renewal
-    #[arg(value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(value_parser = sisyphus_input::seconds)]
     pub seconds: i64,
 }
 

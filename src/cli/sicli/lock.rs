@@ -28,7 +28,7 @@ const SIGNAL_CODE: i32 = 128;
 #[derive(Debug, ClapArgs)]
 pub(super) struct LockArgs {
     /// Seconds after which others get the lock if this client fails
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(long, default_value_t = 10, value_parser = sisyphus_input::seconds)]
     pub ttl: i64,
     /// Name of the lock
     pub name: OsString,
