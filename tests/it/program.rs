@@ -270,4 +270,7 @@ fn dev_starts_three_nodes_quickly() {
     );
     cluster.signal("-TERM");
     assert_eq!(cluster.exit_code(SHUTDOWN_TIME_MAX), Some(0));
+    let alone = ["dev", "--nodes", "1", "--data-dir"];
+    let (code, error) = run(program().args(alone).arg(dir.path()).args(offset));
+    assert!(code == Some(2) && error.contains("--nodes 3"), "{error}");
 }

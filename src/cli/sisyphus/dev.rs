@@ -10,7 +10,7 @@ use super::{
     run::{RunningNode, run_until_stopped, start_logging},
 };
 use crate::{
-    config::{Auth, Config, HistoryLimit, InitialMember, Limits, Listen, Tls},
+    config::{Auth, Config, ConfigError, HistoryLimit, InitialMember, Limits, Listen, Tls},
     service::{
         Listeners, Server, StartError, divide_files_among,
         options::{NodeOptions, RespOptions},
@@ -30,6 +30,9 @@ const OFFSET_MAX: u16 = 3_000;
 /// The ports of release 0.1 for gRPC, HTTP and peers, to which the node's id is added.
 const FORMER_PORTS: [u16; 3] = [9_000, 8_000, 5_000];
 
+/// The file beside the directories of the nodes that has their initial number.
+const SIZE_FILE: &str = "nodes";
+
 /// The arguments of `dev`.
 #[derive(Debug, Args)]
 pub(super) struct Dev {
@@ -47,8 +50,8 @@ pub(super) struct Dev {
     /// Number of shards that the keys are divided among; more than 1 cannot be undone
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     shards: u32,
-    /// Offset added to all ports (clients 2379, 22379, 32379; peers 2380, 22380, 32380; Redis 6379 to 6381); above 3000,
-    /// to those of release 0.1
+    /// Offset added to all ports (clients 2379, 22379, 32379; peers 2380, 22380, 32380; Redis 6379 to 6381). An offset above
+    /// 3000 is added to the ports of release 0.1 instead (clients from 9001, peers from 5001)
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=50_000))]
     port_offset: u16,
     /// Let FLUSHDB and FLUSHALL delete all keys, also those of etcd clients
@@ -80,6 +83,7 @@ impl Dev {
             let listeners = Listeners::bind(&config).await.map_err(offset_remedy)?;
             bound.push((config, listeners));
         }
+        self.check_size()?;
         let mut servers = Vec::new();
         for (config, listeners) in bound {
             let dir = config.data_dir.display().to_string();
@@ -104,6 +108,30 @@ impl Dev {
         announce(format_args!("redis: {}", resp.join(" ")));
         announce("ready; try `sicli put hello world` and `sicli get hello`; stop with Ctrl-C");
         Ok(servers)
+    }
+
+    /// Records the number of nodes of a new cluster. Errors: an existing one cannot serve with this number.
+    #[expect(clippy::disallowed_methods, reason = "the file belongs to no node")]
+    fn check_size(&self) -> Result<(), ConfigError> {
+        let file = self.data_dir.join(SIZE_FILE);
+        let recorded = std::fs::read_to_string(&file).ok();
+        let has_data =
+            (1..=CLIENT_PORTS.len()).any(|id| self.data_dir.join(id.to_string()).exists());
+        match recorded.and_then(|text| text.trim().parse::<u64>().ok()) {
+            _ if !has_data => {
+                // The first node reports a directory that cannot be written.
+                let _ = std::fs::create_dir_all(&self.data_dir)
+                    .and_then(|()| std::fs::write(file, self.nodes.to_string()));
+                Ok(())
+            }
+            Some(size) if self.nodes <= size / 2 => {
+                let dir = self.data_dir.display();
+                let problem = format!("is no majority of the {size} nodes in {dir}");
+                let remedy = format!("use --nodes {size}, or another --data-dir");
+                Err(ConfigError::new("--nodes", self.nodes, &problem, &remedy))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn config(&self, node: u64) -> Config {
@@ -168,7 +196,7 @@ fn offset_remedy(error: StartError) -> StartError {
             ..
         } => {
             let remedy = "stop the program that uses the port (another `sisyphus dev`?), \
-                          or change all ports with --port-offset NUMBER"
+                          or run a second cluster with --port-offset NUMBER --data-dir DIR"
                 .to_owned();
             StartError::Listen {
                 purpose,
