@@ -157,7 +157,7 @@ impl BackupCatalog {
         }
         let place = match choices.is_empty() {
             true => store.place().to_owned(),
-            false => format!("{}, up to that timestamp or revision,", store.place()),
+            false => format!("before the point of --until, {}", store.place()),
         };
         let best = choices.pop().and_then(|(_, best)| best);
         // An earlier backup would silently lack writes. For a certain moment, its log proves that it does not.

@@ -34,7 +34,9 @@ pub enum BackupError {
         what: String,
     },
     /// A backup has no manifest.
-    #[error("{0} does not exist: the backup was interrupted or deleted; use another one")]
+    #[error(
+        "{0} does not exist: the name is wrong, or the backup was interrupted or deleted; `sicli backup list` shows the others"
+    )]
     Incomplete(String),
     /// There is no complete backup.
     #[error("{0} contains no complete backup")]

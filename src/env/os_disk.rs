@@ -89,7 +89,18 @@ impl OsDisk {
     /// the lock.
     pub fn open(root: &Path) -> DiskResult<OsDisk> {
         let shown = root.to_string_lossy();
-        let named = |error: &io::Error| DiskError::new("open", &shown, error);
+        let named = |error: &io::Error| {
+            let remedy = match error.kind() {
+                ErrorKind::AlreadyExists | ErrorKind::NotADirectory => {
+                    "a file is in the way; choose another directory"
+                }
+                ErrorKind::PermissionDenied => {
+                    "run as the owner of the directory, change its owner, or choose another one"
+                }
+                _ => return DiskError::new("open", &shown, error),
+            };
+            DiskError::because("open", &shown, error.kind(), &format!("{error}: {remedy}"))
+        };
         create_dir(root).map_err(|error| named(&error))?;
         warn_if_accessible(root);
         let lock = open_options()

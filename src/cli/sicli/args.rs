@@ -26,6 +26,16 @@ use super::{
 use crate::{client::Login, types::Endpoint};
 use sisyphus_checker::command::duration;
 
+/// The end of the help of `txn`.
+const TXN_EXAMPLE: &str = "\
+Empty lines separate the conditions, the operations if all hold, and the operations if one does not:
+
+  value(\"greeting\") = \"hello\"
+
+  put greeting bye
+
+  get greeting";
+
 /// Command-line client for SisyphusDB
 #[derive(Debug, Parser)]
 #[command(name = "sicli", version, after_help = EXIT_CODES)]
@@ -64,6 +74,7 @@ pub(super) enum ClientCommand {
     /// Print changes as they happen
     Watch(WatchArgs),
     /// Execute a transaction from standard input, in the format of `etcdctl txn`
+    #[command(after_help = TXN_EXAMPLE)]
     Txn,
     /// Discard the history before a revision
     Compact(CompactArgs),

@@ -79,10 +79,10 @@ pub(super) struct SaveArgs {
     /// Transfer everything, including what the latest backup contains
     #[arg(long)]
     full: bool,
-    /// Verify the backup, then delete all but this many of this cluster
+    /// Verify the backup, then delete this cluster's oldest backups until this many remain
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
-    /// Save the data directory of a node whose cluster has lost its majority, with its whole log, and ask no cluster
+    /// Back up the data directory of a stopped node, including its uncommitted log, after the loss of the majority
     #[arg(long, value_name = "DATA_DIR", conflicts_with = "keep")]
     pub survivor: Option<PathBuf>,
 }

@@ -50,7 +50,7 @@ const FAULTS: [(&str, Signal); 3] = [
 
 #[derive(Debug, Args)]
 pub(super) struct ChaosArgs {
-    /// Directory for the nodes' data and logs, the history and its picture; if it exists, a new one in it is used
+    /// Directory for the nodes' data and logs, the history and its HTML report; if it exists, a new one in it is used
     pub dir: PathBuf,
     /// Duration of the load
     #[arg(long, default_value = "30s", value_parser = command::duration)]

@@ -148,9 +148,12 @@ impl SavedContexts {
     /// Removes a context, and returns it. Errors: it does not exist.
     fn take(&mut self, name: &str) -> Result<SavedContext, CommandError> {
         self.contexts.remove(name).ok_or_else(|| {
-            let names = Vec::from_iter(self.contexts.keys());
+            let others = match Vec::from_iter(self.contexts.keys()) {
+                names if names.is_empty() => String::new(),
+                names => format!(", only {names:?}"),
+            };
             CommandError::usage(format!(
-                "there is no context {name:?}, only {names:?}: create it with `sicli config set --context {name} --server-url URL`"
+                "there is no context {name:?}{others}: create it with `sicli config set --context {name} --server-url URL`"
             ))
         })
     }

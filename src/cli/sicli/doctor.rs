@@ -220,9 +220,10 @@ fn machine(dir: &Path, timeout: &ConfiguredTimeout) -> Vec<CheckResult> {
             CheckResult::new(local("fsync"), error, Some(remedy.to_owned()))
         }
     };
-    let free = free_bytes(dir).unwrap_or(0);
+    // The check of fsync reports a directory that cannot be used.
+    let free = free_bytes(dir).ok();
     let reserve = limits.disk_reserve_bytes;
-    let full = (free < 2 * reserve).then(|| {
+    let full = free.is_some_and(|free| free < 2 * reserve).then(|| {
         format!(
             "puts are refused below {} (`limits.disk_reserve_bytes`): free space or enlarge the disk",
             mib(reserve)
@@ -239,7 +240,11 @@ fn machine(dir: &Path, timeout: &ConfiguredTimeout) -> Vec<CheckResult> {
     let memory = memory.map_or("unlimited".to_owned(), mib);
     vec![
         sync,
-        CheckResult::new(local("free disk"), mib(free), full),
+        CheckResult::new(
+            local("free disk"),
+            free.map_or("unknown".to_owned(), mib),
+            full,
+        ),
         CheckResult::new(local("open files"), files, few),
         CheckResult::new(local("memory"), memory, little),
     ]

@@ -60,7 +60,7 @@ pub(super) enum ShardAction {
         /// Number of the shard
         shard: u32,
     },
-    /// Move all replicas off a member, and wait for the end; only `undrain` stops that. The member serves on, and can be removed at once
+    /// Move all replicas off a member, and wait for the end; only `undrain` stops that. The member still serves clients, and can be removed at once
     Drain {
         /// Id or name of the member
         member: String,

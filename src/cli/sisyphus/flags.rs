@@ -238,7 +238,12 @@ fn limit(text: &str) -> Value {
 fn member(text: &str) -> Result<Value, ConfigError> {
     let invalid = || {
         let remedy = "use ID=PEER,CLIENT, for example 1=a:2380,a:2379";
-        ConfigError::new("--member", format!("{text:?}"), "is not a member", remedy)
+        ConfigError::new(
+            "--member",
+            format!("{text:?}"),
+            "needs an id, a peer address and a client address",
+            remedy,
+        )
     };
     let (id, addresses) = text.trim().split_once('=').ok_or_else(invalid)?;
     let mut member = address_table(addresses).ok_or_else(invalid)?;

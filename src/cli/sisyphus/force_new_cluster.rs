@@ -15,11 +15,11 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(alias = "recover")]
 pub(super) struct ForceNewCluster {
-    #[command(flatten)]
-    source: ConfigSource,
     /// Apply the change; without this flag only its consequences are printed
     #[arg(long, alias = "discard-the-others")]
     discard_other_members: bool,
+    #[command(flatten)]
+    source: ConfigSource,
 }
 
 impl ForceNewCluster {

@@ -86,7 +86,7 @@ pub(super) struct TlsFlags {
     /// Newest version of TLS: TLS1.2 or TLS1.3
     #[arg(long, env = "SISYPHUS_TLS_MAX_VERSION", value_name = "VERSION")]
     tls_max_version: Option<String>,
-    /// Cipher suites of TLS 1.2, by the names of Go
+    /// Cipher suites of TLS 1.2, named as in etcd's --cipher-suites
     #[arg(
         long,
         env = "SISYPHUS_CIPHER_SUITES",
