@@ -63,9 +63,16 @@ impl Read for JoinedFiles {
     }
 }
 
-/// Returns true if both paths lead to one existing file.
+/// Returns true if both paths lead to one existing file, through any link. It opens neither, since a pipe would block.
 pub(super) fn are_same(one: &Path, other: &Path) -> bool {
-    same_file::is_same_file(one, other).unwrap_or(false)
+    #[cfg(unix)]
+    let identify = |path: &Path| {
+        use std::os::unix::fs::MetadataExt;
+        path.metadata().map(|found| (found.dev(), found.ino()))
+    };
+    #[cfg(not(unix))]
+    let identify = Path::canonicalize;
+    matches!((identify(one), identify(other)), (Ok(one), Ok(other)) if one == other)
 }
 
 /// Writes a page.
