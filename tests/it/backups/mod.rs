@@ -63,7 +63,7 @@ async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Waits until all members are introduced, so that backups have their ids.
-async fn introduced(cluster: &Cluster) {
+pub async fn introduced(cluster: &Cluster) {
     let (began, mut client) = (Instant::now(), cluster.client(0));
     while !client
         .members()

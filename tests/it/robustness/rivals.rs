@@ -3,14 +3,13 @@
 use std::fs;
 
 use super::{run, wait_until};
-use crate::support::Cluster;
+use crate::{backups::introduced, support::Cluster};
 
 /// Returns three stopped nodes. The first one has run alone, and has a key.
 async fn grown(name: &str) -> Cluster {
     let mut single = Cluster::start(&format!("{name}-single"), 1);
     single.leader().await;
-    let mut client = single.client(0);
-    while !client.members().await.unwrap().members[0].started {}
+    introduced(&single).await;
     run(single.sicli().args(["put", "early", "kept"]));
     single.kill(0);
     let three = Cluster::reserve(name, 3);
