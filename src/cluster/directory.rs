@@ -88,9 +88,21 @@ impl Directory {
         self.shared.origin.subscribe()
     }
 
-    /// Checks the origin that the sender of an accepted stream states. Errors: the reason for rejecting it.
+    /// Checks that the sender of an accepted stream has the same past as this node. Errors: the reason for rejecting it.
     #[doc(hidden)]
-    pub fn admit_origin(&self, from: NodeId, stated: Option<StatedOrigin>) -> Result<(), String> {
+    pub fn admit(
+        &self,
+        from: NodeId,
+        claim: Option<NotStartedClaim>,
+        origin: Option<StatedOrigin>,
+    ) -> Result<(), String> {
+        // A rival's origin must not be adopted.
+        self.admit_claim(from, claim)?;
+        self.admit_origin(from, origin)
+    }
+
+    /// Checks the origin that a sender states.
+    fn admit_origin(&self, from: NodeId, stated: Option<StatedOrigin>) -> Result<(), String> {
         let mut admitted = Ok(());
         self.shared
             .origin
@@ -106,9 +118,8 @@ impl Directory {
         (self.shared.view.borrow().awaits(to)).then_some(NotStartedClaim { is_initial })
     }
 
-    /// Checks the claim of the sender of an accepted stream. Errors: the reason for rejecting it.
-    #[doc(hidden)]
-    pub fn admit_claim(&self, from: NodeId, claim: Option<NotStartedClaim>) -> Result<(), String> {
+    /// Checks the claim of a sender.
+    fn admit_claim(&self, from: NodeId, claim: Option<NotStartedClaim>) -> Result<(), String> {
         let view = self.shared.view.borrow();
         if !claim.is_some_and(|claim| view.is_rival(from, claim)) {
             return Ok(());

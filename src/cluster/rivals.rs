@@ -20,10 +20,7 @@ pub struct NotStartedClaim {
 impl ClusterView {
     /// Returns true if the newest list has this node, and says that `other` has never started.
     pub(super) fn awaits(&self, other: NodeId) -> bool {
-        let newest = match self.pending.is_empty() {
-            true => &self.agreed,
-            false => &self.pending,
-        };
+        let newest = self.newest();
         newest.get(self.node).is_some() && newest.get(other).is_some_and(|it| !it.started)
     }
 

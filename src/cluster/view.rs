@@ -112,6 +112,14 @@ impl ClusterView {
         listed.or_else(|| self.learned(id))
     }
 
+    /// Returns the last list in this node's log.
+    pub(super) fn newest(&self) -> &Members {
+        match self.pending.is_empty() {
+            true => &self.agreed,
+            false => &self.pending,
+        }
+    }
+
     fn learned(&self, id: NodeId) -> Option<&Member> {
         let member = self.learned.get(id);
         member.filter(|_| !self.agreed.was_removed(id))
@@ -132,10 +140,7 @@ impl ClusterView {
             let others: Vec<&Member> = others.collect();
             2 * others.iter().copied().filter(rejects).count() > others.len()
         };
-        let own = match self.pending.is_empty() {
-            true => &self.agreed,
-            false => &self.pending,
-        };
+        let own = self.newest();
         // A list without this node is newer as well. Others may date from the time when this node joined.
         let is_newer = self.learned.is_newer_than(own) || self.learned.get(self.node).is_none();
         let is_dismissed = is_majority(own) || is_newer && is_majority(&self.learned);

@@ -71,8 +71,7 @@ impl PeerService {
         let mut stopping = self.stopping.clone();
         let mut changes = self.directory.watch();
         let (hello, signer, accepted) = self.accept(&mut stream, security).await?;
-        let admitted = (self.directory.admit_claim(hello.from, claim))
-            .and_then(|()| self.directory.admit_origin(hello.from, origin));
+        let admitted = self.directory.admit(hello.from, claim, origin);
         admitted.map_err(|reason| self.refuse(&hello, Code::FailedPrecondition, reason))?;
         let traffic = self.traffic.of(accepted.from());
         loop {

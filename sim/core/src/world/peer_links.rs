@@ -99,10 +99,9 @@ impl PeerReceiver {
         // The sender opens another stream, with its present knowledge.
         streams.remove(&from);
         let stream = self.directory.accept(sender.hello(self.node))?;
-        let admitted = (self
+        let admitted = self
             .directory
-            .admit_claim(from, sender.claim_about(self.node)))
-        .and_then(|()| self.directory.admit_origin(from, origin));
+            .admit(from, sender.claim_about(self.node), origin);
         admitted.map_err(|reason| PeerRejected {
             reason,
             is_permanent: false,

@@ -104,9 +104,7 @@ impl Site {
         };
         let origin = sender.directory.origin().borrow().stated();
         let claim = sender.directory.claim_about(to);
-        let admitted = (receiver.directory.admit_claim(from, claim))
-            .and_then(|()| receiver.directory.admit_origin(from, origin));
-        if admitted.is_err() {
+        if receiver.directory.admit(from, claim, origin).is_err() {
             return false;
         }
         if !sender.has_its_disk {
