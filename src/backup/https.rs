@@ -26,7 +26,7 @@ use tokio_rustls::rustls::{
 };
 
 use super::bucket::Variables;
-use crate::{env::task::sleep, rpc::tls::explain};
+use crate::{env::task::sleep, rpc::tls::explain_with};
 
 /// The variable with the path of a PEM file of all authorities, as for Amazon's own programs.
 const AUTHORITIES: &str = "AWS_CA_BUNDLE";
@@ -131,7 +131,7 @@ fn cause(error: &HttpError) -> String {
         HttpErrorKind::Timeout => {
             "timed out; check the address, or raise AWS_TIMEOUT or AWS_CONNECT_TIMEOUT".to_owned()
         }
-        _ => explain(error).replace("trusted_ca_file", AUTHORITIES),
+        _ => explain_with(error, AUTHORITIES),
     }
 }
 

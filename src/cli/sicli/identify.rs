@@ -51,9 +51,7 @@ pub(super) async fn explain(error: CommandError, connections: &Connections) -> C
     if are_strangers {
         return CommandError::unknown(reasons.join("; "));
     }
-    // Errors of TLS name the setting of a node.
-    let own = "is not in the file of --cacert";
-    reasons.insert(0, error.message.replace("is not in trusted_ca_file", own));
+    reasons.insert(0, error.message);
     CommandError {
         code: error.code,
         message: reasons.join("; "),

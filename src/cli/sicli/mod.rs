@@ -76,7 +76,7 @@ use crate::{
     client::{Client, ClientError, ClientSecurity, Connections, Login},
     config::{ConfigError, TlsFiles},
     env::{Clock, machine_rng},
-    rpc::tls::TlsContext,
+    rpc::tls::{TlsContext, with_ca_name},
 };
 
 /// Exit code of a negative result.
@@ -365,7 +365,8 @@ async fn open_connections(
         true => None,
         false => {
             let loaded = TlsContext::load("client", &files, Vec::new(), Clock::system()).await;
-            Some(loaded.map_err(|error| unusable_file(prefix, &error))?)
+            let loaded = loaded.map_err(|error| unusable_file(prefix, &error))?;
+            Some(with_ca_name(loaded, &format!("the file of {prefix}cacert")))
         }
     };
     let login = login.clone();

@@ -147,9 +147,7 @@ impl Authorities {
         if !root.is_authority || !intermediates().all(|issuer| may_sign(&issuer.der())) {
             Err("was issued by a certificate that is not a CA: that needs CA:TRUE and keyCertSign")
         } else if root.is_early(now) || root.is_expired(now) {
-            Err(
-                "was issued by a CA that has expired or is not valid yet: renew it in trusted_ca_file",
-            )
+            Err("was issued by a CA that has expired or is not valid yet: renew the CA certificate")
         } else if !root.permits(usage) {
             Err("was issued by a CA whose extended key usage excludes this use")
         } else if root

@@ -13,7 +13,7 @@ use tonic::{
     transport::{self, Channel},
 };
 
-use super::TlsContext;
+use super::{TlsContext, explain::CA_SETTING};
 use crate::types::{Endpoint, Scheme};
 
 /// The flow-control window of a connection in bytes. A stream has 2 MiB of it.
@@ -61,7 +61,8 @@ pub async fn connect(
             ));
         }
     };
-    channel.map_err(|error| super::explain(&error))
+    let ca_name = tls.map_or(CA_SETTING, |tls| &tls.ca_name);
+    channel.map_err(|error| super::explain_with(&error, ca_name))
 }
 
 impl Service<Uri> for TlsDialer {

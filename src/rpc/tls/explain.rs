@@ -4,6 +4,9 @@ use std::{error::Error, fmt, sync::Arc};
 
 use tokio_rustls::rustls::{self, AlertDescription, CertificateError, OtherError};
 
+/// The name by which the operator of a node knows its CA certificates.
+pub(super) const CA_SETTING: &str = "trusted_ca_file";
+
 /// The reason for refusing a certificate, as the rest of a sentence that begins with it.
 #[derive(Debug)]
 struct RefusedCertificate(String);
@@ -24,11 +27,16 @@ pub(super) fn refusal(reason: impl Into<String>) -> CertificateError {
 /// Returns the cause of a failed connection: for TLS the problem with a certificate and its remedy, otherwise the
 /// innermost error.
 pub fn explain(error: &(dyn Error + 'static)) -> String {
+    explain_with(error, CA_SETTING)
+}
+
+/// Does the same for a side whose user knows its CA certificates as `ca_name`.
+pub fn explain_with(error: &(dyn Error + 'static), ca_name: &str) -> String {
     let mut innermost = error;
     let mut current = Some(error);
     while let Some(error) = current {
         if let Some(cause) = tls_error(error) {
-            return explain_tls(cause);
+            return explain_tls(cause, ca_name);
         }
         innermost = error;
         current = error.source();
@@ -46,9 +54,9 @@ fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> 
     tls_error(wrapped)
 }
 
-fn explain_tls(error: &rustls::Error) -> String {
+fn explain_tls(error: &rustls::Error, ca_name: &str) -> String {
     match error {
-        rustls::Error::InvalidCertificate(cause) => explain_certificate(cause),
+        rustls::Error::InvalidCertificate(cause) => explain_certificate(cause, ca_name),
         rustls::Error::NoCertificatesPresented => {
             "the other side presented no certificate: set its cert_file".to_owned()
         }
@@ -77,7 +85,7 @@ fn explain_tls(error: &rustls::Error) -> String {
     }
 }
 
-fn explain_certificate(error: &CertificateError) -> String {
+fn explain_certificate(error: &CertificateError, ca_name: &str) -> String {
     match error {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "the other side's certificate has expired: renew it".to_owned()
@@ -87,8 +95,7 @@ fn explain_certificate(error: &CertificateError) -> String {
         }
         // A bad signature means another authority of the same name.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "the other side's certificate was issued by a CA that is not in trusted_ca_file"
-                .to_owned()
+            format!("the other side's certificate was issued by a CA that is not in {ca_name}")
         }
         CertificateError::NotValidForNameContext {
             expected,

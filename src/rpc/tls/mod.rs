@@ -59,7 +59,7 @@ use tokio_rustls::{
 };
 
 pub use dial::connect;
-pub use explain::explain;
+pub use explain::{explain, explain_with};
 pub use fetch::fetch;
 pub use policy::{AllowedNames, PeerPolicy, PortPolicy};
 pub use protocols::Protocols;
@@ -93,6 +93,8 @@ pub enum Security {
 #[derive(Clone, Debug)]
 pub struct TlsContext {
     shared: Arc<SharedContext>,
+    /// The name of the CA certificates in the errors of outgoing connections.
+    ca_name: Arc<str>,
 }
 
 #[derive(Debug)]
@@ -243,7 +245,16 @@ pub async fn load_port(
     };
     Ok(TlsContext {
         shared: Arc::new(shared),
+        ca_name: explain::CA_SETTING.into(),
     })
+}
+
+/// Returns the context of a program whose user knows the CA certificates by another name than the setting of a node.
+pub fn with_ca_name(tls: TlsContext, name: &str) -> TlsContext {
+    TlsContext {
+        ca_name: name.into(),
+        ..tls
+    }
 }
 
 /// Sets the hosts of all members, by which the port for peers recognises their certificates.

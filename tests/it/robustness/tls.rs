@@ -117,4 +117,11 @@ async fn clients_need_a_certificate_of_a_trusted_authority() {
     run(cluster.sicli().arg("cert").arg(&other));
     let stranger = other.join("ca.pem").display().to_string();
     refused(&["--cacert", &stranger], "not in the file of --cacert");
+    let mut export = cluster.sicli();
+    export
+        .args(identity)
+        .args(["--timeout", "2s", "export", "--to", cluster.address(0)]);
+    let output = export.args(["--to-cacert", &stranger]).output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("not in the file of --to-cacert"), "{error}");
 }
