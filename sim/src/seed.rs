@@ -6,9 +6,8 @@ use serde_json::{Map, Value};
 
 use crate::{
     draw::{Stream, draw},
-    files,
     oracle::Violation,
-    plan::{Plan, from_json},
+    plan::{Plan, from_json, read_plan},
     run::{run, run_twice},
     side_run::{SideOutcome, SidePlan},
     world::RunOutcome,
@@ -105,11 +104,13 @@ impl AnyPlan {
 
     /// Reads a saved plan of any kind. Errors: the path, and the defect.
     pub fn load(path: &Path) -> Result<AnyPlan, String> {
-        let text = files::read_typed(path)?;
+        let text = read_plan(path)?;
         let named = |error: String| format!("{}: {error}", path.display());
         let fields = serde_json::from_str::<Map<String, Value>>(&text);
         if fields.map_err(|error| named(error.to_string()))?.len() != 1 {
-            return Ok(AnyPlan::Cluster(Box::new(Plan::load(path)?)));
+            return Ok(AnyPlan::Cluster(Box::new(
+                Plan::parse(&text).map_err(named)?,
+            )));
         }
         let side: SidePlan = from_json(&text).map_err(named)?;
         side.check().map_err(named)?;

@@ -81,6 +81,23 @@ mod simulated {
     }
 
     #[test]
+    fn a_plan_is_loaded_from_a_pipe() {
+        use std::{io::Write, os::fd::AsRawFd};
+        let mut plans = AnyPlan::of_seed(7).into_iter();
+        let Some(AnyPlan::Cluster(plan)) = plans.find(|it| matches!(it, AnyPlan::Cluster(_)))
+        else {
+            panic!("every seed has a cluster");
+        };
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        let json = serde_json::to_vec(&plan).unwrap();
+        assert!(json.len() < 16 << 10, "it fits into any pipe");
+        writer.write_all(&json).unwrap();
+        drop(writer);
+        let path = format!("/dev/fd/{}", reader.as_raw_fd());
+        assert_eq!(AnyPlan::load(path.as_ref()), Ok(AnyPlan::Cluster(plan)));
+    }
+
+    #[test]
     fn a_seed_is_reproducible() {
         let seed = first_seed();
         for seed in seed..seed + 10 {

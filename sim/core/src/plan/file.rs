@@ -18,6 +18,20 @@ const PHASE_MS_MAX: u64 = 3_600_000;
 /// The directories that a node may lose; the empty path stands for its disk.
 const DIRECTORIES: [&str; 3] = ["", "log", "shard-0"];
 
+/// Returns the text of the plan at `path`, which may be a pipe. Errors: the path, and the defect.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "plans are read from the real disk"
+)]
+pub fn read_plan(path: &Path) -> Result<String, String> {
+    let told = |error: String| format!("{}: {error}", path.display());
+    let bytes = std::fs::read(path).map_err(|error| told(error.to_string()))?;
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(told(format!("{} bytes are no plan", bytes.len())));
+    }
+    sisyphus_input::text(&bytes).map_err(|error| told(error.to_string()))
+}
+
 /// Reads a plan of any kind, without checking it. Errors: the field and its defect.
 pub fn from_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
     let mut reader = serde_json::Deserializer::from_str(json);
@@ -46,18 +60,8 @@ impl Plan {
     }
 
     /// Reads the plan at `path`. Errors: the path, and the defect.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "plans are read from the real disk"
-    )]
     pub fn load(path: &Path) -> Result<Self, String> {
-        let bytes = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
-        let told = |error: String| format!("{}: {error}", path.display());
-        if bytes.len() > FILE_BYTES_MAX {
-            return Err(told(format!("{} bytes are no plan", bytes.len())));
-        }
-        let text = sisyphus_input::text(&bytes).map_err(|error| told(error.to_string()))?;
-        Plan::parse(&text).map_err(told)
+        Plan::parse(&read_plan(path)?).map_err(|error| format!("{}: {error}", path.display()))
     }
 
     /// Saves the plan at `path`, and creates missing directories.

@@ -51,7 +51,7 @@ pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
 pub use fault_kind::{Corruption, Cut, Direction, FaultKind, FaultTarget, FileKind};
-pub use file::from_json;
+pub use file::{from_json, read_plan};
 pub use generate::disable_features;
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
 pub use node_event::NodeEvent;
