@@ -261,27 +261,11 @@ async fn members_are_added_removed_and_replaced_under_load_without_data_loss() {
     assert_nothing_lost(&cluster, load, writer, &history).await;
 }
 
-/// Waits until all members are marked as started.
-async fn wait_until_all_started(cluster: &Cluster) {
-    let clock = Clock::system();
-    while members(cluster)
-        .iter()
-        .any(|member| member["started"] == false)
-    {
-        assert!(
-            clock.now_us() < PATIENCE.as_micros() as u64,
-            "{:?}",
-            members(cluster)
-        );
-        clock.sleep(std::time::Duration::from_millis(100)).await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn an_initial_member_with_a_lost_disk_is_rejected_after_a_full_restart() {
     let mut cluster = Cluster::start("lost_disk", 3);
     cluster.leader().await;
-    wait_until_all_started(&cluster).await;
+    crate::backups::introduced(&cluster).await;
     let writer = SequentialWriter::start(cluster.client(0));
     writer.wait_for_more(WRITES).await;
     let written = writer.stop().await;
