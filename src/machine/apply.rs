@@ -143,6 +143,13 @@ impl Machine {
         }
     }
 
+    /// Has the first list in the log determine the founders, because those of [`Self::found`] may be later members. To be
+    /// called only while no list and no membership was applied.
+    #[doc(hidden)]
+    pub fn doubt_founders(&mut self) {
+        self.state.are_founders_assumed = true;
+    }
+
     /// Returns a reader of this machine's data. It works while entries are applied.
     pub fn reader(&self) -> Reader {
         Reader::new(
@@ -275,6 +282,7 @@ impl Machine {
                 .map_err(|error| MachineError::Command { at, error })?,
         };
         self.state.membership = new.membership.clone();
+        self.state.are_founders_assumed = false;
         self.state.advance(at, 0, &new.context, &[]);
         self.follow_members();
         Ok(self.replace_members(members))
@@ -283,6 +291,9 @@ impl Machine {
     /// Replaces the list of members, without those that take no part. The list before it is not in the
     /// hash: a node that joins was not told the founders' own.
     fn replace_members(&mut self, mut members: Members) -> Reply {
+        if std::mem::take(&mut self.state.are_founders_assumed) {
+            self.state.membership = Membership::of_voters(members.iter().map(|member| member.id));
+        }
         let membership = &self.state.membership;
         // Unknown to a node that joins, until the entry that adds it.
         if !membership.is_empty() {

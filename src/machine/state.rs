@@ -29,6 +29,8 @@ pub(super) struct State {
     pub hash: u64,
     /// Voters and learners as of the last entry; empty on a node that joins and has not received them.
     pub membership: Membership,
+    /// True until the log has confirmed or corrected `membership`, if it is in doubt. Not stored.
+    pub are_founders_assumed: bool,
     /// Their names and addresses.
     pub members: Members,
     /// The clients and their last requests.
@@ -59,6 +61,7 @@ impl Default for State {
             revision_times: RevisionTimes::default(),
             hash: 0,
             membership: Membership::default(),
+            are_founders_assumed: false,
             members: Members::default(),
             sessions: Sessions::default(),
             leases: Leases::default(),

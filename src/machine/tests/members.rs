@@ -89,6 +89,22 @@ fn one_that_joins_comes_to_the_same_without_knowing_the_founders() {
 }
 
 #[test]
+fn only_the_first_list_corrects_founders_that_are_in_doubt() {
+    block_on(async {
+        let mut bench = Bench::new(tiny()).await;
+        let founders = list(&["a", "b", "c"]);
+        bench.machine.found(&voters([1, 2, 4]), &founders);
+        bench.machine.doubt_founders();
+        for members in [founders, list(&["a", "b", "c", "d"])] {
+            let command = Command::anonymous(Request::Members(members));
+            bench.apply(command.encode()).await.expect("applied");
+            assert_eq!(bench.machine.membership(), &voters(1..=3));
+            assert_eq!(bench.names(), ["a", "b", "c"]);
+        }
+    });
+}
+
+#[test]
 fn who_takes_no_part_any_more_leaves_the_list_for_good() {
     block_on(async {
         let mut bench = Bench::new(tiny()).await;

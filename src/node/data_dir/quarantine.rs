@@ -4,7 +4,7 @@
 //! The next start rebuilds the state, once. The old files are kept as evidence, by hard links in a separate
 //! directory. The state machine begins empty. The log keeps its term and vote, but no entries, and is marked as
 //! incomplete. Raft therefore neither lets the node vote nor counts its acknowledgements until the leader has
-//! sent it a snapshot and a log (`raft`: "Promises and the disk"). Nothing of the old state is served.
+//! sent it the log, or a snapshot (`raft`: "Promises and the disk"). Nothing of the old state is served.
 //!
 //! All replicas of the node are rebuilt, whichever was wrong: they have shared its memory and its log.
 //!

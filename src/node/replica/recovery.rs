@@ -1,5 +1,6 @@
 //! The recovery of a replica: opens its state machine, and makes it and the log consistent with each other.
 
+use super::membership::last_members;
 use crate::{
     cluster::{ClusterOrigin, Members},
     env::rare,
@@ -10,8 +11,8 @@ use crate::{
         resources::NodeResources,
         shard::SYSTEM,
     },
-    raft::{Base, HardState, Membership, Persist, Restored},
-    types::{LogPosition, ShardId},
+    raft::{Base, Entry, HardState, Membership, Persist, Restored},
+    types::{Index, LogPosition, ShardId},
 };
 
 /// The durable state with which a replica starts.
@@ -80,6 +81,9 @@ impl RecoveredShard {
                 _ => &Members::default(),
             };
             machine.found(&restored.base.membership, names);
+            if shard == SYSTEM && are_founders_in_doubt(&restored, machine.applied().index) {
+                machine.doubt_founders();
+            }
         }
         Ok(RecoveredShard {
             shard,
@@ -153,6 +157,22 @@ fn found(founders: &Members, restored: Restored, store: &mut LogStore) -> Restor
         store.append(SYSTEM, &persist);
     }
     Restored { base, ..restored }
+}
+
+/// Returns true if a state that has applied the entries up to `applied` may have other founders than the cluster had.
+///
+/// A log that was discarded or lost begins again with the membership of that time, or of the configuration. With these as
+/// founders, the old entries would have other outcomes than on the other replicas. Such a log is marked as incomplete at first.
+/// Once it is restored, it contains the change of members, if there was one.
+fn are_founders_in_doubt(log: &Restored, applied: Index) -> bool {
+    let is_change = |entry: &Entry| entry.payload.membership().is_some();
+    let known = &log.entries[..log
+        .entries
+        .partition_point(|entry| entry.at.index <= applied)];
+    let is_untold = known.len() as u64 == applied
+        && !known.iter().any(is_change)
+        && last_members(known).is_none();
+    is_untold && (log.damaged || log.entries.iter().any(is_change))
 }
 
 /// Returns true if another node can have the state that this log belongs to.

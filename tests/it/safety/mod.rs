@@ -10,6 +10,7 @@ mod access;
 mod answers;
 mod events;
 mod old_state;
+mod rebuild;
 mod restores;
 
 use std::{net::SocketAddr, time::Duration};
