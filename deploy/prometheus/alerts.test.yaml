@@ -182,17 +182,19 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="SisyphusEvenVoters", alertstate="firing", severity="warning", job="db"}', value: 1 }
 
-  - name: A node has failed, another one has a damaged disk, and a third one an incomplete log.
+  - name: A node has failed, another one has a damaged disk, a third one an incomplete log, and a fourth one an alarm.
     interval: 1m
     input_series:
       - { series: 'sisyphus_node_failed{job="db", instance="1"}', values: 0x5 1x5 }
       - { series: 'sisyphus_corruptions_detected_total{job="db", instance="2"}', values: 0x5 1x5 }
       - { series: 'sisyphus_log_conflict{job="db", instance="3"}', values: 0x5 1x5 }
+      - { series: 'sisyphus_corruption_alarms{job="db", instance="4"}', values: 0x5 1x5 }
     promql_expr_test:
       - { eval_time: 5m, expr: ALERTS, exp_samples: [] }
       - eval_time: 7m
         expr: ALERTS
         exp_samples:
+          - { labels: 'ALERTS{alertname="SisyphusReplicasDiverged", alertstate="firing", severity="critical", job="db", instance="4"}', value: 1 }
           - { labels: 'ALERTS{alertname="SisyphusNodeFailed", alertstate="firing", severity="critical", job="db", instance="1"}', value: 1 }
           - { labels: 'ALERTS{alertname="SisyphusDataDamaged", alertstate="firing", severity="critical", job="db", instance="2"}', value: 1 }
           - { labels: 'ALERTS{alertname="SisyphusDataDamaged", alertstate="firing", severity="critical", job="db", instance="3"}', value: 1 }

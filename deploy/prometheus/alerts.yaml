@@ -114,6 +114,14 @@ groups:
           description: "The other nodes have the data. The log of the node names the file."
           runbook: "docs/runbooks.md#sisyphusdatadamaged"
 
+      - alert: SisyphusReplicasDiverged
+        expr: sisyphus_corruption_alarms > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports that replicas have or had different states"
+          description: "etcdctl alarm list names the member, or 0 if the replicas still differ and no majority agrees."
+          runbook: "docs/runbooks.md#sisyphusreplicasdiverged"
+
       - alert: SisyphusDiskSpaceLow
         expr: sisyphus_disk_space_low == 1
         labels: { severity: critical }

@@ -46,7 +46,8 @@ impl Gateway {
         system.map(|it| it.space_alarms()).unwrap_or_default()
     }
 
-    /// Returns the members whose state was replaced because it was wrong, until an operator ends the alarm.
+    /// Returns the members whose state was replaced because it was wrong, until an operator ends the alarm. 0 stands for
+    /// replicas that differ without a majority.
     pub fn corruption_alarms(&self) -> BTreeSet<NodeId> {
         let reader = self.host.stale(SHARD);
         reader

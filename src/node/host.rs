@@ -14,7 +14,7 @@ use crate::{
     config::{HistoryLimit, Limits},
     env::{
         Clock, Disk, LogLimit, Transport,
-        task::{Semaphore, Tasks, oneshot, watch},
+        task::{Notify, Semaphore, Tasks, oneshot, watch},
     },
     machine::{self, Caller, ClusterSettings, MachineError},
     node::{
@@ -85,6 +85,8 @@ pub(super) struct NodeShared {
     pub(super) clock: Clock,
     pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) failure: Failure,
+    /// Notified while replicas differ and no majority agrees.
+    pub(super) disagreement: Arc<Notify>,
     /// The limit on log messages about invalid frames.
     pub(super) warnings: LogLimit,
     pub(super) space: watch::Receiver<SpaceStatus>,

@@ -65,6 +65,11 @@ impl Node {
         (self.inner.disk.clone(), reserve_bytes)
     }
 
+    /// Waits until a comparison shows that replicas differ, and that no majority agrees. One waiter at a time.
+    pub async fn replicas_disagree(&self) {
+        self.inner.disagreement.notified().await;
+    }
+
     /// Returns true if this node has set a wrong state aside, and has not raised an alarm for it.
     pub async fn has_unreported_quarantine(&self) -> DiskResult<bool> {
         quarantine::is_unreported(&self.inner.disk).await

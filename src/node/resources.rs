@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak, atomic::AtomicU64};
 use crate::{
     env::{
         RateLimiter,
-        task::{WeakSender, watch},
+        task::{Notify, WeakSender, watch},
     },
     machine::{Courier, MachineResources},
     node::{
@@ -25,6 +25,8 @@ pub(super) struct NodeResources {
     pub config: NodeConfig,
     pub environment: Environment,
     pub failure: Failure,
+    /// Notified while replicas differ and no majority agrees.
+    pub disagreement: Arc<Notify>,
     /// The input of the log writer, which ends with the last replica.
     pub writer: WeakSender<WriterJob>,
     /// The space on this node's disk.
@@ -85,6 +87,7 @@ impl NodeResources {
             config,
             environment,
             failure: Failure::default(),
+            disagreement: Arc::default(),
             writer,
             space,
             space_reports: SpaceReports::default(),

@@ -81,6 +81,7 @@ fn start_tasks(
         clock: environment.clock.clone(),
         warnings: LogLimit::new(environment.clock.clone()),
         failure: node.failure.clone(),
+        disagreement: node.disagreement.clone(),
         space: node.space.clone(),
         system: shards.remove(&SYSTEM).expect("every node has this replica"),
         data: RwLock::new(shards),

@@ -10,7 +10,10 @@
 
 use std::time::Duration;
 
-use super::bootstrap::{Dialer, LocalMember, ask_members, founder_addresses};
+use super::{
+    bootstrap::{Dialer, LocalMember, ask_members, founder_addresses},
+    corruption_alarms::CorruptionAlarms,
+};
 use crate::{
     cluster::{AdminCommand, ClusterView, Directory, Member, Members, Roster},
     config::Config,
@@ -18,14 +21,11 @@ use crate::{
         Clock,
         task::{Tasks, select},
     },
-    gateway::{Consistency, Gateway, RequestContext, SHARD},
+    gateway::{Consistency, Gateway, SHARD},
     machine,
     node::{Node, NodeConfig, RequestError},
     types::Endpoint,
 };
-
-/// The timeout of a request to the cluster.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout of a node's introduction: so many election timeouts, and at least this time. It is short, because a new cluster
 /// has no leases or users while a running member's introduction is lost.
@@ -154,7 +154,12 @@ impl MembershipSync {
         let clock = self.dialer.clock.clone();
         tasks.spawn(follow_dismissal(host, directory, clock));
         tasks.spawn(self.gateway.clone().catch_up());
-        tasks.spawn(self.clone().report_quarantine());
+        let alarms = CorruptionAlarms {
+            host: self.host.clone(),
+            gateway: self.gateway.clone(),
+            clock: self.dialer.clock.clone(),
+        };
+        tasks.spawn(alarms.run(self.local.node));
         tasks.spawn(self.clone().look_for_leader());
         if let Some(own) = own {
             tasks.spawn(self.introduce(own, source));
@@ -223,28 +228,6 @@ impl MembershipSync {
             gateway.admin(&command, &context).await?;
         }
         Ok(())
-    }
-
-    /// Raises an alarm if this node has set a wrong state aside, once.
-    async fn report_quarantine(self) {
-        while let Ok(true) = self.host.has_unreported_quarantine().await {
-            let context = self.context();
-            let raised = self
-                .gateway
-                .set_corruption_alarm(self.local.node, true, &context);
-            if raised.await.is_ok() {
-                // After an error the next start raises it again.
-                let _ = self.host.quarantine_reported().await;
-                return;
-            }
-            self.dialer.clock.sleep(PAUSE).await;
-        }
-    }
-
-    /// Returns the context of a request of this member.
-    fn context(&self) -> RequestContext {
-        let context = self.gateway.context(REQUEST_TIMEOUT);
-        context.for_caller(machine::Caller::Cluster)
     }
 
     async fn learn_from_others(&self, members: &Members) {

@@ -24,6 +24,7 @@
 //! | `access` | the permission that each method and route needs | yes |
 //! | `connections` | limits, timeouts and encryption of connections | no |
 //! | `entry`, `bootstrap`, `join`, `membership_sync` | determines which member a node is; keeps members up to date | yes |
+//! | `corruption_alarms` | raises the alarm `CORRUPT` | yes |
 //!
 //! Common to all protocols:
 //! * Every request has a *deadline*: the client's or the configured one, whichever is earlier.
@@ -44,6 +45,7 @@ mod client_services;
 mod connections;
 #[cfg(not(feature = "simulated"))]
 mod console;
+mod corruption_alarms;
 #[cfg(not(feature = "simulated"))]
 mod dispatch;
 mod entry;

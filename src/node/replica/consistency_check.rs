@@ -10,11 +10,12 @@
 //!
 //! Every replica judges only itself. So a corrupt peer cannot quarantine a healthy one, and the leader is
 //! treated like any other. If no quorum agrees, for example because two voters differ, it is unknown which
-//! replica is corrupt. This is logged, and both continue.
+//! replica is corrupt. All continue, and each comparison that shows it asks the node for an alarm.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
+    env::task::Notify,
     node::{
         data_dir::quarantine::INHERITED,
         replica::{applier::ApplierJob, group::RaftGroup},
@@ -66,6 +67,8 @@ pub(crate) struct ConsistencyCheck {
     logged: Index,
     /// The last entry of a snapshot that this process has installed, until a quorum has agreed with the state.
     unconfirmed: Option<Index>,
+    /// Notified of every [`Difference::Undecided`].
+    disagreement: Arc<Notify>,
 }
 
 /// A difference between replicas.
@@ -84,8 +87,11 @@ pub(crate) enum Difference {
 
 impl ConsistencyCheck {
     /// Creates the check of a replica that starts with this state.
-    pub(super) fn new(state: StateHash, now_us: u64) -> Self {
-        let mut check = ConsistencyCheck::default();
+    pub(super) fn new(state: StateHash, now_us: u64, disagreement: Arc<Notify>) -> Self {
+        let mut check = ConsistencyCheck {
+            disagreement,
+            ..ConsistencyCheck::default()
+        };
         check.changed(state, now_us);
         check
     }
@@ -222,12 +228,15 @@ impl ConsistencyCheck {
         let verdict = self.judge(own, index, group.raft.membership());
         match verdict {
             None => {}
-            Some(Difference::Undecided) if index <= self.logged => {}
             Some(Difference::Undecided) => {
-                self.logged = index;
-                tracing::error!(
-                    "{shard}: replicas differ after entry {index}, and no majority agrees"
-                );
+                self.disagreement.notify_one();
+                if index > self.logged {
+                    self.logged = index;
+                    tracing::error!(
+                        "{shard}: replicas differ after entry {index}, and no majority agrees: make the node whose \
+                         data you trust the leader, and replace the others one at a time"
+                    );
+                }
             }
             Some(Difference::Wrong { theirs, own }) => {
                 let origin = self.unconfirmed.map_or("", |_| INHERITED);
@@ -291,7 +300,7 @@ mod tests {
     fn a_hash_is_repeated_while_the_state_does_not_change() {
         const SECOND: u64 = 1_000_000;
         let state = |index| StateHash { index, hash: 7 };
-        let mut consistency = ConsistencyCheck::new(state(0), 0);
+        let mut consistency = ConsistencyCheck::new(state(0), 0, Arc::default());
         assert_eq!(consistency.repetition(SECOND), None, "it is empty");
         consistency.changed(state(5), SECOND);
         assert_eq!(consistency.repetition(2 * SECOND - 1), None);

@@ -233,7 +233,7 @@ fn assemble(
         commit_notice: CommitNotice::default(),
         transfers: Transfers::new(incarnation),
         damage: StateDamage::new(machine.reader(), replaces),
-        consistency: ConsistencyCheck::new(state, now_us),
+        consistency: ConsistencyCheck::new(state, now_us, node.disagreement.clone()),
         losses: ReportedLosses::default(),
         disk: DiskWatch::new(config.limits.election_ticks),
         space: ClusterSpace::new(config.node, node.space.clone(), reports, now_us),

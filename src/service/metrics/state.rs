@@ -52,7 +52,7 @@ impl Collector for StateCollector {
                 gauge(
                     &mut encoder,
                     "sisyphus_corruption_alarms",
-                    "Members whose state was wrong and was replaced, until an operator ends the alarm",
+                    "Active CORRUPT alarms: the state of a member was wrong, or the replicas differ",
                     self.gateway.corruption_alarms().len() as u64,
                 )?;
                 former::encode(shard, &mut encoder)?;

@@ -12,6 +12,7 @@ mod events;
 mod old_state;
 mod rebuild;
 mod restores;
+mod reused_term;
 
 use std::{net::SocketAddr, time::Duration};
 

@@ -2,7 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "a test damages a log")]
 
-use std::{fs, path::Path, process::Command};
+use std::fs;
 
 use serde_json::json;
 
@@ -151,48 +151,4 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
         json!([alarm])
     );
     assert!(alarms().await.is_null());
-}
-
-/// Raft takes entries of equal index and term for equal. Here the cluster lives through the same terms twice.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_log_differs_in_the_same_term_sets_its_data_aside_without_further_writes() {
-    let mut cluster = Cluster::start("term-used-twice", 3);
-    let put_and_stop = async |cluster: &mut Cluster, value: &str| {
-        let one = Caller::of(cluster, 0).await.ready().await;
-        one.put("key", value).await;
-        // A read shows that the node has applied the write.
-        for at in 0..3 {
-            let node = Caller::of(cluster, at).await.ready().await;
-            node.must("kv/range", json!({ "key": b64("key") })).await;
-        }
-        (0..3).for_each(|at| cluster.kill(at));
-    };
-    let copy = |from: &Path, to: &Path| {
-        let _ = fs::remove_dir_all(to);
-        let copied = Command::new("cp").arg("-R").args([from, to]).status();
-        assert!(copied.unwrap().success());
-    };
-    let dirs = [0, 1, 2].map(|at| cluster.data_dir(at));
-    put_and_stop(&mut cluster, "first").await;
-    for dir in &dirs {
-        copy(dir, &dir.with_extension("before"));
-    }
-    (0..3).for_each(|at| cluster.restart(at));
-    put_and_stop(&mut cluster, "lost").await;
-    copy(&dirs[2], &dirs[2].with_extension("lost"));
-    for dir in &dirs {
-        copy(&dir.with_extension("before"), dir);
-    }
-    (0..3).for_each(|at| cluster.restart(at));
-    put_and_stop(&mut cluster, "kept").await;
-    copy(&dirs[2].with_extension("lost"), &dirs[2]);
-    (0..3).for_each(|at| cluster.restart(at));
-
-    let one = Caller::of(&cluster, 0).await.ready().await;
-    let alarms = async || one.call("maintenance/alarm", json!({})).await.json()["alarms"].clone();
-    let alarm = json!([{ "memberID": "3", "alarm": "CORRUPT" }]);
-    eventually("an alarm", async || alarms().await == alarm).await;
-    let three = Caller::of(&cluster, 2).await.ready().await;
-    let read = three.must("kv/range", json!({ "key": b64("key") })).await;
-    assert_eq!(read["kvs"][0]["value"], b64("kept"));
 }

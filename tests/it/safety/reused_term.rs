@@ -1,0 +1,128 @@
+//! Raft takes entries of equal index and term for equal. Here a cluster lives through the same term several times.
+
+#![expect(clippy::disallowed_methods, reason = "a test copies data directories")]
+
+use std::{fs, path::Path, process::Command};
+
+use serde_json::{Value, json};
+
+use super::{Caller, b64, eventually, with};
+use crate::support::Cluster;
+
+/// The number of attempts to end all lives in the same term. An election may take several.
+const ATTEMPTS: usize = 10;
+
+fn copy(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    let copied = Command::new("cp").arg("-R").args([from, to]).status();
+    assert!(copied.unwrap().success());
+}
+
+/// Returns the value of the key on a node, after a linearizable read.
+async fn value_at(cluster: &Cluster, at: usize) -> Value {
+    let node = Caller::of(cluster, at).await.ready().await;
+    let read = node.must("kv/range", json!({ "key": b64("key") })).await;
+    read["kvs"][0]["value"].clone()
+}
+
+/// Writes the key, kills the nodes once all have applied that, and keeps their directories under the name of the value.
+/// Returns the last term.
+async fn live(cluster: &mut Cluster, value: &str) -> u64 {
+    let one = Caller::of(cluster, 0).await.ready().await;
+    one.put("key", value).await;
+    for at in 0..3 {
+        assert_eq!(value_at(cluster, at).await, b64(value));
+    }
+    let term = cluster.statuses().await.unwrap()[0].raft_term;
+    (0..3).for_each(|at| cluster.kill(at));
+    for dir in (0..3).map(|at| cluster.data_dir(at)) {
+        copy(&dir, &dir.with_extension(value));
+    }
+    term
+}
+
+/// Gives each node the directory that it had at the end of a life.
+fn restore(cluster: &Cluster, lives: [&str; 3]) {
+    for (at, life) in lives.into_iter().enumerate() {
+        let dir = cluster.data_dir(at);
+        copy(&dir.with_extension(life), &dir);
+    }
+}
+
+/// Returns a stopped cluster whose nodes have written these values to the key, all in the same term.
+async fn forked(name: &str, values: [&str; 3]) -> Cluster {
+    let mut cluster = Cluster::start(name, 3);
+    live(&mut cluster, "first").await;
+    let mut lives = values.to_vec();
+    lives.dedup();
+    for _ in 0..ATTEMPTS {
+        let mut terms = Vec::new();
+        for value in &lives {
+            restore(&cluster, ["first"; 3]);
+            (0..3).for_each(|at| cluster.restart(at));
+            terms.push(live(&mut cluster, value).await);
+        }
+        if terms.iter().all(|term| *term == terms[0]) {
+            restore(&cluster, values);
+            return cluster;
+        }
+    }
+    panic!("the lives keep ending in different terms");
+}
+
+async fn alarms(node: &Caller) -> Value {
+    node.call("maintenance/alarm", json!({})).await.json()["alarms"].clone()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_log_differs_in_the_same_term_sets_its_data_aside_without_further_writes() {
+    let mut cluster = forked("term-used-twice", ["kept", "kept", "lost"]).await;
+    // The logs of these two may differ in length. If node 3 led first, it would continue only the shorter one.
+    [0, 1].into_iter().for_each(|at| cluster.restart(at));
+    for at in [0, 1] {
+        assert_eq!(value_at(&cluster, at).await, b64("kept"));
+    }
+    cluster.restart(2);
+
+    let one = Caller::of(&cluster, 0).await;
+    let alarm = json!([{ "memberID": "3", "alarm": "CORRUPT" }]);
+    eventually("an alarm", async || alarms(&one).await == alarm).await;
+    assert_eq!(value_at(&cluster, 2).await, b64("kept"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_without_a_majority_have_an_alarm_until_one_is_replaced() {
+    let mut cluster = forked("term-used-thrice", ["trusted", "other", "third"]).await;
+    (0..3).for_each(|at| cluster.restart(at));
+    let one = Caller::of(&cluster, 0).await.ready().await;
+    // etcd's JSON leaves out the member 0.
+    let alarm = json!({ "alarm": "CORRUPT" });
+    let is_raised = async || alarms(&one).await == json!([alarm]);
+    eventually("an alarm", is_raised).await;
+    assert_eq!(one.http("GET /readyz/data_corruption").await.status, 503);
+    let disarm = with(alarm.clone(), json!({ "action": "DEACTIVATE" }));
+    let ended = one.must("maintenance/alarm", disarm.clone()).await;
+    assert_eq!(ended["alarms"], json!([alarm]));
+    eventually("the alarm returns", is_raised).await;
+
+    // The remedy of the manual.
+    let new = cluster.reserve_node();
+    let replace = ["replace", "node-3", "node-4", cluster.peer(new)];
+    for command in [&["transfer-leader", "node-1"][..], &replace] {
+        let output = cluster.sicli_at(0).arg("cluster").args(command).output();
+        let output = output.unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    cluster.restart(new);
+    let repaired = json!({ "memberID": "2", "alarm": "CORRUPT" });
+    eventually("node 2 repairs itself", async || {
+        let alarms = alarms(&one).await;
+        alarms.as_array().is_some_and(|all| all.contains(&repaired))
+    })
+    .await;
+    for at in [0, 1, new] {
+        assert_eq!(value_at(&cluster, at).await, b64("trusted"));
+    }
+    one.must("maintenance/alarm", disarm).await;
+    assert_eq!(alarms(&one).await, json!([repaired]));
+}
