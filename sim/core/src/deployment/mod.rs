@@ -1,13 +1,15 @@
 //! The rules around deployments: the ways in which a node enters and leaves a cluster, and first meets its data.
 //!
 //! These rules act over minutes, and between processes. So they have runs of their own, with slow ticks, few writes and a
-//! small harness ([`site`]). A [`DeploymentPlan`] has one of eight scenarios:
+//! small harness ([`site`]). A [`DeploymentPlan`] has one of ten scenarios:
 //!
 //! | scenario | the environment | the server's part |
 //! |---|---|---|
 //! | [`stateful_set`] | the controller, the kubelets and the API of Kubernetes | turns, leaving, the founding record, the Job |
 //! | [`initial_cluster`] | an operator who uses etcd's flags and commands, and makes mistakes | etcd's bootstrap rules |
 //! | [`rival`] | an operator who lists new nodes in the configuration of a stopped cluster | the admission of peers |
+//! | [`diverged`] | replicas whose states differ, so that no majority agrees | the consistency check and its alarm |
+//! | [`rebuilt`] | a node that is quarantined after a founder has left | the replay of the whole log |
 //! | [`groups`] | an operator who starts and removes replicas of data shards | several Raft groups on a node |
 //! | [`shards`] | clients of all kinds, and an operator who splits the cluster and changes its members | one keyspace over several groups |
 //! | [`redis`] | the same operator, with Redis and etcd clients on the same keys | the Redis front end, sequences and deadlines |
@@ -28,6 +30,7 @@
 //! | `CNT` | counters show each increment once, in the order of real time and of pipelines, with a version each; transactions are atomic |
 //! | `CMD` | Redis commands on keys that one client owns, and logins, get the expected replies, at any node and after refusals |
 //! | `EXP` | no key expires early, also in an export, or returns, and none expires that has lost its deadline |
+//! | `QUAR` | the whole cluster has an alarm while its replicas differ without a majority, and none without cause |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
 //! | `LIVE` | after all faults the wanted nodes, and only they, are voters and serve |
 //!
@@ -36,9 +39,11 @@
 //! * The translation of etcd's flags into a configuration, which belongs to the command line.
 //! * The codes by which peers prove their secret. A link compares the names of the secrets instead.
 
+mod diverged;
 mod groups;
 mod initial_cluster;
 mod plan;
+mod rebuilt;
 mod redis;
 mod rival;
 mod shards;
@@ -82,6 +87,8 @@ pub fn run_traced(plan: &DeploymentPlan) -> DeploymentOutcome {
             DeploymentScenario::StatefulSet(plan) => stateful_set::run(&site, plan).await,
             DeploymentScenario::InitialCluster(plan) => initial_cluster::run(&site, plan).await,
             DeploymentScenario::Rival(plan) => rival::run(&site, plan).await,
+            DeploymentScenario::Diverged(plan) => diverged::run(&site, plan).await,
+            DeploymentScenario::Rebuilt(plan) => rebuilt::run(&site, plan).await,
             DeploymentScenario::Groups(plan) => groups::run(&site, plan).await,
             DeploymentScenario::Shards(plan) => shards::run(&site, plan).await,
             DeploymentScenario::Redis(plan) => redis::run(&site, plan).await,

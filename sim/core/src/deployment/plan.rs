@@ -4,8 +4,10 @@ use serde::{Deserialize, Serialize};
 use sisyphus::rng::Rng;
 
 use super::{
+    diverged::DivergedPlan,
     groups::GroupsPlan,
     initial_cluster::InitialClusterPlan,
+    rebuilt::RebuiltPlan,
     rival::RivalPlan,
     shards::ShardsPlan,
     site::MACHINES,
@@ -76,6 +78,10 @@ pub(super) enum DeploymentScenario {
     Adoption(AdoptionPlan),
     /// A second cluster with the same name.
     Rival(RivalPlan),
+    /// Replicas that differ without a majority.
+    Diverged(DivergedPlan),
+    /// A state that is rebuilt after a change of members.
+    Rebuilt(RebuiltPlan),
 }
 
 /// A step with the pause before it.
@@ -113,7 +119,9 @@ impl DeploymentPlan {
                 _ if draw(seed, REDIS, 0).below(PLANS_PER_REDIS) == 0 => {
                     DeploymentScenario::Redis(ShardsPlan::draw(rng))
                 }
-                0..8 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
+                0..7 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
+                7 if rng.chance(0.5) => DeploymentScenario::Rebuilt(RebuiltPlan::draw(rng)),
+                7 => DeploymentScenario::Diverged(DivergedPlan::draw(rng)),
                 8..13 => DeploymentScenario::InitialCluster(InitialClusterPlan::draw(rng)),
                 13 => DeploymentScenario::Rival(RivalPlan::draw(rng)),
                 14..17 => DeploymentScenario::Migration(MigrationPlan::draw(rng)),
@@ -123,7 +131,7 @@ impl DeploymentPlan {
     }
 
     /// The names of the scenarios.
-    pub const SCENARIOS: [&str; 8] = [
+    pub const SCENARIOS: [&str; 10] = [
         "stateful-set",
         "initial-cluster",
         "groups",
@@ -132,6 +140,8 @@ impl DeploymentPlan {
         "migration",
         "adoption",
         "rival",
+        "diverged",
+        "rebuilt",
     ];
 
     /// Returns the name of its scenario.
@@ -145,6 +155,8 @@ impl DeploymentPlan {
             DeploymentScenario::Migration(_) => 5,
             DeploymentScenario::Adoption(_) => 6,
             DeploymentScenario::Rival(_) => 7,
+            DeploymentScenario::Diverged(_) => 8,
+            DeploymentScenario::Rebuilt(_) => 9,
         }]
     }
 
@@ -166,6 +178,8 @@ impl DeploymentPlan {
             }
             DeploymentScenario::Groups(plan) => plan.check(),
             DeploymentScenario::Rival(plan) => plan.check(),
+            DeploymentScenario::Diverged(plan) => plan.check(),
+            DeploymentScenario::Rebuilt(plan) => plan.check(),
             DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => plan.check(),
             _ => Ok(()),
         }
@@ -179,6 +193,8 @@ impl DeploymentPlan {
                 DeploymentScenario::StatefulSet(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::InitialCluster(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Rival(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Diverged(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Rebuilt(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Groups(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => {
                     remove(&mut plan.steps, at)

@@ -57,7 +57,7 @@ impl RivalPlan {
 }
 
 /// Returns the command line of a machine, which lists the first `count` machines.
-fn launch(machine: usize, count: usize) -> ServerLaunch {
+pub(super) fn launch(machine: usize, count: usize) -> ServerLaunch {
     let mut text = format!("node = {}\nhistory = \"forever\"\n", machine + 1);
     for other in 0..count {
         let (id, name, client) = (other + 1, name_of(other), address_of(other));

@@ -31,9 +31,6 @@ use crate::oracle::{OracleResult, Violation};
 /// The first port of a machine for peers.
 const PEER_PORT: u16 = 2_380;
 
-/// The time between two attempts of a command, in milliseconds.
-const RETRY_MS: u64 = 1_000;
-
 /// The time for which a node that should not have started runs, in milliseconds.
 const STRAY_MS: u64 = 2_500;
 
@@ -131,11 +128,12 @@ impl EtcdOperator {
                 let machine = of(member);
                 self.ports[machine] += 1;
                 let (id, peer) = (self.id(machine), self.url(machine));
-                self.insist_on(AdminCommand::Move {
-                    id,
-                    peer: peer.clone(),
-                })
-                .await?;
+                self.services
+                    .insist_on(AdminCommand::Move {
+                        id,
+                        peer: peer.clone(),
+                    })
+                    .await?;
                 self.services
                     .enabled
                     .entry(machine)
@@ -151,7 +149,7 @@ impl EtcdOperator {
                 let (machine, id) = (of(member), self.id(of(member)));
                 self.start_emptied(machine, is_existing, is_isolated)
                     .await?;
-                self.insist_on(AdminCommand::Remove(id)).await?;
+                self.services.insist_on(AdminCommand::Remove(id)).await?;
                 self.services.settle().await?;
                 self.add(machine, false, None, start).await?;
             }
@@ -177,12 +175,13 @@ impl EtcdOperator {
                 .await?;
         }
         let peer = self.url(machine);
-        self.insist_on(AdminCommand::Add {
-            name: String::new(),
-            peer: peer.clone(),
-            learner,
-        })
-        .await?;
+        self.services
+            .insist_on(AdminCommand::Add {
+                name: String::new(),
+                peer: peer.clone(),
+                learner,
+            })
+            .await?;
         match mistake {
             Some(AddMistake::TakenName) if others.len() > 1 => {
                 let (taken, mut list) = (name_of(others[0]), self.list(others));
@@ -231,7 +230,11 @@ impl EtcdOperator {
             .iter()
             .find(|member| member.peer.as_ref() == Some(&peer))
         {
-            Some(added) if learner => self.insist_on(AdminCommand::Promote(added.id)).await,
+            Some(added) if learner => {
+                self.services
+                    .insist_on(AdminCommand::Promote(added.id))
+                    .await
+            }
             _ => Ok(()),
         }
     }
@@ -256,7 +259,7 @@ impl EtcdOperator {
     async fn remove(&mut self, machine: usize) -> OracleResult {
         let (site, id) = (self.site.clone(), self.id(machine));
         self.services.enabled.remove(&machine);
-        self.insist_on(AdminCommand::Remove(id)).await?;
+        self.services.insist_on(AdminCommand::Remove(id)).await?;
         self.services
             .until("the removed node stops", |_| !site.is_running(machine))
             .await?;
@@ -345,28 +348,6 @@ impl EtcdOperator {
         self.services.disable(machine);
         let launch = etcd_launch(machine, &name_of(machine), list, is_existing);
         self.services.enabled.insert(machine, launch);
-    }
-
-    /// Repeats a command until some node has applied it.
-    async fn insist_on(&mut self, command: AdminCommand) -> OracleResult {
-        let (site, mut due_ms) = (self.site.clone(), 0);
-        let is_fulfilled = |_: &_| {
-            let is_fulfilled = command.is_fulfilled(&site.roster());
-            if !is_fulfilled
-                && due_ms <= site.now_ms()
-                && let Some(node) = site.nodes().find(|node| site.is_ready(node.machine))
-            {
-                let command = command.clone();
-                due_ms = site.now_ms() + RETRY_MS;
-                drop(site.request(&node, |gateway, context| async move {
-                    gateway.admin(&command, &context).await
-                }));
-            }
-            is_fulfilled
-        };
-        self.services
-            .until(&command.to_string(), is_fulfilled)
-            .await
     }
 
     /// Returns the machines of the members.

@@ -50,6 +50,10 @@ pub(in crate::deployment) struct SiteLedger {
     pub is_majority_lost: bool,
     /// The nodes that an operator has started as a second cluster. They count for nothing here, and get no writes.
     pub rivals: BTreeSet<NodeId>,
+    /// True once states were falsified, so that they may differ.
+    pub is_falsified: bool,
+    /// The last entry that each member has applied, and the hash after it.
+    latest: BTreeMap<NodeId, (Index, u64)>,
 }
 
 /// The observer of one process.
@@ -96,13 +100,19 @@ impl SiteLedger {
 
     /// Checks the state of a member after an entry.
     fn applied(&mut self, node: NodeId, index: Index, hash: u64) -> OracleResult {
-        match *self.states.entry(index).or_insert(hash) == hash {
+        self.latest.insert(node, (index, hash));
+        match *self.states.entry(index).or_insert(hash) == hash || self.is_falsified {
             true => Ok(()),
             false => {
                 let what = format!("after entry {index}, {node} has another state than the others");
                 Err(Violation::new("SMS", what))
             }
         }
+    }
+
+    /// Returns true if all members have applied the same entries, and have the same state.
+    pub fn replicas_agree(&self) -> bool {
+        BTreeSet::from_iter(self.latest.values()).len() == 1
     }
 
     /// Checks an acknowledged write, which began after all earlier ones had ended.

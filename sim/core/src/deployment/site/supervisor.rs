@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use sisyphus::cluster::AdminCommand;
 
 use super::{MACHINES, ProcessExit, ServerLaunch, Site};
 use crate::{
@@ -20,6 +21,9 @@ pub(super) const ROUND_MS: u64 = 200;
 /// The longest wait for any state after the faults that have begun, in milliseconds. It covers several turns of a rollout, and two
 /// searches of the leader for members without a pod.
 const PATIENCE_MS: u64 = 240_000;
+
+/// The time between two attempts of a command, in milliseconds.
+const RETRY_MS: u64 = 1_000;
 
 /// The part of a scenario that acts by itself.
 pub(in crate::deployment) trait Supervisor: Sized {
@@ -141,6 +145,26 @@ impl ServiceManager {
                 .is_settled(&Vec::from_iter(this.enabled.keys().copied()))
         })
         .await
+    }
+
+    /// Repeats a command until some node has applied it.
+    pub async fn insist_on(&mut self, command: AdminCommand) -> OracleResult {
+        let (site, mut due_ms) = (self.site.clone(), 0);
+        let is_fulfilled = |_: &_| {
+            let is_fulfilled = command.is_fulfilled(&site.roster());
+            if !is_fulfilled
+                && due_ms <= site.now_ms()
+                && let Some(node) = site.nodes().find(|node| site.is_ready(node.machine))
+            {
+                let command = command.clone();
+                due_ms = site.now_ms() + RETRY_MS;
+                drop(site.request(&node, |gateway, context| async move {
+                    gateway.admin(&command, &context).await
+                }));
+            }
+            is_fulfilled
+        };
+        self.until(&command.to_string(), is_fulfilled).await
     }
 
     /// Starts a server once, on an idle machine. Returns its end, or `None` as soon as it serves.

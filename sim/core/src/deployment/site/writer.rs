@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 
 use super::{ServingNode, Site, Supervisor};
 use crate::{
+    deployment::diverged::WHOLE_CLUSTER,
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
 };
@@ -74,7 +75,7 @@ impl Site {
     }
 }
 
-/// Checks that the cluster takes another write, and that each of `machines` returns all acknowledged ones.
+/// Checks that the cluster takes another write, and that each of `machines` returns all acknowledged ones and has no false alarm.
 pub(in crate::deployment) async fn audit(
     supervisor: &mut impl Supervisor,
     machines: impl IntoIterator<Item = usize>,
@@ -107,6 +108,14 @@ pub(in crate::deployment) async fn audit(
             let what =
                 format!("machine {machine} lacks {key:?}, acknowledged at revision {revision}");
             return Err(Violation::new("DUR", what));
+        }
+        let alarms = site
+            .serving(machine)
+            .map(|node| node.gateway.corruption_alarms());
+        if alarms.is_some_and(|it| it.contains(&WHOLE_CLUSTER)) && !site.ledger.lock().is_falsified
+        {
+            let what = format!("machine {machine} has an alarm, although all replicas agree");
+            return Err(Violation::new("QUAR", what));
         }
     }
     Ok(())

@@ -14,11 +14,12 @@ use sisyphus::{
     gateway::SHARD,
     machine::Machine,
     raft::{Entry, Payload},
-    types::NodeId,
+    types::{Index, NodeId, Term},
 };
 
 use super::PAUSE;
 use crate::{
+    disk::Drive,
     oracle::OracleResult,
     trace::EventSource,
     world::{
@@ -47,18 +48,12 @@ impl World {
         self.hold_down(node);
         self.drives[&node].lose_power();
         let (limits, drive) = (self.limits(node), &self.drives[&node]);
-        let log = Box::pin(read_log(&drive.image(0), &limits)).await;
-        let log = log.ok().filter(|log| log.applied > 0);
-        let mut tail = log.map(|log| log.tail).unwrap_or_default();
-        // An applied entry of the present term is committed, and so are all before it.
-        let is_committed = |entry: &Entry| {
-            let is_applied = entry.at.term == raft.term && entry.at.index <= raft.applied;
-            is_applied && entry.payload.membership().is_none()
-        };
-        tail.truncate(tail.iter().rposition(is_committed).map_or(0, |at| at + 1));
+        let tail = committed_tail(drive, &limits, raft.term, raft.applied).await;
         let bench = Workbench::new(node, &mut self.operator_rng(fault));
         bench.drive.load(drive);
-        let falsified = bench.run(&self, |disk| falsify(disk, limits, tail)).await;
+        let falsified = bench
+            .run(&self, |disk| falsify(disk, limits, tail, 1))
+            .await;
         let is_untouched = self.is_sound(node) && self.impaired().is_empty();
         if falsified.flatten().is_some() && is_untouched {
             drive.load(&bench.drive);
@@ -106,8 +101,32 @@ impl World {
     }
 }
 
-/// Applies the entries, the last one with a wrong log time, and flushes the state. `None` if there is none, or that fails.
-async fn falsify(disk: Arc<dyn Disk>, limits: Limits, entries: Vec<Entry>) -> Option<()> {
+/// Returns the committed entries that the flushed state on a drive lacks. Its node had applied `applied` in `term`.
+pub(crate) async fn committed_tail(
+    drive: &Drive,
+    limits: &Limits,
+    term: Term,
+    applied: Index,
+) -> Vec<Entry> {
+    let log = Box::pin(read_log(&drive.image(0), limits)).await;
+    let log = log.ok().filter(|log| log.applied > 0);
+    let mut tail = log.map(|log| log.tail).unwrap_or_default();
+    // An applied entry of the present term is committed, and so are all before it.
+    let is_committed = |entry: &Entry| {
+        let is_applied = entry.at.term == term && entry.at.index <= applied;
+        is_applied && entry.payload.membership().is_none()
+    };
+    tail.truncate(tail.iter().rposition(is_committed).map_or(0, |at| at + 1));
+    tail
+}
+
+/// Applies the entries, the last one `skew_ms` after its log time, and flushes the state. `None` if there is none, or that fails.
+pub(crate) async fn falsify(
+    disk: Arc<dyn Disk>,
+    limits: Limits,
+    entries: Vec<Entry>,
+    skew_ms: u64,
+) -> Option<()> {
     let (last, earlier) = entries.split_last()?;
     let mut machine = Machine::open(disk, STORE_DIR, &limits).await.ok()?;
     for entry in earlier {
@@ -118,7 +137,12 @@ async fn falsify(disk: Arc<dyn Disk>, limits: Limits, entries: Vec<Entry>) -> Op
         Payload::Command { log_time_ms, data } => (*log_time_ms, data.clone()),
         _ => (0, Bytes::new()),
     };
-    drop(machine.apply(last.at, log_time_ms + 1, &data).await.ok()?);
+    drop(
+        machine
+            .apply(last.at, log_time_ms + skew_ms, &data)
+            .await
+            .ok()?,
+    );
     machine.checkpoint().await.ok()?;
     while machine.durable() != last.at {
         machine.settle().await.ok()?;

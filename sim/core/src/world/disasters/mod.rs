@@ -6,7 +6,7 @@
 //!
 //! [`divergence`] is a smaller disaster: the state of one replica is wrong.
 
-mod divergence;
+pub(crate) mod divergence;
 mod remedies;
 mod succession;
 
