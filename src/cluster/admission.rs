@@ -113,7 +113,9 @@ impl ClusterView {
             );
         }
         let is_comparable = hello.founders_digest != 0 && self.founders_digest != 0;
-        if is_comparable && hello.founders_digest != self.founders_digest {
+        // A restarted node has not applied its log before there is a leader, and its configuration may have been edited.
+        let is_introduced = self.pending.get(from).is_some_and(|member| member.started);
+        if is_comparable && !is_introduced && hello.founders_digest != self.founders_digest {
             return reject(
                 format!(
                     "{} and {} have different initial members: make `members` the same",

@@ -281,6 +281,18 @@ fn with_started(count: u64, started: &[u64]) -> Members {
 }
 
 #[test]
+fn configured_lists_are_compared_only_with_a_member_that_has_not_started() {
+    let receiver = directory(1, 3);
+    receiver.set_pending(with_started(3, &[1, 2]));
+    let is_accepted = |from| {
+        let mut hello = view(from, 3).hello(NodeId(1));
+        hello.founders_digest += 1;
+        receiver.accept(hello).is_ok()
+    };
+    assert!(is_accepted(2) && !is_accepted(3));
+}
+
+#[test]
 fn only_a_stranger_that_denies_the_start_of_a_node_is_a_rival() {
     let (old, new) = (NodeId(1), NodeId(2));
     let (receiver, sender) = (directory(1, 3), directory(2, 3));
