@@ -119,7 +119,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} reports that replicas have or had different states"
-          description: "etcdctl alarm list names the member, or 0 if the replicas still differ and no majority agrees."
+          description: "sicli cluster status names the member, or 0 if no majority agreed."
           runbook: "docs/runbooks.md#sisyphusreplicasdiverged"
 
       - alert: SisyphusDiskSpaceLow

@@ -1,6 +1,6 @@
 //! `sicli cluster status`.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 
@@ -41,10 +41,20 @@ pub(super) async fn status(
         .iter()
         .map(|(address, result)| json_status(address, result));
     output.answer(&table(&HEAD, &rows), &value.collect())?;
+    let statuses = all.iter().filter_map(|(_, result)| result.as_ref().ok());
+    for alarm in BTreeSet::from_iter(statuses.flat_map(alarms)) {
+        eprintln!("sicli: active alarm: {alarm}; see docs/errors.md");
+    }
     match all.iter().all(|(_, result)| result.is_ok()) {
         true => Ok(0),
         false => Ok(UNKNOWN),
     }
+}
+
+/// Returns the alarms that a node knows, in etcd's words.
+fn alarms(status: &StatusResponse) -> impl Iterator<Item = &str> {
+    let errors = status.errors.iter().map(|error| error.trim());
+    errors.filter(|error| error.contains("alarm:"))
 }
 
 fn row(address: &str, result: &StatusResult) -> Vec<String> {
@@ -84,6 +94,7 @@ fn json_status(address: &str, result: &StatusResult) -> Value {
                 "applied": status.raft_applied_index,
                 "revision": header.revision,
                 "version": version(status),
+                "alarms": Vec::from_iter(alarms(status)),
             })
         }
     }

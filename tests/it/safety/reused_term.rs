@@ -1,7 +1,5 @@
 //! Raft takes entries of equal index and term for equal. Here a cluster lives through the same term several times.
 
-#![expect(clippy::disallowed_methods, reason = "a test copies data directories")]
-
 use std::{fs, path::Path, process::Command};
 
 use serde_json::{Value, json};
@@ -100,6 +98,13 @@ async fn replicas_without_a_majority_have_an_alarm_until_one_is_replaced() {
     let is_raised = async || alarms(&one).await == json!([alarm]);
     eventually("an alarm", is_raised).await;
     assert_eq!(one.http("GET /readyz/data_corruption").await.status, 503);
+    let status = cluster
+        .sicli()
+        .args(["cluster", "status"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8_lossy(&status.stderr);
+    assert_eq!(told.matches("alarm:CORRUPT").count(), 1, "{told}");
     let disarm = with(alarm.clone(), json!({ "action": "DEACTIVATE" }));
     let ended = one.must("maintenance/alarm", disarm.clone()).await;
     assert_eq!(ended["alarms"], json!([alarm]));
