@@ -56,7 +56,7 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 15] = [
+const SIM_LAYERS: [(&str, u32); 16] = [
     ("draw", 0),
     ("rare", 1),
     ("plan", 1),
@@ -66,6 +66,7 @@ const SIM_LAYERS: [(&str, u32); 15] = [
     ("disk", 4),
     ("net", 4),
     ("oracle", 5),
+    ("stored_state", 5),
     ("coverage", 6),
     ("deployment", 7),
     ("scaling", 7),

@@ -7,6 +7,7 @@
 //! * [`draw`]: random numbers that depend on a name, not on the order of draws.
 //! * [`runtime`], [`rare`]: madsim and the hooks for rare paths, as the server's crates see them.
 //! * [`disk`], [`net`]: a disk and a network that fail in every way their interfaces allow.
+//! * `stored_state`: the data of a stopped node, read and falsified.
 //! * [`trace`]: the hash of all events, and the events as JSON lines.
 //! * [`coverage`]: the rare events that a run reached.
 //! * [`oracle`]: the interface to the oracles, and the values that pass through it.
@@ -34,6 +35,8 @@ pub mod runtime;
 pub mod scaling;
 #[cfg(madsim)]
 pub mod scenario;
+#[cfg(madsim)]
+mod stored_state;
 pub mod trace;
 #[cfg(madsim)]
 pub mod world;

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     draw::log_uniform,
     oracle::{OracleResult, Violation},
-    world::disasters::divergence::{committed_tail, falsify},
+    stored_state::{committed_tail, falsify},
 };
 
 /// The member of an alarm for the whole cluster.

@@ -16,13 +16,11 @@ use sisyphus::{
     types::NodeId,
 };
 
-use super::{
-    World,
-    inspections::{LOG_DIR, STORE_DIR},
-};
+use super::World;
 use crate::{
     disk::Drive,
     oracle::{RecoveryCheck, Violation},
+    stored_state::{LOG_DIR, STORE_DIR},
 };
 
 /// A disk image that waits for its recovery.

@@ -20,14 +20,11 @@ use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::{OracleResult, Resources, Violation},
+    stored_state::{LOG_DIR, STORE_DIR},
 };
 
 /// The interval between two inspections of all nodes, in milliseconds.
 const INTERVAL_MS: u64 = 250;
-
-/// The directories on a node's drive.
-pub(crate) const LOG_DIR: &str = "log";
-pub(crate) const STORE_DIR: &str = "shard-0";
 
 /// The number of the images of stores; crash images count from 1.
 const STORE_IMAGE: u64 = 0;

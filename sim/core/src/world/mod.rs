@@ -35,7 +35,7 @@ mod api_handler;
 mod backups;
 pub(crate) mod client_link;
 mod crash_images;
-pub(crate) mod disasters;
+mod disasters;
 mod disk_loss;
 mod failure_policy;
 mod fleet;

@@ -20,11 +20,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use sisyphus::{config::BackupSchedule, env::Clock, types::NodeId};
 use tokio::sync::oneshot;
 
-pub(super) use self::{
-    restores::{RestoredFounder, read_log},
-    sources::RestoreInput,
-    workbench::Workbench,
-};
+pub(super) use self::{restores::RestoredFounder, sources::RestoreInput, workbench::Workbench};
 use super::World;
 use crate::{
     oracle::{OracleResult, Violation, place::PlaceContents},

@@ -10,11 +10,9 @@ use sisyphus::{
     },
     config::Limits,
     env::{Disk, File, MemDisk},
-    gateway::SHARD,
     machine::{KeyRange, KeyValue, Machine, Query, Reader},
     migration::{self, ImportError, ImportSource},
-    node::{LogStore, NodeConfig, StartError, look},
-    raft::{Entry, Restored},
+    node::{NodeConfig, StartError, look},
     rng::Rng,
     service::{founding_member, node_config},
     types::{Index, NodeId, Revision},
@@ -28,11 +26,9 @@ use super::{
 use crate::{
     disk::Drive,
     oracle::{Violation, backups::RestoredImage},
+    stored_state::{STORE_DIR, read_log},
     trace::EventSource,
-    world::{
-        World,
-        inspections::{LOG_DIR, STORE_DIR},
-    },
+    world::World,
 };
 
 /// The number of entries by which the log of a restored cluster is ahead.
@@ -44,25 +40,6 @@ pub(in crate::world) struct RestoredFounder {
     pub image: RestoredImage,
     /// The last entry of the lost cluster in its state.
     pub through: Index,
-}
-
-/// The log of a data directory.
-pub(in crate::world) struct StoredLog {
-    pub restored: Restored,
-    /// The last entry in the state machine.
-    pub applied: Index,
-    /// The entries after it.
-    pub tail: Vec<Entry>,
-}
-
-impl StoredLog {
-    /// Returns true if the last membership has another voter than `node`.
-    pub fn has_other_voters(&self, node: NodeId) -> bool {
-        let mut entries = self.restored.entries.iter().rev();
-        let last = entries.find_map(|entry| entry.payload.membership());
-        let mut voters = last.unwrap_or(&self.restored.base.membership).electors();
-        voters.any(|voter| voter != node)
-    }
 }
 
 /// The reason why a tool has not restored.
@@ -259,28 +236,6 @@ async fn file_of(bytes: &Bytes) -> Result<Arc<dyn File>, BackupError> {
 
 fn text(error: impl ToString) -> String {
     error.to_string()
-}
-
-/// Reads the log of a drive, which may be changed by that.
-pub(in crate::world) async fn read_log(
-    drive: &Drive,
-    limits: &Limits,
-) -> Result<StoredLog, String> {
-    let disk = drive.boot();
-    let store = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await;
-    let restored = store.map_err(text)?.1.remove(&SHARD).unwrap_or_default();
-    let machine = Machine::open(disk, STORE_DIR, limits).await;
-    let applied = machine.map_err(text)?.applied();
-    // A snapshot may have replaced the state before the log was reset.
-    let mut positions = restored.entries.iter().map(|entry| entry.at);
-    let continues = restored.base.at == applied || positions.any(|at| at == applied);
-    let entries = restored.entries.iter();
-    let tail = entries.filter(|entry| continues && entry.at.index > applied.index);
-    Ok(StoredLog {
-        tail: tail.cloned().collect(),
-        applied: applied.index,
-        restored,
-    })
 }
 
 /// Checks that no node would start on a part of the data. Errors: the part.

@@ -12,7 +12,7 @@ use sisyphus::{
     types::{Index, NodeId},
 };
 
-use super::{object_store::PlaceCopy, read_log};
+use super::object_store::PlaceCopy;
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -22,6 +22,7 @@ use crate::{
         place::{MANIFEST, PlaceContents, is_part, segment_range},
     },
     plan::RestoreSource,
+    stored_state::read_log,
     world::World,
 };
 

@@ -4,29 +4,17 @@
 //! state and no response, so all oracles of responses stay in force. The node has to notice the difference, set its
 //! state aside, and receive another one.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use bytes::Bytes;
 use serde_json::json;
-use sisyphus::{
-    config::Limits,
-    env::Disk,
-    gateway::SHARD,
-    machine::Machine,
-    raft::{Entry, Payload},
-    types::{Index, NodeId, Term},
-};
+use sisyphus::{gateway::SHARD, types::NodeId};
 
 use super::PAUSE;
 use crate::{
-    disk::Drive,
     oracle::OracleResult,
+    stored_state::{committed_tail, falsify},
     trace::EventSource,
-    world::{
-        World,
-        backups::{Workbench, read_log},
-        inspections::STORE_DIR,
-    },
+    world::{World, backups::Workbench},
 };
 
 /// The part of a failure's reason that names a quarantine because of the hash.
@@ -99,54 +87,4 @@ impl World {
         }
         Ok(())
     }
-}
-
-/// Returns the committed entries that the flushed state on a drive lacks. Its node had applied `applied` in `term`.
-pub(crate) async fn committed_tail(
-    drive: &Drive,
-    limits: &Limits,
-    term: Term,
-    applied: Index,
-) -> Vec<Entry> {
-    let log = Box::pin(read_log(&drive.image(0), limits)).await;
-    let log = log.ok().filter(|log| log.applied > 0);
-    let mut tail = log.map(|log| log.tail).unwrap_or_default();
-    // An applied entry of the present term is committed, and so are all before it.
-    let is_committed = |entry: &Entry| {
-        let is_applied = entry.at.term == term && entry.at.index <= applied;
-        is_applied && entry.payload.membership().is_none()
-    };
-    tail.truncate(tail.iter().rposition(is_committed).map_or(0, |at| at + 1));
-    tail
-}
-
-/// Applies the entries, the last one `skew_ms` after its log time, and flushes the state. `None` if there is none, or that fails.
-pub(crate) async fn falsify(
-    disk: Arc<dyn Disk>,
-    limits: Limits,
-    entries: Vec<Entry>,
-    skew_ms: u64,
-) -> Option<()> {
-    let (last, earlier) = entries.split_last()?;
-    let mut machine = Machine::open(disk, STORE_DIR, &limits).await.ok()?;
-    for entry in earlier {
-        drop(machine.apply_entry(entry).await.ok()?);
-        machine.settle().await.ok()?;
-    }
-    let (log_time_ms, data) = match &last.payload {
-        Payload::Command { log_time_ms, data } => (*log_time_ms, data.clone()),
-        _ => (0, Bytes::new()),
-    };
-    drop(
-        machine
-            .apply(last.at, log_time_ms + skew_ms, &data)
-            .await
-            .ok()?,
-    );
-    machine.checkpoint().await.ok()?;
-    while machine.durable() != last.at {
-        machine.settle().await.ok()?;
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    Some(())
 }

@@ -6,7 +6,7 @@
 //!
 //! [`divergence`] is a smaller disaster: the state of one replica is wrong.
 
-pub(crate) mod divergence;
+mod divergence;
 mod remedies;
 mod succession;
 

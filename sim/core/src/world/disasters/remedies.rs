@@ -17,9 +17,10 @@ use crate::{
     disk::Drive,
     oracle::{OracleResult, Violation, backups::Inheritance},
     plan::{DisasterRemedy, FaultKind, Plan, RestorePlan, RestoreSource},
+    stored_state::read_log,
     world::{
         World,
-        backups::{RestoredFounder, Workbench, read_log},
+        backups::{RestoredFounder, Workbench},
     },
 };
 
