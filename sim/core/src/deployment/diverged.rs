@@ -68,7 +68,7 @@ impl DivergedPlan {
 /// Runs a plan.
 pub(super) async fn run(site: &Arc<Site>, plan: &DivergedPlan) -> OracleResult {
     let count = plan.skews_ms.len();
-    let launches = || (0..count).map(|it| (it, launch(it, count)));
+    let launches = || (0..count).map(|it| (it, launch(it, 0..count)));
     let mut services = ServiceManager::new(site, "QUAR");
     services.enabled.extend(launches());
     start_writer(site);

@@ -1,7 +1,7 @@
 //! A node that rebuilds its state from the whole log, after a founder has left. The old entries must have the outcomes that they
-//! had under the members of their time.
+//! had under the members of their time. Nor may it matter whether configurations still list that founder.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use sisyphus::{cluster::AdminCommand, config::Limits, env::DiskResult, rng::Rng, types::NodeId};
@@ -27,6 +27,8 @@ pub(super) struct RebuiltPlan {
     founders: usize,
     /// The time for which a bare majority of them runs at first, in milliseconds.
     lead_ms: u64,
+    /// True if all nodes restart for the rebuild, every second one with today's members in its configuration.
+    edits_lists: bool,
     /// The faults while the node is rebuilt.
     pub steps: Vec<TimedStep<MachineFault>>,
 }
@@ -42,6 +44,7 @@ impl RebuiltPlan {
             steps: steps.collect(),
             founders: rng.between(FOUNDERS_MIN, MACHINES as u64) as usize,
             lead_ms: log_uniform(rng, 500, 8_000),
+            edits_lists: rng.chance(0.5),
         }
     }
 
@@ -52,8 +55,8 @@ impl RebuiltPlan {
 }
 
 /// Returns the command line of a machine that keeps its whole log.
-fn keeping_log(machine: usize, count: usize) -> (usize, ServerLaunch) {
-    let (mut launch, usual) = (launch(machine, count), Limits::default());
+fn keeping_log(machine: usize, listed: Range<usize>) -> (usize, ServerLaunch) {
+    let (mut launch, usual) = (launch(machine, listed), Limits::default());
     launch.config.limits.log_entries_kept = usual.log_entries_kept;
     launch.config.limits.log_bytes_kept = usual.log_bytes_kept;
     (machine, launch)
@@ -63,10 +66,10 @@ fn keeping_log(machine: usize, count: usize) -> (usize, ServerLaunch) {
 pub(super) async fn run(site: &Arc<Site>, plan: &RebuiltPlan) -> OracleResult {
     let count = plan.founders;
     let mut services = ServiceManager::new(site, "QUAR");
-    (services.enabled).extend((0..=count / 2).map(|it| keeping_log(it, count)));
+    (services.enabled).extend((0..=count / 2).map(|it| keeping_log(it, 0..count)));
     start_writer(site);
     services.wait(plan.lead_ms).await?;
-    (services.enabled).extend((0..count).map(|it| keeping_log(it, count)));
+    (services.enabled).extend((0..count).map(|it| keeping_log(it, 0..count)));
     services.settle().await?;
     services.disable(0);
     services.insist_on(AdminCommand::Remove(NodeId(1))).await?;
@@ -81,7 +84,13 @@ pub(super) async fn run(site: &Arc<Site>, plan: &RebuiltPlan) -> OracleResult {
     services
         .until("the mark is written", |_| !site.is_running(1))
         .await?;
-    services.enabled.extend([keeping_log(1, count)]);
+    services.enabled.extend([keeping_log(1, 0..count)]);
+    for machine in (1..count).filter(|_| plan.edits_lists) {
+        services.disable(machine);
+        services
+            .enabled
+            .extend([keeping_log(machine, machine % 2..count)]);
+    }
     for step in &plan.steps {
         services.wait(step.after_ms).await?;
         site.inject(&step.what);

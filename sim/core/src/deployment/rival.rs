@@ -1,7 +1,7 @@
 //! An operator who tries to grow a stopped cluster by listing more than twice as many members. The new nodes bootstrap a second
 //! cluster with the same name, whose events no oracle judges. The first one must keep its writes, and go on.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use sisyphus::{config::Config, rng::Rng, types::NodeId};
@@ -56,10 +56,10 @@ impl RivalPlan {
     }
 }
 
-/// Returns the command line of a machine, which lists the first `count` machines.
-pub(super) fn launch(machine: usize, count: usize) -> ServerLaunch {
+/// Returns the command line of a machine, which lists these machines.
+pub(super) fn launch(machine: usize, listed: Range<usize>) -> ServerLaunch {
     let mut text = format!("node = {}\nhistory = \"forever\"\n", machine + 1);
-    for other in 0..count {
+    for other in listed {
         let (id, name, client) = (other + 1, name_of(other), address_of(other));
         text += &format!("[[members]]\nid = {id}\npeer = \"{name}:2380\"\nclient = \"{client}\"\n");
     }
@@ -73,16 +73,16 @@ pub(super) async fn run(site: &Arc<Site>, plan: &RivalPlan) -> OracleResult {
     let (old, all) = (plan.founders, 2 * plan.founders + 1);
     let mut services = ServiceManager::new(site, "BOOT");
     site.ledger.lock().rivals = (old as u64 + 1..=all as u64).map(NodeId).collect();
-    (services.enabled).extend((0..old).map(|it| (it, launch(it, old))));
+    (services.enabled).extend((0..old).map(|it| (it, launch(it, 0..old))));
     start_writer(site);
     services.settle().await?;
     services.wait(plan.age_ms).await?;
     (0..old).for_each(|machine| services.disable(machine));
-    (services.enabled).extend((old..all).map(|it| (it, launch(it, all))));
+    (services.enabled).extend((old..all).map(|it| (it, launch(it, 0..all))));
     let have_started = |_: &_| (old..all).all(|it| site.serving(it).is_some());
     services.until("the new nodes start", have_started).await?;
     services.wait(plan.lead_ms).await?;
-    (services.enabled).extend((0..old).map(|it| (it, launch(it, all))));
+    (services.enabled).extend((0..old).map(|it| (it, launch(it, 0..all))));
     for step in &plan.steps {
         services.wait(step.after_ms).await?;
         site.inject(&step.what);
