@@ -127,7 +127,8 @@ async fn the_certificates_that_etcd_refuses_are_refused_with_the_reason() {
             &cluster,
             "--cacert all.crt --cert user.crt --key user.key doctor",
         );
-        assert!(text.contains(reason), "{name}: {text}");
+        let reason = reason.replace("trusted_ca_file", "the file of --cacert");
+        assert!(text.contains(&reason), "{name}: {text}");
     }
     let reason = "UnsupportedCriticalExtension";
     assert_refused(
