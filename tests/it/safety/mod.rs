@@ -70,6 +70,11 @@ async fn eventually(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
 }
 
 impl Caller {
+    /// Returns the active alarms; null if there are none.
+    async fn alarms(&self) -> Value {
+        self.call("maintenance/alarm", json!({})).await.json()["alarms"].clone()
+    }
+
     /// Waits until a node listens.
     async fn of(cluster: &Cluster, at: usize) -> Caller {
         let to = cluster.address(at).parse().unwrap();

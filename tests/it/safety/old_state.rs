@@ -134,8 +134,7 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
     cluster.restart(2);
 
     let alarm = json!({ "memberID": "3", "alarm": "CORRUPT" });
-    let alarms = async || one.call("maintenance/alarm", json!({})).await.json()["alarms"].clone();
-    eventually("an alarm", async || alarms().await == json!([alarm])).await;
+    eventually("an alarm", async || one.alarms().await == json!([alarm])).await;
     assert!(cluster.data_dir(2).join("evidence/log").is_dir());
     let three = Caller::of(&cluster, 2).await.ready().await;
     let read = three.must("kv/range", json!({ "key": b64("other") })).await;
@@ -150,5 +149,5 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
         one.must("maintenance/alarm", disarm).await["alarms"],
         json!([alarm])
     );
-    assert!(alarms().await.is_null());
+    assert!(one.alarms().await.is_null());
 }

@@ -31,7 +31,7 @@ async fn a_node_is_rebuilt_after_a_founder_was_replaced() {
     cluster.restart(0);
     let one = Caller::of(&cluster, 0).await.ready().await;
     eventually("an alarm", async || {
-        one.call("maintenance/alarm", json!({})).await.json()["alarms"][0]["memberID"] == "1"
+        one.alarms().await[0]["memberID"] == "1"
     })
     .await;
     let read = one.must("kv/range", json!({ "key": b64("leased") })).await;

@@ -68,10 +68,6 @@ async fn forked(name: &str, values: [&str; 3]) -> Cluster {
     panic!("the lives keep ending in different terms");
 }
 
-async fn alarms(node: &Caller) -> Value {
-    node.call("maintenance/alarm", json!({})).await.json()["alarms"].clone()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_log_differs_in_the_same_term_sets_its_data_aside_without_further_writes() {
     let mut cluster = forked("term-used-twice", ["kept", "kept", "lost"]).await;
@@ -84,7 +80,7 @@ async fn a_node_whose_log_differs_in_the_same_term_sets_its_data_aside_without_f
 
     let one = Caller::of(&cluster, 0).await;
     let alarm = json!([{ "memberID": "3", "alarm": "CORRUPT" }]);
-    eventually("an alarm", async || alarms(&one).await == alarm).await;
+    eventually("an alarm", async || one.alarms().await == alarm).await;
     assert_eq!(value_at(&cluster, 2).await, b64("kept"));
 }
 
@@ -95,7 +91,7 @@ async fn replicas_without_a_majority_have_an_alarm_until_one_is_replaced() {
     let one = Caller::of(&cluster, 0).await.ready().await;
     // etcd's JSON leaves out the member 0.
     let alarm = json!({ "alarm": "CORRUPT" });
-    let is_raised = async || alarms(&one).await == json!([alarm]);
+    let is_raised = async || one.alarms().await == json!([alarm]);
     eventually("an alarm", is_raised).await;
     assert_eq!(one.http("GET /readyz/data_corruption").await.status, 503);
     let status = cluster
@@ -121,7 +117,7 @@ async fn replicas_without_a_majority_have_an_alarm_until_one_is_replaced() {
     cluster.restart(new);
     let repaired = json!({ "memberID": "2", "alarm": "CORRUPT" });
     eventually("node 2 repairs itself", async || {
-        let alarms = alarms(&one).await;
+        let alarms = one.alarms().await;
         alarms.as_array().is_some_and(|all| all.contains(&repaired))
     })
     .await;
@@ -129,5 +125,5 @@ async fn replicas_without_a_majority_have_an_alarm_until_one_is_replaced() {
         assert_eq!(value_at(&cluster, at).await, b64("trusted"));
     }
     one.must("maintenance/alarm", disarm).await;
-    assert_eq!(alarms(&one).await, json!([repaired]));
+    assert_eq!(one.alarms().await, json!([repaired]));
 }
