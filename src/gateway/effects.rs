@@ -4,20 +4,21 @@
 use std::pin::pin;
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 
 use super::{Consistency, Gateway, RequestContext, SHARD, validate};
 use crate::{
-    env::task::timeout,
+    env::{rare, task::timeout},
     machine::{
-        Caller, Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Refusal, Request, Txn,
+        Caller, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request, Txn,
         expiry_of, slot_of,
     },
     node::{Contender, RequestError},
     types::{Revision, ShardId},
 };
 
-/// The most overdue keys that one request deletes. The leaders of their shards delete the others.
-const EXPIRIES_MAX: usize = 64;
+/// The most overdue keys that one request deletes at a time.
+const EXPIRIES_MAX: usize = 256;
 
 /// The size of the events that are read at a time, in bytes.
 const EVENT_BYTES: usize = 4 << 10;
@@ -56,14 +57,79 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<KeysAtRevision, RequestError> {
-        let found = self.read_stored(keys, consistency, context).await?;
-        let kvs = found.kvs.iter().flatten().filter(|_| found.has_deadlines);
-        let overdue = self.overdue(kvs);
-        if overdue.is_empty() {
+        (self.read_keys_within(keys, consistency, context, &mut |_| true)).await
+    }
+
+    /// Does the same. `admit` receives the size of the values so far, and returns false if that is too large.
+    pub async fn read_keys_within(
+        &self,
+        keys: &[(Bytes, bool)],
+        consistency: Consistency,
+        context: &RequestContext,
+        admit: &mut (dyn FnMut(usize) -> bool + Send),
+    ) -> Result<KeysAtRevision, RequestError> {
+        let mut found = self.read_stored(keys, consistency, context, admit).await?;
+        if !found.has_deadlines {
             return Ok(found);
         }
-        Box::pin(self.expire(overdue, context)).await?;
-        Box::pin(self.read_stored(keys, Consistency::Linearizable, context)).await
+        // A key that is due only after this moment may be shown, so the loop ends however many follow.
+        let now_ms = self.log_time_ms();
+        let has_overdue =
+            |found: &KeysAtRevision| (found.kvs.iter().flatten()).any(|kv| kv.is_overdue(now_ms));
+        while has_overdue(&found) {
+            let at_a_time = rare::bound("the expiries of a request", EXPIRIES_MAX, 1);
+            for kvs in found.kvs.chunks(at_a_time) {
+                let overdue = self.overdue(kvs.iter().flatten());
+                Box::pin(self.expire(overdue, context)).await?;
+            }
+            let (before, again) = (found.revision, Consistency::Linearizable);
+            found = Box::pin(self.read_stored(keys, again, context, admit)).await?;
+            // The time of a new leader can be behind this node's estimate.
+            if found.revision == before && !Box::pin(self.pause(context)).await {
+                let reason = "an expired key has not been deleted yet";
+                return Err(RequestError::Unavailable(reason.to_owned()));
+            }
+        }
+        Ok(found)
+    }
+
+    /// Visits the keys that have deadlines, or only the overdue ones, without a check of permissions. Each comes with its remaining time
+    /// in milliseconds, or `None` if it is overdue. Returns the revision at which they were read.
+    pub async fn visit_deadlines(
+        &self,
+        consistency: Consistency,
+        only_overdue: bool,
+        context: &RequestContext,
+        mut visit: impl FnMut(&[u8], Option<u64>),
+    ) -> Result<Revision, RequestError> {
+        let reader = self.reader_for(consistency, context).await?;
+        let now_ms = self.log_time_ms();
+        let before_ms = if only_overdue { now_ms } else { u64::MAX };
+        let visit = |key: &[u8], deadline_ms: u64| visit(key, deadline_ms.checked_sub(now_ms));
+        let (all, scan) = (
+            KeyRange::all(),
+            pin!(reader.visit_deadlines(before_ms, visit)),
+        );
+        match self.await_shards(&reader, &all, context, scan).await? {
+            Ok(Some(revision)) => Ok(revision),
+            Ok(None) => Err(RequestError::Unavailable(
+                "the history was compacted meanwhile".to_owned(),
+            )),
+            Err(error) => Err(self.read_error(error, &context.caller).await),
+        }
+    }
+
+    async fn reader_for(
+        &self,
+        consistency: Consistency,
+        context: &RequestContext,
+    ) -> Result<Reader, RequestError> {
+        match consistency {
+            Consistency::Linearizable => self.linearizable_reader(context).await,
+            Consistency::Stale(least) => {
+                (self.stale_reader(least.max(self.last_replied()), context)).await
+            }
+        }
     }
 
     async fn read_stored(
@@ -71,18 +137,14 @@ impl Gateway {
         keys: &[(Bytes, bool)],
         consistency: Consistency,
         context: &RequestContext,
+        admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<KeysAtRevision, RequestError> {
-        let reader = match consistency {
-            Consistency::Linearizable => self.linearizable_reader(context).await?,
-            Consistency::Stale(least) => {
-                (self.stale_reader(least.max(self.last_replied()), context)).await?
-            }
-        };
+        let reader = self.reader_for(consistency, context).await?;
         let range = match keys {
             [(key, _)] => KeyRange::single(key.clone()),
             _ => KeyRange::all(),
         };
-        let read = pin!(reader.read_keys(keys));
+        let read = pin!(reader.read_keys_within(keys, admit));
         match self.await_shards(&reader, &range, context, read).await? {
             Ok(found) => {
                 self.has_replied(found.revision);
@@ -92,14 +154,14 @@ impl Gateway {
         }
     }
 
-    /// Returns the transactions that delete the first of these keys whose deadlines have passed, by this node's estimate.
+    /// Returns the transactions that delete those of these keys whose deadlines have passed, by this node's estimate.
     pub fn overdue<'a>(&self, kvs: impl Iterator<Item = &'a KeyValue>) -> Vec<Txn> {
-        let is_overdue = |kv: &&KeyValue| matches!(Expiry::of(kv.lease), Some(Expiry::At(ms)) if ms < self.log_time_ms());
-        let overdue = kvs.filter(is_overdue).take(EXPIRIES_MAX);
+        let now_ms = self.log_time_ms();
+        let overdue = kvs.filter(|kv| kv.is_overdue(now_ms));
         overdue.map(|kv| expiry_of(&kv.key, kv.lease)).collect()
     }
 
-    /// Commits those. Errors: one of them may not have been applied, which has no effect for the caller.
+    /// Commits such transactions, all at once. Errors: one of them may not have been applied, which has no effect for the caller.
     pub async fn expire(
         &self,
         overdue: Vec<Txn>,
@@ -109,15 +171,11 @@ impl Gateway {
             .clone()
             .for_caller(Caller::Cluster)
             .identified_by(None);
-        for txn in overdue {
-            match self.execute(Request::Txn(txn), &context).await {
-                Err(RequestError::Unknown(reason)) => {
-                    return Err(RequestError::Unavailable(reason));
-                }
-                result => drop(result?),
-            }
+        let commit = |txn| self.execute(Request::Txn(txn), &context);
+        match try_join_all(overdue.into_iter().map(commit)).await {
+            Err(RequestError::Unknown(reason)) => Err(RequestError::Unavailable(reason)),
+            result => result.map(drop),
         }
-        Ok(())
     }
 
     /// Returns true if each step of such a transaction can get a revision of its own: it is small, and has keys of one shard.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    ClusterSettings, KeyValue, QueryError, Reader, Refusal, ShardPhase, mvcc, owner_of,
-    reader::View, scan_turns::Slices, slot_of,
+    ClusterSettings, Expiry, KeyRange, KeyValue, MachineError, QueryError, Reader, Refusal,
+    ShardPhase, mvcc, owner_of, reader::View, scan_turns::Slices, slot_of,
 };
 use crate::{lsm::ValuePart, types::Revision};
 
@@ -22,11 +22,28 @@ pub struct KeysAtRevision {
     pub kvs: Vec<Option<KeyValue>>,
 }
 
+impl KeyValue {
+    /// Returns true if the key has a deadline before a log time, in a store whose keys can have deadlines.
+    #[doc(hidden)]
+    pub fn is_overdue(&self, now_ms: u64) -> bool {
+        matches!(Expiry::of(self.lease), Some(Expiry::At(ms)) if ms < now_ms)
+    }
+}
+
+#[doc(hidden)]
 impl Reader {
     /// Reads keys at the latest revision, whoever the caller is. A key with `false` gets an empty value. Errors: the values are larger
     /// than a reply may be.
-    #[doc(hidden)]
     pub async fn read_keys(&self, keys: &[(Bytes, bool)]) -> Result<KeysAtRevision, QueryError> {
+        self.read_keys_within(keys, &mut |_| true).await
+    }
+
+    /// Does the same. `admit` receives the size of the values so far, and returns false if that is too large.
+    pub async fn read_keys_within(
+        &self,
+        keys: &[(Bytes, bool)],
+        admit: &mut (dyn FnMut(usize) -> bool + Send),
+    ) -> Result<KeysAtRevision, QueryError> {
         loop {
             let mut view = self.steady().await;
             let revision = view.revision;
@@ -37,7 +54,7 @@ impl Reader {
             if let Some(gathered) = &view.gathered {
                 gathered.expect(keys.iter().map(|(key, _)| (key, revision)));
             }
-            let kvs = self.read_each(&view, keys).await;
+            let kvs = self.read_each(&view, keys, admit).await;
             if self.is_valid(&view, revision) {
                 return Ok(KeysAtRevision {
                     revision,
@@ -49,10 +66,47 @@ impl Reader {
         }
     }
 
+    /// Visits the keys whose deadlines are before a log time, each with its deadline, whoever the caller is. Returns the revision at which
+    /// they were read, which was the latest; `None` if that was compacted or replaced meanwhile.
+    pub async fn visit_deadlines(
+        &self,
+        before_ms: u64,
+        mut visit: impl FnMut(&[u8], u64),
+    ) -> Result<Option<Revision>, QueryError> {
+        let view = self.steady().await;
+        let revision = view.revision;
+        if !view.has_deadlines {
+            return Ok(Some(revision));
+        }
+        let view = self.gather(view, &KeyRange::all(), revision).await;
+        let [start, end] = [0, before_ms].map(|ms| mvcc::attached_key(Expiry::At(ms).lease(), &[]));
+        let mut range = (view.keyspace(&self.db)).range([&start, &end], revision, ValuePart::Whole);
+        let mut slices = Slices::taking(&self.turns);
+        let scan = async {
+            while let Some((stored, _)) = range.next().await?
+                && let Some((lease, key)) = mvcc::attachment(&stored)
+                && let Some(Expiry::At(deadline_ms)) = Expiry::of(lease)
+            {
+                visit(&key, deadline_ms);
+                if slices.ends_with(key.len()) {
+                    slices.next_holding(0).await;
+                }
+            }
+            Ok::<_, MachineError>(())
+        };
+        let scanned = scan.await;
+        if !self.is_valid(&view, revision) {
+            return Ok(None);
+        }
+        scanned?;
+        Ok(Some(revision))
+    }
+
     async fn read_each(
         &self,
         view: &View,
         keys: &[(Bytes, bool)],
+        admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<Vec<Option<KeyValue>>, QueryError> {
         let (mut kvs, mut bytes) = (Vec::with_capacity(keys.len()), 0);
         let (db, mut slices) = (view.keyspace(&self.db), Slices::default());
@@ -68,7 +122,7 @@ impl Reader {
             }
             let value_bytes = kv.as_ref().map_or(0, |kv| kv.value.len());
             bytes += value_bytes;
-            if bytes > self.bounds.reply_bytes_max && !kvs.is_empty() {
+            if bytes > self.bounds.reply_bytes_max && !kvs.is_empty() || !admit(bytes) {
                 let bytes_max = self.bounds.reply_bytes_max as u64;
                 return Err(QueryError::Refused(Refusal::ReplyTooLarge { bytes_max }));
             }
