@@ -1,19 +1,13 @@
-//! Replies, and their encoding in both versions of the protocol.
+//! Replies.
 
-use std::{
-    collections::VecDeque,
-    fmt::{Display, Write},
-};
+use std::fmt::Display;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
 use crate::{
     machine::{AuthError, Refusal},
     node::RequestError,
 };
-
-/// The size from which on a string is sent from its own buffer, in bytes.
-const SHARED_BYTES: usize = 4 << 10;
 
 /// A reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,16 +29,6 @@ pub(crate) enum RespFrame {
 
 /// The result of a command, or of a step of one. The error is the reply.
 pub(crate) type Fallible<T = RespFrame> = Result<T, RespFrame>;
-
-/// Encoded replies that are still to be sent.
-#[derive(Default)]
-pub struct RespOutput {
-    chunks: VecDeque<Bytes>,
-    /// The size of these in bytes.
-    chunk_bytes: usize,
-    /// The bytes behind them.
-    tail: BytesMut,
-}
 
 /// The usual reply to a write.
 pub(crate) const OK: RespFrame = RespFrame::status("OK");
@@ -69,6 +53,11 @@ pub(crate) fn shown(word: &[u8]) -> impl Display {
     String::from_utf8_lossy(&word[..word.len().min(128)])
 }
 
+/// Returns the memory that a string alone keeps, in bytes. A shared one counts where it came from: as a word or as a loaded value.
+pub(crate) fn unshared_bytes(bytes: &Bytes) -> usize {
+    if bytes.is_unique() { bytes.len() } else { 0 }
+}
+
 impl RespFrame {
     /// Returns a constant status.
     pub const fn status(text: &'static str) -> RespFrame {
@@ -90,6 +79,20 @@ impl RespFrame {
         let pairs = pairs.into_iter();
         let items = pairs.flat_map(|(key, value)| [RespFrame::text(key), value]);
         RespFrame::Map(items.collect())
+    }
+
+    /// Returns the memory of its items and of the strings that it alone keeps, in bytes.
+    pub fn own_bytes(&self) -> usize {
+        match self {
+            RespFrame::Status(text) | RespFrame::Error(text) | RespFrame::Bulk(text) => {
+                unshared_bytes(text)
+            }
+            RespFrame::Array(items) | RespFrame::Map(items) => {
+                let bytes = |item: &RespFrame| size_of::<RespFrame>() + item.own_bytes();
+                items.iter().map(bytes).sum()
+            }
+            RespFrame::Integer(_) | RespFrame::Null | RespFrame::NullArray => 0,
+        }
     }
 
     /// Returns the label of the result in metrics.
@@ -144,70 +147,5 @@ impl From<RequestError> for RespFrame {
             }
             other => error(other),
         }
-    }
-}
-
-impl RespOutput {
-    /// Returns the number of bytes to be sent.
-    pub fn bytes(&self) -> usize {
-        self.chunk_bytes + self.tail.len()
-    }
-
-    /// Takes the next bytes to be sent; `None` after the last.
-    pub fn take_chunk(&mut self) -> Option<Bytes> {
-        match self.chunks.pop_front() {
-            Some(chunk) => {
-                self.chunk_bytes -= chunk.len();
-                Some(chunk)
-            }
-            None if self.tail.is_empty() => None,
-            // An idle connection keeps no large buffer.
-            None if self.tail.len() > SHARED_BYTES => Some(std::mem::take(&mut self.tail).freeze()),
-            None => Some(self.tail.split().freeze()),
-        }
-    }
-
-    /// Appends a reply in RESP3 or RESP2.
-    pub(crate) fn push(&mut self, frame: RespFrame, is_resp3: bool) {
-        match frame {
-            RespFrame::Status(text) => self.line(b'+', &text),
-            RespFrame::Error(text) => self.line(b'-', &text),
-            RespFrame::Integer(number) => self.number(':', number),
-            RespFrame::Bulk(bytes) => self.bulk(bytes),
-            RespFrame::Null | RespFrame::NullArray if is_resp3 => self.line(b'_', b""),
-            RespFrame::Null => self.line(b'$', b"-1"),
-            RespFrame::NullArray => self.line(b'*', b"-1"),
-            RespFrame::Map(items) if is_resp3 => {
-                self.number('%', items.len() / 2);
-                items.into_iter().for_each(|item| self.push(item, is_resp3));
-            }
-            RespFrame::Array(items) | RespFrame::Map(items) => {
-                self.number('*', items.len());
-                items.into_iter().for_each(|item| self.push(item, is_resp3));
-            }
-        }
-    }
-
-    /// Appends a line. The text may come from a client, and must not end it.
-    fn line(&mut self, kind: u8, text: &[u8]) {
-        self.tail.put_u8(kind);
-        let is_break = |byte: &u8| matches!(byte, b'\r' | b'\n');
-        (self.tail).extend(text.iter().map(|it| if is_break(it) { b' ' } else { *it }));
-        self.tail.put_slice(b"\r\n");
-    }
-
-    fn number(&mut self, kind: char, number: impl Display) {
-        write!(self.tail, "{kind}{number}\r\n").expect("the buffer grows");
-    }
-
-    fn bulk(&mut self, bytes: Bytes) {
-        self.number('$', bytes.len());
-        if bytes.len() < SHARED_BYTES {
-            self.tail.put_slice(&bytes);
-        } else {
-            self.chunk_bytes += self.tail.len() + bytes.len();
-            self.chunks.extend([self.tail.split().freeze(), bytes]);
-        }
-        self.tail.put_slice(b"\r\n");
     }
 }

@@ -1,22 +1,69 @@
 //! Redis' patterns: `*`, `?`, `[a-z]`, `[^a]`, and `\` before a literal byte.
 
-/// Returns true if a pattern matches the whole text. The time is at most the product of their lengths.
-pub(crate) fn is_match(mut pattern: &[u8], mut text: &[u8]) -> bool {
-    // The rest of the pattern behind the last star, and the text that the star has not taken.
-    let mut star: Option<(&[u8], &[u8])> = None;
-    loop {
-        if let [b'*', rest @ ..] = pattern {
-            (pattern, star) = (rest, Some((rest, text)));
-            continue;
+use crate::slice::TimeSlice;
+
+/// The number of steps of a match between two pauses.
+const STEPS: usize = 1_024;
+
+/// A match in progress. Its time is at most the product of the lengths of pattern and text.
+struct GlobMatch<'a> {
+    pattern: &'a [u8],
+    text: &'a [u8],
+    /// The rest of the pattern behind the last star, and the text that the star has not taken.
+    star: Option<(&'a [u8], &'a [u8])>,
+}
+
+impl<'a> GlobMatch<'a> {
+    fn new(pattern: &'a [u8], text: &'a [u8]) -> Self {
+        GlobMatch {
+            pattern,
+            text,
+            star: None,
         }
-        let Some((byte, later)) = text.split_first() else {
-            return pattern.is_empty();
-        };
-        (pattern, text) = match (take_byte(pattern, *byte), star) {
-            (Some(rest), _) => (rest, later),
-            (None, Some((rest, [_, untaken @ ..]))) => *star.insert((rest, untaken)),
-            (None, _) => return false,
-        };
+    }
+
+    /// Takes some steps. Returns the result once it is known.
+    fn advance(&mut self) -> Option<bool> {
+        for _ in 0..STEPS {
+            match self.pattern {
+                [b'*'] => return Some(true),
+                [b'*', rest @ ..] => {
+                    (self.pattern, self.star) = (rest, Some((rest, self.text)));
+                    continue;
+                }
+                _ => {}
+            }
+            let Some((byte, later)) = self.text.split_first() else {
+                return Some(self.pattern.is_empty());
+            };
+            (self.pattern, self.text) = match (take_byte(self.pattern, *byte), self.star) {
+                (Some(rest), _) => (rest, later),
+                (None, Some((rest, [_, untaken @ ..]))) => *self.star.insert((rest, untaken)),
+                (None, _) => return Some(false),
+            };
+        }
+        None
+    }
+}
+
+/// Returns true if a pattern matches the whole of a short text.
+pub(crate) fn is_match(pattern: &[u8], text: &[u8]) -> bool {
+    let mut search = GlobMatch::new(pattern, text);
+    loop {
+        if let Some(is_match) = search.advance() {
+            return is_match;
+        }
+    }
+}
+
+/// Does the same for a text of any length, and lets other tasks run meanwhile.
+pub(crate) async fn is_match_paced(pattern: &[u8], text: &[u8], slice: &mut TimeSlice) -> bool {
+    let mut search = GlobMatch::new(pattern, text);
+    loop {
+        slice.pace().await;
+        if let Some(is_match) = search.advance() {
+            return is_match;
+        }
     }
 }
 

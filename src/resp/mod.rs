@@ -7,7 +7,7 @@
 //! 3. Units that only read get their keys from one linearizable read.
 //! 4. The `executor` runs the others in batches. It commits the writes of a batch as one sequence (`machine/sequence`), on the condition
 //!    that the keys which were read are unchanged. If one has changed, the batch runs again.
-//! 5. The replies (`frame`) follow the commit.
+//! 5. The replies (`frame`, `output`) follow the commit.
 //!
 //! So a busy counter takes one commit for many increments, a script cannot make replicas diverge, and mending a command needs no cluster
 //! version. This crate has no sockets, and runs in the simulation as it is.
@@ -19,7 +19,11 @@
 //! * A batch has the identity of a session, so it is applied once however often it is sent.
 //! * `TRYAGAIN` means that a command had no effect. After `UNKNOWN` it may have one, and the connection stays open: clients repeat a
 //!   command silently if it closes.
-//! * A key is absent for a client only after its deletion is committed, also if it has expired.
+//! * A key is absent for a client only after its deletion is committed, also if it has expired. Only the numbers of keys leave out
+//!   overdue ones before that.
+//! * A permission or a limit of the server aborts a whole unit (`meter`), which then has no effect.
+//! * Memory beyond 64 KiB is reserved before it is kept (`memory`). Work beyond a few milliseconds yields (`slice`) or has a thread
+//!   (`threads`), and ends at the deadline.
 //!
 //! # Choices
 //!
@@ -28,22 +32,29 @@
 //! * A deadline is a lease id (`machine/deadlines`), and not a new field of records. Absolute times are converted by the wall clock of the
 //!   receiving node.
 //! * Scripts are cached on each node, and are not replicated. Clients load them again after `NOSCRIPT`, as after a failover of Redis.
+//! * A `database` is a prefix, and a cursor of SCAN a revision with a count (`listing`). Neither needs a format or a message of its own.
 //! * The protocol has a parser of its own: that of `redis-protocol` needs a whole command before it checks any size, and recurses.
 //!
 //! # Left out
 //!
-//! Collections, pub/sub, streams, cluster mode, eviction, and databases other than 0.
+//! Collections, pub/sub, streams, cluster mode and eviction.
 
 mod commands;
 mod connection;
+mod database;
 mod executor;
 mod frame;
 mod glob;
 mod listing;
+mod memory;
+mod meter;
+mod output;
 mod parser;
 mod script;
 mod server;
+mod slice;
 mod table;
+mod threads;
 mod unit;
 mod workspace;
 
@@ -56,6 +67,8 @@ use sisyphus_node as node;
 
 pub use self::{
     connection::{ConnectionNeed, RespConnection},
-    frame::RespOutput,
-    server::{RespHost, RespServer},
+    database::RedisDatabase,
+    memory::{MemoryGrant, MemoryPool},
+    output::RespOutput,
+    server::{RespHost, RespServer, RespSettings},
 };

@@ -18,8 +18,14 @@ use crate::commands::parse_integer;
 const INLINE_BYTES_MAX: usize = 64 << 10;
 const NUMBER_BYTES_MAX: usize = 32;
 
-/// The memory of a word beside its bytes.
+/// The size of a word beside its bytes, for the limits of commands.
 pub(crate) const WORD_BYTES: usize = 32;
+
+/// The memory of a word beside its size: the spare room of its vector, and its allocation.
+const WORD_OVERHEAD: usize = 64;
+
+/// The memory of a command beside its words, until it is executed.
+const COMMAND_OVERHEAD: usize = 192;
 
 /// The size from which on a word stays in the buffer of the input, in bytes. A smaller one would keep much more in memory.
 const SHARED_BYTES: usize = 16 << 10;
@@ -35,16 +41,32 @@ pub(crate) struct RespParser {
     missing: usize,
     /// The length of the next one, once that has arrived.
     length: Option<usize>,
-    /// The memory of all announced words, in bytes.
+    /// The size of all announced words, in bytes.
     bytes: usize,
     /// The number of bytes of the input that are known to contain no end of a line.
     searched: usize,
 }
 
+/// Returns the size of the words of a command, in bytes.
+pub(crate) fn size_of_words(words: &[Bytes]) -> usize {
+    words.iter().map(|word| WORD_BYTES + word.len()).sum()
+}
+
+/// Returns the memory of a command, in bytes.
+pub(crate) fn memory_of_words(words: &[Bytes]) -> usize {
+    COMMAND_OVERHEAD + size_of_words(words) + words.len() * WORD_OVERHEAD
+}
+
+fn too_long(kind: &str, bytes_max: usize) -> ProtocolError {
+    format!(
+        "invalid {kind} length: a command has at most {bytes_max} bytes here (`limits.value_bytes_max`, or less before AUTH)"
+    )
+}
+
 impl RespParser {
     /// Returns the memory that the announced part of the command needs, in bytes; 0 between commands.
     pub fn announced_bytes(&self) -> usize {
-        self.bytes
+        self.bytes + (self.words.len() + self.missing) * WORD_OVERHEAD
     }
 
     /// Returns the number of bytes that the input must have for the next word.
@@ -71,13 +93,16 @@ impl RespParser {
                         bytes_max,
                         "multibulk",
                     )?;
-                    self.words.reserve(self.missing.min(64));
+                    self.words.reserve_exact(self.missing.min(64));
                 }
                 Some(_) => match self.line(input, INLINE_BYTES_MAX, "too big inline request")? {
                     None => return Ok(None),
                     Some(line) => match split_words(&line) {
                         None => return Err("unbalanced quotes in request".to_owned()),
                         Some(words) if words.is_empty() => {}
+                        Some(words) if size_of_words(&words) > bytes_max => {
+                            return Err(too_long("inline", bytes_max));
+                        }
                         Some(words) => return Ok(Some(words)),
                     },
                 },
@@ -133,9 +158,7 @@ impl RespParser {
         self.bytes = self.bytes.saturating_add(bytes);
         match self.bytes <= bytes_max {
             true => Ok(()),
-            false => Err(format!(
-                "invalid {kind} length: a command has at most {bytes_max} bytes here (`limits.value_bytes_max`, or less before AUTH)"
-            )),
+            false => Err(too_long(kind, bytes_max)),
         }
     }
 
@@ -151,7 +174,7 @@ impl RespParser {
         &mut self,
         input: &mut BytesMut,
         bytes_max: usize,
-        too_long: &str,
+        wrong: &str,
     ) -> Result<Option<BytesMut>, ProtocolError> {
         let searched = &input[..input.len().min(bytes_max + 1)];
         match searched[self.searched..].iter().position(|it| *it == b'\n') {
@@ -160,7 +183,7 @@ impl RespParser {
                 input.advance(1);
                 Ok(Some(line))
             }
-            None if searched.len() > bytes_max => Err(too_long.to_owned()),
+            None if searched.len() > bytes_max => Err(wrong.to_owned()),
             None => {
                 self.searched = searched.len();
                 Ok(None)

@@ -1,32 +1,27 @@
 //! The state that all Redis connections of a node share.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, AtomicUsize},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use crate::{
-    env::{
-        Clock,
-        task::{Semaphore, oneshot, timeout},
-    },
+    MemoryPool, RedisDatabase,
+    connection::info::CommandStatistics,
+    env::{Clock, ProcessUsage},
     executor::JobQueues,
     gateway::{Gateway, RequestContext},
-    listing::ScanCursors,
+    listing::{KeyCensus, ScanPositions},
     machine::{AuthenticatedUser, Caller},
+    memory::RespMemory,
     node::RequestError,
     rng::Rng,
     script::ScriptCache,
+    threads::WorkThreads,
 };
 
-/// The most threads that run scripts at a time.
-const SCRIPT_THREADS: usize = 4;
+/// The least memory that a unit may take, in bytes. It fits the values of the largest read.
+const UNIT_BYTES_MIN: usize = 32 << 20;
 
 /// The services of the node's other front ends that this one uses.
 #[async_trait]
@@ -39,11 +34,23 @@ pub trait RespHost: Send + Sync {
         context: &RequestContext,
     ) -> Result<AuthenticatedUser, RequestError>;
 
-    /// Executes work on a thread that no task needs.
-    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>);
-
     /// Counts a command with the labels of its operation and its result, and its duration in microseconds.
     fn count(&self, operation: &'static str, result: &'static str, us: u64);
+
+    /// Measures the process. `None` if the system does not tell.
+    fn usage(&self) -> Option<ProcessUsage>;
+}
+
+/// The settings of the Redis front end.
+#[derive(Clone, Debug, Default)]
+pub struct RespSettings {
+    /// True if FLUSHDB and FLUSHALL may delete the keys of etcd clients.
+    pub allows_flush: bool,
+    /// Database 0.
+    pub database: RedisDatabase,
+    /// The time that a command has. By default it is four fifths of the time of other requests: a client that gives up first, as
+    /// redis-py does after 5 s, silently sends a write again.
+    pub timeout: Option<Duration>,
 }
 
 /// The Redis front end of a node.
@@ -51,16 +58,15 @@ pub struct RespServer {
     pub(crate) gateway: Gateway,
     pub(crate) host: Box<dyn RespHost>,
     pub(crate) clock: Clock,
-    /// True if FLUSHDB and FLUSHALL may delete all keys.
-    pub(crate) allows_flush: bool,
+    pub(crate) settings: RespSettings,
+    pub(crate) memory: Arc<RespMemory>,
+    pub(crate) threads: WorkThreads,
     pub(crate) queues: Mutex<JobQueues>,
     pub(crate) scripts: Mutex<ScriptCache>,
-    pub(crate) cursors: Mutex<ScanCursors>,
-    /// The number of connections so far, and of those that are open.
-    pub(crate) accepted: AtomicU64,
-    pub(crate) open: AtomicUsize,
+    pub(crate) positions: Mutex<ScanPositions>,
+    pub(crate) census: Mutex<KeyCensus>,
+    pub(crate) statistics: CommandStatistics,
     rng: Mutex<Rng>,
-    script_threads: Arc<Semaphore>,
 }
 
 impl RespServer {
@@ -68,22 +74,24 @@ impl RespServer {
     pub fn new(
         gateway: Gateway,
         host: Box<dyn RespHost>,
+        pool: Box<dyn MemoryPool>,
         clock: Clock,
-        mut rng: Rng,
-        allows_flush: bool,
+        rng: Rng,
+        settings: RespSettings,
     ) -> Arc<RespServer> {
         Arc::new(RespServer {
             gateway,
             host,
             clock,
-            allows_flush,
+            settings,
+            memory: RespMemory::new(pool),
+            threads: WorkThreads::new(),
             queues: Mutex::default(),
             scripts: Mutex::default(),
-            cursors: Mutex::new(ScanCursors::new(rng.next_u64())),
-            accepted: 0.into(),
-            open: 0.into(),
+            positions: Mutex::default(),
+            census: Mutex::default(),
+            statistics: CommandStatistics::new(),
             rng: Mutex::new(rng),
-            script_threads: Arc::new(Semaphore::new(SCRIPT_THREADS)),
         })
     }
 
@@ -92,27 +100,23 @@ impl RespServer {
         self.rng.lock().next_u64()
     }
 
-    /// Returns the context of a command that begins now.
-    pub(crate) fn context(&self, caller: &Caller) -> RequestContext {
-        let timeout = Duration::from_millis(self.gateway.limits().request_timeout_ms);
-        self.gateway.context(timeout).for_caller(caller.clone())
+    /// Returns the time that a command has.
+    pub(crate) fn timeout(&self) -> Duration {
+        let others_ms = self.gateway.limits().request_timeout_ms;
+        let usual = Duration::from_millis(others_ms / 5 * 4);
+        self.settings.timeout.unwrap_or(usual)
     }
 
-    /// Executes Lua, which must have no effect but its result. Errors: it has not ended by the deadline.
-    pub(crate) async fn run_lua<T: Send + 'static>(
-        &self,
-        context: &RequestContext,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, RequestError> {
-        let run = async {
-            let thread = self.script_threads.clone().acquire_owned().await;
-            let (done, result) = oneshot::channel();
-            let work = move || drop((done.send(work()), thread));
-            self.host.run_apart(Box::new(work)).await;
-            result.await.ok()
-        };
-        let result = timeout(self.gateway.remaining(context), run).await;
-        (result.ok().flatten())
-            .ok_or_else(|| RequestError::Unavailable("scripts take too long".to_owned()))
+    /// Returns the context of a command that begins now.
+    pub(crate) fn context(&self, caller: &Caller) -> RequestContext {
+        let context = self.gateway.context(self.timeout());
+        context.for_caller(caller.clone())
+    }
+
+    /// Returns the most memory of one unit, in bytes: a quarter of the node's, unless the budget for messages is set. A unit that needs
+    /// more than that budget takes all of it.
+    pub(crate) fn unit_bytes_max(&self) -> usize {
+        let budget = self.gateway.limits().message_bytes_max;
+        budget.saturating_mul(2).max(UNIT_BYTES_MIN)
     }
 }

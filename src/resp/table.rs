@@ -5,11 +5,14 @@ use bytes::Bytes;
 use self::CommandKind::{Connection, Constant, Keyspace, Local, Overwrite, Read, Script, Write};
 use crate::{
     commands::{bits, counters, expiry, keys, lcs, strings, wrong_arity},
-    connection::{ConnectionCommand, RespConnection, describe},
+    connection::{ConnectionCommand, RespConnection, describe, info},
     frame::{Fallible, RespFrame, error, shown},
     listing::KeyspaceCommand,
     workspace::Workspace,
 };
+
+/// The most words of a command without keys. It runs without a pause, and its reply may be many times as large.
+const KEYLESS_WORDS_MAX: usize = 1_024;
 
 /// A command on keys.
 pub(crate) type KeyCommand = fn(&mut Workspace, &[Bytes]) -> Fallible;
@@ -107,7 +110,7 @@ pub(crate) static COMMANDS: &[CommandSpec] = commands! {
     "incr" 2 ONE "string" Write(counters::incr);
     "incrby" 3 ONE "string" Write(counters::incr);
     "incrbyfloat" 3 ONE "string" Write(counters::incrbyfloat);
-    "info" -1 NO_KEYS "server" Local(describe::info);
+    "info" -1 NO_KEYS "server" Local(info::info);
     "keys" 2 NO_KEYS "generic" Keyspace(KeyspaceCommand::Keys);
     "lcs" -3 TWO "string" Read(lcs::lcs);
     "mget" -2 ALL "string" Read(strings::mget);
@@ -124,12 +127,14 @@ pub(crate) static COMMANDS: &[CommandSpec] = commands! {
     "pttl" 2 ONE "generic" Read(expiry::ttl);
     "quit" -1 NO_KEYS "connection" Connection(ConnectionCommand::Quit);
     "randomkey" 1 NO_KEYS "generic" Keyspace(KeyspaceCommand::Random);
+    "readonly" 1 NO_KEYS "cluster" Constant(keys::accept);
+    "readwrite" 1 NO_KEYS "cluster" Constant(keys::accept);
     "rename" 3 TWO "generic" Write(keys::rename);
     "renamenx" 3 TWO "generic" Write(keys::rename);
     "reset" 1 NO_KEYS "connection" Connection(ConnectionCommand::Reset);
     "scan" -2 NO_KEYS "generic" Keyspace(KeyspaceCommand::Scan);
     "script" -2 NO_KEYS "scripting" Connection(ConnectionCommand::Script);
-    "select" 2 NO_KEYS "connection" Constant(keys::select);
+    "select" 2 NO_KEYS "connection" Local(describe::select);
     "set" -3 ONE "string" Overwrite(strings::set);
     "setbit" 4 ONE "bitmap" Write(bits::setbit);
     "setex" 4 ONE "string" Overwrite(strings::setex);
@@ -160,10 +165,21 @@ impl CommandSpec {
     pub fn of(words: &[Bytes]) -> Fallible<&'static CommandSpec> {
         let spec = CommandSpec::named(&words[0]).ok_or_else(|| unknown(words))?;
         let wanted = spec.arity.unsigned_abs() as usize;
-        match words.len() == wanted || spec.arity < 0 && words.len() > wanted {
-            true => Ok(spec),
-            false => Err(wrong_arity(spec.name)),
+        if words.len() < wanted || spec.arity > 0 && words.len() > wanted {
+            return Err(wrong_arity(spec.name));
         }
+        if words.len() > KEYLESS_WORDS_MAX && spec.key_places == NO_KEYS && !spec.runs_on_keys() {
+            return Err(error(format_args!(
+                "'{}' has at most {KEYLESS_WORDS_MAX} words: divide it",
+                spec.name
+            )));
+        }
+        Ok(spec)
+    }
+
+    /// Returns its place in the table.
+    pub fn place(&'static self) -> usize {
+        (std::ptr::from_ref(self).addr() - COMMANDS.as_ptr().addr()) / size_of::<CommandSpec>()
     }
 
     /// Returns true if it is a command that may change keys.
@@ -241,9 +257,9 @@ mod tests {
 
     #[test]
     fn every_command_is_found_by_its_name() {
-        for spec in COMMANDS {
+        for (place, spec) in COMMANDS.iter().enumerate() {
             let found = CommandSpec::named(spec.name.to_uppercase().as_bytes());
-            assert_eq!(found.map(|it| it.name), Some(spec.name));
+            assert_eq!(found.map(CommandSpec::place), Some(place));
         }
     }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::{
+    RedisDatabase,
     frame::{Fallible, RespFrame},
     script::ScriptCall,
     table::{CommandSpec, KeyCommand, KeyUse},
@@ -10,38 +11,50 @@ use crate::{
     workspace::Workspace,
 };
 
+/// The bytes of a key that weigh as much as a further key.
+const WEIGHT_BYTES: usize = 64;
+
 /// A command that is ready to run on a workspace.
 pub(crate) enum PreparedCall {
-    /// A command on keys, with its words.
-    Keys(&'static CommandSpec, KeyCommand, Vec<Bytes>),
+    /// A command on the keys of a database, with its words.
+    Keys(&'static CommandSpec, KeyCommand, RedisDatabase, Vec<Bytes>),
     Script(ScriptCall),
     /// A command whose reply is known.
     Done(RespFrame),
 }
 
+/// A key that must not have changed when a transaction is applied.
+pub(crate) struct WatchedKey {
+    /// The stored key.
+    pub key: Bytes,
+    /// Its revision, or 0 if it was absent.
+    pub revision: Revision,
+    /// The revision of the store at the time.
+    pub since: Revision,
+}
+
 /// Commands that take one revision together.
 pub(crate) enum WorkUnit {
     Single(PreparedCall),
-    /// The block of a MULTI, and the watched keys with their revisions.
-    Block(Vec<PreparedCall>, Vec<(Bytes, Revision)>),
-}
-
-/// Runs a command on keys. One that fails has no effect.
-pub(crate) fn run_command(keys: &mut Workspace, command: KeyCommand, words: &[Bytes]) -> RespFrame {
-    let mark = keys.mark();
-    command(keys, words).unwrap_or_else(|error| {
-        keys.roll_back(mark);
-        error
-    })
+    /// The block of a MULTI.
+    Block(Vec<PreparedCall>, Vec<WatchedKey>),
 }
 
 impl PreparedCall {
-    fn run(&self, keys: &mut Workspace) -> RespFrame {
-        match self {
-            PreparedCall::Keys(_, command, words) => run_command(keys, *command, words),
-            PreparedCall::Script(script) => script.run(keys),
+    /// Runs the command. Errors: the unit is aborted.
+    fn run(&self, keys: &mut Workspace) -> Fallible {
+        let reply = match self {
+            PreparedCall::Keys(_, command, database, words) => {
+                keys.database = database.clone();
+                command(keys, words).unwrap_or_else(|error| error)
+            }
+            PreparedCall::Script(script) => script.run(keys).unwrap_or_else(|error| error),
             PreparedCall::Done(reply) => reply.clone(),
-        }
+        };
+        let bytes = reply.own_bytes();
+        keys.meter.charge_bytes(bytes)?;
+        keys.reserve(bytes)?;
+        Ok(reply)
     }
 }
 
@@ -67,43 +80,63 @@ impl WorkUnit {
         (self.calls().iter()).any(|call| matches!(call, PreparedCall::Script(_)))
     }
 
-    /// Visits the keys that it names, each with the part that it reads. A script may use further ones.
+    /// Returns its weight, at least 1: the number of its keys, of which long ones count several times. The work and the memory of
+    /// routing and loading it are proportional to that.
+    pub fn weight(&self) -> usize {
+        let mut weight = 0;
+        self.visit_names(|database, name, _| {
+            weight += 1 + (database.prefix_bytes() + name.len()) / WEIGHT_BYTES;
+        });
+        weight.max(self.calls().len()).max(1)
+    }
+
+    /// Visits the stored keys that it names, each with the part that it reads. A script may use further ones.
     pub fn visit_keys(&self, mut each: impl FnMut(&Bytes, KeyUse)) {
+        self.visit_names(|database, name, key_use| each(&database.stored(name), key_use));
+    }
+
+    fn visit_names(&self, mut each: impl FnMut(&RedisDatabase, &Bytes, KeyUse)) {
         for call in self.calls() {
             match call {
-                PreparedCall::Keys(spec, _, words) => {
+                PreparedCall::Keys(spec, _, database, words) => {
                     let key_use = spec.key_use(words);
-                    spec.keys(words).for_each(|key| each(key, key_use));
+                    for name in spec.keys(words) {
+                        each(database, name, key_use);
+                    }
                 }
                 PreparedCall::Script(script) => {
-                    script.keys.iter().for_each(|key| each(key, KeyUse::Value))
+                    for name in script.keys() {
+                        each(&script.database, name, KeyUse::Value);
+                    }
                 }
                 PreparedCall::Done(_) => {}
             }
         }
         if let WorkUnit::Block(_, watched) = self {
-            watched
-                .iter()
-                .for_each(|(key, _)| each(key, KeyUse::Presence));
+            let whole_keyspace = RedisDatabase::default();
+            for watched in watched {
+                each(&whole_keyspace, &watched.key, KeyUse::Presence);
+            }
         }
     }
 
-    /// Runs the unit, and returns its reply.
-    pub fn run(&self, keys: &mut Workspace) -> RespFrame {
+    /// Runs the unit, and returns its reply. Errors: it is aborted, and the meter has the reason.
+    pub fn run(&self, keys: &mut Workspace) -> Fallible {
         match self {
             WorkUnit::Single(call) => call.run(keys),
-            WorkUnit::Block(calls, watched) => match is_unchanged(keys, watched) {
-                Ok(true) => RespFrame::Array(calls.iter().map(|call| call.run(keys)).collect()),
-                Ok(false) => RespFrame::NullArray,
-                Err(error) => error,
-            },
+            WorkUnit::Block(_, watched) if !is_unchanged(keys, watched)? => {
+                Ok(RespFrame::NullArray)
+            }
+            WorkUnit::Block(calls, _) => {
+                let replies = calls.iter().map(|call| call.run(keys));
+                replies.collect::<Fallible<_>>().map(RespFrame::Array)
+            }
         }
     }
 }
 
-fn is_unchanged(keys: &mut Workspace, watched: &[(Bytes, Revision)]) -> Fallible<bool> {
-    let mut watched = watched.iter();
-    watched.try_fold(true, |all, (key, revision)| {
-        Ok(keys.is_at(key, *revision)? && all)
+fn is_unchanged(keys: &mut Workspace, watched: &[WatchedKey]) -> Fallible<bool> {
+    watched.iter().try_fold(true, |all, watched| {
+        Ok(keys.is_at(&watched.key, watched.revision)? && all)
     })
 }

@@ -2,25 +2,31 @@
 //!
 //! Commands never wait. One that reads a key which was not loaded finds it absent, and the key is recorded. The whole result is then
 //! discarded, and the batch runs again with that key.
+//!
+//! Every access passes here, so this is where permissions, sizes and memory are checked. A failed check aborts the unit (`meter`).
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, fmt::Display, rc::Rc, sync::Arc};
 
 use bytes::Bytes;
 
 use crate::{
-    env::Clock,
-    frame::{Fallible, error},
+    RedisDatabase,
+    frame::{Fallible, RespFrame, error, unshared_bytes},
     machine::{
         Access, Caller, ClusterSettings, Compare, Expiry, KeyRange, KeyValue, Op, Relation, Target,
         Txn,
     },
+    memory::Reservation,
+    meter::{Shortage, UnitAbort, WorkMeter},
     rng::Rng,
     types::Revision,
 };
 
-/// The most bytes that one unit writes, also if it overwrites them, and the memory of a write beside its key and value.
-const WRITTEN_BYTES_MAX: usize = 64 << 20;
-const WRITE_BYTES: usize = 128;
+/// The memory of a key that is loaded or written, beside its bytes: its entries in maps, its condition and its operation.
+pub(crate) const KEY_ENTRY_BYTES: usize = 256;
+
+/// The work of an access, beside that for the bytes of its key.
+const ACCESS_WORK: u64 = 32;
 
 /// The content of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,35 +36,42 @@ pub(crate) struct StringValue {
     pub lease: i64,
 }
 
-/// The state that all runs of a batch begin with.
+/// The state that a run begins with.
 pub(crate) struct LoadedKeys {
-    /// Each has true if its value is loaded.
+    /// The stored keys. Each has true if its value is loaded.
     pub kvs: BTreeMap<Bytes, (Option<KeyValue>, bool)>,
     pub settings: Arc<ClusterSettings>,
     pub caller: Caller,
+    /// Database 0.
+    pub default_database: RedisDatabase,
     /// True if stored keys can have deadlines.
     pub has_deadlines: bool,
     /// The node's estimate of the log time, and its wall clock, in milliseconds.
     pub log_time_ms: u64,
     pub wall_ms: u64,
-    /// The time at which scripts are stopped, in microseconds of this clock.
-    pub deadline_us: u64,
-    pub clock: Clock,
     pub key_bytes_max: usize,
     pub value_bytes_max: usize,
+    /// The most memory of each interpreter, in bytes.
+    pub script_bytes: usize,
+    /// The memory of the run, and the number of its bytes that are in use.
+    pub memory: Reservation,
+    pub used_bytes: usize,
+    /// The most that may be.
+    pub used_bytes_max: usize,
 }
 
-/// Writes by key; `None` for a deletion.
+/// Writes by stored key; `None` for a deletion.
 type StringWrites = BTreeMap<Bytes, Option<StringValue>>;
 
 /// One run of a batch.
 pub(crate) struct Workspace {
     pub loaded: LoadedKeys,
+    pub meter: Rc<WorkMeter>,
+    /// The database of the present command.
+    pub database: RedisDatabase,
     /// The source of the random numbers of scripts.
     pub rng: Rng,
-    /// The number of instructions that scripts have executed.
-    pub instructions: u64,
-    /// The keys that were read and are not loaded, each with true if its value is needed.
+    /// The stored keys that were read and are not loaded, each with true if its value is needed.
     pub missing: BTreeMap<Bytes, bool>,
     /// The loaded keys that were read, with their revisions.
     read: BTreeMap<Bytes, Revision>,
@@ -66,9 +79,6 @@ pub(crate) struct Workspace {
     earlier: StringWrites,
     /// The writes of the present unit.
     own: StringWrites,
-    /// The entries of those before each write, and the memory of all.
-    journal: Vec<(Bytes, Option<Option<StringValue>>)>,
-    journal_bytes: usize,
     /// The steps of the earlier units.
     steps: Vec<Op>,
 }
@@ -80,124 +90,176 @@ impl StringValue {
     }
 }
 
+/// Returns the error of a unit that needs more memory than any may have.
+pub(crate) fn too_large(bytes_max: usize) -> String {
+    format!(
+        "it needs more than {bytes_max} bytes of memory, and had no effect: divide it, or raise `limits.message_bytes_max`"
+    )
+}
+
 impl Workspace {
     /// Begins a run.
-    pub fn new(loaded: LoadedKeys, rng: Rng) -> Workspace {
+    pub fn new(loaded: LoadedKeys, meter: WorkMeter, rng: Rng) -> Workspace {
         Workspace {
             loaded,
+            meter: Rc::new(meter),
+            database: RedisDatabase::default(),
             rng,
-            instructions: 0,
             missing: BTreeMap::new(),
             read: BTreeMap::new(),
             earlier: StringWrites::new(),
             own: StringWrites::new(),
-            journal: Vec::new(),
-            journal_bytes: 0,
             steps: Vec::new(),
         }
     }
 
     /// Reads a key. Errors: the caller may not.
-    pub fn get(&mut self, key: &Bytes) -> Fallible<Option<StringValue>> {
-        self.read(key, true)
+    pub fn get(&mut self, name: &Bytes) -> Fallible<Option<StringValue>> {
+        self.read(name, true)
     }
 
     /// Does the same for a command that does not use the bytes, which may be left out.
-    pub fn peek(&mut self, key: &Bytes) -> Fallible<Option<StringValue>> {
-        self.read(key, false)
+    pub fn peek(&mut self, name: &Bytes) -> Fallible<Option<StringValue>> {
+        self.read(name, false)
     }
 
-    fn read(&mut self, key: &Bytes, wants_value: bool) -> Fallible<Option<StringValue>> {
+    fn read(&mut self, name: &Bytes, wants_value: bool) -> Fallible<Option<StringValue>> {
+        let key = &*self.database.stored(name);
         self.check(Access::Read, key)?;
         if let Some(written) = self.own.get(key).or_else(|| self.earlier.get(key)) {
             return Ok(written.clone());
         }
-        Ok(self.stored(key, wants_value).map(|kv| StringValue {
+        Ok(self.stored(key, wants_value)?.map(|kv| StringValue {
             bytes: kv.value.clone(),
             lease: kv.lease,
         }))
     }
 
     /// Reads the bytes of a key.
-    pub fn value(&mut self, key: &Bytes) -> Fallible<Option<Bytes>> {
-        Ok(self.get(key)?.map(|value| value.bytes))
+    pub fn value(&mut self, name: &Bytes) -> Fallible<Option<Bytes>> {
+        Ok(self.get(name)?.map(|value| value.bytes))
     }
 
-    /// Returns true if a key still has this revision, which is 0 for an absent one.
+    /// Runs a step of a command in another database.
+    pub fn within<T>(&mut self, database: &RedisDatabase, step: impl FnOnce(&mut Self) -> T) -> T {
+        let own = std::mem::replace(&mut self.database, database.clone());
+        let result = step(self);
+        self.database = own;
+        result
+    }
+
+    /// Returns true if a stored key still has this revision, which is 0 for an absent one.
     pub fn is_at(&mut self, key: &Bytes, revision: Revision) -> Fallible<bool> {
         self.check(Access::Read, key)?;
         let is_written = self.earlier.contains_key(key);
-        Ok(!is_written && self.stored(key, false).map_or(0, |kv| kv.mod_revision) == revision)
+        Ok(!is_written && self.stored(key, false)?.map_or(0, |kv| kv.mod_revision) == revision)
     }
 
-    fn stored(&mut self, key: &Bytes, wants_value: bool) -> Option<&KeyValue> {
+    fn stored(&mut self, key: &Bytes, wants_value: bool) -> Fallible<Option<&KeyValue>> {
         let loaded = self.loaded.kvs.get(key);
-        let Some((kv, _)) =
-            loaded.filter(|(kv, has_value)| *has_value || !wants_value || kv.is_none())
-        else {
-            if (1..=self.loaded.key_bytes_max).contains(&key.len()) {
-                *self.missing.entry(key.clone()).or_default() |= wants_value;
+        let revision = loaded
+            .filter(|(kv, has_value)| *has_value || !wants_value || kv.is_none())
+            .map(|(kv, _)| kv.as_ref().map_or(0, |kv| kv.mod_revision));
+        if let Some(revision) = revision {
+            self.read.insert(key.clone(), revision);
+            return Ok(self.loaded.kvs[key].0.as_ref());
+        }
+        if (1..=self.loaded.key_bytes_max).contains(&key.len()) {
+            if !self.missing.contains_key(key) {
+                self.reserve(KEY_ENTRY_BYTES + key.len())?;
             }
-            return None;
-        };
-        let revision = kv.as_ref().map_or(0, |kv| kv.mod_revision);
-        self.read.insert(key.clone(), revision);
-        kv.as_ref()
+            *self.missing.entry(key.clone()).or_default() |= wants_value;
+        }
+        Ok(None)
     }
 
     /// Writes a key. Errors: the caller may not, or a size is beyond its limit.
-    pub fn put(&mut self, key: &Bytes, value: StringValue) -> Fallible<()> {
-        let most = self.loaded.key_bytes_max;
-        if !(1..=most).contains(&key.len()) {
-            return Err(error(format_args!(
+    pub fn put(&mut self, name: &Bytes, value: StringValue) -> Fallible<()> {
+        let key = self.database.stored(name);
+        if !(1..=self.loaded.key_bytes_max).contains(&key.len()) {
+            let prefix_bytes = self.database.prefix_bytes();
+            let most = self.loaded.key_bytes_max.saturating_sub(prefix_bytes);
+            return Err(self.refuse(format_args!(
                 "a key has 1 to {most} bytes (`limits.key_bytes_max`)"
             )));
         }
         self.check_length(value.bytes.len() as u64)?;
-        self.write(key, Some(value))
+        self.check(Access::Write, &key)?;
+        self.write(key.into_owned(), Some(value))
     }
 
     /// Deletes a key. Returns true if it existed.
-    pub fn delete(&mut self, key: &Bytes) -> Fallible<bool> {
-        self.check(Access::Write, key)?;
-        let exists = self.peek(key)?.is_some();
+    pub fn delete(&mut self, name: &Bytes) -> Fallible<bool> {
+        let key = self.database.stored(name);
+        self.check(Access::Write, &key)?;
+        let exists = self.peek(name)?.is_some();
         if exists {
-            self.write(key, None)?;
+            self.write(key.into_owned(), None)?;
         }
         Ok(exists)
     }
 
     /// Returns a length of a value. Errors: it is too long.
-    pub fn check_length(&self, bytes: u64) -> Fallible<usize> {
+    fn check_length(&self, bytes: u64) -> Fallible<usize> {
         let most = self.loaded.value_bytes_max;
         let length = usize::try_from(bytes).ok().filter(|bytes| *bytes <= most);
         length.ok_or_else(|| {
-            error(format_args!(
+            self.refuse(format_args!(
                 "string exceeds maximum allowed size of {most} bytes (`limits.value_bytes_max`)"
             ))
         })
     }
 
-    fn write(&mut self, key: &Bytes, value: Option<StringValue>) -> Fallible<()> {
-        self.check(Access::Write, key)?;
-        self.journal_bytes +=
-            WRITE_BYTES + key.len() + value.as_ref().map_or(0, |it| it.bytes.len());
-        if self.journal_bytes > WRITTEN_BYTES_MAX.max(2 * self.loaded.value_bytes_max) {
-            return Err(error(
-                "the transaction or script writes too much: divide it",
-            ));
+    /// Returns a copy of a value for a command that changes it, filled up with zeros to a length. Errors: that is too long.
+    pub fn copy_for_change(&self, value: &Bytes, length: u64) -> Fallible<Vec<u8>> {
+        let length = self.check_length(length)?.max(value.len());
+        self.meter.charge_bytes(length)?;
+        let mut copy = Vec::with_capacity(length);
+        copy.extend_from_slice(value);
+        copy.resize(length, 0);
+        Ok(copy)
+    }
+
+    fn write(&mut self, key: Bytes, value: Option<StringValue>) -> Fallible<()> {
+        let entry_bytes = KEY_ENTRY_BYTES + key.len();
+        let value_bytes =
+            |value: &Option<StringValue>| value.as_ref().map_or(0, |it| unshared_bytes(&it.bytes));
+        self.reserve(entry_bytes + value_bytes(&value))?;
+        if let Some(replaced) = self.own.insert(key, value) {
+            self.release(entry_bytes + value_bytes(&replaced));
         }
-        let before = self.own.insert(key.clone(), value);
-        self.journal.push((key.clone(), before));
         Ok(())
     }
 
     fn check(&self, access: Access, key: &Bytes) -> Fallible<()> {
+        self.meter.charge(ACCESS_WORK)?;
+        self.meter.charge_bytes(key.len())?;
         let (auth, caller) = (&self.loaded.settings.auth, &self.loaded.caller);
         if auth.is_enabled() {
-            auth.check_access(caller, access, &KeyRange::single(key.clone()))?;
+            let checked = auth.check_access(caller, access, &KeyRange::single(key.clone()));
+            checked.map_err(|refusal| self.meter.refuse(refusal.into()))?;
         }
         Ok(())
+    }
+
+    /// Aborts the present unit, because of a limit of the server. Returns the error for its command.
+    pub fn refuse(&self, reason: impl Display) -> RespFrame {
+        self.meter.refuse(error(reason))
+    }
+
+    /// Counts memory that the present unit keeps. Errors: it is not available.
+    pub fn reserve(&mut self, bytes: usize) -> Fallible<()> {
+        let needed = self.loaded.used_bytes + bytes;
+        if needed > self.loaded.used_bytes_max || !self.loaded.memory.try_cover(needed) {
+            return Err(self.meter.abort(UnitAbort::Lacks(Shortage::Memory(needed))));
+        }
+        self.loaded.used_bytes = needed;
+        Ok(())
+    }
+
+    /// Counts memory that it no longer keeps.
+    pub fn release(&mut self, bytes: usize) {
+        self.loaded.used_bytes = self.loaded.used_bytes.saturating_sub(bytes);
     }
 
     /// Returns the milliseconds until a value expires; `None` if it has no deadline.
@@ -205,21 +267,6 @@ impl Workspace {
         let is_set = |it: &Expiry| self.loaded.has_deadlines || matches!(it, Expiry::After(_));
         let expiry = Expiry::of(value.lease).filter(is_set)?;
         Some(expiry.remaining_ms(self.loaded.log_time_ms))
-    }
-
-    /// Returns the number of writes of the present unit.
-    pub fn mark(&self) -> usize {
-        self.journal.len()
-    }
-
-    /// Takes back the writes after so many.
-    pub fn roll_back(&mut self, mark: usize) {
-        for (key, before) in self.journal.drain(mark..).rev() {
-            match before {
-                Some(value) => self.own.insert(key, value),
-                None => self.own.remove(&key),
-            };
-        }
     }
 
     /// Returns the number of keys that the present unit changes, and their size in bytes.
@@ -230,10 +277,13 @@ impl Workspace {
         (self.own.len(), self.own.iter().map(bytes).sum())
     }
 
+    /// Takes back the writes of the present unit.
+    pub fn discard_unit(&mut self) {
+        self.own.clear();
+    }
+
     /// Makes the writes of the present unit a step.
     pub fn end_unit(&mut self) {
-        self.journal.clear();
-        self.journal_bytes = 0;
         let mut success = Vec::with_capacity(self.own.len());
         while let Some((key, value)) = self.own.pop_first() {
             self.earlier.insert(key.clone(), value.clone());
@@ -257,14 +307,18 @@ impl Workspace {
         }
     }
 
-    /// Returns the steps of all units, on the condition that the keys which they have read are unchanged.
-    pub fn into_effects(self) -> Txn {
+    /// Returns the steps of all units, on the condition that the keys which they have read are unchanged. Also returns the memory of
+    /// those and of the replies.
+    pub fn into_effects(self) -> (Txn, Reservation) {
         let unchanged =
             |(key, revision)| Compare::of(key, Relation::Equal, Target::ModRevision(revision));
-        Txn {
+        let effects = Txn {
             compares: self.read.into_iter().map(unchanged).collect(),
             success: self.steps,
             failure: Vec::new(),
-        }
+        };
+        let mut memory = self.loaded.memory;
+        memory.shrink(self.loaded.used_bytes);
+        (effects, memory)
     }
 }

@@ -29,7 +29,7 @@ use crate::{
     cluster::Directory,
     config::{Config, Limits},
     env::{
-        Clock, machine_rng,
+        Clock, ProcessUsage, machine_rng,
         task::{Tasks, spawn, watch},
     },
     gateway::Gateway,
@@ -84,7 +84,7 @@ impl Ports<'_> {
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
         if let Some(listener) = further.resp {
-            let port = client.speaking("Redis", self.resp_port(&app));
+            let port = client.speaking("Redis", self.resp_port(&app, client.limits.clone()));
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
         let peer = self.peer_port(&app, files.peers, parting.clone());
@@ -151,18 +151,27 @@ impl Ports<'_> {
         }
     }
 
-    fn resp_port(&self, app: &App) -> RespPort {
+    fn resp_port(&self, app: &App, limits: ConnectionLimits) -> RespPort {
         let metrics = self.metrics.clone();
         let host = Box::new(SharedServices {
             auth: app.authenticator().clone(),
             count: move |operation, result, us| {
                 metrics.count("resp", operation, result, us as f64 / 1e6);
             },
+            usage: ProcessUsage::measure,
         });
         let (gateway, clock) = (self.gateway.clone(), self.clock.clone());
-        let allows_flush = self.options.resp.allow_flush;
+        let settings = self.options.resp.settings();
+        let settings = settings.expect("the options were checked");
         RespPort {
-            server: RespServer::new(gateway, host, clock, machine_rng(), allows_flush),
+            server: RespServer::new(
+                gateway,
+                host,
+                Box::new(limits),
+                clock,
+                machine_rng(),
+                settings,
+            ),
             ignores_common_name: self.options.startup.ignores_common_name,
         }
     }

@@ -1,8 +1,11 @@
-//! The Redis front end's link to the users and the threads of a node. [`sisyphus_resp`] documents its design.
+//! The Redis front end's link to the users and the metrics of a node. [`sisyphus_resp`] documents its design.
 
 use async_trait::async_trait;
+use sisyphus_env::ProcessUsage;
 #[cfg(feature = "simulated")]
-pub use sisyphus_resp::{ConnectionNeed, RespConnection, RespOutput, RespServer};
+pub use sisyphus_resp::{
+    ConnectionNeed, MemoryGrant, MemoryPool, RespConnection, RespOutput, RespServer, RespSettings,
+};
 
 use super::auth::Authenticator;
 use crate::{gateway::RequestContext, machine::AuthenticatedUser, node::RequestError};
@@ -13,6 +16,8 @@ pub struct SharedServices<C> {
     pub auth: Authenticator,
     /// Receives the operation, the result and the duration in microseconds.
     pub count: C,
+    /// Measures the process.
+    pub usage: fn() -> Option<ProcessUsage>,
 }
 
 #[async_trait]
@@ -28,8 +33,8 @@ impl<C: Fn(&'static str, &'static str, u64) + Send + Sync> sisyphus_resp::RespHo
         self.auth.login(name, password, context).await
     }
 
-    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>) {
-        sisyphus_env::run_blocking(work).await;
+    fn usage(&self) -> Option<ProcessUsage> {
+        (self.usage)()
     }
 
     fn count(&self, operation: &'static str, result: &'static str, us: u64) {

@@ -28,6 +28,8 @@ redis:
   enabled: false
   # True to let FLUSHDB and FLUSHALL delete all keys, also those of etcd clients.
   allowFlush: false
+  # A prefix for the keys of database 0, which then reaches no other keys. Empty for all keys.
+  prefix: ""
 
 # Fields of sisyphus.toml.
 history: 1h

@@ -95,6 +95,7 @@ impl Dev {
                 listen: Some(format!("127.0.0.1:{resp_port}")),
                 allow_flush: self.resp_allow_flush,
                 has_fallback: true,
+                ..RespOptions::default()
             };
             let server = Server::start_with_optional(config, options, listeners, former).await?;
             let (node, addresses) = (server.node().0, server.describe_addresses());

@@ -1,12 +1,12 @@
 //! Flags and environment variables of `serve`, converted to settings that override the file.
 
-use std::{path::PathBuf, str::FromStr};
+use std::{path::PathBuf, str::FromStr, time::Duration};
 
 use clap::Args;
 use toml::{Table, Value};
 
 use super::{auth_flags::AuthFlags, backup_flags::BackupFlags, tls_flags::TlsFlags};
-use crate::{cli::GoSwitch, config::ConfigError};
+use crate::{cli::GoSwitch, config::ConfigError, service::options::units_of};
 
 /// Configuration flags. Every flag has an environment variable.
 #[derive(Clone, Debug, Default, Args)]
@@ -79,6 +79,17 @@ pub(super) struct Flags {
     /// Let FLUSHDB and FLUSHALL delete all keys, also those of etcd clients such as Kubernetes
     #[arg(long, env = "SISYPHUS_RESP_ALLOW_FLUSH", switch())]
     resp_allow_flush: Option<bool>,
+    /// Prefix of the keys of Redis' database 0, which then reaches no other keys [default: none]
+    #[arg(long, env = "SISYPHUS_RESP_PREFIX", value_name = "PREFIX")]
+    resp_prefix: Option<String>,
+    /// Time that a Redis command has; keep it below the timeout of the clients [default: 4/5 of request_timeout_ms]
+    #[arg(
+        long,
+        env = "SISYPHUS_RESP_TIMEOUT_MS",
+        value_name = "MS",
+        value_parser = |text: &str| units_of(text, Duration::from_millis(1))
+    )]
+    resp_timeout_ms: Option<u32>,
     /// Secret by which members authenticate each other without certificates
     #[arg(
         long,
@@ -149,6 +160,7 @@ impl Flags {
             ("listen.peer", self.listen_peer),
             ("listen.metrics", self.listen_metrics),
             ("resp.listen", self.listen_resp),
+            ("resp.prefix", self.resp_prefix),
             ("stateful_set", self.stateful_set),
             ("startup.zone", self.zone),
         ] {
@@ -156,6 +168,7 @@ impl Flags {
         }
         paths.extend((self.shards).map(|it| ("startup.shards".to_owned(), it.into())));
         paths.extend((self.resp_allow_flush).map(|it| ("resp.allow_flush".to_owned(), it.into())));
+        paths.extend((self.resp_timeout_ms).map(|it| ("resp.timeout_ms".to_owned(), it.into())));
         let split_at = self
             .split_at
             .map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));

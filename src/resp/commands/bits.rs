@@ -26,12 +26,10 @@ pub(crate) fn setbit(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
     let Some(bit @ (0 | 1)) = parse_integer(&words[3]) else {
         return Err(error("bit is not an integer or out of range"));
     };
-    let end = keys.check_length(u64::from(place) + 1)?;
     let mut value = keys.get(&words[1])?.unwrap_or_default();
-    let mut bytes = value.bytes.to_vec();
-    bytes.resize(bytes.len().max(end), 0);
-    let before = bytes[end - 1];
-    bytes[end - 1] = if bit == 1 {
+    let mut bytes = keys.copy_for_change(&value.bytes, u64::from(place) + 1)?;
+    let before = bytes[place as usize];
+    bytes[place as usize] = if bit == 1 {
         before | mask
     } else {
         before & !mask
@@ -53,6 +51,8 @@ pub(crate) fn bitcount(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
     };
     let value = keys.value(&words[1])?.unwrap_or_default();
     let range = places(first, last, 8 * value.len() / bits_of_place);
+    // Counting is several times slower than copying.
+    keys.meter.charge_bytes(4 * value.len())?;
     let before = |place: usize| {
         let (whole, rest) = (place * bits_of_place / 8, place * bits_of_place % 8);
         let part = value.get(whole).map_or(0, |byte| byte & !(0xff >> rest));

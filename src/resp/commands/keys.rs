@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use super::{integer, keyword, name_of, wrong_arity};
+use super::{keyword, name_of, wrong_arity};
 use crate::{
+    RedisDatabase,
     frame::{Fallible, OK, RespFrame, error, syntax_error},
     workspace::Workspace,
 };
@@ -44,43 +45,52 @@ pub(crate) fn rename(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 }
 
 pub(crate) fn copy(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
-    let (from, to, mut overwrites, mut options) = (&words[1], &words[2], false, words[3..].iter());
+    let (from, to, mut options) = (&words[1], &words[2], words[3..].iter());
+    let mut overwrites = false;
+    let mut target = keys.database.clone();
     while let Some(option) = options.next() {
         match keyword(option).as_str() {
             "replace" => overwrites = true,
-            "db" => check_database(options.next().ok_or_else(syntax_error)?)?,
+            "db" => {
+                let number = options.next().ok_or_else(syntax_error)?;
+                target = keys.loaded.default_database.select(number)?;
+            }
             _ => return Err(syntax_error()),
         }
     }
-    if from == to {
-        return Err(same_key());
+    copy_key(keys, from, (&target, to), overwrites).map(RespFrame::from)
+}
+
+pub(crate) fn move_key(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
+    let (name, target) = (&words[1], keys.loaded.default_database.select(&words[2])?);
+    Ok((copy_key(keys, name, (&target, name), false)? && keys.delete(name)?).into())
+}
+
+/// Copies a key with its deadline to a key of a database. Returns false if it is absent, or the other one exists and must stay.
+fn copy_key(
+    keys: &mut Workspace,
+    from: &Bytes,
+    (target, to): (&RedisDatabase, &Bytes),
+    overwrites: bool,
+) -> Fallible<bool> {
+    if keys.database.stored(from) == target.stored(to) {
+        return Err(error("source and destination objects are the same"));
     }
-    match keys.get(from)? {
-        Some(value) if overwrites || keys.get(to)?.is_none() => keys.put(to, value)?,
-        _ => return Ok(false.into()),
-    }
-    Ok(true.into())
+    let Some(value) = keys.get(from)? else {
+        return Ok(false);
+    };
+    keys.within(target, |keys| {
+        let is_free = overwrites || keys.peek(to)?.is_none();
+        if is_free {
+            keys.put(to, value)?;
+        }
+        Ok(is_free)
+    })
 }
 
-/// MOVE, which has no other database to move to.
-pub(crate) fn move_key(_: &mut Workspace, words: &[Bytes]) -> Fallible {
-    check_database(&words[2])?;
-    Err(same_key())
-}
-
-fn same_key() -> RespFrame {
-    error("source and destination objects are the same")
-}
-
-fn check_database(number: &[u8]) -> Fallible<()> {
-    match integer(number)? {
-        0 => Ok(()),
-        _ => Err(error("DB index is out of range")),
-    }
-}
-
-pub(crate) fn select(words: &[Bytes]) -> Fallible {
-    check_database(&words[1]).map(|()| OK)
+/// READONLY and READWRITE. Every node serves reads and writes.
+pub(crate) fn accept(_: &[Bytes]) -> Fallible {
+    Ok(OK)
 }
 
 pub(crate) fn ping(words: &[Bytes]) -> Fallible {

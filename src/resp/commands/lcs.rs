@@ -32,7 +32,15 @@ pub(crate) fn lcs(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
         ));
     }
     let a = keys.value(&words[1])?.unwrap_or_default();
-    let runs = common_runs(&a, &keys.value(&words[2])?.unwrap_or_default())?;
+    let b = keys.value(&words[2])?.unwrap_or_default();
+    let cells = (a.len() + 1).saturating_mul(b.len() + 1);
+    if cells > CELLS_MAX {
+        return Err(keys.refuse(format_args!(
+            "the product of the lengths is above {CELLS_MAX}: compare the strings in the client"
+        )));
+    }
+    keys.meter.charge(cells as u64 / 2)?;
+    let runs = common_runs(&a, &b);
     let length = RespFrame::count(runs.iter().map(|(_, length)| length).sum());
     if wants_length {
         return Ok(length);
@@ -57,13 +65,8 @@ pub(crate) fn lcs(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 }
 
 /// Returns the runs of a longest common subsequence, the last one first.
-fn common_runs(a: &[u8], b: &[u8]) -> Fallible<Vec<CommonRun>> {
+fn common_runs(a: &[u8], b: &[u8]) -> Vec<CommonRun> {
     let width = b.len() + 1;
-    if (a.len() + 1).saturating_mul(width) > CELLS_MAX {
-        return Err(error(format_args!(
-            "the product of the lengths is above {CELLS_MAX}: compare the strings in the client"
-        )));
-    }
     // The length for each pair of prefixes.
     let mut lengths = vec![0_u16; (a.len() + 1) * width];
     for (i, j) in (1..=a.len()).flat_map(|i| (1..width).map(move |j| (i, j))) {
@@ -85,5 +88,5 @@ fn common_runs(a: &[u8], b: &[u8]) -> Fallible<Vec<CommonRun>> {
             j -= 1;
         }
     }
-    Ok(runs)
+    runs
 }

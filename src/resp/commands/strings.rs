@@ -171,8 +171,10 @@ pub(crate) fn strlen(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 
 pub(crate) fn append(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
     let mut value = keys.get(&words[1])?.unwrap_or_default();
-    let length = keys.check_length((value.bytes.len() + words[2].len()) as u64)?;
-    value.bytes = [&value.bytes[..], &words[2]].concat().into();
+    let length = value.bytes.len() + words[2].len();
+    let mut bytes = keys.copy_for_change(&value.bytes, length as u64)?;
+    bytes[value.bytes.len()..].copy_from_slice(&words[2]);
+    value.bytes = bytes.into();
     keys.put(&words[1], value)?;
     Ok(RespFrame::count(length))
 }
@@ -181,11 +183,10 @@ pub(crate) fn append(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 pub(crate) fn getrange(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
     let (first, last) = (integer(&words[2])?, integer(&words[3])?);
     let value = keys.value(&words[1])?.unwrap_or_default();
-    Ok(RespFrame::Bulk(value.slice(places(
-        first,
-        last,
-        value.len(),
-    ))))
+    // A slice would keep the whole value in memory.
+    let part = &value[places(first, last, value.len())];
+    keys.meter.charge_bytes(part.len())?;
+    Ok(RespFrame::Bulk(Bytes::copy_from_slice(part)))
 }
 
 /// Returns the places from `first` to `last` among so many. Negative ones count from the end.
@@ -204,13 +205,13 @@ pub(super) fn places(first: i64, last: i64, count: usize) -> Range<usize> {
 pub(crate) fn setrange(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
     let offset = u64::try_from(integer(&words[2])?).map_err(|_| error("offset is out of range"))?;
     let (mut value, part) = (keys.get(&words[1])?.unwrap_or_default(), &words[3]);
-    if !part.is_empty() {
-        let end = keys.check_length(offset + part.len() as u64)?;
-        let mut bytes = value.bytes.to_vec();
-        bytes.resize(bytes.len().max(end), 0);
-        bytes[end - part.len()..end].copy_from_slice(part);
-        value.bytes = bytes.into();
-        keys.put(&words[1], value.clone())?;
+    if part.is_empty() {
+        return Ok(RespFrame::count(value.bytes.len()));
     }
-    Ok(RespFrame::count(value.bytes.len()))
+    let mut bytes = keys.copy_for_change(&value.bytes, offset + part.len() as u64)?;
+    bytes[offset as usize..][..part.len()].copy_from_slice(part);
+    let length = bytes.len();
+    value.bytes = bytes.into();
+    keys.put(&words[1], value)?;
+    Ok(RespFrame::count(length))
 }

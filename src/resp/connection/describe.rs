@@ -1,7 +1,5 @@
 //! Commands that describe the connection, the node or the commands. Clients send them when they connect.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use bytes::Bytes;
 
 use super::{RespConnection, login::label};
@@ -20,7 +18,7 @@ pub(crate) const REDIS_VERSION: &str = "7.2.4";
 const SETTINGS: [(&str, &str); 7] = [
     ("appendfsync", "always"),
     ("appendonly", "yes"),
-    ("databases", "1"),
+    ("databases", "16"),
     ("maxmemory", "0"),
     ("maxmemory-policy", "noeviction"),
     ("notify-keyspace-events", ""),
@@ -68,8 +66,11 @@ fn client_line(connection: &RespConnection) -> String {
         _ => "default",
     };
     format!(
-        "id={id} name={} db=0 user={user} resp={resp} lib-name={} lib-ver={}\n",
-        labels.name, labels.library, labels.library_version
+        "id={id} name={} db={} user={user} resp={resp} lib-name={} lib-ver={}\n",
+        labels.name,
+        connection.database.number(),
+        labels.library,
+        labels.library_version
     )
 }
 
@@ -91,47 +92,9 @@ pub(crate) fn config(_: &mut RespConnection, words: &[Bytes]) -> Fallible {
     }
 }
 
-pub(crate) fn info(connection: &mut RespConnection, words: &[Bytes]) -> Fallible {
-    let server = &connection.server;
-    let (version, uptime_s) = (env!("CARGO_PKG_VERSION"), server.clock.now_us() / 1_000_000);
-    let (open, accepted) = (server.open.load(Relaxed), server.accepted.load(Relaxed));
-    let scripts = server.scripts.lock().count();
-    let sections = [
-        (
-            "Server",
-            format!(
-                "redis_version:{REDIS_VERSION} redis_mode:standalone server_name:sisyphusdb sisyphusdb_version:{version} uptime_in_seconds:{uptime_s}"
-            ),
-        ),
-        (
-            "Clients",
-            format!("connected_clients:{open} blocked_clients:0"),
-        ),
-        (
-            "Memory",
-            format!("maxmemory:0 maxmemory_policy:noeviction number_of_cached_scripts:{scripts}"),
-        ),
-        ("Persistence", "loading:0 aof_enabled:1".to_owned()),
-        (
-            "Stats",
-            format!("total_connections_received:{accepted} evicted_keys:0"),
-        ),
-        // Every node takes writes.
-        ("Replication", "role:master connected_slaves:0".to_owned()),
-        ("Cluster", "cluster_enabled:0".to_owned()),
-    ];
-    let wanted = Vec::from_iter(words[1..].iter().map(|word| keyword(word)));
-    let is_wanted = |name: &str| {
-        let names = [&name.to_lowercase(), "all", "default", "everything"];
-        wanted.is_empty() || wanted.iter().any(|it| names.contains(&it.as_str()))
-    };
-    let sections = sections.iter().filter(|(name, _)| is_wanted(name));
-    let text = |(name, fields): &(&str, String)| {
-        format!("# {name}\r\n{}\r\n", fields.replace(' ', "\r\n"))
-    };
-    Ok(RespFrame::text(
-        Vec::from_iter(sections.map(text)).join("\r\n"),
-    ))
+pub(crate) fn select(connection: &mut RespConnection, words: &[Bytes]) -> Fallible {
+    connection.database = connection.server.settings.database.select(&words[1])?;
+    Ok(OK)
 }
 
 /// WAIT and WAITAOF. A write is on the disks of a majority before its reply, so there is nothing to wait for.

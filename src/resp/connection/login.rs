@@ -20,7 +20,7 @@ const DEFAULT_USER: &[u8] = b"default";
 const LABEL_BYTES_MAX: usize = 1 << 10;
 
 /// The texts by which a client describes itself.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct ClientLabels {
     pub name: String,
     pub library: String,
@@ -50,7 +50,7 @@ impl RespConnection {
     }
 
     /// Logs in with a password, or with a name and a password. After a failure the caller stays as it was.
-    pub(super) async fn auth(&mut self, words: &[Bytes]) -> Fallible {
+    pub(super) async fn auth(&mut self, words: &[Bytes], context: &RequestContext) -> Fallible {
         let (name, password) = match words {
             [password] => (DEFAULT_USER, password),
             [name, password] => (&name[..], password),
@@ -60,8 +60,8 @@ impl RespConnection {
         let (Ok(user), Ok(password)) = (str::from_utf8(name), str::from_utf8(password)) else {
             return Err(wrong());
         };
-        let (host, context) = (&self.server.host, self.context());
-        match host.login(user, password.to_owned(), &context).await {
+        let host = &self.server.host;
+        match host.login(user, password.to_owned(), context).await {
             Ok(user) => self.caller = Caller::User(Arc::new(user)),
             Err(RequestError::Refused(Refusal::Auth(AuthError::NotEnabled)))
                 if words.len() == 1 =>
@@ -78,7 +78,7 @@ impl RespConnection {
         Ok(OK)
     }
 
-    pub(super) async fn hello(&mut self, words: &[Bytes]) -> Fallible {
+    pub(super) async fn hello(&mut self, words: &[Bytes], context: &RequestContext) -> Fallible {
         let is_resp3 = match words.get(1).map(|version| parse_integer(version)) {
             None => self.is_resp3,
             Some(Some(version @ (2 | 3))) => version == 3,
@@ -105,8 +105,8 @@ impl RespConnection {
             };
         }
         match login {
-            Some(login) => self.auth(login).await.map(drop)?,
-            None => self.check_login(&self.context()).await?,
+            Some(login) => self.auth(login, context).await.map(drop)?,
+            None => self.check_login(context).await?,
         }
         self.is_resp3 = is_resp3;
         if let Some(name) = name {
@@ -127,6 +127,7 @@ impl RespConnection {
         (self.caller, self.is_resp3) = (self.certified.clone(), false);
         self.transaction = TransactionState::default();
         self.labels.name.clear();
+        self.database = self.server.settings.database.clone();
         RespFrame::status("RESET")
     }
 }

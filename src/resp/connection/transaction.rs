@@ -2,20 +2,28 @@
 //!
 //! A watched key must have the same revision when the transaction is applied. An absent key has none, so its changes since the WATCH are
 //! looked up when EXEC begins.
-
-use std::collections::BTreeMap;
+//!
+//! The permissions for the keys that a command names are checked when it is queued, as in Redis, and again when it runs.
 
 use bytes::Bytes;
 
-use super::{ConnectionCommand, RespConnection, size_of_words};
+use super::{ConnectionCommand, RespConnection};
 use crate::{
+    RedisDatabase,
+    executor::UnitReplies,
     frame::{Fallible, OK, RespFrame, coded, error},
-    gateway::Consistency,
-    machine::{AuthError, Caller, KeyRange},
+    gateway::{Consistency, RequestContext},
+    machine::{Access, AuthError, AuthStore, Caller, KeyRange},
+    parser::{memory_of_words, size_of_words},
+    script::split_keys,
+    slice::TimeSlice,
     table::{CommandKind, CommandSpec},
-    types::Revision,
-    unit::WorkUnit,
+    unit::{PreparedCall, WatchedKey, WorkUnit},
+    workspace::too_large,
 };
+
+/// The number of keys that WATCH reads at a time.
+const WATCHED_KEYS: usize = 256;
 
 /// The transaction that a connection is preparing.
 #[derive(Default)]
@@ -24,11 +32,29 @@ pub(super) struct TransactionState {
     queued: Option<Vec<(&'static CommandSpec, Vec<Bytes>)>>,
     /// True if a command since then was refused.
     is_spoilt: bool,
-    /// The watched keys, each with its revision, or 0, and that of the store at the time.
-    watched: BTreeMap<Bytes, [Revision; 2]>,
-    /// The memory of the commands and of the keys, in bytes.
-    queued_bytes: usize,
-    watched_bytes: usize,
+    /// The database of the next queued command.
+    database: RedisDatabase,
+    watched: Vec<WatchedKey>,
+    /// The sizes of the commands and of the keys.
+    queued_size: WordsSize,
+    watched_size: WordsSize,
+}
+
+/// The size of some words for the limit of a transaction, and their memory, in bytes.
+#[derive(Clone, Copy, Default)]
+struct WordsSize {
+    bytes: usize,
+    memory_bytes: usize,
+}
+
+impl WordsSize {
+    /// Returns the size with further words.
+    fn with(self, words: &[Bytes]) -> WordsSize {
+        WordsSize {
+            bytes: self.bytes + size_of_words(words),
+            memory_bytes: self.memory_bytes + memory_of_words(words),
+        }
+    }
 }
 
 /// Returns the error of a command that a transaction cannot have.
@@ -43,14 +69,16 @@ impl TransactionState {
     }
 
     /// Returns its memory in bytes.
-    pub fn bytes(&self) -> usize {
-        self.queued_bytes + self.watched_bytes
+    pub fn memory_bytes(&self) -> usize {
+        self.queued_size.memory_bytes + self.watched_size.memory_bytes
     }
 
     /// Records that a command was refused with an error, and returns that.
     pub fn spoil(&mut self, error: RespFrame) -> RespFrame {
         if let Some(queued) = &mut self.queued {
-            (*queued, self.queued_bytes, self.is_spoilt) = (Vec::new(), 0, true);
+            *queued = Vec::new();
+            self.queued_size = WordsSize::default();
+            self.is_spoilt = true;
         }
         error
     }
@@ -83,79 +111,196 @@ impl RespConnection {
             return Err(AuthError::UserEmpty.into());
         }
         self.transaction.queued = Some(Vec::new());
+        self.transaction.database = self.database.clone();
         Ok(OK)
     }
 
-    pub(super) fn enqueue(&mut self, spec: &'static CommandSpec, words: Vec<Bytes>) -> Fallible {
-        let bytes = size_of_words(&words);
-        let checked = match spec.kind {
-            CommandKind::Keyspace(_) | CommandKind::Connection(_) => Err(not_allowed()),
-            _ => self.check_room(bytes),
+    pub(super) async fn enqueue(
+        &mut self,
+        spec: &'static CommandSpec,
+        words: Vec<Bytes>,
+        context: &RequestContext,
+    ) -> Fallible {
+        let size = self.transaction.queued_size.with(&words);
+        let checked = async {
+            if let CommandKind::Keyspace(_) | CommandKind::Connection(_) = spec.kind {
+                return Err(not_allowed());
+            }
+            self.check_room([size, self.transaction.watched_size])?;
+            self.check_permissions(spec, &words, context).await
         };
+        let checked = checked.await;
         let state = &mut self.transaction;
         checked.map_err(|error| state.spoil(error))?;
+        if spec.name == "select"
+            && let Ok(database) = self.server.settings.database.select(&words[1])
+        {
+            state.database = database;
+        }
         if let (Some(queued), false) = (&mut state.queued, state.is_spoilt) {
             queued.push((spec, words));
-            state.queued_bytes += bytes;
+            state.queued_size = size;
         }
         Ok(RespFrame::status("QUEUED"))
     }
 
-    fn check_room(&self, bytes: usize) -> Fallible<()> {
-        let most = self.command_bytes_max();
-        match self.transaction.bytes() + bytes <= most {
-            true => Ok(()),
-            false => Err(error(format_args!(
+    /// Errors: a transaction cannot have commands and watched keys of these sizes.
+    fn check_room(&self, [queued, watched]: [WordsSize; 2]) -> Fallible<()> {
+        let (most, memory_max) = (self.command_bytes_max(), self.server.unit_bytes_max());
+        if queued.bytes + watched.bytes > most {
+            return Err(error(format_args!(
                 "a transaction has at most {most} bytes (`limits.value_bytes_max`): divide it"
-            ))),
+            )));
         }
+        if queued.memory_bytes + watched.memory_bytes > memory_max {
+            return Err(error(too_large(memory_max)));
+        }
+        Ok(())
     }
 
-    pub(super) async fn exec(&mut self) -> Fallible {
+    /// Errors: the caller may not use the keys that a command of the transaction names.
+    async fn check_permissions(
+        &self,
+        spec: &CommandSpec,
+        words: &[Bytes],
+        context: &RequestContext,
+    ) -> Fallible<()> {
+        let gateway = &self.server.gateway;
+        let known = gateway.settings();
+        if known.auth.is_unrestricted(&self.caller)
+            || self.check_keys(&known.auth, spec, words).await.is_ok()
+        {
+            return Ok(());
+        }
+        // The permission may be newer than the state of this node.
+        let latest = gateway.latest_settings(context).await?;
+        Ok(self.check_keys(&latest.auth, spec, words).await?)
+    }
+
+    async fn check_keys(
+        &self,
+        auth: &AuthStore,
+        spec: &CommandSpec,
+        words: &[Bytes],
+    ) -> Result<(), AuthError> {
+        let script_keys = match spec.kind {
+            CommandKind::Script(..) => split_keys(words).map_or(&[][..], |(keys, _)| keys),
+            _ => &[],
+        };
+        let mut slice = TimeSlice::begin(&self.server.clock);
+        for (place, name) in spec.keys(words).chain(script_keys).enumerate() {
+            let key = KeyRange::single(self.transaction.database.stored(name).into_owned());
+            let check = |access| auth.check_access(&self.caller, access, &key);
+            match spec.kind {
+                // Only its run tells which of the two a script needs.
+                CommandKind::Script(..) => check(Access::Read).or_else(|_| check(Access::Write))?,
+                // The destination of a copy may be in another database.
+                _ if spec.name == "copy" && place > 0 => {}
+                _ if spec.name == "copy" || !spec.writes() => check(Access::Read)?,
+                _ => check(Access::Write)?,
+            }
+            slice.pace().await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn exec(&mut self, context: &RequestContext) -> Fallible<UnitReplies> {
+        let held_bytes = self.held_bytes();
         let state = self.transaction.end("EXEC")?;
         if state.is_spoilt {
             return Err(coded(
                 "EXECABORT Transaction discarded because of previous errors.",
             ));
         }
-        let context = self.context();
-        self.check_login(&context).await?;
-        for (key, [_, since]) in state.watched.iter().filter(|(_, [own, _])| *own == 0) {
-            if (self.server.gateway.has_changed(key, *since, &context)).await? {
-                return Ok(RespFrame::NullArray);
+        self.check_login(context).await?;
+        let gateway = &self.server.gateway;
+        for absent in state.watched.iter().filter(|it| it.revision == 0) {
+            if (gateway.has_changed(&absent.key, absent.since, context)).await? {
+                return Ok(RespFrame::NullArray.into());
             }
         }
-        let queued = state.queued.into_iter().flatten();
-        let calls = queued
-            .map(|(spec, words)| self.prepare(spec, words))
-            .collect();
-        let watched = state.watched.into_iter().map(|(key, [own, _])| (key, own));
-        Ok(self
-            .run_unit(WorkUnit::Block(calls, watched.collect()))
-            .await)
+        let before = (self.database.clone(), self.labels.clone());
+        let queued = state.queued.unwrap_or_default();
+        let replies = match self.prepare_all(queued, held_bytes, context).await {
+            Ok(calls) => {
+                let block = WorkUnit::Block(calls, state.watched);
+                self.run_unit(block, context).await
+            }
+            Err(error) => error.into(),
+        };
+        // The commands that change the connection were executed ahead of the others.
+        if !matches!(replies.frames[..], [RespFrame::Array(_)]) {
+            (self.database, self.labels) = before;
+        }
+        Ok(replies)
     }
 
-    pub(super) async fn watch(&mut self, keys: &[Bytes]) -> Fallible {
-        self.check_room(size_of_words(keys))?;
-        let (gateway, context) = (&self.server.gateway, self.context());
-        // No other key can ever change.
-        let can_exist = |key: &&Bytes| (1..=gateway.limits().key_bytes_max).contains(&key.len());
-        let keys = Vec::from_iter(keys.iter().filter(can_exist).cloned());
-        let wanted = Vec::from_iter(keys.iter().map(|key| (key.clone(), false)));
-        let found = (gateway.read_keys(&wanted, Consistency::Linearizable, &context)).await?;
-        for key in &keys {
-            (found.settings.auth).check_read(&self.caller, &KeyRange::single(key.clone()))?;
+    /// Prepares queued commands, and reserves the replies of those that need no keys beside so many bytes.
+    async fn prepare_all(
+        &mut self,
+        queued: Vec<(&'static CommandSpec, Vec<Bytes>)>,
+        mut bytes: usize,
+        context: &RequestContext,
+    ) -> Fallible<Vec<PreparedCall>> {
+        let mut slice = TimeSlice::begin(&self.server.clock);
+        let mut calls = Vec::with_capacity(queued.len());
+        let bytes_max = self.server.unit_bytes_max();
+        for (spec, words) in queued {
+            let call = self.prepare(spec, words);
+            if let PreparedCall::Done(reply) = &call {
+                bytes += reply.own_bytes();
+                if bytes > bytes_max {
+                    return Err(error(too_large(bytes_max)));
+                }
+                self.reserve(bytes, context).await?;
+            }
+            calls.push(call);
+            slice.pace().await;
         }
-        self.transaction.watched_bytes += size_of_words(&keys);
-        for (key, kv) in keys.into_iter().zip(found.kvs) {
-            let revisions = [kv.map_or(0, |kv| kv.mod_revision), found.revision];
-            self.transaction.watched.entry(key).or_insert(revisions);
+        Ok(calls)
+    }
+
+    pub(super) async fn watch(&mut self, names: &[Bytes], context: &RequestContext) -> Fallible {
+        let mut size = self.transaction.watched_size.with(names);
+        size.memory_bytes += names.len() * self.database.prefix_bytes();
+        self.check_room([self.transaction.queued_size, size])?;
+        self.reserve(size.memory_bytes, context).await?;
+        let mut watched = Vec::with_capacity(names.len());
+        let mut slice = TimeSlice::begin(&self.server.clock);
+        for names in names.chunks(WATCHED_KEYS) {
+            watched.extend(self.read_watched(names, context).await?);
+            slice.pace().await;
         }
+        self.transaction.watched.append(&mut watched);
+        self.transaction.watched_size = size;
         Ok(OK)
     }
 
+    async fn read_watched(
+        &self,
+        names: &[Bytes],
+        context: &RequestContext,
+    ) -> Fallible<Vec<WatchedKey>> {
+        let gateway = &self.server.gateway;
+        let keys = names.iter().map(|it| self.database.stored(it).into_owned());
+        // No other key can ever change.
+        let keys = keys.filter(|key| (1..=gateway.limits().key_bytes_max).contains(&key.len()));
+        let wanted = Vec::from_iter(keys.map(|key| (key, false)));
+        let found = (gateway.read_keys(&wanted, Consistency::Linearizable, context)).await?;
+        let watched = wanted.into_iter().zip(found.kvs).map(|((key, _), kv)| {
+            (found.settings.auth).check_read(&self.caller, &KeyRange::single(key.clone()))?;
+            Ok(WatchedKey {
+                key,
+                revision: kv.map_or(0, |kv| kv.mod_revision),
+                since: found.revision,
+            })
+        });
+        watched.collect()
+    }
+
     pub(crate) fn unwatch(&mut self, _: &[Bytes]) -> Fallible {
-        (self.transaction.watched, self.transaction.watched_bytes) = (BTreeMap::new(), 0);
+        self.transaction.watched = Vec::new();
+        self.transaction.watched_size = WordsSize::default();
         Ok(OK)
     }
 }

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    UnitJob,
+    UnitReplies,
     evaluation::{BatchEvaluation, evaluate},
+    queue::UnitJob,
 };
 use crate::{
     RespServer,
-    frame::RespFrame,
     gateway::{Consistency, RequestContext},
     machine::{Compare, Refusal, Request, Target, Txn, slot_of},
+    memory::Reservation,
     node::{Contender, RequestError},
     types::{RequestId, WriteIdentity},
     unit::WorkUnit,
@@ -25,13 +26,15 @@ const LOSSES_MAX: u64 = 3;
 pub(super) struct BatchWorker<'a> {
     server: &'a RespServer,
     /// Its last request.
-    pub session: RequestId,
+    session: RequestId,
+    /// The memory of the connection whose unit it runs alone; `None` if it serves a queue.
+    alone: Option<Reservation>,
 }
 
 /// The result of an attempt.
 enum BatchAttempt {
-    /// The first units are done, with these replies.
-    Done(Vec<RespFrame>),
+    /// The first units are done, with these replies. Without any, the first one has to run alone.
+    Done(UnitReplies),
     /// One of these conditions has failed.
     Conflict(Vec<Compare>),
     /// So many units have this error. It is not their fault.
@@ -40,10 +43,25 @@ enum BatchAttempt {
     Refused(RequestError),
 }
 
+impl Drop for BatchWorker<'_> {
+    fn drop(&mut self) {
+        self.server.queues.lock().sessions.push(self.session);
+    }
+}
+
 impl<'a> BatchWorker<'a> {
-    /// Creates a worker that continues a session.
-    pub fn new(server: &'a RespServer, session: RequestId) -> Self {
-        BatchWorker { server, session }
+    /// Creates a worker. It continues a session that no other one uses.
+    pub fn new(server: &'a RespServer, alone: Option<Reservation>) -> Self {
+        let session = server.queues.lock().sessions.pop();
+        let session = session.unwrap_or_else(|| RequestId {
+            client: server.draw().max(1),
+            sequence: 0,
+        });
+        BatchWorker {
+            server,
+            session,
+            alone,
+        }
     }
 
     /// Answers each of these jobs, which have one caller.
@@ -55,8 +73,7 @@ impl<'a> BatchWorker<'a> {
             let is_late = |job: &mut UnitJob| self.server.gateway.remaining(&job.context).is_zero();
             for job in jobs.extract_if(.., is_late) {
                 let reason = "its keys are too busy, or the cluster is too slow".to_owned();
-                let units = job.units.len();
-                job.fail(units, RequestError::Unavailable(reason));
+                job.fail(RequestError::Unavailable(reason));
             }
             let contexts = jobs.iter().map(|job| &job.context);
             let Some(context) = contexts.max_by_key(|it| it.deadline_us).cloned() else {
@@ -69,9 +86,11 @@ impl<'a> BatchWorker<'a> {
                     contender = self.server.gateway.contender();
                     answer(jobs, replies)
                 }
-                BatchAttempt::Failed(count, error) => answer(jobs, vec![error.into(); count]),
+                BatchAttempt::Failed(count, error) => {
+                    answer(jobs, UnitReplies::repeated(error, count))
+                }
                 BatchAttempt::Refused(error) if units.len() == 1 => {
-                    answer(jobs, vec![error.into()])
+                    answer(jobs, UnitReplies::repeated(error, 1))
                 }
                 BatchAttempt::Refused(_) => {
                     groups.push(jobs.split_off(jobs.len().div_ceil(2)));
@@ -96,11 +115,21 @@ impl<'a> BatchWorker<'a> {
             }
             _ => BatchAttempt::Refused(error),
         };
-        // The conditions of a commit prove that the keys are current. A result without writes needs a read that does.
-        let mut evaluated = evaluate(self.server, units, Consistency::Stale(0), context).await;
-        if matches!(&evaluated, Ok(it) if it.effects.success.is_empty()) {
-            evaluated = evaluate(self.server, units, Consistency::Linearizable, context).await;
-        }
+        let (server, alone) = (self.server, self.alone.as_ref());
+        let evaluate = |consistency| evaluate(server, units, consistency, context, alone);
+        // The conditions of a commit prove that the keys are current. A result without writes needs a read that does, and a unit that
+        // runs alone is too slow to find that out first.
+        let mut consistency = match alone {
+            Some(_) => Consistency::Linearizable,
+            None => Consistency::Stale(0),
+        };
+        let evaluated = loop {
+            match evaluate(consistency).await {
+                Ok(it) if it.only_reads() && consistency != Consistency::Linearizable => {}
+                evaluated => break evaluated,
+            }
+            consistency = Consistency::Linearizable;
+        };
         let BatchEvaluation { replies, effects } = match evaluated {
             Ok(it) if it.effects.success.is_empty() => return BatchAttempt::Done(it.replies),
             Ok(evaluation) => evaluation,
@@ -114,7 +143,7 @@ impl<'a> BatchWorker<'a> {
             Err(RequestError::Refused(Refusal::LeaseNotFound(_))) => {
                 BatchAttempt::Conflict(conditions)
             }
-            Err(error) => failed(replies.len(), error),
+            Err(error) => failed(replies.frames.len(), error),
         }
     }
 
@@ -183,14 +212,19 @@ fn slots_of<'a>(keys: impl IntoIterator<Item = &'a Bytes>) -> Vec<u16> {
     slots
 }
 
-/// Gives the jobs the replies to their first units. Returns those that have got none.
-fn answer(jobs: Vec<UnitJob>, replies: Vec<RespFrame>) -> Vec<UnitJob> {
-    let (mut jobs, mut replies) = (jobs.into_iter(), replies.into_iter());
-    while replies.len() > 0
-        && let Some(job) = jobs.next()
-    {
+/// Gives the jobs the replies to their first units, and the first job its turn even without any. Returns the others.
+fn answer(jobs: Vec<UnitJob>, replies: UnitReplies) -> Vec<UnitJob> {
+    let (mut jobs, mut frames) = (jobs.into_iter(), replies.frames.into_iter());
+    for job in jobs.by_ref() {
+        let own = UnitReplies {
+            frames: frames.by_ref().take(job.units.len()).collect(),
+            memory: replies.memory.clone(),
+        };
         // The connection may have closed.
-        let _ = (job.replies).send(replies.by_ref().take(job.units.len()).collect());
+        let _ = job.replies.send(own);
+        if frames.len() == 0 {
+            break;
+        }
     }
     jobs.collect()
 }

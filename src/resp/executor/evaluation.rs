@@ -1,72 +1,108 @@
 //! The evaluation of units: it loads their keys, and runs them until they need no further ones.
+//!
+//! A run has no effect, so one that lacks a key or memory is given up, and begins again with it.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
+use super::UnitReplies;
 use crate::{
     RespServer,
-    frame::RespFrame,
+    frame::{RespFrame, coded},
     gateway::{Consistency, RequestContext},
-    machine::{SEQUENCE_WRITES_MAX, Txn},
+    machine::{Refusal, SEQUENCE_WRITES_MAX, Txn},
+    memory::Reservation,
+    meter::{RunLimit, Shortage, UnitAbort, WorkMeter, killed},
     node::RequestError,
     rng::Rng,
+    script::{FIRST_SCRIPT_BYTES, more_script_bytes},
     table::KeyUse,
+    threads::ThreadLane,
     unit::WorkUnit,
-    workspace::{LoadedKeys, Workspace},
+    workspace::{KEY_ENTRY_BYTES, LoadedKeys, Workspace, too_large},
 };
 
 /// The size of the writes of several units together, in bytes.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// The number of instructions of scripts after which no further unit is run.
-const BATCH_INSTRUCTIONS: u64 = 1 << 20;
-
-/// The most runs of a batch. Each loads the undeclared keys that the one before has lacked, so their cost grows with its square.
+/// The most runs of a batch that lack keys. Each loads those of the one before, so their cost grows with its square.
 const RUNS_MAX: usize = 100;
 
-/// The result of the first units of a batch, at least one. It holds only if its conditions do.
+/// The most memory that a unit waits for beyond what it has lacked, in bytes. With less it runs again more often.
+const SPARE_BYTES_MAX: usize = 16 << 20;
+
+/// The result of the first units of a batch. It holds only if its conditions do.
+#[derive(Default)]
 pub(super) struct BatchEvaluation {
-    pub replies: Vec<RespFrame>,
+    /// There are none if the first unit has to run alone.
+    pub replies: UnitReplies,
     /// Their steps, and the conditions.
     pub effects: Txn,
 }
 
-/// Evaluates units on the keys of one revision.
+impl BatchEvaluation {
+    /// Returns true if it has replies, and no writes whose commit would confirm them.
+    pub fn only_reads(&self) -> bool {
+        !self.replies.frames.is_empty() && self.effects.success.is_empty()
+    }
+}
+
+/// The end of a run.
+enum RunOutcome {
+    Done(BatchEvaluation),
+    /// It has read these keys, which were not loaded.
+    Missing(BTreeMap<Bytes, bool>),
+    /// Its first unit has lacked this.
+    Short(Shortage),
+}
+
+/// An evaluation in progress.
+struct Evaluator<'a> {
+    server: &'a RespServer,
+    units: &'a [Arc<WorkUnit>],
+    consistency: Consistency,
+    context: &'a RequestContext,
+    limit: RunLimit,
+    /// The keys to load, each with true if its value is needed, and their memory in bytes.
+    keys: BTreeMap<Bytes, bool>,
+    key_bytes: usize,
+    /// The seed of scripts. It is the same in each run, or a script might ask for other keys for ever.
+    seed: u64,
+    /// The most memory of an interpreter, in bytes.
+    script_bytes: usize,
+    /// The threads of its runs; `None` if they are short enough for the task.
+    lane: Option<ThreadLane>,
+}
+
+/// Evaluates units on the keys of one revision. Those of a batch get little work and wait for no memory. A single one that runs `alone`
+/// has until its deadline, and adds to that reservation of its connection.
 pub(super) async fn evaluate(
     server: &RespServer,
     units: &[Arc<WorkUnit>],
     consistency: Consistency,
     context: &RequestContext,
+    alone: Option<&Reservation>,
 ) -> Result<BatchEvaluation, RequestError> {
-    let (mut keys, gateway) = (BTreeMap::<Bytes, bool>::new(), &server.gateway);
-    let lengths = 1..=gateway.limits().key_bytes_max;
-    for unit in units {
-        unit.visit_keys(|key, key_use| {
-            if key_use != KeyUse::Blind && lengths.contains(&key.len()) {
-                *keys.entry(key.clone()).or_default() |= key_use == KeyUse::Value;
+    let mut evaluator = Evaluator::new(server, units, consistency, context, alone.is_some());
+    let mut memory = alone.map_or_else(|| server.memory.reservation(), Reservation::additional);
+    let mut runs = 0;
+    while runs < RUNS_MAX {
+        let outcome = evaluator.run(memory).await?;
+        memory = alone.map_or_else(|| server.memory.reservation(), Reservation::additional);
+        match outcome {
+            RunOutcome::Done(evaluation) => return Ok(evaluator.unless_killed(evaluation)),
+            RunOutcome::Missing(keys) => {
+                runs += 1;
+                for (key, wants_value) in keys {
+                    evaluator.key_bytes += KEY_ENTRY_BYTES + key.len();
+                    *evaluator.keys.entry(key).or_default() |= wants_value;
+                }
             }
-        });
-    }
-    let has_scripts = units.iter().any(|unit| unit.has_scripts());
-    // The same in each run, or a script might ask for other keys for ever.
-    let seed = if has_scripts { server.draw() } else { 0 };
-    for _ in 0..RUNS_MAX {
-        let loaded = load(server, &keys, consistency, context).await?;
-        let workspace = Workspace::new(loaded, Rng::new(seed));
-        let (replies, workspace) = match has_scripts {
-            true => {
-                let units = units.to_vec();
-                (server.run_lua(context, move || run(workspace, &units))).await?
+            RunOutcome::Short(_) if alone.is_none() => return Ok(BatchEvaluation::default()),
+            RunOutcome::Short(shortage) => {
+                Box::pin(evaluator.supply(shortage, &mut memory)).await?
             }
-            false => run(workspace, units),
-        };
-        if workspace.missing.is_empty() {
-            let effects = workspace.into_effects();
-            return Ok(BatchEvaluation { replies, effects });
-        }
-        for (key, wants_value) in workspace.missing {
-            *keys.entry(key).or_default() |= wants_value;
         }
     }
     Err(RequestError::Invalid(format!(
@@ -74,57 +110,217 @@ pub(super) async fn evaluate(
     )))
 }
 
-async fn load(
-    server: &RespServer,
-    keys: &BTreeMap<Bytes, bool>,
-    consistency: Consistency,
-    context: &RequestContext,
-) -> Result<LoadedKeys, RequestError> {
-    let (gateway, keys) = (
-        &server.gateway,
-        Vec::from_iter(keys.iter().map(|(key, it)| (key.clone(), *it))),
-    );
-    let (kvs, settings, has_deadlines) = match consistency {
-        Consistency::Stale(_) if keys.is_empty() => {
-            gateway.await_local_state(context).await?;
-            (Vec::new(), gateway.settings(), false)
+impl<'a> Evaluator<'a> {
+    fn new(
+        server: &'a RespServer,
+        units: &'a [Arc<WorkUnit>],
+        consistency: Consistency,
+        context: &'a RequestContext,
+        is_alone: bool,
+    ) -> Self {
+        let has_scripts = units.iter().any(|unit| unit.has_scripts());
+        let lane = match (has_scripts, is_alone) {
+            (false, false) => None,
+            (true, false) => Some(ThreadLane::QuickScripts),
+            (true, true) => Some(ThreadLane::SlowScripts),
+            (false, true) => Some(ThreadLane::SlowCommands),
+        };
+        let limit = if is_alone {
+            let switch = has_scripts.then(|| server.threads.enlist(context.caller.name()));
+            RunLimit::Until(context.deadline_us, switch)
+        } else {
+            RunLimit::Quick
+        };
+        Evaluator {
+            server,
+            units,
+            consistency,
+            context,
+            limit,
+            keys: BTreeMap::new(),
+            key_bytes: units.iter().map(|it| it.weight() * KEY_ENTRY_BYTES).sum(),
+            seed: if has_scripts { server.draw() } else { 0 },
+            script_bytes: FIRST_SCRIPT_BYTES,
+            lane,
         }
-        _ => {
-            let found = gateway.read_keys(&keys, consistency, context).await?;
-            (found.kvs, found.settings, found.has_deadlines)
+    }
+
+    /// Loads the keys, and runs the units once.
+    async fn run(&mut self, memory: Reservation) -> Result<RunOutcome, RequestError> {
+        let loaded = match self.load(memory).await? {
+            Ok(loaded) => loaded,
+            Err(bytes) if self.units.len() == 1 => {
+                return Ok(RunOutcome::Short(Shortage::Memory(bytes)));
+            }
+            // Fewer units need less.
+            Err(bytes) => {
+                let bytes_max = bytes as u64;
+                return Err(Refusal::ReplyTooLarge { bytes_max }.into());
+            }
+        };
+        let (limit, clock, seed) = (self.limit.clone(), self.server.clock.clone(), self.seed);
+        let begin = move || Workspace::new(loaded, WorkMeter::new(limit, clock), Rng::new(seed));
+        let Some(lane) = self.lane else {
+            return Ok(run_units(begin(), self.units));
+        };
+        let units = self.units.to_vec();
+        let work = move || run_units(begin(), &units);
+        Box::pin(self.server.run_on_thread(lane, self.context, work)).await
+    }
+
+    /// Loads the keys. The inner error is the number of bytes that the memory did not cover.
+    async fn load(
+        &mut self,
+        mut memory: Reservation,
+    ) -> Result<Result<LoadedKeys, usize>, RequestError> {
+        let (server, context, key_bytes) = (self.server, self.context, self.key_bytes);
+        let (gateway, used_bytes_max) = (&server.gateway, server.unit_bytes_max());
+        let mut used_bytes = key_bytes;
+        let mut is_covered = true;
+        let mut admit = |value_bytes: usize| {
+            used_bytes = key_bytes + value_bytes;
+            is_covered = used_bytes <= used_bytes_max && memory.try_cover(used_bytes);
+            is_covered
+        };
+        if !admit(0) {
+            return Ok(Err(used_bytes));
         }
-    };
-    Ok(LoadedKeys {
-        kvs: (keys.into_iter().zip(kvs))
-            .map(|((key, has_value), kv)| (key, (kv, has_value)))
-            .collect(),
-        settings,
-        caller: context.caller.clone(),
-        has_deadlines,
-        log_time_ms: gateway.log_time_ms(),
-        wall_ms: gateway.wall_ms(),
-        deadline_us: context.deadline_us,
-        clock: server.clock.clone(),
-        key_bytes_max: gateway.limits().key_bytes_max,
-        value_bytes_max: gateway.limits().value_bytes_max,
-    })
+        let keys = self.wanted_keys();
+        let (kvs, settings, has_deadlines) = match self.consistency {
+            Consistency::Stale(_) if keys.is_empty() => {
+                gateway.await_local_state(context).await?;
+                (Vec::new(), gateway.settings(), false)
+            }
+            consistency => {
+                let read = gateway.read_keys_within(&keys, consistency, context, &mut admit);
+                match read.await {
+                    Ok(found) => (found.kvs, found.settings, found.has_deadlines),
+                    Err(_) if !is_covered => return Ok(Err(used_bytes)),
+                    Err(error) => return Err(error),
+                }
+            }
+        };
+        Ok(Ok(LoadedKeys {
+            kvs: (keys.into_iter().zip(kvs))
+                .map(|((key, has_value), kv)| (key, (kv, has_value)))
+                .collect(),
+            settings,
+            caller: context.caller.clone(),
+            default_database: server.settings.database.clone(),
+            has_deadlines,
+            log_time_ms: gateway.log_time_ms(),
+            wall_ms: gateway.wall_ms(),
+            key_bytes_max: gateway.limits().key_bytes_max,
+            value_bytes_max: gateway.limits().value_bytes_max,
+            script_bytes: self.script_bytes,
+            memory,
+            used_bytes,
+            used_bytes_max,
+        }))
+    }
+
+    /// Returns the keys that the units name and those that earlier runs have lacked, ascending.
+    fn wanted_keys(&self) -> Vec<(Bytes, bool)> {
+        let mut keys = self.keys.clone();
+        let lengths = 1..=self.server.gateway.limits().key_bytes_max;
+        for unit in self.units {
+            unit.visit_keys(|key, key_use| {
+                if key_use != KeyUse::Blind && lengths.contains(&key.len()) {
+                    *keys.entry(key.clone()).or_default() |= key_use == KeyUse::Value;
+                }
+            });
+        }
+        Vec::from_iter(keys)
+    }
+
+    /// Provides what a unit that runs alone has lacked. Errors: no unit gets so much, or it is not available in time.
+    async fn supply(
+        &mut self,
+        shortage: Shortage,
+        memory: &mut Reservation,
+    ) -> Result<(), RequestError> {
+        let bytes_max = self.server.unit_bytes_max();
+        match shortage {
+            Shortage::Work => unreachable!("a unit that runs alone has no limit of work"),
+            Shortage::ScriptMemory => {
+                self.script_bytes = more_script_bytes(self.script_bytes, bytes_max)?;
+                Ok(())
+            }
+            Shortage::Memory(bytes) if bytes > bytes_max => {
+                Err(RequestError::Invalid(too_large(bytes_max)))
+            }
+            Shortage::Memory(bytes) => {
+                let bytes = bytes_max.min(bytes + SPARE_BYTES_MAX.min(bytes));
+                let patience = self.server.gateway.remaining(self.context);
+                memory.cover(bytes, patience).await
+            }
+        }
+    }
+
+    /// Returns an evaluation, from which on its script cannot be killed, or the reply to one that was.
+    fn unless_killed(&self, evaluation: BatchEvaluation) -> BatchEvaluation {
+        match &self.limit {
+            RunLimit::Until(_, Some(switch)) if !switch.throw() => BatchEvaluation {
+                replies: refusal_of(&self.units[0], killed()).into(),
+                effects: Txn::default(),
+            },
+            _ => evaluation,
+        }
+    }
 }
 
-/// Runs as many units as fit into one entry.
-fn run(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> (Vec<RespFrame>, Workspace) {
-    let (mut replies, mut writes, mut bytes) = (Vec::with_capacity(units.len()), 0, 0);
+/// Returns the reply to a unit that the server has refused with this error.
+fn refusal_of(unit: &WorkUnit, refusal: RespFrame) -> RespFrame {
+    match (unit, &refusal) {
+        (WorkUnit::Block(..), RespFrame::Error(text)) if !text.starts_with(b"TRYAGAIN") => {
+            let reason = String::from_utf8_lossy(text);
+            coded(format_args!(
+                "EXECABORT Transaction discarded because of: {reason}"
+            ))
+        }
+        _ => refusal,
+    }
+}
+
+/// Runs as many units as fit into one entry, and into the limits of the run.
+fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunOutcome {
+    let mut frames = Vec::with_capacity(units.len());
+    let (mut writes, mut bytes) = (0, 0);
+    let mut shortage = None;
     for unit in units {
-        let reply = unit.run(&mut workspace);
+        let reply = unit.run(&mut workspace).unwrap_or_else(|error| error);
+        let reply = match workspace.meter.end_unit() {
+            None => reply,
+            Some(UnitAbort::Refused(refusal)) => {
+                workspace.discard_unit();
+                refusal_of(unit, refusal)
+            }
+            Some(UnitAbort::Lacks(lacking)) => {
+                shortage = Some(lacking).filter(|_| frames.is_empty());
+                break;
+            }
+        };
         let (own_writes, own_bytes) = workspace.unit_size();
         (writes, bytes) = (writes + own_writes, bytes + own_bytes);
-        if !replies.is_empty() && (writes > SEQUENCE_WRITES_MAX || bytes > BATCH_BYTES) {
+        if !frames.is_empty() && (writes > SEQUENCE_WRITES_MAX || bytes > BATCH_BYTES) {
             break;
         }
         workspace.end_unit();
-        replies.push(reply);
-        if workspace.instructions > BATCH_INSTRUCTIONS {
+        frames.push(reply);
+        if workspace.meter.is_used_up() {
             break;
         }
     }
-    (replies, workspace)
+    if !workspace.missing.is_empty() {
+        return RunOutcome::Missing(workspace.missing);
+    }
+    if let Some(shortage) = shortage {
+        return RunOutcome::Short(shortage);
+    }
+    let (effects, memory) = workspace.into_effects();
+    let memory = (!memory.is_empty()).then(|| Arc::new(memory));
+    RunOutcome::Done(BatchEvaluation {
+        replies: UnitReplies { frames, memory },
+        effects,
+    })
 }

@@ -1,137 +1,103 @@
-//! The executor: it forms batches of the units that write.
+//! The executor: it evaluates units, and commits those that write.
 //!
-//! Each shard has a queue of *jobs*, and there is one for those with keys of several shards. A job is a run of units of one connection.
-//! A few workers take jobs from each queue, and commit them (`batch`). A job with a key that another worker has read waits for the next batch,
-//! since one of the two would have to run again. So all increments of a counter that arrive during a commit share the next one.
+//! A *job* is a run of units of one connection. Jobs wait in a `queue`, from which a few workers take batches and commit them (`batch`).
+//! So all increments of a counter that arrive during a commit share the next one.
+//!
+//! Other clients wait for a batch, so a unit in one gets a few milliseconds of work and waits for no memory. One that needs more runs
+//! *alone*: in a task of lower priority, with a thread for its commands, and without holding any key.
 
 mod batch;
 mod evaluation;
+mod queue;
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
+use std::{sync::Arc, time::Duration};
+
+pub(crate) use self::queue::{JobQueues, UNITS_MAX};
+use self::{
+    batch::BatchWorker,
+    evaluation::evaluate,
+    queue::{QueueId, UnitJob, weight_max},
 };
-
-use bytes::Bytes;
-
-use self::{batch::BatchWorker, evaluation::evaluate};
 use crate::{
     RespServer,
-    env::{
-        rare,
-        task::{oneshot, spawn},
-    },
+    env::task::{Tasks, oneshot, spawn, timeout},
     frame::RespFrame,
     gateway::{Consistency, RequestContext},
     machine::Refusal,
+    memory::Reservation,
+    meter::too_slow,
     node::RequestError,
     table::KeyUse,
-    types::{RequestId, ShardId},
+    types::ShardId,
     unit::WorkUnit,
 };
 
-/// The most batches in progress for one queue. With more, each has fewer units, and a write costs more CPU time.
-const WORKERS_MAX: usize = 2;
+/// The time after its deadline for which the replies to a job are awaited. Those that come then may tell that it had no effect.
+const GRACE: Duration = Duration::from_millis(100);
 
-/// The most units of a batch, and the most jobs that are looked at for one.
-pub(crate) const UNITS_MAX: usize = 512;
-const EXAMINED_MAX: usize = 1_024;
-
-/// The shard of a queue; `None` for several.
-type QueueId = Option<ShardId>;
-
-/// The jobs of a node. A connection has at most one.
+/// The replies to consecutive units.
 #[derive(Default)]
-pub(crate) struct JobQueues {
-    queues: BTreeMap<QueueId, JobQueue>,
-    /// The last request of each session that no worker uses.
-    sessions: Vec<RequestId>,
+pub(crate) struct UnitReplies {
+    pub frames: Vec<RespFrame>,
+    /// The memory that they keep, if that counts. The replies of a batch share it.
+    pub memory: Option<Arc<Reservation>>,
 }
 
-#[derive(Default)]
-struct JobQueue {
-    waiting: VecDeque<UnitJob>,
-    /// The keys that the jobs of workers read. Writes that read nothing do not conflict with each other.
-    held: BTreeSet<Bytes>,
-    workers: usize,
-}
-
-/// Consecutive units of one connection.
-struct UnitJob {
-    units: Vec<Arc<WorkUnit>>,
-    /// The keys that they name, each with true if it is likely to be read.
-    keys: Vec<(Bytes, bool)>,
-    context: RequestContext,
-    /// Receives the replies to the first units, at least one. The others have had no effect.
-    replies: oneshot::Sender<Vec<RespFrame>>,
-}
-
-impl UnitJob {
-    fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.keys.iter().map(|(key, _)| key)
-    }
-
-    fn read_keys(&self) -> impl Iterator<Item = Bytes> {
-        let read = self.keys.iter().filter(|(_, is_read)| *is_read);
-        read.map(|(key, _)| key.clone())
-    }
-
-    /// Answers so many units with the same error.
-    fn fail(self, units: usize, error: RequestError) {
-        // The connection may have closed.
-        let _ = self.replies.send(vec![error.into(); units]);
-    }
-}
-
-impl JobQueue {
-    /// Takes the first jobs of one caller that need no key of a worker, or of a job that they would overtake.
-    fn take_batch(&mut self) -> Vec<UnitJob> {
-        let (mut batch, mut passed) = (Vec::<UnitJob>::new(), Vec::new());
-        let (mut units, mut awaited) = (0, BTreeSet::new());
-        while units < rare::bound("units of a batch", UNITS_MAX, 1)
-            && passed.len() < EXAMINED_MAX
-            && let Some(job) = self.waiting.pop_front()
-        {
-            let is_taken = |key| self.held.contains(key) || awaited.contains(key);
-            let is_other = |first: &UnitJob| first.context.caller != job.context.caller;
-            if job.keys().any(is_taken) || batch.first().is_some_and(is_other) {
-                awaited.extend(job.keys().cloned());
-                passed.push(job);
-            } else {
-                units += job.units.len();
-                batch.push(job);
-            }
+impl From<RespFrame> for UnitReplies {
+    fn from(reply: RespFrame) -> Self {
+        UnitReplies {
+            frames: vec![reply],
+            memory: None,
         }
-        (passed.into_iter().rev()).for_each(|job| self.waiting.push_front(job));
-        self.held.extend(batch.iter().flat_map(UnitJob::read_keys));
-        batch
+    }
+}
+
+impl UnitReplies {
+    /// Returns the same small reply to so many units.
+    fn repeated(reply: impl Into<RespFrame>, units: usize) -> UnitReplies {
+        UnitReplies {
+            frames: vec![reply.into(); units],
+            memory: None,
+        }
     }
 }
 
 impl RespServer {
-    /// Executes the first of these units, at least one, and returns their replies.
+    /// Executes the first of these units, at least one, and returns their replies. `held` is the memory of their connection.
     pub(crate) async fn execute(
         self: &Arc<Self>,
         units: &[Arc<WorkUnit>],
-        context: RequestContext,
-    ) -> Vec<RespFrame> {
-        let reads = units.iter().take_while(|unit| !unit.writes()).count();
-        match reads {
-            0 => self.write(units, context).await,
-            _ => self.read(&units[..reads], &context).await,
+        context: &RequestContext,
+        held: &Reservation,
+    ) -> UnitReplies {
+        let mut room = weight_max();
+        let light = units.iter().take_while(|unit| {
+            let rest = room.checked_sub(unit.weight());
+            room = rest.unwrap_or(0);
+            rest.is_some()
+        });
+        let light = &units[..light.count()];
+        let replies = match light.iter().take_while(|unit| !unit.writes()).count() {
+            _ if light.is_empty() => UnitReplies::default(),
+            0 => self.write(light, context).await,
+            reads => self.read(&light[..reads], context).await,
+        };
+        if replies.frames.is_empty() {
+            return Box::pin(self.run_alone(&units[0], context, held.additional())).await;
         }
+        replies
     }
 
-    async fn read(&self, mut units: &[Arc<WorkUnit>], context: &RequestContext) -> Vec<RespFrame> {
+    async fn read(&self, mut units: &[Arc<WorkUnit>], context: &RequestContext) -> UnitReplies {
         loop {
-            match evaluate(self, units, Consistency::Linearizable, context).await {
+            match evaluate(self, units, Consistency::Linearizable, context, None).await {
                 Ok(evaluation) => return evaluation.replies,
                 Err(
                     RequestError::Refused(Refusal::ReplyTooLarge { .. }) | RequestError::Invalid(_),
                 ) if units.len() > 1 => {
                     units = &units[..units.len() / 2];
                 }
-                Err(error) => return vec![error.into(); units.len()],
+                Err(error) => return UnitReplies::repeated(error, units.len()),
             }
         }
     }
@@ -139,75 +105,97 @@ impl RespServer {
     async fn write(
         self: &Arc<Self>,
         units: &[Arc<WorkUnit>],
+        context: &RequestContext,
+    ) -> UnitReplies {
+        let (replies, receiver) = oneshot::channel();
+        let (shard, job) = self.route(units, context.clone(), replies);
+        let count = job.units.len();
+        let id = QueueId::of(shard, &job);
+        if self.queues.lock().push(id.clone(), job) {
+            spawn(self.clone().work(id));
+        }
+        let replies = self.await_job(receiver, context).await;
+        replies.unwrap_or_else(|unknown| UnitReplies::repeated(unknown, count))
+    }
+
+    async fn run_alone(
+        self: &Arc<Self>,
+        unit: &Arc<WorkUnit>,
+        context: &RequestContext,
+        held: Reservation,
+    ) -> UnitReplies {
+        let (replies, receiver) = oneshot::channel();
+        let (server, units, own_context) = (self.clone(), [unit.clone()], context.clone());
+        let mut task = Tasks::default();
+        task.spawn_background(async move {
+            let (_, job) = server.route(&units, own_context, replies);
+            BatchWorker::new(&server, Some(held)).run(vec![job]).await;
+        });
+        match self.await_job(receiver, context).await {
+            Ok(replies) => replies,
+            Err(unknown) if unit.writes() => UnitReplies::repeated(unknown, 1),
+            Err(_) => UnitReplies::repeated(too_slow(), 1),
+        }
+    }
+
+    /// Waits for the replies to a job until its own deadline: its batch may have a later one. Errors: its outcome is unknown.
+    async fn await_job(
+        &self,
+        replies: oneshot::Receiver<UnitReplies>,
+        context: &RequestContext,
+    ) -> Result<UnitReplies, RequestError> {
+        let reason = match timeout(self.gateway.remaining(context) + GRACE, replies).await {
+            Ok(Ok(replies)) => return Ok(replies),
+            Ok(Err(_)) => "this node is stopping",
+            Err(_) => "no response within the deadline",
+        };
+        Err(RequestError::Unknown(reason.to_owned()))
+    }
+
+    /// Returns the shard of the first unit, or `None` for several, and the job of the units that can go there with it.
+    fn route(
+        &self,
+        units: &[Arc<WorkUnit>],
         context: RequestContext,
-    ) -> Vec<RespFrame> {
-        let ((replies, receiver), (id, count, keys)) = (oneshot::channel(), self.route(units));
-        let job = UnitJob {
-            units: units[..count].to_vec(),
-            keys,
+        replies: oneshot::Sender<UnitReplies>,
+    ) -> (Option<ShardId>, UnitJob) {
+        let mut job = UnitJob {
+            units: Vec::with_capacity(units.len()),
+            keys: Vec::new(),
+            weight: 0,
             context,
             replies,
         };
-        let needs_worker = {
-            let mut queues = self.queues.lock();
-            let queue = queues.queues.entry(id).or_default();
-            // The worker that has a key takes the job when it is done.
-            let is_free = !job.keys().any(|key| queue.held.contains(key));
-            queue.waiting.push_back(job);
-            let needs_worker = is_free && queue.workers < WORKERS_MAX;
-            queue.workers += usize::from(needs_worker);
-            needs_worker
-        };
-        if needs_worker {
-            spawn(self.clone().work(id));
-        }
-        let stopped = || RequestError::Unknown("this node is stopping".to_owned());
-        (receiver.await).unwrap_or_else(|_| vec![stopped().into(); count])
-    }
-
-    /// Returns the queue of the first unit, the number of units that can go there with it, and their keys.
-    fn route(&self, units: &[Arc<WorkUnit>]) -> (QueueId, usize, Vec<(Bytes, bool)>) {
-        let (mut shard, mut keys) = (None, Vec::new());
-        for (count, unit) in units.iter().enumerate() {
-            let (before, mut is_together) = (keys.len(), true);
+        let mut shard = None;
+        for unit in units {
+            let (before, mut is_together) = (job.keys.len(), true);
             unit.visit_keys(|key, key_use| {
                 let own = self.gateway.shard_of_key(key);
                 is_together &= *shard.get_or_insert(own) == own;
-                keys.push((key.clone(), key_use != KeyUse::Blind));
+                job.keys.push((key.clone(), key_use != KeyUse::Blind));
             });
-            match count {
-                _ if is_together => {}
-                0 => return (None, 1, keys),
-                _ => {
-                    keys.truncate(before);
-                    return (shard, count, keys);
-                }
+            if !is_together && !job.units.is_empty() {
+                job.keys.truncate(before);
+                break;
+            }
+            job.units.push(unit.clone());
+            job.weight += unit.weight();
+            if !is_together {
+                return (None, job);
             }
         }
-        (shard, units.len(), keys)
+        (shard, job)
     }
 
     /// Commits batches of a queue until it has none for this worker. Every wait ends with the deadline of a job.
     async fn work(self: Arc<Self>, id: QueueId) {
-        let session = self.queues.lock().sessions.pop();
-        let session = session.unwrap_or_else(|| RequestId {
-            client: self.draw().max(1),
-            sequence: 0,
-        });
-        let (mut worker, mut held) = (BatchWorker::new(&self, session), Vec::new());
+        let mut worker = BatchWorker::new(&self, None);
+        let mut held = Vec::new();
         loop {
-            let jobs = {
-                let mut queues = self.queues.lock();
-                let queue = queues.queues.entry(id).or_default();
-                held.drain(..).for_each(|key| _ = queue.held.remove(&key));
-                let jobs = queue.take_batch();
-                if jobs.is_empty() {
-                    queue.workers -= 1;
-                    return queues.sessions.push(worker.session);
-                }
-                jobs
-            };
-            held.extend(jobs.iter().flat_map(UnitJob::read_keys));
+            let jobs = self.queues.lock().next_batch(&id, &mut held);
+            if jobs.is_empty() {
+                return;
+            }
             worker.run(jobs).await;
         }
     }

@@ -14,7 +14,7 @@ fn parse(mut all: &[u8], mut piece: impl FnMut() -> usize) -> (Vec<Vec<Bytes>>, 
             Ok(Some(words)) => commands.push(words),
             Ok(None) if all.is_empty() => return (commands, None),
             Ok(None) => {
-                assert!(parser.announced_bytes() <= BYTES_MAX && input.len() <= INLINE_BYTES_MAX);
+                assert!(parser.bytes <= BYTES_MAX && input.len() <= INLINE_BYTES_MAX);
                 let (next, rest) = all.split_at(piece().min(all.len()));
                 input.extend_from_slice(next);
                 all = rest;
@@ -49,6 +49,7 @@ fn wrong_input_is_refused_before_it_is_buffered() {
         ("get \"a\n", "unbalanced quotes"),
         ("get \"a\"b\n", "unbalanced quotes"),
         (&"a".repeat(INLINE_BYTES_MAX + 1), "too big inline request"),
+        (&format!("{}\n", "a ".repeat(200)), "invalid inline length"),
         (&format!("*{}", "1".repeat(40)), "invalid multibulk length"),
     ] {
         let (_, error) = parse(input.as_bytes(), || 7);

@@ -1,17 +1,27 @@
 //! The scripts that a node knows by their digests, and the command SCRIPT.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    rc::Rc,
+};
 
 use bytes::Bytes;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
-use super::{check_length, compile, failure, has_no_writes, interpreter};
+use super::{
+    FIRST_SCRIPT_BYTES, InstructionMeter, check_length, compile, failure, has_no_writes,
+    interpreter, limits::start_instructions,
+};
 use crate::{
     RespServer,
     commands::keyword,
     connection::describe::unknown_subcommand,
     frame::{Fallible, OK, RespFrame, coded, error},
     gateway::RequestContext,
+    machine::{AuthError, Refusal},
+    meter::{RunLimit, UnitAbort, WorkMeter, quick_work},
+    node::RequestError,
+    threads::ThreadLane,
 };
 
 /// The memory of all scripts, and that of one beside its source, in bytes.
@@ -75,12 +85,7 @@ impl RespServer {
             ("load", [source]) => {
                 check_length(source)?;
                 has_no_writes(source)?;
-                let copy = source.clone();
-                let check = move || {
-                    let compiled = interpreter().and_then(|lua| compile(&lua, &copy).map(drop));
-                    compiled.map_err(|cause| failure(&cause))
-                };
-                self.run_lua(context, check).await??;
+                self.check_syntax(source.clone(), context).await?;
                 let digest = digest_of(source);
                 self.scripts.lock().add(digest.clone(), source);
                 Ok(RespFrame::text(digest))
@@ -94,13 +99,65 @@ impl RespServer {
                 Ok(RespFrame::Array(digests.iter().map(exists).collect()))
             }
             ("flush", modes) if modes.len() <= 1 && modes.iter().all(is_mode) => {
+                self.gateway
+                    .confirm_root(context)
+                    .await
+                    .map_err(needs_administrator)?;
                 *self.scripts.lock() = ScriptCache::default();
                 Ok(OK)
             }
             ("flush", _) => Err(error("SCRIPT FLUSH only support SYNC|ASYNC option")),
-            // A script blocks no other client, and ends at its limits.
-            ("kill", []) => Err(coded("NOTBUSY No scripts in execution right now.")),
+            ("kill", []) => {
+                let is_administrator = self
+                    .gateway
+                    .settings()
+                    .auth
+                    .is_unrestricted(&context.caller);
+                let owner = (!is_administrator).then(|| context.caller.name());
+                match self.threads.kill(owner) {
+                    0 => Err(coded("NOTBUSY No scripts in execution right now.")),
+                    _ => Ok(OK),
+                }
+            }
             _ => Err(unknown_subcommand(words)),
         }
+    }
+
+    /// Errors: a source cannot be compiled.
+    async fn check_syntax(&self, source: Bytes, context: &RequestContext) -> Fallible<()> {
+        let instructions = start_instructions(&source);
+        let lane = if instructions > quick_work() {
+            ThreadLane::SlowScripts
+        } else {
+            ThreadLane::QuickScripts
+        };
+        let (limit, clock) = (
+            RunLimit::Until(context.deadline_us, None),
+            self.clock.clone(),
+        );
+        let check = move || {
+            let work = Rc::new(WorkMeter::new(limit, clock));
+            let compiled = InstructionMeter::new(work.clone())
+                .charge(instructions)
+                .and_then(|()| interpreter(FIRST_SCRIPT_BYTES))
+                .and_then(|lua| compile(&lua, &source).map(drop));
+            match (work.end_unit(), compiled) {
+                (Some(UnitAbort::Refused(refusal)), _) => Err(refusal),
+                // Its runs compile it with more.
+                (_, Err(mlua::Error::MemoryError(_))) => Ok(()),
+                (_, compiled) => compiled.map_err(|cause| failure(&cause)),
+            }
+        };
+        self.run_on_thread(lane, context, check).await?
+    }
+}
+
+/// Returns the reply to a caller who may not flush the scripts of all users.
+fn needs_administrator(failure: RequestError) -> RespFrame {
+    match failure {
+        RequestError::Refused(Refusal::Auth(AuthError::PermissionDenied)) => {
+            coded("NOPERM SCRIPT FLUSH needs a user with the role root")
+        }
+        other => other.into(),
     }
 }

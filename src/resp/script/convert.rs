@@ -40,6 +40,7 @@ pub(super) fn to_lua(lua: &Lua, reply: RespFrame, meter: &InstructionMeter) -> m
         RespFrame::Bulk(bytes) => Value::String(string(bytes)?),
         RespFrame::Null | RespFrame::NullArray => Value::Boolean(false),
         RespFrame::Array(items) | RespFrame::Map(items) => {
+            meter.charge(items.len() as u64)?;
             let table = lua.create_table_with_capacity(items.len(), 0)?;
             for item in items {
                 table.raw_push(to_lua(lua, item, meter)?)?;

@@ -3,18 +3,16 @@
 //! Each run has an interpreter of its own, on a thread that no task needs, so nothing passes from one to the next. `sandbox.lua` removes
 //! what could reach beyond it or escape its limits. A script runs on a workspace like any command: only its effects are replicated.
 //!
-//! A script that fails keeps its earlier writes, as in Redis. One that exceeds a limit has no effect. An instruction on long strings
-//! is slow, so the deadline of the request is a limit too.
+//! A script that fails keeps its earlier writes, as in Redis. One that meets a permission or one of its `limits` aborts its unit, even
+//! within `pcall`. An interpreter begins with little memory, and a script that lacks some runs again with a reservation.
 
 mod cache;
 mod convert;
 mod libraries;
+mod limits;
 mod patterns;
 
-use std::{
-    cell::{Cell, RefCell},
-    rc::Rc,
-};
+use std::cell::RefCell;
 
 use bytes::Bytes;
 use mlua::{
@@ -22,55 +20,47 @@ use mlua::{
     chunk::ChunkMode,
 };
 
-pub(crate) use self::cache::ScriptCache;
+pub(crate) use self::{
+    cache::ScriptCache,
+    limits::{FIRST_SCRIPT_BYTES, more_script_bytes},
+};
 use self::{
     cache::digest_of,
     convert::{ValueBudget, argument, to_lua},
+    limits::{InstructionMeter, hook_instructions, reserved_bytes, start_instructions},
 };
 use crate::{
-    RespServer,
+    RedisDatabase, RespServer,
     commands::integer,
-    env::Clock,
-    frame::{Fallible, RespFrame, coded, error, shown},
+    frame::{Fallible, OK, RespFrame, coded, error, shown, unshared_bytes},
+    meter::{Shortage, UnitAbort},
     table::{CommandKind, CommandSpec},
-    unit::run_command,
     workspace::Workspace,
 };
 
-/// The most instructions of a script, and the number of them between two checks.
-const INSTRUCTIONS_MAX: u64 = 50_000_000;
-const HOOK_INSTRUCTIONS: u32 = 200;
-
-/// The number of instructions that a command or a function of a library counts as, and the number of its bytes that count as one.
-const CALL_INSTRUCTIONS: u64 = 200;
-const INSTRUCTION_BYTES: usize = 8;
-
-/// The most memory of a script, and the longest source, in bytes.
-const MEMORY_BYTES_MAX: usize = 64 << 20;
+/// The longest source, in bytes.
 const SOURCE_BYTES_MAX: usize = 1 << 20;
+
+/// The place of the first key among the words of an EVAL.
+const FIRST_KEY: usize = 3;
 
 /// A script with its arguments.
 pub(crate) struct ScriptCall {
     source: Bytes,
-    pub keys: Vec<Bytes>,
-    arguments: Vec<Bytes>,
+    /// The words of its command, and the number of its keys.
+    words: Vec<Bytes>,
+    key_count: usize,
+    /// The database in which it begins.
+    pub database: RedisDatabase,
     /// True if it may not write.
     pub is_read_only: bool,
-}
-
-/// The instructions of a run so far. Clones share them.
-#[derive(Clone)]
-struct InstructionMeter {
-    count: Rc<Cell<u64>>,
-    clock: Clock,
-    deadline_us: u64,
 }
 
 /// Returns the keys and the other arguments among the words of an EVAL.
 pub(crate) fn split_keys(words: &[Bytes]) -> Fallible<(&[Bytes], &[Bytes])> {
     let count = usize::try_from(integer(&words[2])?);
     let count = count.map_err(|_| error("Number of keys can't be negative"))?;
-    (words[3..].split_at_checked(count))
+    (words[FIRST_KEY..].split_at_checked(count))
         .ok_or_else(|| error("Number of keys can't be greater than number of args"))
 }
 
@@ -119,12 +109,12 @@ fn check_length(source: &[u8]) -> Fallible<()> {
 }
 
 /// Returns an interpreter with the standard libraries that reach nothing outside it.
-fn interpreter() -> mlua::Result<Lua> {
+fn interpreter(memory_bytes: usize) -> mlua::Result<Lua> {
     let lua = Lua::new_with(
         StdLib::TABLE | StdLib::STRING | StdLib::MATH,
         LuaOptions::new(),
     )?;
-    lua.set_memory_limit(MEMORY_BYTES_MAX)?;
+    lua.set_memory_limit(memory_bytes)?;
     Ok(lua)
 }
 
@@ -140,37 +130,9 @@ fn failure(cause: &mlua::Error) -> RespFrame {
         mlua::Error::SyntaxError { message, .. } => error(format_args!(
             "Error compiling script (new function): {message}"
         )),
-        mlua::Error::MemoryError(_) => error(format_args!(
-            "the script needs more than {MEMORY_BYTES_MAX} bytes of memory, and had no effect"
-        )),
         mlua::Error::CallbackError { cause, .. } => failure(cause),
         mlua::Error::RuntimeError(message) => error(message),
         other => error(other),
-    }
-}
-
-impl InstructionMeter {
-    /// Counts instructions. Errors: the script has had too many.
-    fn charge(&self, instructions: u64) -> mlua::Result<()> {
-        self.count.set(self.count.get() + instructions);
-        let limit = match self.count.get() <= INSTRUCTIONS_MAX {
-            true if self.clock.now_us() <= self.deadline_us => return Ok(()),
-            true => "`limits.request_timeout_ms`".to_owned(),
-            false => format!("{INSTRUCTIONS_MAX} instructions"),
-        };
-        Err(mlua::Error::runtime(format!(
-            "the script exceeds {limit}, and had no effect"
-        )))
-    }
-
-    /// Returns the number of instructions that are left.
-    fn remaining(&self) -> u64 {
-        INSTRUCTIONS_MAX.saturating_sub(self.count.get())
-    }
-
-    /// Counts a call that handles so many bytes.
-    fn charge_call(&self, bytes: usize) -> mlua::Result<()> {
-        self.charge(CALL_INSTRUCTIONS + (bytes / INSTRUCTION_BYTES) as u64)
     }
 }
 
@@ -178,11 +140,12 @@ impl ScriptCall {
     /// Prepares the words of an EVAL, or of an EVALSHA if `is_digest`.
     pub fn new(
         server: &RespServer,
-        words: &[Bytes],
+        database: RedisDatabase,
+        words: Vec<Bytes>,
         is_digest: bool,
         is_read_only: bool,
     ) -> Fallible<ScriptCall> {
-        let (keys, arguments) = split_keys(words)?;
+        let key_count = split_keys(&words)?.0.len();
         let source = match is_digest {
             true => server.scripts.lock().get(&words[1]),
             false => {
@@ -197,44 +160,55 @@ impl ScriptCall {
         Ok(ScriptCall {
             is_read_only: has_no_writes(&source)? || is_read_only,
             source,
-            keys: keys.to_vec(),
-            arguments: arguments.to_vec(),
+            words,
+            key_count,
+            database,
         })
     }
 
+    /// Returns the names of the keys that it declares.
+    pub fn keys(&self) -> &[Bytes] {
+        &self.words[FIRST_KEY..][..self.key_count]
+    }
+
     /// Runs the script, and returns its reply.
-    pub fn run(&self, keys: &mut Workspace) -> RespFrame {
-        let meter = InstructionMeter {
-            count: Rc::default(),
-            clock: keys.loaded.clock.clone(),
-            deadline_us: keys.loaded.deadline_us,
-        };
-        let mark = keys.mark();
-        let result = self.interpret(keys, &meter);
-        keys.instructions += meter.count.get() + CALL_INSTRUCTIONS;
-        meter.charge(0).and(result).unwrap_or_else(|cause| {
-            keys.roll_back(mark);
-            failure(&cause)
+    pub fn run(&self, keys: &mut Workspace) -> Fallible {
+        let bytes = reserved_bytes(keys.loaded.script_bytes);
+        keys.reserve(bytes)?;
+        keys.database = self.database.clone();
+        let result = self.interpret(keys, &InstructionMeter::new(keys.meter.clone()));
+        keys.release(bytes);
+        result.map_err(|cause| match cause {
+            mlua::Error::SyntaxError { .. } => failure(&cause),
+            mlua::Error::MemoryError(_) => {
+                (keys.meter).abort(UnitAbort::Lacks(Shortage::ScriptMemory))
+            }
+            _ => keys.meter.refuse(failure(&cause)),
         })
     }
 
     fn interpret(&self, keys: &mut Workspace, meter: &InstructionMeter) -> mlua::Result<RespFrame> {
-        let lua = interpreter()?;
+        let memory_bytes = keys.loaded.script_bytes;
+        meter.charge(start_instructions(&self.source) + self.words.len() as u64)?;
+        let lua = interpreter(memory_bytes)?;
         let script = compile(&lua, &self.source)?;
-        for (name, words) in [("KEYS", &self.keys), ("ARGV", &self.arguments)] {
+        let arguments = &self.words[FIRST_KEY + self.key_count..];
+        for (name, words) in [("KEYS", self.keys()), ("ARGV", arguments)] {
             let words = words.iter().map(mlua::LuaString::wrap);
             lua.globals()
                 .raw_set(name, lua.create_sequence_from(words)?)?;
         }
         let (counter, triggers) = (meter.clone(), HookTriggers::new());
-        lua.set_hook(
-            triggers.every_nth_instruction(HOOK_INSTRUCTIONS),
-            move |_, _| (counter.charge(HOOK_INSTRUCTIONS.into())).map(|()| VmState::Continue),
-        )?;
+        let instructions = hook_instructions(memory_bytes);
+        lua.set_hook(triggers.every_nth_instruction(instructions), move |_, _| {
+            (counter.charge(instructions.into())).map(|()| VmState::Continue)
+        })?;
         let (seed, keys) = (keys.rng.next_u64(), RefCell::new(keys));
         let (is_ok, result): (bool, Value) = lua.scope(|scope| {
             let command = scope.create_function(|lua, values: MultiValue| {
-                let reply = self.command(&mut keys.borrow_mut(), &values, meter)?;
+                let reply = self.command(&mut keys.borrow_mut(), &values);
+                // An abort must not reach the script as the error of a command.
+                meter.charge_call(0)?;
                 to_lua(lua, reply.unwrap_or_else(|error| error), meter)
             })?;
             let host: Table = libraries::host_functions(&lua, meter, seed)?;
@@ -247,44 +221,52 @@ impl ScriptCall {
         }
     }
 
-    /// Executes `redis.call`. The inner error is the script's to handle.
-    fn command(
-        &self,
-        keys: &mut Workspace,
-        values: &MultiValue,
-        meter: &InstructionMeter,
-    ) -> mlua::Result<Fallible> {
-        let mut words = Vec::with_capacity(values.len());
-        for value in values {
-            let Some(word) = argument(value) else {
-                return Ok(Err(error("Command arguments must be strings or integers")));
-            };
-            meter.charge((word.len() / INSTRUCTION_BYTES) as u64)?;
-            words.push(word);
-        }
-        meter.charge_call(0)?;
-        let Some(name) = words.first() else {
-            return Ok(Err(error(
-                "Please specify at least one argument for this call",
-            )));
+    /// Executes `redis.call`. One string may be many of its arguments, so their copies are reserved first.
+    fn command(&self, keys: &mut Workspace, values: &MultiValue) -> Fallible {
+        let strings = values.iter().filter_map(Value::as_string);
+        let bytes = strings.map(|text| text.as_bytes().len()).sum();
+        keys.meter.charge(values.len() as u64)?;
+        keys.meter.charge_bytes(bytes)?;
+        keys.reserve(bytes)?;
+        let Some(words) = values.iter().map(argument).collect::<Option<Vec<_>>>() else {
+            keys.release(bytes);
+            return Err(error("Command arguments must be strings or integers"));
         };
-        Ok(
-            match CommandSpec::of(&words).map(|spec| (spec, spec.kind)) {
-                Err(_) if CommandSpec::named(name).is_none() => {
-                    Err(error("Unknown command called from script"))
-                }
-                Err(_) => Err(error("Wrong number of args calling command from script")),
-                Ok((spec, _)) if self.is_read_only && spec.writes() => Err(error(
-                    "Write commands are not allowed from read-only scripts.",
-                )),
-                Ok((
-                    _,
-                    CommandKind::Read(run) | CommandKind::Write(run) | CommandKind::Overwrite(run),
-                )) => Ok(run_command(keys, run, &words)),
-                Ok((_, CommandKind::Constant(run))) => run(&words),
-                Ok(_) => Err(error("This command is not allowed from script")),
-            },
-        )
+        let reply = self.execute(keys, &words);
+        // The words that the command has written stay.
+        keys.release(bytes.min(words.iter().map(unshared_bytes).sum()));
+        reply
+    }
+
+    fn execute(&self, keys: &mut Workspace, words: &[Bytes]) -> Fallible {
+        let Some(name) = words.first() else {
+            return Err(error("Please specify at least one argument for this call"));
+        };
+        if CommandSpec::named(name).is_none() {
+            return Err(error("Unknown command called from script"));
+        }
+        let spec = CommandSpec::of(words);
+        let spec = spec.map_err(|_| error("Wrong number of args calling command from script"))?;
+        match spec.kind {
+            _ if self.is_read_only && spec.writes() => Err(error(
+                "Write commands are not allowed from read-only scripts.",
+            )),
+            CommandKind::Read(run) | CommandKind::Write(run) | CommandKind::Overwrite(run) => {
+                run(keys, words)
+            }
+            CommandKind::Constant(run) => run(words),
+            // The connection keeps its database, as in Redis.
+            _ if spec.name == "select" => {
+                keys.database = keys.loaded.default_database.select(&words[1])?;
+                Ok(OK)
+            }
+            // Redis would execute it, so the script does not expect the error.
+            CommandKind::Keyspace(_) => Err(keys.refuse(format_args!(
+                "'{}' is not allowed from script, which had no effect",
+                spec.name
+            ))),
+            _ => Err(error("This command is not allowed from script")),
+        }
     }
 
     /// Returns the reply to an error that the script has not caught.

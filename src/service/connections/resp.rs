@@ -1,15 +1,18 @@
 //! The connections of Redis clients, under the limits of all others.
 //!
-//! A large command takes its memory when its size is announced, and keeps it until it is executed; so do the commands of a transaction.
-//! A connection that holds memory without progress is closed when another one needs it.
+//! [`sisyphus_resp`] reserves their memory from the budget. A connection that holds some without progress is closed when another one
+//! needs it.
 
 use std::{io, sync::Arc, time::Duration};
 
-use sisyphus_resp::{ConnectionNeed, RespConnection, RespOutput, RespServer};
+use async_trait::async_trait;
+use sisyphus_resp::{
+    ConnectionNeed, MemoryGrant, MemoryPool, RespConnection, RespOutput, RespServer,
+};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{
-    OpenConnection, PortProtocol, ServerPort,
+    ConnectionLimits, OpenConnection, PortProtocol, ServerPort,
     budget::{UNCOUNTED_BYTES, UsedMemory},
     unread::UnreadResponse,
 };
@@ -22,6 +25,12 @@ use crate::{
 /// last reply.
 const LINGER: Duration = Duration::from_secs(1);
 
+/// The size of a read after which other tasks run, in bytes. A client that sends so much has more.
+const FLOOD_BYTES: usize = 4 << 10;
+
+/// The size of the output after which they run, and the progress of its client is recorded, in bytes.
+const PIECE_BYTES: usize = 4 * UNCOUNTED_BYTES;
+
 /// The Redis protocol of a port.
 #[derive(Clone)]
 pub(in crate::service) struct RespPort {
@@ -30,11 +39,22 @@ pub(in crate::service) struct RespPort {
     pub ignores_common_name: bool,
 }
 
-/// Memory of the budget that a connection holds.
-struct HeldMemory {
-    bytes: usize,
-    _memory: UsedMemory,
-    progress: UnreadResponse,
+#[async_trait]
+impl MemoryPool for ConnectionLimits {
+    fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>> {
+        Some(Box::new(self.budget.connection().try_take(bytes)?))
+    }
+
+    async fn take(&self, bytes: usize) -> Box<dyn MemoryGrant> {
+        let memory = self.budget.connection().take(bytes).await;
+        Box::new(self.unread.clone().make_room_for(memory).await)
+    }
+}
+
+impl MemoryGrant for UsedMemory {
+    fn shrink(&mut self, bytes: usize) {
+        UsedMemory::shrink(self, bytes);
+    }
 }
 
 impl PortProtocol for RespPort {
@@ -66,62 +86,52 @@ async fn serve(
     mut connection: RespConnection,
     open: &OpenConnection,
 ) -> io::Result<()> {
-    let (mut output, mut stopping, mut held) = (RespOutput::default(), open.stopping.clone(), None);
+    let mut output = RespOutput::default();
+    let mut stopping = open.stopping.clone();
     loop {
         open.activity.begin();
         let need = connection.respond(&mut output).await;
         open.activity.end();
-        if output.bytes() > 0 {
-            hold(&mut held, connection.held_bytes() + output.bytes(), open).await;
-            send(stream, &mut output, &held).await?;
+        // From here on the client is awaited.
+        let holds_memory = connection.holds_memory() || output.holds_memory();
+        let progress = holds_memory.then(|| open.unread.begin(&open.activity));
+        if !output.is_empty() {
+            send(stream, &mut output, progress.as_ref()).await?;
         }
         match need {
             ConnectionNeed::Close => return Ok(()),
             ConnectionNeed::Turn => yield_now().await,
             ConnectionNeed::Input => {
-                hold(&mut held, connection.held_bytes(), open).await;
                 let read = select! {
                     biased;
                     _ = stopping.wait_for(|stopping| *stopping) => 0,
                     read = stream.read_buf(connection.input()) => read?,
                 };
-                if read == 0 {
-                    return Err(io::ErrorKind::UnexpectedEof.into());
+                match read {
+                    0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                    FLOOD_BYTES.. => yield_now().await,
+                    _ => {}
                 }
-                // The execution is not the client's delay.
-                held.iter().for_each(|held| held.progress.suspend());
             }
         }
-    }
-}
-
-/// Holds at least so much memory while the client is awaited, or none for a small amount.
-async fn hold(held: &mut Option<HeldMemory>, bytes: usize, open: &OpenConnection) {
-    // The old memory is returned first. Connections that kept it while they wait for more might wait for each other.
-    held.take_if(|held| bytes <= UNCOUNTED_BYTES || held.bytes < bytes);
-    match held {
-        Some(held) => held.progress.progressed(),
-        None if bytes > UNCOUNTED_BYTES => {
-            let bytes = bytes + bytes / 4;
-            *held = Some(HeldMemory {
-                bytes,
-                _memory: open.take_memory(bytes).await,
-                progress: open.unread.begin(&open.activity),
-            });
-        }
-        None => {}
     }
 }
 
 async fn send(
     stream: &mut (impl AsyncWrite + Unpin),
     output: &mut RespOutput,
-    held: &Option<HeldMemory>,
+    progress: Option<&UnreadResponse>,
 ) -> io::Result<()> {
+    let mut sent = 0;
     while let Some(chunk) = output.take_chunk() {
-        for piece in chunk.chunks(4 * UNCOUNTED_BYTES) {
+        for piece in chunk.chunks(PIECE_BYTES) {
             stream.write_all(piece).await?;
-            held.iter().for_each(|held| held.progress.progressed());
+            progress.inspect(|progress| progress.progressed());
+            sent += piece.len();
+            if sent >= PIECE_BYTES {
+                sent = 0;
+                yield_now().await;
+            }
         }
     }
     stream.flush().await

@@ -16,7 +16,7 @@ enum FieldUnit {
 }
 
 /// The fields, apart from the limits that are numbers.
-const FIELDS: [(&str, FieldUnit); 11] = [
+const FIELDS: [(&str, FieldUnit); 12] = [
     (
         "api.watch_progress_interval_ms",
         FieldUnit::Time(Duration::from_millis(1)),
@@ -25,6 +25,7 @@ const FIELDS: [(&str, FieldUnit); 11] = [
     ("backup.archive_log", FieldUnit::Boolean),
     ("limits.lease_reads", FieldUnit::Boolean),
     ("resp.allow_flush", FieldUnit::Boolean),
+    ("resp.timeout_ms", FieldUnit::Time(Duration::from_millis(1))),
     ("security.accept_peers_without_secret", FieldUnit::Boolean),
     (
         "security.peer_skip_client_san_verification",

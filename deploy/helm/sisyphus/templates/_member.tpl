@@ -31,6 +31,10 @@ env:
     value: "[::]:6379"
   - name: SISYPHUS_RESP_ALLOW_FLUSH
     value: {{ .Values.redis.allowFlush | default false | quote }}
+  {{- with .Values.redis.prefix }}
+  - name: SISYPHUS_RESP_PREFIX
+    value: {{ . | quote }}
+  {{- end }}
   {{- end }}
   # For `kubectl exec POD -- sicli …`.
   - name: SISYPHUS_ENDPOINTS

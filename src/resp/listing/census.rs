@@ -1,0 +1,118 @@
+//! The numbers of keys, for DBSIZE and INFO. Overdue keys are subtracted, and not deleted first: there may be millions.
+
+use std::{sync::Arc, time::Duration};
+
+use super::{Listing, pages};
+use crate::{
+    RespServer,
+    database::DATABASES,
+    env::{
+        ProcessUsage,
+        task::{spawn, timeout},
+    },
+    frame::{Fallible, RespFrame},
+    gateway::Consistency,
+    machine::Caller,
+    node::RequestError,
+};
+
+/// The time for which INFO waits for a census, and that which one has.
+const PATIENCE: Duration = Duration::from_millis(250);
+const CENSUS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A census that has taken longer than so many microseconds is kept for this multiple of its duration. Clients send INFO when they
+/// connect, and must not keep the node busy with it.
+const QUICK_US: u64 = 20_000;
+const REST_FACTOR: u64 = 10;
+
+/// The keys of a database.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct DatabaseCounts {
+    pub keys: u64,
+    /// The number of those with a deadline, and the sum of their remaining times in milliseconds.
+    pub expiring: u64,
+    pub remaining_ms: u128,
+}
+
+/// The last numbers of all databases, and of the process.
+#[derive(Default)]
+pub(crate) struct KeyCensus {
+    /// They are in the order of the databases; none before the first census.
+    pub databases: Vec<DatabaseCounts>,
+    /// The resources of the process, whose measurement grows with its connections.
+    pub usage: Option<ProcessUsage>,
+    /// The time before which no further census begins, in microseconds.
+    next_us: u64,
+}
+
+impl Listing<'_> {
+    pub(super) async fn size(&self) -> Fallible {
+        let gateway = &self.server.gateway;
+        let mut overdue = 0;
+        let visit = |key: &[u8], _| overdue += u64::from(self.database.lists(key));
+        let present = gateway.visit_deadlines(Consistency::Linearizable, true, self.context, visit);
+        let present = present.await?;
+        let stored = pages::count(gateway, self.database.ranges(b""), present, self.context);
+        Ok(RespFrame::count(
+            stored.await?.saturating_sub(overdue) as usize
+        ))
+    }
+}
+
+impl RespServer {
+    /// Counts the keys of all databases again, unless that has been done recently. It goes on after a short wait.
+    pub(crate) async fn refresh_census(self: &Arc<Self>) {
+        let began_us = self.clock.now_us();
+        {
+            let mut census = self.census.lock();
+            if began_us < census.next_us {
+                return;
+            }
+            census.next_us = u64::MAX;
+        }
+        let usage = self.host.usage();
+        self.census.lock().usage = usage;
+        let server = self.clone();
+        let task = spawn(async move {
+            let counted = timeout(CENSUS_TIMEOUT, server.count_keys()).await;
+            let now_us = server.clock.now_us();
+            let mut census = server.census.lock();
+            census.next_us = match now_us - began_us {
+                ..=QUICK_US => now_us,
+                took_us => now_us + REST_FACTOR * took_us,
+            };
+            if let Ok(Ok(databases)) = counted {
+                census.databases = databases;
+            }
+        });
+        let _ = timeout(PATIENCE, task).await;
+    }
+
+    async fn count_keys(&self) -> Result<Vec<DatabaseCounts>, RequestError> {
+        let gateway = &self.gateway;
+        let context = gateway.context(CENSUS_TIMEOUT).for_caller(Caller::Cluster);
+        let databases = (0..DATABASES).map(|number| self.settings.database.with_number(number));
+        let databases = Vec::from_iter(databases);
+        let mut counts = vec![DatabaseCounts::default(); databases.len()];
+        let mut overdue = vec![0; databases.len()];
+        let visit = |key: &[u8], remaining_ms: Option<u64>| {
+            let Some(number) = databases.iter().position(|it| it.lists(key)) else {
+                return;
+            };
+            match remaining_ms {
+                Some(ms) => {
+                    counts[number].expiring += 1;
+                    counts[number].remaining_ms += u128::from(ms);
+                }
+                None => overdue[number] += 1,
+            }
+        };
+        let revision = gateway.visit_deadlines(Consistency::Stale(0), false, &context, visit);
+        let revision = revision.await?;
+        for (number, database) in databases.iter().enumerate() {
+            let stored = pages::count(gateway, database.ranges(b""), revision, &context).await?;
+            counts[number].keys = stored.saturating_sub(overdue[number]);
+        }
+        Ok(counts)
+    }
+}
