@@ -29,7 +29,7 @@
 //! | `SHRD` | all responses, events and backups are those of one unsharded store that executes the requests in the order of their revisions, which follows real time |
 //! | `CNT` | counters show each increment once, in the order of real time and of pipelines, with a version each; transactions are atomic |
 //! | `CMD` | Redis commands on keys that one client owns, and logins, get the expected replies, at any node and after refusals |
-//! | `EXP` | no key expires early, also in an export, or returns, and none expires that has lost its deadline |
+//! | `EXP` | no key expires early, also in an export, or returns, no command sees one that is overdue, and none expires that has lost its deadline |
 //! | `QUAR` | the whole cluster has an alarm while its replicas differ without a majority, and none without cause |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
 //! | `LIVE` | after all faults the wanted nodes, and only they, are voters and serve |

@@ -51,17 +51,12 @@ pub(super) struct StringClient {
     pub rng: Rng,
 }
 
-/// Returns true if a reply says that its command had no effect. Some runs have tiny bounds, which refuse transactions, and a
-/// pause of its node ends a script.
+/// Returns true if a reply says that its command had no effect. Some runs have tiny bounds, which refuse transactions, and
+/// other clients kill scripts.
 pub(super) fn is_refusal(reply: &RedisReply) -> bool {
-    [
-        "TRYAGAIN",
-        "OOM",
-        "ERR more than",
-        "ERR the script exceeds `limits.request_timeout_ms`",
-    ]
-    .iter()
-    .any(|it| reply.is_error(it))
+    ["TRYAGAIN", "OOM", "ERR more than", "ERR Script killed"]
+        .iter()
+        .any(|it| reply.is_error(it))
 }
 
 fn unexpected(reply: &impl std::fmt::Debug) -> Violation {
@@ -90,13 +85,15 @@ impl StringClient {
                 continue;
             }
             let key = *self.rng.pick(&COUNTERS);
-            let result = match self.rng.below(17) {
+            let result = match self.rng.below(20) {
                 0..5 => self.pipeline(key).await,
                 5 | 6 => self.increment_watching(key).await,
                 7 => self.increment_as_etcd(key).await,
                 8 | 9 => self.transfer().await,
                 10 | 11 => self.set_expiring().await,
-                12 => self.run_errand().await,
+                12 | 13 => self.run_errand().await,
+                14 => self.look_at_overdue().await,
+                15 => self.kill_scripts().await,
                 _ => self.look_at_expiring().await,
             };
             self.site.report(result);
@@ -269,6 +266,19 @@ impl StringClient {
         Ok(())
     }
 
+    /// Kills the slow scripts on a node, if it has any. The counters show that they have had no effect.
+    async fn kill_scripts(&mut self) -> OracleResult {
+        match self.send(vec!["SCRIPT|KILL".to_owned()]).await.remove(0) {
+            RedisReply::Text(_) => Ok(()),
+            reply
+                if is_refusal(&reply) || reply.is_error("NOTBUSY") || reply.is_error("UNKNOWN") =>
+            {
+                Ok(())
+            }
+            reply => Err(unexpected(&reply)),
+        }
+    }
+
     /// Moves 1 between the accounts, or reads them.
     async fn transfer(&mut self) -> OracleResult {
         let [a, b] = ACCOUNTS;
@@ -397,6 +407,10 @@ impl StringClient {
             while self.read_counter(key).await?.is_none() {
                 sleep(PAUSE).await;
             }
+        }
+        self.check_databases().await?;
+        while !self.site.nodes().all(|node| node.resp_pool.is_unused()) {
+            sleep(PAUSE).await;
         }
         self.check_export().await?;
         self.check_logins().await

@@ -4,7 +4,7 @@
 
 use super::{
     client::{StringClient, is_refusal},
-    session::{RedisReply, RedisSession},
+    session::RedisReply,
 };
 use crate::oracle::{OracleResult, Violation};
 
@@ -81,6 +81,42 @@ const ERRANDS: &[RedisErrand] = &[
         "SCRIPT|LOAD|return 1;EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",
         "1",
     )],
+    &[
+        ("MULTI;SET|@a|1;SET||1;EXEC", "EXECABORT"),
+        (
+            "EVAL|redis.call('set', KEYS[1], 1) redis.pcall('set', '', 1)|1|@b",
+            "ERR",
+        ),
+        ("MGET|@a|@b", "[nil nil]"),
+    ],
+    &[
+        (
+            "EVAL|redis.call('incr', KEYS[1]) return #string.rep('x', 2e6)|1|@a",
+            "2000000",
+        ),
+        ("EVAL|return string.rep('x', 2e5)|0", "?"),
+        ("GET|@a", "1"),
+    ],
+    &[
+        ("SELECT|1;SET|@a|1", "OK"),
+        ("GET|@a", "nil"),
+        ("KEYS|*@a", "[]"),
+        ("MULTI;SELECT|1;MOVE|@a|2;EXEC", "[OK 1]"),
+        ("SELECT|2;KEYS|@*", "[@a]"),
+        ("SELECT|1;EXISTS|@a", "0"),
+    ],
+];
+
+/// Steps on whole databases, for a client that is alone.
+const DATABASES: RedisErrand = &[
+    ("SET|@a|0", "OK"),
+    ("SELECT|9;MSET|@a|1|@b|2", "OK"),
+    ("COPY|@a|@a|DB|10", "1"),
+    ("SELECT|9;EXPIRE|@a|9000;DBSIZE", "2"),
+    ("SELECT|9;FLUSHDB", "OK"),
+    ("SELECT|9;DBSIZE", "0"),
+    ("SELECT|10;GET|@a", "0"),
+    ("GET|@a", "0"),
 ];
 
 impl StringClient {
@@ -89,6 +125,11 @@ impl StringClient {
         let prefix = format!("own-{:016x}-", self.rng.next_u64());
         let errand = *self.rng.pick(ERRANDS);
         self.run_steps(errand, &prefix).await.map(drop)
+    }
+
+    /// Checks that a database is counted and flushed apart from the others.
+    pub(super) async fn check_databases(&mut self) -> OracleResult {
+        self.run_steps(DATABASES, "apart-").await.map(drop)
     }
 
     /// Runs an errand, until a step has no certain result. Returns true if all had one.
@@ -114,8 +155,8 @@ impl StringClient {
     /// Returns the last reply of a step; `None` if it is unknown, or each attempt was refused.
     async fn run_step(&mut self, step: &str) -> Option<RedisReply> {
         for _ in 0..ATTEMPTS_MAX {
-            let mut replies = match step.strip_prefix("SCAN|").map(str::to_owned) {
-                Some(pattern) => vec![self.connect(|session| scan(session, pattern)).await?],
+            let mut replies = match step.strip_prefix("SCAN|") {
+                Some(pattern) => vec![self.scan(pattern).await],
                 None => (self.send(step.split(';').map(str::to_owned).collect())).await,
             };
             let last = replies.pop().expect("a reply");
@@ -132,31 +173,36 @@ impl StringClient {
         }
         None
     }
-}
 
-/// Returns the keys of all pages, or the first reply that is no page.
-async fn scan(mut session: RedisSession, pattern: String) -> RedisReply {
-    let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
-    for _ in 0..PAGES_MAX {
-        let command = [format!("SCAN|{cursor}|MATCH|{pattern}|COUNT|1")];
-        let reply = session.send(&command).await.remove(0);
-        let RedisReply::Array(parts) = &reply else {
-            return reply;
-        };
-        let [RedisReply::Text(next), RedisReply::Array(page)] = &parts[..] else {
-            return reply;
-        };
-        keys.extend_from_slice(page);
-        if next == "0" {
-            return RedisReply::Array(keys);
+    /// Returns the keys of all pages, each of which any node reads, or the first reply that is no page. A key that comes again after a
+    /// compaction counts once.
+    async fn scan(&mut self, pattern: &str) -> RedisReply {
+        let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
+        for _ in 0..PAGES_MAX {
+            let command = format!("SCAN|{cursor}|MATCH|{pattern}|COUNT|1");
+            let reply = self.send(vec![command]).await.remove(0);
+            let RedisReply::Array(parts) = &reply else {
+                return reply;
+            };
+            let [RedisReply::Text(next), RedisReply::Array(page)] = &parts[..] else {
+                return reply;
+            };
+            for key in page {
+                if !keys.contains(key) {
+                    keys.push(key.clone());
+                }
+            }
+            if next == "0" {
+                return RedisReply::Array(keys);
+            }
+            cursor.clone_from(next);
         }
-        cursor.clone_from(next);
+        RedisReply::Error("the scan does not end".to_owned())
     }
-    RedisReply::Error("the scan does not end".to_owned())
 }
 
 /// Returns a reply as errands write it. Of an error only the code counts.
-fn shown(reply: &RedisReply) -> String {
+pub(super) fn shown(reply: &RedisReply) -> String {
     match reply {
         RedisReply::Text(text) => text.clone(),
         RedisReply::Error(text) => text.split(' ').next().unwrap_or_default().to_owned(),

@@ -29,6 +29,12 @@ const LOGINS: RedisErrand = &[
     ("AUTH|@|barley;SET|a|3", "NOAUTH"),
     ("AUTH|@|sesame;RESET;SET|a|4", "NOAUTH"),
     ("AUTH|@|sesame;MSET|a|5|f|5", "NOPERM"),
+    ("AUTH|@|sesame;MULTI;SET|a|6;SET|f|6;EXEC", "EXECABORT"),
+    (
+        "AUTH|@|sesame;EVAL|redis.call('set', 'a', 7) redis.pcall('set', 'f', 7)|0",
+        "NOPERM",
+    ),
+    ("AUTH|@|sesame;SCRIPT|FLUSH", "NOPERM"),
     ("AUTH|@|sesame;GET|hits", "NOPERM"),
     ("AUTH|@|sesame;AUTH|@|barley;GET|a", "1"),
 ];

@@ -2,17 +2,21 @@
 //!
 //! * [`session`]: a connection, whose bytes arrive in random pieces. [`client`]: the requests.
 //! * [`ledger`]: the oracles of counters and of expiry. [`errands`]: commands whose replies are known.
+//! * [`overdue`]: keys that expire together. [`pool`]: the memory budget, all of which must return.
 //! * [`export`] and [`logins`]: checks after the last step.
 //!
 //! # Left out
 //!
-//! Flushes, which have tests with real processes, and the options of most commands, which are compared with a real Redis.
+//! Flushes of database 0, INFO and the time that work takes, which have tests with real processes. The options of most commands, which are
+//! compared with a real Redis.
 
 mod client;
 mod errands;
 mod export;
 mod ledger;
 mod logins;
+mod overdue;
+mod pool;
 mod session;
 
 use std::sync::{
@@ -22,6 +26,7 @@ use std::sync::{
 
 use parking_lot::Mutex;
 
+pub(super) use self::pool::SimulatedPool;
 use self::{client::StringClient, ledger::StringLedger};
 use super::{
     shards::{ShardOperator, ShardsPlan, StepClients, perform},
@@ -63,6 +68,6 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
     )
     .await?;
     site.spawn_outside(StringClient::new(site, &ledger, CLIENTS).audit());
-    let what = "an etcd client finds the counters, and no key that was to expire";
+    let what = "an etcd client finds the counters, and no key that was to expire, and all memory has returned";
     operator.until(what, |_| ledger.lock().is_audited).await
 }

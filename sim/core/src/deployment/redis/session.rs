@@ -8,6 +8,9 @@ use sisyphus::{
     service::resp::{ConnectionNeed, RespConnection, RespOutput, RespServer},
 };
 
+/// The size of an output that cannot do without a reservation, in bytes.
+const RESERVED_BYTES: usize = 150 << 10;
+
 /// A reply in RESP2.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RedisReply {
@@ -22,6 +25,8 @@ pub(super) enum RedisReply {
 pub(super) struct RedisSession {
     connection: RespConnection,
     rng: Rng,
+    /// True once the server has ended it, for lack of memory.
+    is_closed: bool,
 }
 
 impl RedisReply {
@@ -57,36 +62,60 @@ impl RedisReply {
 impl RedisSession {
     pub fn new(server: Arc<RespServer>, rng: Rng) -> RedisSession {
         let connection = RespConnection::new(server, Caller::Anonymous);
-        RedisSession { connection, rng }
+        RedisSession {
+            connection,
+            rng,
+            is_closed: false,
+        }
     }
 
     /// Sends commands as a pipeline, and returns their replies. Bars separate their words.
     pub async fn send(&mut self, commands: &[String]) -> Vec<RedisReply> {
         let text: String = commands.iter().map(|it| self.encode(it)).collect();
-        let (mut rest, mut output, mut received) =
-            (text.as_bytes(), RespOutput::default(), Vec::new());
-        while !rest.is_empty() {
+        let mut rest = text.as_bytes();
+        let mut received = Vec::new();
+        while !rest.is_empty() && !self.is_closed {
             let length = *self.rng.pick(&[1, 7, 30, usize::MAX, usize::MAX]);
             let (piece, later) = rest.split_at(length.min(rest.len()));
             self.connection.input().extend_from_slice(piece);
             rest = later;
-            let need = self.connection.respond(&mut output).await;
-            received.extend(std::iter::from_fn(|| output.take_chunk()).flatten());
-            assert_eq!(
-                need,
-                ConnectionNeed::Input,
-                "after {:?}",
-                received.escape_ascii().to_string()
-            );
+            self.receive(&mut received).await;
         }
         let received = String::from_utf8(received).expect("text");
-        let mut lines = received.lines().collect();
-        let replies = commands
-            .iter()
-            .map(|_| RedisReply::take(&mut lines))
-            .collect();
+        let mut lines: VecDeque<_> = received.lines().collect();
+        if self.is_closed {
+            let last = lines.pop_back().unwrap_or("-TRYAGAIN");
+            assert!(last.starts_with("-TRYAGAIN"), "closed after {last}");
+        }
+        let reply = |_| match lines.is_empty() && self.is_closed {
+            true => RedisReply::Error("TRYAGAIN".to_owned()),
+            false => RedisReply::take(&mut lines),
+        };
+        let replies = commands.iter().map(reply).collect();
         assert!(lines.is_empty(), "replies without a command: {lines:?}");
         replies
+    }
+
+    /// Receives the replies to the input so far.
+    async fn receive(&mut self, received: &mut Vec<u8>) {
+        let mut output = RespOutput::default();
+        loop {
+            let need = self.connection.respond(&mut output).await;
+            let is_reserved = output.holds_memory() || self.connection.holds_memory();
+            let before = received.len();
+            while let Some(chunk) = output.take_chunk() {
+                received.extend_from_slice(&chunk);
+            }
+            let bytes = received.len() - before;
+            assert!(
+                is_reserved || bytes < RESERVED_BYTES,
+                "{bytes} bytes of replies have no reservation"
+            );
+            if need != ConnectionNeed::Turn {
+                self.is_closed = need == ConnectionNeed::Close;
+                return;
+            }
+        }
     }
 
     fn encode(&mut self, command: &str) -> String {

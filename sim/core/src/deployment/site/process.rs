@@ -28,7 +28,7 @@ use sisyphus::{
         enter,
         grpc::{ClusterService, Frontend},
         node_config,
-        resp::{RespServer, SharedServices},
+        resp::{RespServer, RespSettings, SharedServices},
     },
     types::{Endpoint, NodeId},
 };
@@ -41,6 +41,7 @@ use super::{
     peer_address_of, station,
 };
 use crate::{
+    deployment::redis::SimulatedPool,
     disk::Drive,
     draw::{Stream, draw},
     oracle::Violation,
@@ -79,6 +80,8 @@ pub(in crate::deployment) struct ServingNode {
     pub gateway: Gateway,
     /// Its Redis front end.
     pub resp: Arc<RespServer>,
+    /// The memory budget of that front end.
+    pub resp_pool: SimulatedPool,
     /// Its applied membership.
     pub roster: watch::Receiver<Roster>,
     /// True if a peer has sent it a list of members while it looked for its place.
@@ -263,9 +266,13 @@ impl ServerProcess {
         let services = Box::new(SharedServices {
             auth: auth.clone(),
             count: |_, _, _| {},
+            usage: || None,
         });
+        let resp_pool = SimulatedPool::new(&mut rng.fork("pool"));
+        let (pool, settings) = (Box::new(resp_pool.clone()), RespSettings::default());
         let node = Arc::new(ServingNode {
-            resp: RespServer::new(gateway, services, clock, rng.fork("resp"), false),
+            resp: RespServer::new(gateway, services, pool, clock, rng.fork("resp"), settings),
+            resp_pool,
             machine,
             member,
             host: running.host.clone(),

@@ -1,0 +1,58 @@
+//! The memory budget of a node's Redis front end. It is often so small that commands wait for each other.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use sisyphus::{
+    env::task::{OwnedSemaphorePermit, Semaphore},
+    rng::Rng,
+    service::resp::{MemoryGrant, MemoryPool},
+};
+
+/// The sizes of a budget, in bytes.
+const SIZES: [u32; 3] = [2 << 10, 300 << 10, 64 << 20];
+
+/// A budget. Clones share it.
+#[derive(Clone)]
+pub struct SimulatedPool {
+    free: Arc<Semaphore>,
+    bytes: u32,
+}
+
+struct SimulatedGrant(OwnedSemaphorePermit);
+
+impl SimulatedPool {
+    pub fn new(rng: &mut Rng) -> SimulatedPool {
+        let bytes = *rng.pick(&SIZES);
+        let free = Arc::new(Semaphore::new(bytes as usize));
+        SimulatedPool { free, bytes }
+    }
+
+    /// Returns true if all memory has returned.
+    pub fn is_unused(&self) -> bool {
+        self.free.available_permits() == self.bytes as usize
+    }
+
+    fn permits(&self, bytes: usize) -> u32 {
+        bytes.min(self.bytes as usize) as u32
+    }
+}
+
+#[async_trait]
+impl MemoryPool for SimulatedPool {
+    fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>> {
+        let permit = (self.free.clone()).try_acquire_many_owned(self.permits(bytes));
+        Some(Box::new(SimulatedGrant(permit.ok()?)))
+    }
+
+    async fn take(&self, bytes: usize) -> Box<dyn MemoryGrant> {
+        let permit = (self.free.clone()).acquire_many_owned(self.permits(bytes));
+        Box::new(SimulatedGrant(permit.await.expect("it is never closed")))
+    }
+}
+
+impl MemoryGrant for SimulatedGrant {
+    fn shrink(&mut self, bytes: usize) {
+        drop(self.0.split(self.0.num_permits().saturating_sub(bytes)));
+    }
+}
