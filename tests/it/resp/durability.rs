@@ -80,6 +80,22 @@ fn without_a_majority_commands_fail_and_the_connection_stays() {
 }
 
 #[test]
+fn a_write_without_a_majority_ends_at_the_timeout_of_redis_commands() {
+    // With the timeout of other requests, no reply would come within the patience of the client.
+    let arguments = ["--limit=request_timeout_ms=10m", "--resp-timeout-ms=1s"];
+    let (mut cluster, mut redis) = start("resp-timeout", 3, &arguments);
+    redis.succeed("SET|a|1");
+    [1, 2].into_iter().for_each(|at| cluster.kill(at));
+    // The first reply does not wait for the later commands, which take longer than that patience together.
+    redis.send(&["INCR|a", "PING"].repeat(100));
+    let reply = redis.reply();
+    assert!(
+        reply.starts_with("-UNKNOWN") || reply.starts_with("-TRYAGAIN"),
+        "{reply}"
+    );
+}
+
+#[test]
 fn deadlines_survive_a_restart_a_split_and_a_backup() {
     let (mut cluster, mut redis) = start("resp-deadlines", 1, &[]);
     write_session(&mut redis);

@@ -6,12 +6,18 @@
 )]
 
 mod client;
+mod databases;
 mod differential;
 mod durability;
 mod limits;
+mod listings;
+mod refusals;
 mod users;
 
-use self::client::Redis;
+use self::{
+    client::Redis,
+    listings::{fill, scan_page},
+};
 use crate::{etcd::migration::run, support::Cluster};
 
 /// Starts nodes that serve Redis clients, and connects to the first one when it takes commands.
@@ -33,6 +39,28 @@ fn connect(cluster: &Cluster, at: usize) -> Redis {
 /// Runs `sicli`, and returns what it has printed. It must succeed.
 fn sicli(cluster: &Cluster, arguments: &str) -> String {
     run(cluster.sicli().args(arguments.split(' ')))
+}
+
+/// Requires logins, of `root` with the password `secret`, or of `shop` with `password`, who may use the keys that begin with `shop:`.
+fn add_shop(cluster: &Cluster) {
+    for command in [
+        "user add root secret",
+        "user grant root root",
+        "user add shop password",
+        "role add shop",
+        "role grant shop readwrite shop: shop;",
+        "user grant shop shop",
+        "auth enable",
+    ] {
+        sicli(cluster, command);
+    }
+}
+
+/// Connects to the first node with a name and a password.
+fn log_in(cluster: &Cluster, login: &str) -> Redis {
+    let mut redis = Redis::connect(cluster.redis_address(0));
+    redis.succeed(&format!("AUTH|{login}"));
+    redis
 }
 
 #[test]
@@ -61,19 +89,13 @@ fn flushing_needs_its_setting() {
 #[test]
 fn a_scan_returns_every_key_of_all_shards_once() {
     let (cluster, mut redis) = start("resp-scan", 1, &["--resp-allow-flush"]);
-    let keys = Vec::from_iter((0..2_500).map(|number| format!("k{number:04}")));
-    redis.send(&Vec::from_iter(
-        keys.iter().map(|key| format!("SET|{key}|1")),
-    ));
-    keys.iter().for_each(|_| assert_eq!(redis.reply(), "+OK"));
+    let keys = fill(&mut redis, 2_500);
     sicli(&cluster, "shard split 4 --confirm");
     let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
     loop {
-        let reply = redis.succeed(&format!("SCAN|{cursor}|MATCH|k*|COUNT|300"));
-        let words = reply.split(|it: char| !it.is_alphanumeric());
-        let mut words = words.filter(|it| !it.is_empty()).map(str::to_owned);
-        cursor = words.next().unwrap();
-        found.extend(words);
+        let page;
+        (cursor, page) = scan_page(&mut redis, &cursor, "MATCH|k*|COUNT|300");
+        found.extend(page);
         if cursor == "0" {
             break;
         }

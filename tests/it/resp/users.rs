@@ -1,22 +1,12 @@
 //! Logins and permissions.
 
-use super::{client::Redis, sicli, start};
+use super::{add_shop, client::Redis, sicli, start};
 
 #[test]
 fn a_user_reaches_only_the_keys_of_its_roles() {
     let (cluster, mut before) = start("resp-users", 1, &["--resp-allow-flush"]);
     before.expect("SET|secret|1", "+OK");
-    for command in [
-        "user add root secret",
-        "user grant root root",
-        "user add shop password",
-        "role add shop",
-        "role grant shop readwrite shop: shop;",
-        "user grant shop shop",
-        "auth enable",
-    ] {
-        sicli(&cluster, command);
-    }
+    add_shop(&cluster);
     let mut redis = Redis::connect(cluster.redis_address(0));
     for command in [
         "GET|secret",
