@@ -47,6 +47,8 @@ pub(super) struct SegmentPool {
     segment_bytes: u64,
     /// The epoch of this opening.
     epoch: u64,
+    /// The first segment of this opening. The files of earlier ones may have other names, under which they are kept.
+    first_own: SegmentId,
     retired: RetiredFiles,
     /// Removed segments whose files wait for reuse, the oldest first.
     spares: Arc<Mutex<VecDeque<SegmentId>>>,
@@ -68,19 +70,22 @@ pub struct SegmentRemover {
 }
 
 impl SegmentPool {
-    /// Creates the pool of the files in `dir`, for the opening of this epoch.
+    /// Creates the pool of the files in `dir`, for the opening of this epoch, which continues after these segments.
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         dir: &str,
         segment_bytes: usize,
         epoch: u64,
+        earlier: &[(SegmentId, u64)],
         retired: RetiredFiles,
     ) -> SegmentPool {
+        let last = earlier.last().map_or(SegmentId(0), |(last, _)| *last);
         SegmentPool {
             disk,
             dir: dir.into(),
             segment_bytes: segment_bytes as u64,
             epoch,
+            first_own: last.next(),
             retired,
             spares: Arc::default(),
             unsynced: Arc::default(),
@@ -163,8 +168,8 @@ impl SegmentPool {
         self.unsynced.close_before(segment.next());
         let path = self.path(segment);
         let has_room = self.spares.lock().len() < SPARES_MAX;
-        let is_kept =
-            self.retired == RetiredFiles::Recycle && has_room && self.has_ample_space().await;
+        let is_reusable = self.retired == RetiredFiles::Recycle && segment >= self.first_own;
+        let is_kept = is_reusable && has_room && self.has_ample_space().await;
         match is_kept {
             true => self.disk.rename(&path, &self.spare_path(segment)).await?,
             false => self.disk.remove(&path).await?,

@@ -85,7 +85,7 @@ impl Wal {
             segments,
             epoch,
         } = recover(disk.as_ref(), dir, first).await?;
-        let pool = SegmentPool::new(disk, dir, segment_bytes, epoch + 1, retired);
+        let pool = SegmentPool::new(disk, dir, segment_bytes, epoch + 1, &segments, retired);
         let mut wal = Wal::create_after(pool, dir, segment_bytes, segments).await?;
         // This commit records that the recovered part is durable.
         wal.begin_segment();
@@ -104,8 +104,9 @@ impl Wal {
     ) -> Result<Wal, WalError> {
         disk.sync_dir(dir).await?;
         let epoch = salvage.epoch + 1;
-        let pool = SegmentPool::new(disk, dir, segment_bytes, epoch, RetiredFiles::Recycle);
         let segments = salvage.segments.clone();
+        let retired = RetiredFiles::Recycle;
+        let pool = SegmentPool::new(disk, dir, segment_bytes, epoch, &segments, retired);
         let mut wal = Wal::create_after(pool, dir, segment_bytes, segments).await?;
         wal.durable = salvage.durable;
         Ok(wal)
