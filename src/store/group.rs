@@ -25,6 +25,8 @@ pub(super) struct PendingGroup {
     pub(super) wants_freeze: bool,
     /// True if the log must be synced after these writes, whatever the mode.
     pub(super) wants_sync: bool,
+    /// True if a proof is to follow that sync, because the store is being closed.
+    pub(super) wants_proof: bool,
     /// The tasks that wait for the outcome.
     pub(super) group: Arc<WriteGroup>,
 }

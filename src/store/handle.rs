@@ -136,8 +136,14 @@ impl Store {
     }
 
     /// Makes all writes durable and closes the store to further writes, also those of other clones.
+    /// The next opening then reports any damage of the log. Without this call, damage of the last
+    /// group of writes looks like a crash before its sync, and the group is lost.
     pub async fn close(self) -> Result<()> {
-        let synced = self.sync().await;
+        let sync = self.inner.queue.request(|pending| {
+            pending.wants_sync = true;
+            pending.wants_proof = true;
+        });
+        let synced = sync.await;
         self.inner.queue.close();
         synced
     }

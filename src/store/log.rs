@@ -27,6 +27,9 @@ pub(super) const WRITES: u8 = 1;
 /// The shard of all records: a store has a log of its own.
 pub(super) const SHARD: ShardId = ShardId(0);
 
+/// The number of records in a proof. Each takes 48 bytes, so the last one is in another disk block than the last write.
+const PROOF_RECORDS: usize = 4_096 / 48 + 2;
+
 /// The log, with everything that only the present leader may access.
 pub(super) struct StoreLog {
     wal: Wal,
@@ -36,6 +39,8 @@ pub(super) struct StoreLog {
     patience: Duration,
     /// The number of the next write.
     next: Seq,
+    /// The number of the first write that has no proof.
+    unproven: Seq,
     /// True if the active memtable is full.
     is_full: bool,
     /// The first segment that is not being removed.
@@ -56,6 +61,7 @@ impl StoreLog {
             sync: options.sync,
             patience: Duration::from_millis(options.stall_ms_max),
             next,
+            unproven: next,
             is_full: db.wants_freeze(),
             db,
             first_kept,
@@ -111,7 +117,24 @@ impl StoreLog {
         let is_full = self.db.apply(our_mutations(&group.bytes, self.next));
         self.is_full = is_full || self.wal.should_rotate();
         self.next += group.writes;
+        if group.wants_proof && self.unproven < self.next {
+            self.prove().await?;
+        }
         Ok(())
+    }
+
+    /// Commits records without writes, which prove that all earlier ones are durable. Damage of
+    /// the last write is then not taken for a torn tail.
+    async fn prove(&mut self) -> Result<()> {
+        for _ in 0..PROOF_RECORDS {
+            self.wal.append(WRITES, SHARD, &[&[check(self.next)]]);
+        }
+        self.unproven = self.next;
+        match self.wal.commit().await {
+            // The writes are durable, so a store on a full disk can be closed.
+            Err(error) if !error.is_full() => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Ends the active memtable and its segment together, once there is room for one more.

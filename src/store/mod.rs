@@ -60,7 +60,8 @@
 //! # What is left out
 //! Transactions that read, and several maps in one log. Both can be built on batches and snapshots,
 //! or on prefixes of keys. The whole log is read into memory when a store is opened; it is as long
-//! as the memtables that were not flushed.
+//! as the memtables that were not flushed. Only [`Store::close`] writes a proof that the last group
+//! is durable: a store has no timer that could do so when it is idle.
 
 mod batch;
 mod error;

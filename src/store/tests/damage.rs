@@ -68,6 +68,28 @@ fn damage_in_the_middle_is_reported_with_its_place() {
 }
 
 #[test]
+fn damage_of_the_last_write_is_reported_if_the_store_was_closed() {
+    block_on(async {
+        for mode in [SyncMode::EachWrite, SyncMode::Group, SyncMode::None] {
+            let pristine = MemDisk::new();
+            let store = open(&pristine, mode).await.unwrap();
+            store.put(b"key", b"value").await.unwrap();
+            store.close().await.unwrap();
+            let reopened = open(&pristine.restart(), mode).await.unwrap();
+            assert_eq!(all(&reopened).await.len(), 1);
+            let path = format!("db/log/{}", segments(&pristine).await[0]);
+            for damaged in [RECORDS + 42..RECORDS + 43, RECORDS..4_096] {
+                let disk = pristine.restart();
+                damaged.for_each(|offset| disk.flip_bit(&path, offset));
+                let error = open(&disk, mode).await.err();
+                let is_corrupt = matches!(error, Some(StoreError::Log(WalError::Corrupt { .. })));
+                assert!(is_corrupt, "{mode:?}: {error:?}");
+            }
+        }
+    });
+}
+
+#[test]
 fn a_log_of_somebody_else_is_refused() {
     block_on(async {
         for (kind, payload) in [
