@@ -134,7 +134,9 @@ pub enum StartError {
 /// Returns the reason why a survivor cannot continue alone with a shard, and the remedy.
 fn why_not_alone(shard: ShardId) -> &'static str {
     match shard {
-        SYSTEM => "it does not vote, or has lost log entries; select another survivor",
+        SYSTEM => {
+            "it does not vote, or has lost log entries; select another survivor, or accept the loss of the damaged entries with `sisyphus force-new-cluster --skip-damaged-entries`"
+        }
         _ => {
             "the shards of one node do not end at one revision; start a majority of the nodes, or restore a backup (docs/backup.md)"
         }

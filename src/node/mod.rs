@@ -105,6 +105,7 @@ mod snapshot;
 mod split;
 mod start;
 mod status;
+mod stop;
 
 // The names by which the files of this crate import other layers.
 use crate as node;
@@ -131,7 +132,10 @@ pub use data_dir::{
 };
 #[doc(hidden)]
 pub use data_dir::{
-    SCRATCH_FILE, force_new_cluster::is_force_unfinished, identity::write_identity, is_own_name,
+    SCRATCH_FILE,
+    force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
+    identity::write_identity,
+    is_own_name,
     survivor::read_survivor,
 };
 pub use disk_space::SpaceStatus;

@@ -195,7 +195,7 @@ impl AssembledNode {
             orchestrator.leave(host, gateway).await;
         }
         close_peers(clock).await;
-        host.stop();
+        host.stop_cleanly().await;
     }
 }
 

@@ -14,7 +14,8 @@
 //! Each record carries the position up to which the log was durable when the record was written. If a valid
 //! record after the invalid one proves that the log had been durable beyond it, the invalid one had been
 //! durable too, and the log is corrupt. Otherwise the record had not been durable, or it belonged to the very
-//! last batch, for which no proof exists.
+//! last batch, for which no proof exists. So a writer that stops or pauses should commit one more batch whose
+//! loss is harmless, and which reaches into another disk block.
 //!
 //! Without syncs a torn tail may extend over several segments: the rest of one does not reach the end that
 //! the next segment's link records, and no record proves that it was durable. The log then ends there, and
@@ -40,8 +41,8 @@
 //! position:
 //!
 //! * Within one opening segments are numbered upwards, and each file is used for a segment once.
-//! * An opening never recycles files of an earlier one. Its epoch is greater than that of all segments that
-//!   it has found.
+//! * An opening never recycles files of an earlier one, so a hard link from before the opening preserves a
+//!   segment. Its epoch is greater than that of all segments that it has found.
 //! * A new log begins at a random epoch. After a power loss its files may show blocks of a log that was removed.
 //!
 //! If the disk is full, a file grows only by what the batch needs, and the next segment is created with
@@ -93,6 +94,8 @@ use sisyphus_env as env;
 pub use error::WalError;
 pub use record::{PAYLOAD_BYTES_MAX, Record, SegmentId};
 pub use recovery::{LocatedRecord, Recovered};
+#[doc(hidden)]
+pub use salvage::intact_records;
 pub use salvage::{Salvage, remove_before};
 pub use segment_pool::{RetiredFiles, SegmentRemover};
 pub use writer::Wal;

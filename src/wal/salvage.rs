@@ -66,6 +66,18 @@ impl Salvage {
     }
 }
 
+/// Returns all valid records of the log in `dir`, on both sides of every hole, and changes nothing. Errors: a
+/// whole segment is missing or cannot be read.
+pub async fn intact_records(disk: &dyn Disk, dir: &str) -> Result<Vec<LocatedRecord>, WalError> {
+    let segments = read_segments(disk, dir).await?;
+    let mut survey = Survey::default();
+    for (rank, segment) in segments.iter().enumerate() {
+        survey.segment(segment, segments.get(rank + 1));
+    }
+    let records = survey.records.into_iter();
+    Ok(records.map(|(_, placed)| placed).collect())
+}
+
 async fn read_segments(disk: &dyn Disk, dir: &str) -> Result<Vec<LoadedSegment>, WalError> {
     let LogListing { segments: ids, .. } = list(disk, dir, SegmentId(0)).await?;
     let mut segments = Vec::with_capacity(ids.len());

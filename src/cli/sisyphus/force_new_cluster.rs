@@ -1,14 +1,15 @@
 //! `sisyphus force-new-cluster`: restores service from one survivor after permanent loss of the majority.
 
-use std::sync::Arc;
+use std::{ops::RangeInclusive, sync::Arc};
 
 use clap::Args;
 
 use super::{ProgramError, run::say, serve::ConfigSource};
 use crate::{
     env::{Clock, OsDisk},
-    node::{Recovery, force_new_cluster},
+    node::{ForceOptions, Recovery, force_with},
     service::StartError,
+    types::Index,
 };
 
 /// The arguments of `force-new-cluster`.
@@ -18,6 +19,9 @@ pub(super) struct ForceNewCluster {
     /// Apply the change; without this flag only its consequences are printed
     #[arg(long, alias = "discard-the-others")]
     discard_other_members: bool,
+    /// Accept a damaged log: keep all its intact entries, and lose the writes in the others
+    #[arg(long)]
+    skip_damaged_entries: bool,
     #[command(flatten)]
     source: ConfigSource,
 }
@@ -34,12 +38,33 @@ impl ForceNewCluster {
         };
         let opened = OsDisk::open(&config.data_dir);
         let disk = Arc::new(opened.map_err(|error| failed(error.into()))?);
-        let done = force_new_cluster(disk, &config.limits, &Clock::system(), confirmed).await;
-        for recovery in done.map_err(failed)? {
-            say(describe(&recovery, confirmed));
+        let options = ForceOptions {
+            is_confirmed: confirmed,
+            skips_damage: self.skip_damaged_entries,
+        };
+        let forced = force_with(disk, &config.limits, &Clock::system(), options).await;
+        let forced = forced.map_err(failed)?;
+        say(describe(&forced.recovery, confirmed));
+        if options.skips_damage {
+            say(describe_skipped(&forced.skipped));
         }
         Ok(())
     }
+}
+
+fn describe_skipped(skipped: &[RangeInclusive<Index>]) -> String {
+    if skipped.is_empty() {
+        return "Damaged entries: none is known to be lost.".to_owned();
+    }
+    let describe = |range: &RangeInclusive<Index>| match (range.start(), range.end()) {
+        (first, last) if first == last => first.to_string(),
+        (first, last) => format!("{first} to {last}"),
+    };
+    let ranges: Vec<String> = skipped.iter().map(describe).collect();
+    format!(
+        "Damaged entries, whose writes are lost: {}. Later writes can get other revisions and outcomes than their clients saw.",
+        ranges.join(", ")
+    )
 }
 
 fn describe(recovery: &Recovery, confirmed: bool) -> String {
@@ -52,6 +77,14 @@ fn describe(recovery: &Recovery, confirmed: bool) -> String {
     } = recovery;
     let shard = shard.0;
     let others: Vec<String> = others.iter().map(ToString::to_string).collect();
+    let others = if others.is_empty() {
+        "none".to_owned()
+    } else {
+        format!(
+            "{}. Never start them again on their present data: empty their data directories",
+            others.join(", ")
+        )
+    };
     let summary = match confirmed {
         true => {
             format!(
@@ -64,11 +97,10 @@ fn describe(recovery: &Recovery, confirmed: bool) -> String {
     };
     format!(
         "{summary}\n\
-         Removed voters: {}. Never start them again on their present data: empty their data directories.\n\
+         Removed voters: {others}.\n\
          Lost writes: those acknowledged after entry {} of term {}, the last entry that {node} received.\n\
          Writes that become committed, though perhaps no majority had them: entries {} to {}.\n\
          The change is recorded in the file RECOVERED in the data directory.",
-        others.join(", "),
         last.index,
         last.term,
         applied + 1,

@@ -9,24 +9,29 @@
 //! Entries that this node received and that were never committed take effect. Both are reported, and recorded in
 //! the data directory.
 //!
+//! A survivor whose log is damaged is rejected, unless the operator accepts the loss. Its log is then continued with all intact
+//! entries of the segments that were set aside, and a no-op for each that is lost. The segments stay.
+//!
 //! The data directory gets a new id. By that the backups of the old cluster, which may have the lost entries, are told from
 //! those of the new one and never pruned.
 //!
 //! The other nodes must never start again with their old data. The new cluster would reject them as removed
 //! members, but among themselves they could still form a majority.
 
-use std::{io::ErrorKind, sync::Arc};
+use std::{io::ErrorKind, ops::RangeInclusive, sync::Arc};
 
 use crate::{
     cluster::Members,
     config::Limits,
-    env::{Clock, Disk, DiskResult, Overlay},
+    env::{Clock, Disk, DiskResult, Overlay, task::boxed},
     machine::Machine,
     node::{
         LogStore, StartError,
         data_dir::{
-            LOG_DIR, identity::write_identity, look, quarantine, removal, replacement, shard_dir,
+            LOG_DIR, damaged_log, identity::write_identity, look, quarantine, removal, replacement,
+            shard_dir,
         },
+        log_store::remnant::Continuation,
         replica::{membership::last_members, recovery::reconcile},
         shard::SYSTEM,
     },
@@ -57,6 +62,24 @@ pub struct Recovery {
     pub others: Vec<NodeId>,
 }
 
+/// The decisions of the operator.
+#[derive(Clone, Copy, Debug)]
+pub struct ForceOptions {
+    /// False for a dry run, which writes nothing.
+    pub is_confirmed: bool,
+    /// True to accept a damaged log, and to continue without the entries that are lost.
+    pub skips_damage: bool,
+}
+
+/// The effect of [`force_with`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForcedCluster {
+    /// The effect on the only shard.
+    pub recovery: Recovery,
+    /// The indexes of the damaged entries, which have no effect; ascending.
+    pub skipped: Vec<RangeInclusive<Index>>,
+}
+
 /// Makes the node that owns the data directory the only voter of its shards. Unless `confirmed`, only returns
 /// the effect and writes nothing: necessary repairs are made in memory. The node must not be running.
 ///
@@ -67,10 +90,37 @@ pub async fn force_new_cluster(
     clock: &Clock,
     confirmed: bool,
 ) -> Result<Vec<Recovery>, StartError> {
-    let disk: Arc<dyn Disk> = match confirmed {
-        true => disk,
-        false => Arc::new(Overlay::new(disk)),
+    let options = ForceOptions {
+        is_confirmed: confirmed,
+        skips_damage: false,
     };
+    let forced = force_with(disk, limits, clock, options).await?;
+    Ok(vec![forced.recovery])
+}
+
+/// Does the same as [`force_new_cluster`], and may accept a log that has lost entries.
+pub async fn force_with(
+    disk: Arc<dyn Disk>,
+    limits: &Limits,
+    clock: &Clock,
+    options: ForceOptions,
+) -> Result<ForcedCluster, StartError> {
+    // Opening a corrupt log changes it. So every refusal happens on a copy in memory.
+    let copy = Arc::new(Overlay::new(disk.clone()));
+    let planned = boxed(force(copy, limits, clock, options.skips_damage)).await?;
+    if !options.is_confirmed {
+        return Ok(planned);
+    }
+    boxed(force(disk, limits, clock, options.skips_damage)).await
+}
+
+/// Makes the owner of the data directory the only voter, durably.
+async fn force(
+    disk: Arc<dyn Disk>,
+    limits: &Limits,
+    clock: &Clock,
+    skips_damage: bool,
+) -> Result<ForcedCluster, StartError> {
     let known = look(disk.as_ref()).await?;
     let mut identity = known.ok_or(StartError::NothingToRecover)?;
     let node = identity.node;
@@ -88,7 +138,24 @@ pub async fn force_new_cluster(
     let opened = Machine::open(disk.clone(), &shard_dir(shard), limits).await;
     let machine = opened.map_err(|error| StartError::Machine { shard, error })?;
     let restored = logs.remove(&shard).unwrap_or_default();
-    let restored = reconcile(shard, restored, &machine, &mut store)?;
+    let mut restored = reconcile(shard, restored, &machine, &mut store)?;
+    let mut skipped = Vec::new();
+    if restored.damaged && skips_damage {
+        let remnants = damaged_log::read(&disk).await?;
+        let Continuation { entries, lost } = remnants.continuation(shard, &mut restored);
+        let continued = Persist {
+            entries,
+            ..Persist::default()
+        };
+        store.append(shard, &continued);
+        restored.entries.extend(continued.entries);
+        skipped = lost;
+    } else if restored.damaged {
+        return Err(StartError::CannotRecover {
+            shard,
+            node: node.0,
+        });
+    }
     super::check_whole(&machine, &restored.entries, node)?;
     let pending = last_members(&restored.entries);
     let survivor = Survivor {
@@ -99,16 +166,14 @@ pub async fn force_new_cluster(
     };
     let (recovery, batch) = survivor.alone()?;
     store.append(shard, &batch);
-    if confirmed {
-        // Before the change itself: a record of a change that was not made is harmless.
-        record(&disk, &line(&recovery, identity.data_dir_id, clock)).await?;
-        store.commit().await?;
-        // After it: the old cluster would reject the node with another id.
-        identity.data_dir_id =
-            Rng::new(identity.data_dir_id ^ clock.wall_ms()).between(1, u64::MAX);
-        write_identity(disk.as_ref(), &identity).await?;
-    }
-    Ok(vec![recovery])
+    let forced = ForcedCluster { recovery, skipped };
+    // Before the change itself: a record of a change that was not made is harmless.
+    record(&disk, &line(&forced, identity.data_dir_id, clock)).await?;
+    store.commit().await?;
+    // After it: the old cluster would reject the node with another id.
+    identity.data_dir_id = Rng::new(identity.data_dir_id ^ clock.wall_ms()).between(1, u64::MAX);
+    write_identity(disk.as_ref(), &identity).await?;
+    Ok(forced)
 }
 
 /// Returns true if a crash has interrupted [`force_new_cluster`] on this data directory: it still has an id that the record
@@ -144,7 +209,7 @@ impl Survivor {
     fn alone(mut self) -> Result<(Recovery, Persist), StartError> {
         let (shard, node) = (self.shard, self.node);
         let membership = self.membership();
-        if !membership.is_voter(node) || self.restored.damaged {
+        if !membership.is_voter(node) {
             return Err(StartError::CannotRecover {
                 shard,
                 node: node.0,
@@ -185,6 +250,8 @@ impl Survivor {
                 vote: Some(node),
             }),
             entries: vec![entry],
+            // The mark is removed last, so that the command can be repeated after a crash.
+            damaged: self.restored.damaged.then_some(false),
             ..Persist::default()
         };
         Ok((recovery, batch))
@@ -204,17 +271,21 @@ impl Survivor {
     }
 }
 
-fn line(recovery: &Recovery, data_dir_id: u64, clock: &Clock) -> String {
+fn line(forced: &ForcedCluster, data_dir_id: u64, clock: &Clock) -> String {
     let Recovery {
         shard,
         node,
         last,
         applied,
         others,
-    } = recovery;
+    } = &forced.recovery;
+    let skipped = match forced.skipped.iter().cloned().flatten().count() {
+        0 => String::new(),
+        count => format!("damaged entries skipped: {count}; "),
+    };
     let (ms, former) = (clock.wall_ms(), former_id(data_dir_id));
     format!(
-        "{ms} ms since 1970: {shard}: {node} made the only voter after entry {last}, of which {applied} were applied; no longer voting: {others:?}; {former}\n"
+        "{ms} ms since 1970: {shard}: {node} made the only voter after entry {last}, of which {applied} were applied; no longer voting: {others:?}; {skipped}{former}\n"
     )
 }
 

@@ -3,6 +3,7 @@
 //! * [`identity`]: the cluster and the node that own the directory.
 //! * [`quarantine`]: a state that differs from a majority's is never served again. It is rebuilt once.
 //! * [`replacement`]: a state machine whose files are damaged is replaced by a snapshot.
+//! * [`damaged_log`]: the segments of a corrupt log are kept until a leader has restored it.
 //! * [`replicas`]: the data shards that a node has, and those that it has left.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
 //! * [`force_new_cluster`]: the last resort of an operator if the majority is permanently lost.
@@ -10,6 +11,7 @@
 //! * [`new_state`]: a new cluster begins with a state from elsewhere: the history of an etcd ([`import`]), or a backup
 //!   ([`restore`]).
 
+pub(super) mod damaged_log;
 mod files;
 pub(super) mod force_new_cluster;
 pub(super) mod identity;
@@ -74,7 +76,8 @@ pub(super) async fn open(
     let machines: Vec<String> = shards.map(shard_dir).collect();
     let is_quarantined = quarantine::keep_evidence(disk, &machines).await?;
     let segment_bytes = config.limits.segment_bytes;
-    let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, segment_bytes).await?;
+    let opened = LogStore::open_for(Some(config.node), disk.clone(), LOG_DIR, segment_bytes);
+    let (mut store, mut logs) = opened.await?;
     if is_quarantined {
         quarantine::begin_anew(disk, &mut store, &mut logs, &machines).await?;
     }

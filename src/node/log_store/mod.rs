@@ -15,11 +15,15 @@
 //! changed term or vote is written a second time when it is durable, in another disk block: corruption of the very last batch
 //! cannot be distinguished from a batch that never became durable.
 //!
+//! Entries are not written twice. The next batch proves that they had been durable. If none follows soon, or the node stops, the
+//! writer commits a *proof*: the heads of all shards, in another disk block.
+//!
 //! # Left out
 //!
-//! * If the last batch contains entries and is corrupted, they are lost without notice, because the log then ends before it. The
-//!   same is true for a vote if both its records are corrupted, which takes two bad blocks, and nothing was written after them.
-//! * Valid entries after the corruption are not distinguished from lost ones. The leader sends them again.
+//! * If the node crashes before the proof, and the last batch is corrupted, its entries are lost without notice. So are they if
+//!   the proof is lost with them, as when the file is cut short.
+//! * Valid entries after the corruption are not used by a node that starts. The leader sends them again. Only an operator can
+//!   have them put back into the log (`remnant`).
 //! * Entries are never copied to a newer segment, because a batch that is torn would end their log early. So a shard that cannot
 //!   apply its entries, for lack of a quorum, keeps all later segments.
 
@@ -29,16 +33,17 @@ use std::{
 };
 
 use sisyphus_env::task::boxed;
-use thiserror::Error;
 
 use crate::{
     env::Disk,
     raft::{Base, HardState, Membership, Persist, Restored},
-    types::{Index, ShardId},
-    wal::{LocatedRecord, Recovered, SegmentId, Wal, WalError},
+    types::{Index, NodeId, ShardId},
+    wal::{Recovered, SegmentId, Wal, WalError},
 };
 
 mod change;
+mod error;
+pub(super) mod remnant;
 pub(super) mod reopen;
 mod replay;
 mod salvage;
@@ -48,63 +53,10 @@ mod tests;
 pub(super) mod writer;
 
 use change::{LogRecord, that_count};
+pub use error::LogStoreError;
 use replay::Replay;
 use salvage::{Found, begin_anew, find};
 use tail::Tail;
-
-/// An error of the log store. The replica must stop.
-#[derive(Clone, Debug, Error)]
-pub enum LogStoreError {
-    /// The write-ahead log returned an error.
-    #[error(transparent)]
-    Wal(#[from] WalError),
-    /// The records are intact but contradict each other. The data must be restored from the other replicas.
-    #[error("the log of {shard} is corrupt in {file} at byte {offset}: {what}")]
-    Corrupt {
-        /// The shard.
-        shard: ShardId,
-        /// The segment, relative to the root of the disk.
-        file: String,
-        /// The offset in the file.
-        offset: u64,
-        /// The contradiction.
-        what: &'static str,
-    },
-    /// The log lost entries while the node was running. They are restored after a restart.
-    #[error("the log of {shard} was damaged while the node was running: restart it")]
-    Damaged {
-        /// The shard.
-        shard: ShardId,
-    },
-    /// The log is corrupt, and the lost records cannot be restored from other replicas.
-    #[error(
-        "{damage}; {what}, so this node cannot know what it promised: replace it \
-         (move its data directory away and start it on an empty one with --join)"
-    )]
-    Lost {
-        /// The first corrupt record.
-        damage: WalError,
-        /// The contents that may be lost.
-        what: &'static str,
-    },
-}
-
-impl LogStoreError {
-    /// Returns true if the disk was full.
-    fn is_full(&self) -> bool {
-        matches!(self, LogStoreError::Wal(error) if error.is_full())
-    }
-
-    /// Returns the error for an impossible record in `dir`.
-    fn corrupt(dir: &str, placed: &LocatedRecord, what: &'static str) -> LogStoreError {
-        LogStoreError::Corrupt {
-            shard: placed.record.shard,
-            file: format!("{dir}/{}", placed.segment),
-            offset: placed.offset,
-            what,
-        }
-    }
-}
 
 /// The logs of all shards. There is a single writer. Entries are not kept in memory.
 pub struct LogStore {
@@ -112,6 +64,8 @@ pub struct LogStore {
     shards: BTreeMap<ShardId, Tail>,
     /// The shards whose term or vote changes with the next commit.
     changed: BTreeSet<ShardId>,
+    /// True if a batch was appended after the last proof.
+    needs_proof: bool,
     /// The corruption from which the logs were salvaged when they were opened.
     damage: Option<WalError>,
 }
@@ -123,6 +77,7 @@ impl LogStore {
             wal,
             shards,
             changed,
+            needs_proof: false,
             damage: None,
         }
     }
@@ -148,8 +103,21 @@ impl LogStore {
     /// Opens the logs in `dir`, which is created if necessary, and returns the contents of each shard's log. The
     /// store does not know which entries are applied beyond the base. Segments are closed when they have
     /// `segment_bytes`. If a log is corrupt in its middle, the part before the corruption is kept and returned
-    /// ([`Restored::damaged`]). Errors: a term or vote may be lost.
+    /// ([`Restored::damaged`]), and its segments are set aside in the directory `damaged`. Errors: a term or vote
+    /// may be lost.
     pub fn open(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        segment_bytes: usize,
+    ) -> impl Future<Output = Result<(LogStore, BTreeMap<ShardId, Restored>), LogStoreError>> + Send
+    {
+        LogStore::open_for(None, disk, dir, segment_bytes)
+    }
+
+    /// Does the same as [`Self::open`]. If the logs are corrupt and `node` is the only voter of a shard, returns an
+    /// error instead, and changes nothing.
+    pub(crate) fn open_for(
+        node: Option<NodeId>,
         disk: Arc<dyn Disk>,
         dir: &str,
         segment_bytes: usize,
@@ -164,7 +132,7 @@ impl LogStore {
                 }
                 // Terminates, because every iteration removes segments.
                 if let Found::Damage(salvage) = find(disk.as_ref(), dir).await? {
-                    return begin_anew(disk, dir, segment_bytes, salvage).await;
+                    return begin_anew(node, disk, dir, segment_bytes, salvage).await;
                 }
             }
         })
@@ -194,6 +162,7 @@ impl LogStore {
     /// Adds a batch of a shard to the next commit. Panics if its entries are not consecutive, leave a gap after
     /// the log, or replace compacted entries.
     pub fn append(&mut self, shard: ShardId, batch: &Persist) {
+        self.needs_proof = true;
         let segment = self.wal.segment();
         let tail = self.shards.entry(shard).or_default();
         let hard_state = batch.hard_state.unwrap_or(tail.hard_state);
@@ -305,11 +274,10 @@ impl LogStore {
         }
     }
 
-    /// Returns the shards with entries before the newest `segments`, each with the last such entry. A shard that has the store
-    /// to itself holds nothing back.
+    /// Returns the shards with entries before the newest `segments`, each with the last such entry.
     pub(crate) fn pinned(&self, segments: u64) -> impl Iterator<Item = (ShardId, Index)> {
         let oldest = SegmentId(self.wal.segment().0.saturating_sub(segments));
-        let shards = self.shards.iter().filter(|_| self.shards.len() > 1);
+        let shards = self.shards.iter();
         shards.filter_map(move |(shard, tail)| Some((*shard, tail.last_before(oldest)?)))
     }
 
@@ -326,6 +294,31 @@ impl LogStore {
             self.append_heads();
         }
         Ok(())
+    }
+
+    /// Commits a proof that all batches are durable, unless there is one. Their corruption is then not taken for a
+    /// torn tail. All batches must be committed.
+    async fn prove(&mut self) -> Result<(), LogStoreError> {
+        if self.needs_proof {
+            self.repeat_heads().await?;
+        }
+        Ok(())
+    }
+
+    /// Commits the heads of all shards, in another disk block than all earlier records.
+    async fn repeat_heads(&mut self) -> Result<(), LogStoreError> {
+        if let Some(shard) = self.shards.keys().next() {
+            LogRecord::Apart.append(&mut self.wal, *shard);
+        }
+        self.append_heads();
+        self.commit().await?;
+        self.needs_proof = false;
+        Ok(())
+    }
+
+    /// Returns true if a shard's log may lack entries that it has acknowledged.
+    fn is_damaged(&self, shard: ShardId) -> bool {
+        self.shards.get(&shard).is_some_and(|tail| tail.damaged)
     }
 
     /// Discards the entries of a shard up to `base`, which are durable in the state machine, and removes
@@ -378,11 +371,7 @@ impl LogStore {
         let needed = self.first_needed();
         if needed > self.wal.first_segment() {
             self.commit().await?;
-            if let Some(shard) = self.shards.keys().next() {
-                LogRecord::Apart.append(&mut self.wal, *shard);
-            }
-            self.append_heads();
-            self.commit().await?;
+            self.repeat_heads().await?;
             self.wal.remove_before(needed).await?;
         }
         Ok(())

@@ -14,7 +14,10 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{LogStore, LogStoreError};
-use crate::env::{Clock, Disk, rare};
+use crate::{
+    env::{Clock, Disk, rare},
+    types::NodeId,
+};
 
 /// The time between two checks of the free space.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -24,6 +27,8 @@ const SEGMENT_SHARE: u64 = 8;
 
 /// The means to open the logs again.
 pub(crate) struct LogReopener {
+    /// The owner of the logs.
+    pub(crate) node: NodeId,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Clock,
     /// The directory of the logs.
@@ -60,10 +65,10 @@ impl LogReopener {
     async fn open(&self, store: &mut LogStore) -> Result<(), LogStoreError> {
         store.wal.close().await;
         let (disk, dir) = (self.disk.clone(), self.dir);
-        let (opened, _) = LogStore::open(disk, dir, self.segment_bytes).await?;
+        let (opened, _) =
+            LogStore::open_for(Some(self.node), disk, dir, self.segment_bytes).await?;
         for (shard, tail) in &opened.shards {
-            let was_damaged = store.shards.get(shard).is_some_and(|tail| tail.damaged);
-            if tail.damaged && !was_damaged {
+            if tail.damaged && !store.is_damaged(*shard) {
                 // The running replica relies on the lost entries. After a restart it does not.
                 return Err(LogStoreError::Damaged { shard: *shard });
             }

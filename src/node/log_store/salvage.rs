@@ -10,24 +10,42 @@
 //! before the corruption. A second sync then writes the record that invalidates all older segments, and these
 //! are removed. After a crash before that record the recovery begins again; after a crash behind it the new
 //! segment counts.
+//!
+//! The entries after the corruption may exist nowhere else. So the old segments are set aside first
+//! (`data_dir/damaged_log`). The only voter of a shard has no leader to wait for: it changes nothing, and does
+//! not start.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     LogStore, LogStoreError,
     change::{self, LogRecord, newest_beginning, that_count},
+    remnant::Remnants,
     replay::Replay,
     tail::{LogHead, Tail},
 };
 use crate::{
     env::{Disk, rare},
+    node::{data_dir::damaged_log, shard::SYSTEM},
     raft::{Base, Entry, HardState, Restored},
-    types::ShardId,
+    types::{NodeId, ShardId},
     wal::{LocatedRecord, Salvage, Wal, WalError, remove_before},
 };
 
 /// The number of entries that are written at a time.
 const WRITTEN_ENTRIES: usize = 1024;
+
+/// The cause and the remedy if the only voter of a cluster without data shards has a corrupt log.
+const ONLY_VOTER: &str = "this node is the only voter, so no leader can repair it; no file was changed: restore \
+    a backup, or continue with all intact entries by `sisyphus force-new-cluster --skip-damaged-entries`";
+
+/// The same for a cluster with data shards.
+const ONLY_VOTER_OF_SHARD: &str = "this node is the only voter of the shard, so no leader can repair it; no file \
+    was changed: restore a backup (docs/backup.md)";
+
+/// The cause and the remedy if no more segments can be set aside.
+const DAMAGED_TOO_OFTEN: &str = "three damaged logs are kept already, so the disk is suspect; no file was changed: \
+    replace this node, or move the directories `damaged/log-*` out of the data directory";
 
 /// The way to recover a log.
 pub(super) enum Found {
@@ -66,14 +84,27 @@ pub(super) async fn find(disk: &dyn Disk, dir: &str) -> Result<Found, LogStoreEr
     }
 }
 
-/// Writes the remaining parts of the logs to a new segment. Changes nothing if a term or vote may be lost.
+/// Writes the remaining parts of the logs to a new segment. Changes nothing if a term or vote may be lost, if
+/// `node` is the only voter of a shard, or if the old segments cannot be set aside.
 pub(super) async fn begin_anew(
+    node: Option<NodeId>,
     disk: Arc<dyn Disk>,
     dir: &str,
     segment_bytes: usize,
     mut salvage: Salvage,
 ) -> Result<(LogStore, BTreeMap<ShardId, Restored>), LogStoreError> {
     let rests = rests(dir, &mut salvage)?;
+    if let Some(node) = node {
+        check_other_voters(node, disk.as_ref(), dir, &salvage.damage).await?;
+    }
+    let kept = damaged_log::set_aside(&disk, dir).await;
+    let Some(kept) = kept.map_err(WalError::from)? else {
+        return Err(unrepairable(&salvage.damage, SYSTEM, DAMAGED_TOO_OFTEN));
+    };
+    tracing::error!(
+        "{}; the segments are kept in `{kept}` until a leader has restored the log",
+        salvage.damage
+    );
     let wal = Wal::open_after(disk, dir, segment_bytes, &salvage).await?;
     let mut store = LogStore::new(wal, BTreeMap::new());
     store.damage = Some(salvage.damage);
@@ -90,6 +121,24 @@ pub(super) async fn begin_anew(
     store.wal.remove_before(store.wal.segment()).await?;
     let logs = rests.into_iter().map(|rest| (rest.shard, rest.restored()));
     Ok((store, logs.collect()))
+}
+
+/// Checks that each log can be restored by a leader other than `node`.
+async fn check_other_voters(
+    node: NodeId,
+    disk: &dyn Disk,
+    dir: &str,
+    damage: &WalError,
+) -> Result<(), LogStoreError> {
+    let mut remnants = Remnants::default();
+    remnants.read(disk, dir).await?;
+    match remnants.shard_with_only_voter(node) {
+        None => Ok(()),
+        Some(shard) if remnants.has_data_shards() => {
+            Err(unrepairable(damage, shard, ONLY_VOTER_OF_SHARD))
+        }
+        Some(shard) => Err(unrepairable(damage, shard, ONLY_VOTER)),
+    }
 }
 
 /// Returns the remaining part of each shard's log.
@@ -219,6 +268,19 @@ impl LogStore {
 fn refused(damage: WalError, what: &'static str) -> LogStoreError {
     match damage {
         WalError::Corrupt { .. } => LogStoreError::Lost { damage, what },
+        other => other.into(),
+    }
+}
+
+/// Returns the error for damage that is left as it is, with the reason and the remedy in `what`.
+fn unrepairable(damage: &WalError, shard: ShardId, what: &'static str) -> LogStoreError {
+    match damage.clone() {
+        WalError::Corrupt { file, offset, .. } => LogStoreError::Corrupt {
+            shard,
+            file,
+            offset,
+            what,
+        },
         other => other.into(),
     }
 }

@@ -11,6 +11,8 @@ use crate::{
 };
 
 mod damage;
+mod kept;
+mod proof;
 mod records;
 mod witnesses;
 
@@ -31,6 +33,20 @@ async fn segments(disk: &MemDisk) -> usize {
     let names = disk.list("raft").await.unwrap();
     let segments = names.iter().filter(|name| name.ends_with(".wal"));
     segments.count()
+}
+
+/// Flips a bit in the newest record of an entry.
+async fn flip_entry(disk: &MemDisk, term: Term, index: Index) {
+    let data = format!("{index}@{term}");
+    for name in disk.list("raft").await.unwrap().iter().rev() {
+        let file = format!("raft/{name}");
+        let bytes = disk.contents(&file);
+        let mut windows = bytes.windows(data.len());
+        if let Some(offset) = windows.position(|window| window == data.as_bytes()) {
+            return disk.flip_bit(&file, offset);
+        }
+    }
+    panic!("no record contains {data}");
 }
 
 fn at(term: Term, index: Index) -> LogPosition {

@@ -1,11 +1,15 @@
 //! The log writer: the stage that makes the logs durable, one task for all shards. Everything that was queued
 //! during the last sync is the next batch, and shares one sync.
 //!
+//! If no job follows a batch for [`PROOF_DELAY`], or the node stops, the writer commits one proof that the batch is durable. No
+//! acknowledgement depends on it, and a log that is busy or stays idle has none.
+//!
 //! If the disk is full the log writer waits for space (`reopen`). The replica then treats the disk as stalled: it
 //! transfers its leadership, and the node acknowledges nothing.
 //!
-//! The few entries of an idle shard would keep all later segments, however much the others have truncated. So the writer tells
-//! each replica which of its entries are in old segments, and the replica flushes and truncates them (`replica/log_truncation`).
+//! The few entries of an idle shard would keep all later segments, however much the others have truncated. Rare writes fill
+//! segments with their proofs long before they fill a memtable. So the writer tells each replica which of its entries are in old
+//! segments, and the replica flushes and truncates them (`replica/log_truncation`).
 
 use std::{
     collections::BTreeMap,
@@ -13,17 +17,19 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use crate::{
     config::Limits,
     env::{
         rare,
-        task::{Receiver, Sender, oneshot},
+        task::{Receiver, Sender, oneshot, select},
     },
     machine::SHARDS_MAX,
     node::{
         Event, Failure, LOG_DIR, LogStore, LogStoreError,
+        data_dir::damaged_log,
         log_store::reopen::LogReopener,
         replica::{applier::LOG_PER_MEMTABLE, inputs::StageCompletion, outbox::Outbox},
         resources::NodeResources,
@@ -36,8 +42,12 @@ use crate::{
 pub(crate) const JOBS_PER_REPLICA: usize = 2;
 
 /// Maximum number of queued jobs. Beyond those, each replica has room for a batch and for a truncation that races with others.
-/// The last job starts or removes a replica.
-pub(crate) const QUEUE_JOBS: usize = (JOBS_PER_REPLICA + 2) * (SHARDS_MAX as usize + 1) + 1;
+/// One more job starts or removes a replica, and the last one closes the log.
+pub(crate) const QUEUE_JOBS: usize = (JOBS_PER_REPLICA + 2) * (SHARDS_MAX as usize + 1) + 2;
+
+/// The time without a job after which the last batch gets a proof. A write that arrives during the proof's sync waits for it. So
+/// this is no round number, which a client's period might equal, and leaves a slow disk time to finish within 100 ms.
+const PROOF_DELAY: Duration = Duration::from_millis(70);
 
 /// A job for the log writer.
 pub(crate) enum WriterJob {
@@ -51,6 +61,8 @@ pub(crate) enum WriterJob {
     Attach(WriterLink),
     /// Discards the entries of a replica that has stopped, durably.
     Discard(ShardId, oneshot::Sender<()>),
+    /// Commits a proof for all batches, and ends the writer. The sender is dropped then.
+    Close(oneshot::Sender<()>),
 }
 
 /// The way from the log writer to a replica.
@@ -69,6 +81,10 @@ pub(crate) struct Writer {
     replicas: BTreeMap<ShardId, WriterLink>,
     /// The number of full segments that are not old.
     recent_segments: u64,
+    /// True from a start with an incomplete log until the logs of all replicas are restored.
+    awaits_repair: bool,
+    /// The sender of [`WriterJob::Close`], once that has arrived.
+    closing: Option<oneshot::Sender<()>>,
     failure: Failure,
     reopener: LogReopener,
 }
@@ -82,8 +98,11 @@ impl Writer {
             jobs,
             replicas: BTreeMap::new(),
             recent_segments: recent_segments(limits),
+            awaits_repair: false,
+            closing: None,
             failure: node.failure.clone(),
             reopener: LogReopener {
+                node: node.config.node,
                 disk: node.environment.disk.clone(),
                 clock: node.environment.clock.clone(),
                 dir: LOG_DIR,
@@ -97,21 +116,67 @@ impl Writer {
         self.replicas.insert(link.outbox.shard, link);
     }
 
-    /// Runs until the replicas have ended or the disk fails. After a failed write or sync nothing is acknowledged
-    /// any more, and the node fails, unless the disk was only full.
+    /// Runs until the log is closed, the replicas have ended or the disk fails. After a failed write or sync nothing
+    /// is acknowledged any more, and the node fails, unless the disk was only full.
     pub(crate) async fn run(mut self) {
-        while let Some(job) = self.jobs.recv().await {
+        self.awaits_repair = self.has_damaged_log();
+        if let Err(error) = self.serve().await {
+            self.failure
+                .report(format!("the log cannot be written: {error}"));
+        }
+    }
+
+    async fn serve(&mut self) -> Result<(), LogStoreError> {
+        while let Some(job) = self.next_job().await? {
             let mut batch = vec![job];
             while !rare::buggify("write a batch alone")
                 && let Ok(job) = self.jobs.try_recv()
             {
                 batch.push(job);
             }
-            if let Err(error) = self.write(batch).await {
-                self.failure
-                    .report(format!("the log cannot be written: {error}"));
-                return;
+            self.write(batch).await?;
+            if self.awaits_repair && !self.has_damaged_log() {
+                self.end_repair().await;
             }
+            if self.closing.is_some() {
+                return self.prove().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for a job, and proves the last batch if that takes long. `None` if the replicas have ended.
+    async fn next_job(&mut self) -> Result<Option<WriterJob>, LogStoreError> {
+        if self.store.needs_proof {
+            select! {
+                biased;
+                job = self.jobs.recv() => return Ok(job),
+                () = self.reopener.clock.sleep(PROOF_DELAY) => self.prove().await?,
+            }
+        }
+        Ok(self.jobs.recv().await)
+    }
+
+    /// Commits a proof for all batches, as soon as there is space for it.
+    async fn prove(&mut self) -> Result<(), LogStoreError> {
+        match self.store.prove().await {
+            Ok(()) => Ok(()),
+            // The new segment of an opening is a proof as well.
+            Err(error) => self.reopener.reopen(&mut self.store, error, 0, 0).await,
+        }
+    }
+
+    /// Returns true if the log of a replica is incomplete. Those of removed replicas always are, and do not count.
+    fn has_damaged_log(&self) -> bool {
+        let mut shards = self.replicas.keys();
+        shards.any(|shard| self.store.is_damaged(*shard))
+    }
+
+    /// Removes the segments that a salvage has set aside. After an error they stay until the next repair.
+    async fn end_repair(&mut self) {
+        self.awaits_repair = false;
+        if let Err(error) = damaged_log::remove(&self.reopener.disk).await {
+            tracing::warn!("cannot remove the segments of the damaged log: {error}");
         }
     }
 
@@ -125,6 +190,7 @@ impl Writer {
                 WriterJob::Create(shard, base, done) => created.push((shard, base, done)),
                 WriterJob::Attach(link) => self.attach(link),
                 WriterJob::Discard(shard, done) => discarded.push((shard, done)),
+                WriterJob::Close(done) => self.closing = Some(done),
             }
         }
         if !written.is_empty() {

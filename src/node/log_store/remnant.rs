@@ -1,0 +1,139 @@
+//! The intact records of a corrupt log, on both sides of the damage.
+//!
+//! A replay checks that each record continues the log. Here any record may be missing, so the entries are only collected by
+//! their indexes. The result tells who votes, and lets an operator continue without the entries that are lost.
+
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+use super::{LogStoreError, change::LogRecord};
+use crate::{
+    env::Disk,
+    node::shard::SYSTEM,
+    raft::{Base, Entry, Membership, Payload, Restored},
+    types::{Index, LogPosition, NodeId, ShardId},
+    wal::intact_records,
+};
+
+/// The intact records of all shards.
+#[derive(Default)]
+pub(crate) struct Remnants {
+    shards: BTreeMap<ShardId, Remnant>,
+}
+
+/// The intact records of one shard.
+#[derive(Default)]
+struct Remnant {
+    /// The base in the last record that has one.
+    base: Base,
+    /// The entries by index, with gaps.
+    entries: BTreeMap<Index, Entry>,
+    /// The last index that a record names.
+    last: Index,
+    /// True if the log was marked as incomplete before this damage.
+    is_marked: bool,
+}
+
+/// The entries that continue a shortened log to its former end.
+#[derive(Debug, Default)]
+pub(crate) struct Continuation {
+    /// Consecutive entries. A no-op stands for each that is lost.
+    pub entries: Vec<Entry>,
+    /// The indexes of the lost entries, ascending.
+    pub lost: Vec<RangeInclusive<Index>>,
+}
+
+impl Remnants {
+    /// Adds the records in `dir`, which were written after those that were read before.
+    pub(crate) async fn read(&mut self, disk: &dyn Disk, dir: &str) -> Result<(), LogStoreError> {
+        for placed in intact_records(disk, dir).await? {
+            let record = LogRecord::decode(&placed.record)
+                .map_err(|error| LogStoreError::corrupt(dir, &placed, error.what))?;
+            let shard = placed.record.shard;
+            self.shards.entry(shard).or_default().add(record);
+        }
+        Ok(())
+    }
+
+    /// Returns a shard in which no other node than `node` votes. A log that is marked as incomplete does not count: it may be
+    /// that of a removed replica, or end before the change that added other voters.
+    pub(super) fn shard_with_only_voter(&self, node: NodeId) -> Option<ShardId> {
+        let is_alone = |log: &Remnant| !log.is_marked && log.membership().electors().eq([node]);
+        let found = self.shards.iter().find(|(_, log)| is_alone(log));
+        found.map(|(shard, _)| *shard)
+    }
+
+    /// Returns true if there are records of other shards than the system group.
+    pub(super) fn has_data_shards(&self) -> bool {
+        self.shards.keys().any(|shard| *shard != SYSTEM)
+    }
+
+    /// Returns the entries of a shard after the end of `log`. Also restores the membership at its base, whose record may be lost.
+    pub(crate) fn continuation(mut self, shard: ShardId, log: &mut Restored) -> Continuation {
+        let mut remnant = self.shards.remove(&shard).unwrap_or_default();
+        if log.base.membership.is_empty() && log.base.at == remnant.base.at {
+            log.base = remnant.base.clone();
+        }
+        let end = log.entries.last().map_or(log.base.at, |entry| entry.at);
+        let mut continuation = Continuation::default();
+        let mut term = end.term.max(1);
+        for index in end.index + 1..=remnant.last {
+            match remnant.entries.remove(&index) {
+                // An entry of an older term had been replaced by one that is lost.
+                Some(entry) if entry.at.term >= term => {
+                    term = entry.at.term;
+                    continuation.entries.push(entry);
+                }
+                _ => continuation.skip(LogPosition { term, index }),
+            }
+        }
+        continuation
+    }
+}
+
+impl Remnant {
+    fn add(&mut self, record: LogRecord) {
+        match record {
+            LogRecord::Head(head) => {
+                self.base = head.base;
+                self.last = self.last.max(head.last.index);
+                self.is_marked = head.damaged;
+            }
+            LogRecord::Reset(base) | LogRecord::Compact(base) => self.base = base,
+            LogRecord::Entry(entry) => self.put(entry),
+            LogRecord::Healed => self.is_marked = false,
+            LogRecord::Lost => self.is_marked = true,
+            LogRecord::HardState(_) | LogRecord::Begin | LogRecord::Apart => {}
+        }
+    }
+
+    /// Adds an entry. Later ones are removed only if it replaces one of another term, because a salvage repeats entries.
+    fn put(&mut self, entry: Entry) {
+        let index = entry.at.index;
+        let earlier = self.entries.get(&index);
+        if earlier.is_some_and(|earlier| earlier.at != entry.at) {
+            self.entries.split_off(&index);
+            self.last = index;
+        }
+        self.last = self.last.max(index);
+        self.entries.insert(index, entry);
+    }
+
+    /// Returns the newest membership.
+    fn membership(&self) -> &Membership {
+        let entries = self.entries.range(self.base.at.index + 1..);
+        let mut changes = entries.filter_map(|(_, entry)| entry.payload.membership());
+        changes.next_back().unwrap_or(&self.base.membership)
+    }
+}
+
+impl Continuation {
+    /// Adds a no-op in the place of a lost entry.
+    fn skip(&mut self, at: LogPosition) {
+        let payload = Payload::Noop;
+        self.entries.push(Entry { at, payload });
+        match self.lost.last_mut() {
+            Some(range) if range.end() + 1 == at.index => *range = *range.start()..=at.index,
+            _ => self.lost.push(at.index..=at.index),
+        }
+    }
+}
