@@ -1,7 +1,7 @@
 //! The rules around deployments: the ways in which a node enters and leaves a cluster, and first meets its data.
 //!
 //! These rules act over minutes, and between processes. So they have runs of their own, with slow ticks, few writes and a
-//! small harness ([`site`]). A [`DeploymentPlan`] has one of ten scenarios:
+//! small harness ([`site`]). A [`DeploymentPlan`] has one of eleven scenarios:
 //!
 //! | scenario | the environment | the server's part |
 //! |---|---|---|
@@ -10,6 +10,7 @@
 //! | [`rival`] | an operator who lists new nodes in the configuration of a stopped cluster | the admission of peers |
 //! | [`diverged`] | replicas whose states differ, so that no majority agrees | the consistency check and its alarm |
 //! | [`rebuilt`] | a node that is quarantined after a founder has left | the replay of the whole log |
+//! | [`rot`] | disks that damage an acknowledged entry, also its only copy | the proof, the salvage, and `force-new-cluster` |
 //! | [`groups`] | an operator who starts and removes replicas of data shards | several Raft groups on a node |
 //! | [`shards`] | clients of all kinds, and an operator who splits the cluster and changes its members | one keyspace over several groups |
 //! | [`redis`] | the same operator, with Redis and etcd clients on the same keys | the Redis front end, sequences and deadlines |
@@ -31,6 +32,7 @@
 //! | `CMD` | Redis commands on keys that one client owns, and logins, get the expected replies, at any node and after refusals |
 //! | `EXP` | no key expires early, also in an export, or returns, no command sees one that is overdue, and none expires that has lost its deadline |
 //! | `QUAR` | the whole cluster has an alarm while its replicas differ without a majority, and none without cause |
+//! | `ROT` | damage of an acknowledged entry is noticed; no intact entry is deleted until a leader has restored the log; an operator gets all of them back |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
 //! | `LIVE` | after all faults the wanted nodes, and only they, are voters and serve |
 //!
@@ -46,6 +48,7 @@ mod plan;
 mod rebuilt;
 mod redis;
 mod rival;
+mod rot;
 mod shards;
 mod site;
 mod stateful_set;
@@ -89,6 +92,7 @@ pub fn run_traced(plan: &DeploymentPlan) -> DeploymentOutcome {
             DeploymentScenario::Rival(plan) => rival::run(&site, plan).await,
             DeploymentScenario::Diverged(plan) => diverged::run(&site, plan).await,
             DeploymentScenario::Rebuilt(plan) => rebuilt::run(&site, plan).await,
+            DeploymentScenario::Rot(plan) => rot::run(&site, plan).await,
             DeploymentScenario::Groups(plan) => groups::run(&site, plan).await,
             DeploymentScenario::Shards(plan) => shards::run(&site, plan).await,
             DeploymentScenario::Redis(plan) => redis::run(&site, plan).await,

@@ -9,6 +9,7 @@ use super::{
     initial_cluster::InitialClusterPlan,
     rebuilt::RebuiltPlan,
     rival::RivalPlan,
+    rot::RotPlan,
     shards::ShardsPlan,
     site::MACHINES,
     stateful_set::{REPLICAS_MAX, StatefulSetPlan},
@@ -36,6 +37,12 @@ const REDIS: Stream = Stream::new("deployment of Redis clients");
 
 /// One in so many of the other plans has them.
 const PLANS_PER_REDIS: u64 = 4;
+
+/// The plans with damaged logs.
+const ROT: Stream = Stream::new("deployment with damaged logs");
+
+/// One in so many of the remaining plans has them.
+const PLANS_PER_ROT: u64 = 8;
 
 /// The plans with a split.
 const SHARDS: Stream = Stream::new("deployment of shards");
@@ -82,6 +89,8 @@ pub(super) enum DeploymentScenario {
     Diverged(DivergedPlan),
     /// A state that is rebuilt after a change of members.
     Rebuilt(RebuiltPlan),
+    /// Logs in which an acknowledged entry is damaged.
+    Rot(RotPlan),
 }
 
 /// A step with the pause before it.
@@ -119,6 +128,9 @@ impl DeploymentPlan {
                 _ if draw(seed, REDIS, 0).below(PLANS_PER_REDIS) == 0 => {
                     DeploymentScenario::Redis(ShardsPlan::draw(rng))
                 }
+                _ if draw(seed, ROT, 0).below(PLANS_PER_ROT) == 0 => {
+                    DeploymentScenario::Rot(RotPlan::draw(rng))
+                }
                 0..7 => DeploymentScenario::StatefulSet(StatefulSetPlan::draw(rng)),
                 7 if rng.chance(0.5) => DeploymentScenario::Rebuilt(RebuiltPlan::draw(rng)),
                 7 => DeploymentScenario::Diverged(DivergedPlan::draw(rng)),
@@ -131,7 +143,7 @@ impl DeploymentPlan {
     }
 
     /// The names of the scenarios.
-    pub const SCENARIOS: [&str; 10] = [
+    pub const SCENARIOS: [&str; 11] = [
         "stateful-set",
         "initial-cluster",
         "groups",
@@ -142,6 +154,7 @@ impl DeploymentPlan {
         "rival",
         "diverged",
         "rebuilt",
+        "rot",
     ];
 
     /// Returns the name of its scenario.
@@ -157,6 +170,7 @@ impl DeploymentPlan {
             DeploymentScenario::Rival(_) => 7,
             DeploymentScenario::Diverged(_) => 8,
             DeploymentScenario::Rebuilt(_) => 9,
+            DeploymentScenario::Rot(_) => 10,
         }]
     }
 
@@ -180,6 +194,7 @@ impl DeploymentPlan {
             DeploymentScenario::Rival(plan) => plan.check(),
             DeploymentScenario::Diverged(plan) => plan.check(),
             DeploymentScenario::Rebuilt(plan) => plan.check(),
+            DeploymentScenario::Rot(plan) => plan.check(),
             DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => plan.check(),
             _ => Ok(()),
         }
@@ -195,6 +210,7 @@ impl DeploymentPlan {
                 DeploymentScenario::Rival(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Diverged(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Rebuilt(plan) => remove(&mut plan.steps, at),
+                DeploymentScenario::Rot(plan) => remove(&mut plan.cuts, at),
                 DeploymentScenario::Groups(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => {
                     remove(&mut plan.steps, at)

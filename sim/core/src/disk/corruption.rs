@@ -62,6 +62,17 @@ impl Platter {
         places.into_iter().map(|(path, ..)| path).collect()
     }
 
+    /// Inverts durable bytes of a file, as far as it has them.
+    pub fn invert(&mut self, path: &str, range: Range<usize>) {
+        for (path, number) in self.durable_files(path) {
+            let inode = self.inode(number);
+            let bytes = inode.durable().iter().take(range.end).skip(range.start);
+            let inverted: Vec<u8> = bytes.map(|byte| !byte).collect();
+            let sector = inode.corrupt_bytes(range.start, &inverted);
+            self.note_damage(&(path, number, sector));
+        }
+    }
+
     fn note_damage(&mut self, (path, number, _): &SectorPlace) {
         self.damaged.insert((path.clone(), *number));
     }

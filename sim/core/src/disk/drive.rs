@@ -1,6 +1,6 @@
 //! The drive of one node. It survives the node's processes.
 
-use std::{collections::BTreeSet, future::pending, io, sync::Arc};
+use std::{collections::BTreeSet, future::pending, io, ops::Range, sync::Arc};
 
 use parking_lot::Mutex;
 use sisyphus::{env::Disk, rng::Rng, types::NodeId};
@@ -183,6 +183,11 @@ impl Drive {
         let mut platter = self.inner.platter.lock();
         let mut rng = draw(self.inner.seed.get(), DAMAGE.of(self.inner.node), number);
         platter.damage(how, prefix, &mut rng)
+    }
+
+    /// Damages these synced bytes of a file.
+    pub fn invert(&self, path: &str, range: Range<usize>) {
+        self.inner.platter.lock().invert(path, range);
     }
 
     /// Removes everything, and forgets all damage. The process must have ended.

@@ -41,18 +41,33 @@ async fn write(site: Arc<Site>) {
             continue;
         }
         let key = Bytes::from(format!("written/{number:04}"));
-        let txn = Txn::of(Op::put(key.clone(), key.clone()));
-        let written = site.request(rng.pick(&nodes).as_ref(), |gateway, context| async move {
-            gateway.write(txn, &context).await
-        });
+        let written = site.put(rng.pick(&nodes).as_ref(), key);
         drop(nodes);
-        if let Ok(Ok(written)) = written.await {
-            site.report(site.ledger.lock().acknowledged(key, written.reply.revision));
-        }
+        written.await;
     }
 }
 
 impl Site {
+    /// Writes a new key below `written/`, with itself as its value, for the audit. Returns true if that is acknowledged.
+    pub fn put(
+        self: &Arc<Self>,
+        node: &ServingNode,
+        key: Bytes,
+    ) -> impl Future<Output = bool> + use<> {
+        let txn = Txn::of(Op::put(key.clone(), key.clone()));
+        let written = self.request(node, |gateway, context| async move {
+            gateway.write(txn, &context).await
+        });
+        let site = self.clone();
+        async move {
+            let Ok(Ok(written)) = written.await else {
+                return false;
+            };
+            site.report(site.ledger.lock().acknowledged(key, written.reply.revision));
+            true
+        }
+    }
+
     /// Executes a request in the process of a node. The result is lost if the node stops.
     pub fn request<A: Send + 'static, F: Future<Output = A> + Send + 'static>(
         &self,
