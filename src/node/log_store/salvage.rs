@@ -101,10 +101,13 @@ pub(super) async fn begin_anew(
     let Some(kept) = kept.map_err(WalError::from)? else {
         return Err(unrepairable(&salvage.damage, SYSTEM, DAMAGED_TOO_OFTEN));
     };
-    tracing::error!(
-        "{}; the segments are kept in `{kept}` until a leader has restored the log",
-        salvage.damage
-    );
+    // Offline commands may work on a copy in memory, and describe the result themselves.
+    if node.is_some() {
+        tracing::error!(
+            "{}; the segments are kept in `{kept}` until a leader has restored the log",
+            salvage.damage
+        );
+    }
     let wal = Wal::open_after(disk, dir, segment_bytes, &salvage).await?;
     let mut store = LogStore::new(wal, BTreeMap::new());
     store.damage = Some(salvage.damage);
