@@ -17,7 +17,7 @@
 //! is sent without delay: it contains all frames queued when the stream is ready, or a single one.
 //!
 //! Invariants:
-//! * A queue holds at most the frames and bytes of its lane's [`QueueLimits`].
+//! * A queue holds at most the frames and bytes of its lane's [`QueueLimits`], or a single larger frame.
 //! * No frame is delivered before the stream's hello was verified. Cluster, sender and receiver must match, and
 //!   while a cluster forms also the list of initial members. So must the data with which both began
 //!   (`cluster/origin`), and their lists (`cluster/rivals`). Otherwise the stream is rejected with an error

@@ -59,7 +59,8 @@ impl FrameQueue {
         let length = frame.len();
         // Added before the frame is visible, so that the output never subtracts it first.
         let before = self.bytes.fetch_add(length, Ordering::Relaxed);
-        let fits = before.saturating_add(length) <= self.bytes_max;
+        // A frame that exceeds the queue goes alone. Otherwise its sender would repeat it for ever.
+        let fits = before == 0 || before.saturating_add(length) <= self.bytes_max;
         let queued = fits && self.frames.try_send(frame).is_ok();
         if !queued {
             self.bytes.fetch_sub(length, Ordering::Relaxed);

@@ -389,6 +389,10 @@ async fn queues_and_batches_are_bounded() {
         sender.push(frame.clone()) && sender.push(frame.clone()),
         "taking a batch frees space"
     );
+    assert!(!sender.push(frame.clone()));
+
+    let (sender, _batches) = queue(hello.clone(), limits);
+    assert!(sender.push(vec![0; limits.bytes + 1].into()), "it is alone");
     assert!(!sender.push(frame));
 
     let (sender, mut batches) = queue(hello, limits);
