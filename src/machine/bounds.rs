@@ -3,6 +3,19 @@
 use super::{TEST_VERSION, session_limit::sessions_max, since};
 use crate::env::rare;
 
+/// The size of the largest command in a log entry, in bytes. It has room for the largest request together with the largest reply,
+/// and leaves 8 MiB for other messages in the queues between peers. Only the leader checks it, so replicas need not agree on it.
+pub const COMMAND_BYTES_MAX: usize = 56 << 20;
+
+/// The most bytes by which the writes in a decision may exceed their request. Each shard gets its own copy of a deleted range, so
+/// a small request could otherwise cost as much as the largest value.
+pub(super) const COPIED_BYTES_MAX: usize = 8_000_000;
+
+/// Returns the size of the largest command that decides a transaction over several slots, in bytes.
+pub fn decision_bytes_max() -> usize {
+    rare::bound("the size of a decision", COMMAND_BYTES_MAX, 256)
+}
+
 /// Sizes that every replica must agree on, because refusals and evictions depend on them. The cluster
 /// version selects them; they are never configuration. Tests use tiny ones, to make rare paths common.
 #[derive(Clone, Copy, Debug)]

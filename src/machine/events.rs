@@ -15,7 +15,7 @@ use super::{
     dispatcher::Dispatcher,
     page::answer_bytes,
 };
-use crate::{env::rare, types::Revision};
+use crate::{COMMAND_BYTES_MAX, env::rare, types::Revision};
 
 /// The number of changes in memory.
 const RECENT_MAX: usize = 16_384;
@@ -169,7 +169,8 @@ impl RecentEvents {
     }
 
     /// Returns the changes after a revision and up to another, as far as they are in memory and have about `bytes_max` bytes. Also
-    /// returns the revisions after which they begin and with which they end.
+    /// returns the revisions after which they begin and with which they end. A revision that is too large for a message
+    /// between peers counts as no longer in memory.
     pub fn after(
         &self,
         after: Revision,
@@ -179,7 +180,11 @@ impl RecentEvents {
         let recent = self.recent.read();
         let after = recent.after.clamp(after, through);
         let (mut taken, mut bytes) = (Vec::new(), 0);
+        let revision_bytes_max = rare::bound("the size of a sent revision", COMMAND_BYTES_MAX, 64);
         for changes in recent.between(after, through) {
+            if changes.bytes > revision_bytes_max {
+                return ([changes.revision; 2], Vec::new());
+            }
             if bytes >= bytes_max {
                 return ([after, changes.revision - 1], taken);
             }

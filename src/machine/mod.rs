@@ -193,6 +193,8 @@ pub use auth::{
     ROOT, User,
 };
 #[doc(hidden)]
+#[doc(hidden)]
+pub use bounds::{COMMAND_BYTES_MAX, decision_bytes_max};
 pub use carried_over::{CarriedSession, CarriedState};
 pub use chunk::ChunkReader;
 pub use command::{

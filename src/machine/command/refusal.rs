@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Reply;
 use crate::{
-    machine::AuthError,
+    machine::{AuthError, bounds::COPIED_BYTES_MAX, decision_bytes_max},
     types::{RequestId, Revision},
 };
 
@@ -51,8 +51,9 @@ pub enum Refusal {
     /// The same key is written twice in one transaction.
     #[error("key {0:?} is written twice in one transaction")]
     DuplicateKey(Bytes),
-    /// The answer would hold more bytes than one answer may.
-    #[error("the answer would be larger than {bytes_max} bytes: ask for less at a time")]
+    /// The answer would hold more bytes than one answer may, or the decision of a transaction over several slots more than it
+    /// may. The bound tells which.
+    #[error("{}", too_large(*.bytes_max))]
     ReplyTooLarge {
         /// The bound.
         bytes_max: u64,
@@ -102,4 +103,20 @@ pub enum Refusal {
         /// The cluster version when the request was applied.
         version: u32,
     },
+}
+
+/// Returns the cause and the remedy for exceeding a bound on bytes.
+fn too_large(bytes_max: u64) -> String {
+    if bytes_max == COPIED_BYTES_MAX as u64 {
+        format!(
+            "more than {bytes_max} bytes of deleted ranges would be copied for the shards of one transaction: use fewer \
+             operations, or shorter bounds"
+        )
+    } else if bytes_max == decision_bytes_max() as u64 {
+        format!(
+            "more than {bytes_max} bytes would be logged for one transaction: write less at a time"
+        )
+    } else {
+        format!("the answer would be larger than {bytes_max} bytes: ask for less at a time")
+    }
 }

@@ -6,11 +6,14 @@ use bytes::Bytes;
 
 use super::{Footprint, GatheredShards, ShardCommand, ShardSet, owner_of, single_slot, slot_of};
 use crate::{
-    Bounds, Command, CommandTag, MachineError, Op, OpResult, Reader, Refusal, Request, Txn,
+    Bounds, Command, CommandTag, MachineError, Op, OpResult, Outcome, RangeEnd, Reader, Refusal,
+    Request, Txn,
     auth::check_txn,
+    bounds::COPIED_BYTES_MAX,
     codec::put_varint,
     command::is_txn,
-    encode_outcome,
+    decision_bytes_max, encode_outcome,
+    env::rare,
     leases::Leases,
     reader::View,
     scan_turns::Slices,
@@ -65,6 +68,22 @@ impl ClientTxn {
     pub fn has_one_slot(&self) -> bool {
         single_slot(&self.txn).is_some()
     }
+
+    /// Returns the encoded command that decides it at a revision.
+    fn decision(
+        &self,
+        revision: Revision,
+        parts: Vec<(ShardId, Bytes)>,
+        outcome: &Outcome,
+    ) -> Bytes {
+        let decision = ShardCommand::Decide {
+            revision,
+            parts,
+            outcome: encode_outcome(outcome).into(),
+            header: self.header.encode_tagged(self.tag),
+        };
+        decision.encode()
+    }
 }
 
 impl ReservedBatch {
@@ -105,6 +124,8 @@ impl ReservedBatch {
 
     /// Evaluates the transaction at a place of the batch, whose shards are gathered. Returns its decision; `None` if a shard has
     /// been compacted or replaced meanwhile.
+    ///
+    /// A decision that is too large is replaced by a refusal. That releases the shards, and its session records it.
     pub async fn decide(
         &self,
         system: &Reader,
@@ -118,22 +139,28 @@ impl ReservedBatch {
         if !gathered.is_some_and(|shards| shards.is_valid(self.view.compacted)) {
             return Ok(None);
         }
-        let (parts, outcome) = match planned {
-            Ok(mut planned) => {
-                planned.reply.revision = revision;
-                let parts = Parts::of(&txn, &planned, self.last.len() as u32);
-                (parts, Ok(planned.reply))
-            }
-            Err(Stop::Refused(refusal)) => (Vec::new(), Err(refusal)),
+        let refuse = |refusal| request.decision(revision, Vec::new(), &Err(refusal));
+        let mut planned = match planned {
+            Ok(planned) => planned,
+            Err(Stop::Refused(refusal)) => return Ok(Some(refuse(refusal))),
             Err(Stop::Failed(error)) => return Err(error),
         };
-        let decision = ShardCommand::Decide {
-            revision,
-            parts,
-            outcome: encode_outcome(&outcome).into(),
-            header: request.header.encode_tagged(request.tag),
+        planned.reply.revision = revision;
+        let parts = Parts::of(&txn, &planned, self.last.len() as u32);
+        let too_large = |bytes_max: usize| {
+            rare::probe("a decision was too large for the log");
+            let bytes_max = bytes_max as u64;
+            Ok(Some(refuse(Refusal::ReplyTooLarge { bytes_max })))
         };
-        Ok(Some(decision.encode()))
+        // The parts share the bytes of the request until they are encoded, which could take gigabytes.
+        if parts.content_bytes > request.bytes + COPIED_BYTES_MAX {
+            return too_large(COPIED_BYTES_MAX);
+        }
+        let decision = request.decision(revision, parts.encode(), &Ok(planned.reply));
+        if decision.len() > decision_bytes_max() {
+            return too_large(decision_bytes_max());
+        }
+        Ok(Some(decision))
     }
 
     async fn evaluate(
@@ -166,11 +193,13 @@ struct Parts {
     place: u64,
     /// The operations of each shard, with the places of their first changes.
     parts: BTreeMap<ShardId, (Vec<u64>, Vec<Op>)>,
+    /// The size of the keys and values in all these operations, in bytes.
+    content_bytes: usize,
 }
 
 impl Parts {
-    /// Returns the encoded writes of each of so many shards that has some.
-    fn of(txn: &Txn, planned: &TxnPlan, shards: u32) -> Vec<(ShardId, Bytes)> {
+    /// Divides the writes among so many shards.
+    fn of(txn: &Txn, planned: &TxnPlan, shards: u32) -> Parts {
         let mut owners = vec![ShardId(0); planned.changes.len()];
         for (key, change) in &planned.changes {
             owners[change.operation as usize] = owner_of(slot_of(key), shards);
@@ -179,8 +208,14 @@ impl Parts {
             owners: owners.into_iter(),
             place: 0,
             parts: BTreeMap::new(),
+            content_bytes: 0,
         };
         all.add_branch(txn, planned.reply.succeeded, &planned.reply.results);
+        all
+    }
+
+    /// Returns the encoded writes of each shard that has some.
+    fn encode(self) -> Vec<(ShardId, Bytes)> {
         let encode = |(shard, (places, success)): (ShardId, (Vec<u64>, Vec<Op>))| {
             let mut out = Vec::new();
             put_varint(&mut out, places.len() as u64);
@@ -192,7 +227,7 @@ impl Parts {
             out.extend_from_slice(&Command::anonymous(Request::Txn(txn)).encode());
             (shard, out.into())
         };
-        all.parts.into_iter().map(encode).collect()
+        self.parts.into_iter().map(encode).collect()
     }
 
     fn add_branch(&mut self, txn: &Txn, succeeded: bool, results: &[OpResult]) {
@@ -230,6 +265,20 @@ impl Parts {
             places.push(self.place);
             ops.push(op.clone());
             self.place += count;
+            self.content_bytes += content_bytes(&op);
         }
+    }
+}
+
+/// Returns the size of the keys and the value of a write, in bytes.
+fn content_bytes(op: &Op) -> usize {
+    match op {
+        Op::Put { key, value, .. } => key.len() + value.len(),
+        Op::PutLeased { key, value, .. } => key.len() + value.as_ref().map_or(0, Bytes::len),
+        Op::Delete { keys, .. } => match &keys.end {
+            RangeEnd::Before(end) => keys.start.len() + end.len(),
+            RangeEnd::Single | RangeEnd::Unbounded => keys.start.len(),
+        },
+        Op::Txn(_) | Op::Range(_) | Op::Select(..) => 0,
     }
 }

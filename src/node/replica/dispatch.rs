@@ -8,7 +8,7 @@ use super::{
     forwards::Forwards,
     group::RaftGroup,
     inputs::LocalRequest,
-    proposer::{Proposer, RequestStep},
+    proposer::{Proposer, RequestStep, TOO_LARGE},
     space::ClusterSpace,
     waiter::Waiter,
 };
@@ -127,6 +127,7 @@ impl Dispatch<'_> {
             }
             (RequestStep::Settled(result), _) => self.group.outbox.answer(waiter, result),
             (RequestStep::Busy(reason), _) => self.group.refuse(waiter, reason),
+            (RequestStep::TooLarge, _) => self.group.refuse(waiter, TOO_LARGE),
             _ => self.group.refuse(waiter, "the leader changed"),
         }
     }

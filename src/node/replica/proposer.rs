@@ -1,14 +1,22 @@
-//! The proposals of a leader: each command is checked against the cluster version, and stamped with the log time.
+//! The proposals of a leader: each command is checked for its size and against the cluster version, and stamped with the log time.
 
 use bytes::Bytes;
 
 use super::{group::RaftGroup, log_clock::LogClock, pending::Pending, slow_writes::WriteTimes};
 use crate::{
-    machine::{ClientTxn, Machine, version_of_command},
+    machine::{COMMAND_BYTES_MAX, ClientTxn, Machine, version_of_command},
     raft::ProposeError,
-    rpc::LeaderResult,
+    rpc::{FRAME_BYTES_MAX, LeaderResult},
     types::{LogPosition, NodeId},
+    wal::PAYLOAD_BYTES_MAX,
 };
+
+// An entry fits into a message between peers, and into a record of the log.
+const _: () = assert!(COMMAND_BYTES_MAX + (1 << 20) <= FRAME_BYTES_MAX);
+const _: () = assert!(FRAME_BYTES_MAX <= PAYLOAD_BYTES_MAX);
+
+/// The reason for [`RequestStep::TooLarge`].
+pub(super) const TOO_LARGE: &str = "the request is too large for a log entry: write less at a time";
 
 /// The first step of a request that needs a leader.
 pub(super) enum RequestStep {
@@ -24,6 +32,8 @@ pub(super) enum RequestStep {
     NotLeader(Option<NodeId>),
     /// The request cannot be executed now, for this reason.
     Busy(&'static str),
+    /// The command exceeds [`COMMAND_BYTES_MAX`], so no leader proposes it.
+    TooLarge,
 }
 
 /// The state of a replica that its proposals depend on.
@@ -49,7 +59,7 @@ impl Proposer {
     }
 
     /// Proposes an encoded command, stamped with the log time. One that not all members can apply yet is
-    /// refused here: a node that met it in its log would have to stop.
+    /// refused here: a node that met it in its log would have to stop. So is one that could not be stored or sent.
     pub fn propose(&mut self, group: &mut RaftGroup, command: Bytes) -> RequestStep {
         self.propose_at(group, command, None)
     }
@@ -61,6 +71,9 @@ impl Proposer {
         command: Bytes,
         log_time_ms: Option<u64>,
     ) -> RequestStep {
+        if command.len() > COMMAND_BYTES_MAX {
+            return RequestStep::TooLarge;
+        }
         let is_supported =
             |needed: Option<u32>| needed.is_some_and(|needed| needed <= self.cluster_version);
         // A follower may be behind, and only passes the request on.

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use sisyphus::{
     config::Limits,
-    gateway::{Consistency, Gateway, WriteReply},
-    node::RequestError,
+    gateway::{Consistency, Gateway, SHARD, WriteReply},
+    machine::{COMMAND_BYTES_MAX, Command, Request},
+    node::{RequestError, WriteResult},
     types::{NodeId, RequestId, WriteIdentity},
 };
 use tokio::task::JoinSet;
@@ -175,4 +176,26 @@ async fn a_request_retried_after_thousands_of_sessions_is_applied_once() {
     let retried = write_once(cluster.at(3).clone(), 5, "k", "first").await;
     assert_eq!(first.reply, retried.reply);
     assert_eq!(value(cluster.at(1), "k").await.as_deref(), Some("second"));
+}
+
+#[tokio::test]
+async fn no_group_proposes_a_command_that_is_too_large() {
+    let cluster = Cluster::new(1, Limits::default()).await;
+    let (gateway, node) = (cluster.at(1), cluster.net.nodes.lock()[&NodeId(1)].clone());
+    let large = Request::Txn(put("k", &"v".repeat(COMMAND_BYTES_MAX)));
+    let large = Command::anonymous(large).encode();
+    let assert_refused = async |shard| {
+        write(gateway, "k", "before").await;
+        let result = node.write(shard, large.clone(), u64::MAX).await.unwrap();
+        let is_refused = matches!(&result, WriteResult::NotDone(why) if why.contains("too large"));
+        assert!(is_refused, "{result:?}");
+        assert_eq!(value(gateway, "k").await.as_deref(), Some("before"));
+        write(gateway, "k", "after").await;
+    };
+    assert_refused(SHARD).await;
+    gateway.split(2, &gateway.context(PATIENCE)).await.unwrap();
+    while node.data_shards().is_none() {
+        write(gateway, "k", "during").await;
+    }
+    assert_refused(gateway.shard_of_key(b"k")).await;
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "the tests use processes")]
 
+mod large;
 mod operations;
 mod placement;
 mod split;

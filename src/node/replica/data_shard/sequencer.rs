@@ -24,7 +24,7 @@ use crate::{
     },
     node::replica::{
         group::RaftGroup,
-        proposer::{Proposer, RequestStep},
+        proposer::{Proposer, RequestStep, TOO_LARGE},
         waiter::Waiter,
     },
     rpc::LeaderResult,
@@ -242,19 +242,30 @@ impl Sequencer {
         };
         // Deadlines keep their meaning in a backup, which has the keys of all shards and one log time.
         let log_time_ms = Some(self.system.reader.log_time_ms());
-        let RequestStep::Proposed(at) = proposer.propose_at(group, entry.encode(), log_time_ms)
-        else {
-            return None;
+        let at = match proposer.propose_at(group, entry.encode(), log_time_ms) {
+            RequestStep::Proposed(at) => at,
+            // Its revisions are abandoned. A directive always fits, since it is a part of an entry of the system group.
+            RequestStep::TooLarge if is_request => {
+                group.refuse(self.take_allocated()?.waiter, TOO_LARGE);
+                return Some(());
+            }
+            _ => return None,
         };
         self.proposed = Some(revision);
         if is_request {
-            let (.., write) = self.allocated.pop_front()?;
+            let write = self.take_allocated()?;
             self.proposed = Some(revision + Revision::from(write.revisions) - 1);
-            self.load = (self.load.0 - 1, self.load.1 - write.command.len());
             proposer.write_times.arrived(write.arrived_us);
             proposer.pending.insert(at, write.waiter);
         }
         Some(())
+    }
+
+    /// Removes the request with the lowest revision.
+    fn take_allocated(&mut self) -> Option<QueuedWrite> {
+        let (.., write) = self.allocated.pop_front()?;
+        self.load = (self.load.0 - 1, self.load.1 - write.command.len());
+        Some(write)
     }
 
     /// Returns the entry that follows a revision.
