@@ -79,11 +79,11 @@ impl Gateway {
         if let Some(expiry @ Expiry::At(_)) = Expiry::of(id)
             && self.linearizable_reader(context).await?.has_deadlines()
         {
+            self.await_log_time(context).await?;
             let remaining_ms = expiry.remaining_ms(self.log_time_ms());
-            let seconds = remaining_ms.div_ceil(1_000).clamp(1, LEASE_TTL_MAX);
             return Ok(Some(LeaseTime {
-                granted_s: seconds,
-                remaining_s: seconds,
+                granted_s: remaining_ms.div_ceil(1_000).clamp(1, LEASE_TTL_MAX),
+                remaining_s: (remaining_ms / 1_000).clamp(1, LEASE_TTL_MAX),
             }));
         }
         match self

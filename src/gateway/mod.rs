@@ -12,6 +12,7 @@
 //! * `context`: the caller, the identity and the deadline of a request.
 //! * `read`, `write` and `admin`: the three kinds of requests.
 //! * `effects`: the requests of a front end that executes commands by itself.
+//! * `log_time`: the confirmation of this node's log time, by which keys expire.
 //! * `local_state`: the gate in front of this node's own state.
 //! * `leader`: the absence of a leader.
 //! * `backup`: the whole state of this node.
@@ -33,6 +34,7 @@ mod large_writes;
 mod leader;
 mod leases;
 mod local_state;
+mod log_time;
 mod placement;
 mod queue;
 mod read;
@@ -72,7 +74,10 @@ pub use self::{
     whole_range::RangePages,
     write::WriteReply,
 };
-use self::{large_writes::LargeWrites, slow_requests::SlowRequests, whole_range::WholeRanges};
+use self::{
+    large_writes::LargeWrites, log_time::LogTimeCheck, slow_requests::SlowRequests,
+    whole_range::WholeRanges,
+};
 use crate::{
     cluster::Members,
     config::Limits,
@@ -105,6 +110,7 @@ pub struct Gateway {
     slow: SlowRequests,
     /// The right to look for the absence of a leader.
     leader_lookout: Arc<Semaphore>,
+    log_time: LogTimeCheck,
 }
 
 impl Gateway {
@@ -120,6 +126,7 @@ impl Gateway {
             refusals: Arc::new(LogLimit::new(clock.clone())),
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
             leader_lookout: Arc::new(Semaphore::new(1)),
+            log_time: LogTimeCheck::default(),
             clock,
             limits,
             operations_max: validate::OPERATIONS_MAX,

@@ -23,8 +23,8 @@ use crate::{
 const DELETIONS_MAX: usize = 256;
 
 /// The time after which an idle cluster with deadlines records its log time, in milliseconds. A restart of all nodes forgets the time
-/// since the last entry, and keys expire that much later.
-const STAMP_INTERVAL_MS: u64 = 5_000;
+/// since the last entry, and keys expire that much later. So it is well below the second in which TTLs are reported.
+const STAMP_INTERVAL_MS: u64 = 250;
 
 /// Deletes overdue keys until the node stops.
 pub(super) async fn expire_keys(link: NodeLink) {
