@@ -148,6 +148,10 @@ impl Gateway {
         match self.await_shards(&reader, &range, context, read).await? {
             Ok(found) => {
                 self.has_replied(found.revision);
+                let has_deadline = |kv: &KeyValue| Expiry::of(kv.lease).is_some();
+                if found.has_deadlines && found.kvs.iter().flatten().any(has_deadline) {
+                    self.await_log_time(context).await?;
+                }
                 Ok(found)
             }
             Err(error) => Err(self.read_error(error, &context.caller).await),
