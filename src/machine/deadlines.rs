@@ -14,9 +14,17 @@
 //!
 //! These ids are ordinary ones until [`Request::EnableDeadlines`](super::Request) is applied, which the first use of a deadline causes.
 //! From then on none of them can be granted.
+//!
+//! etcd has no deadlines, so an export gives such keys leases. Their ids repeat their durations, by which an import recognises them
+//! and makes deadlines of them again ([`ExportedLeases`]). The prefix alone would not do: etcd takes it from the id of a member.
+//!
+//! ```text
+//! lease id   0x7ead u16 | any number, 24 bits | the duration in seconds, its last 24 bits
+//! ```
 
 use std::{
     borrow::Cow,
+    collections::BTreeMap,
     ops::RangeInclusive,
     sync::atomic::{AtomicU64, Ordering::SeqCst},
 };
@@ -42,6 +50,9 @@ pub(super) const RESERVED_LEASES: RangeInclusive<i64> = DEADLINES..=DURATIONS + 
 /// The id before those of the leases that stand for deadlines in an export.
 const EXPORTED: i64 = 0x7ead << 48;
 
+/// The number of bits of such an id that repeat the duration.
+const DURATION_BITS: u32 = 24;
+
 /// The meaning of a reserved lease id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiry {
@@ -50,6 +61,9 @@ pub enum Expiry {
     /// It expires so many milliseconds after the entry that writes it.
     After(u64),
 }
+
+/// The leases of another store that stand for deadlines, with the milliseconds that each has left.
+pub struct ExportedLeases(BTreeMap<i64, u64>);
 
 /// The time of a machine and its first deadline, for the other tasks of its node.
 #[derive(Default)]
@@ -87,15 +101,55 @@ impl Expiry {
         }
     }
 
-    /// Returns a lease for another store, which lasts at least as long. It is rounded up by less than a second or 1 %, so that there
-    /// are few.
-    pub(super) fn exported(self, now_ms: u64) -> (i64, GrantedLease) {
+    /// Returns the seconds of a lease for another store, which lasts at least as long. They are rounded up by less than a second or
+    /// 1 %, so that there are few leases.
+    pub(super) fn exported_ttl_s(self, now_ms: u64) -> u64 {
         let seconds = self.remaining_ms(now_ms).div_ceil(1_000);
         // No store has longer leases than etcd.
         let seconds = seconds.clamp(1, 1 << 33);
-        let ttl_s = seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(7));
-        let remaining_s = 0;
-        (EXPORTED + ttl_s as i64, GrantedLease { ttl_s, remaining_s })
+        seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(7))
+    }
+}
+
+/// Returns a free id for a lease of this duration that stands for a deadline. The search begins behind `skipped` of them.
+pub fn exported_lease_id(ttl_s: u64, skipped: usize, is_taken: impl Fn(i64) -> bool) -> i64 {
+    let id =
+        |number: u64| EXPORTED + (ttl_s.wrapping_add(number << DURATION_BITS) & TIME_MAX) as i64;
+    let mut number = skipped as u64;
+    while is_taken(id(number)) {
+        number += 1;
+    }
+    id(number)
+}
+
+impl ExportedLeases {
+    /// Removes them from the leases of a store. They all stay leases if another one has the id of a deadline.
+    pub fn take_from(leases: &mut Vec<(i64, GrantedLease)>) -> ExportedLeases {
+        let has_room = !leases.iter().any(|(id, _)| RESERVED_LEASES.contains(id));
+        let is_exported = |(id, lease): &mut (i64, GrantedLease)| {
+            let has_duration = (*id as u64 ^ lease.ttl_s).trailing_zeros() >= DURATION_BITS;
+            has_room && *id & !(TIME_MAX as i64) == EXPORTED && has_duration
+        };
+        let left_ms = |lease: GrantedLease| match lease.remaining_s {
+            0 => lease.ttl_s.saturating_mul(1_000),
+            remaining_s => remaining_s.saturating_mul(1_000),
+        };
+        let exported = leases.extract_if(.., is_exported);
+        ExportedLeases(exported.map(|(id, lease)| (id, left_ms(lease))).collect())
+    }
+
+    /// Returns true if there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the lease id of a key after an import, whose log time begins at 0. `remaining_ms` is the exact time that the key had
+    /// left, if the export has recorded it.
+    pub fn imported(&self, lease: i64, remaining_ms: Option<u64>) -> i64 {
+        let Some(&left_ms) = self.0.get(&lease) else {
+            return lease;
+        };
+        Expiry::At(remaining_ms.map_or(left_ms, |exact_ms| exact_ms.min(left_ms))).lease()
     }
 }
 

@@ -3,12 +3,15 @@
 //! The engine orders versions by key, so the receiver sorts them by revision. A tombstone does not record its place in its
 //! revision. The revision index does, but does not tell deletions from puts. So both are read, and the receiver joins them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 
 use super::{
-    ClusterSettings, Expiry, GrantedLease, KeyValue, LeaseChange, MachineError,
+    ClusterSettings, Expiry, GrantedLease, KeyValue, LeaseChange, MachineError, exported_lease_id,
     keyspace::AllVersions, mvcc,
 };
 use crate::{codec::DecodeError, lsm::VersionedValue, types::Revision};
@@ -29,8 +32,10 @@ pub struct StoredHistory {
     entries: AllVersions,
     /// The log time; `None` if keys cannot have deadlines.
     now_ms: Option<u64>,
-    /// The ids of the added leases.
-    added: BTreeSet<i64>,
+    /// The ids of the added leases, by their durations in seconds.
+    added: BTreeMap<u64, i64>,
+    /// The ids of all leases.
+    ids: BTreeSet<i64>,
     /// The last stored key whose version at the compacted revision was found. Its older versions cannot be read.
     settled: Bytes,
     /// The number of versions after the compacted revision, less the number of their entries in the index.
@@ -40,8 +45,8 @@ pub struct StoredHistory {
 /// A part of a history.
 #[derive(Debug)]
 pub enum HistoryItem {
-    /// A value, and the place of its put in its revision.
-    Put(KeyValue, u32),
+    /// A value.
+    Put(KeyValue, PutDetails),
     /// A change of a key that watches can still read. It is a deletion unless there is a put with the same place.
     Change {
         /// The revision.
@@ -51,6 +56,15 @@ pub enum HistoryItem {
         /// The key.
         key: Bytes,
     },
+}
+
+/// The facts about a put that its value does not have.
+#[derive(Debug)]
+pub struct PutDetails {
+    /// The place in its revision.
+    pub operation: u32,
+    /// The time that is left until its deadline, in milliseconds; `None` if it has none. Its lease lasts at least as long.
+    pub remaining_ms: Option<u64>,
 }
 
 impl StoredHistory {
@@ -66,14 +80,16 @@ impl StoredHistory {
             LeaseChange::Set(id, lease) => Some((id, lease)),
             _ => None,
         });
+        let leases = Vec::from_iter(leases);
         StoredHistory {
             revision,
             compacted,
-            leases: leases.collect(),
+            ids: leases.iter().map(|(id, _)| *id).collect(),
+            leases,
             settings,
             entries,
             now_ms,
-            added: BTreeSet::new(),
+            added: BTreeMap::new(),
             settled: Bytes::new(),
             unindexed: 0,
         }
@@ -134,12 +150,25 @@ impl StoredHistory {
         };
         let operation = mvcc::record(value.clone()).map_err(wrong)?.operation;
         let mut kv = mvcc::decode_record(key, VersionedValue { seq, value })?;
+        let mut details = PutDetails {
+            operation,
+            remaining_ms: None,
+        };
         if let Some((expiry, now_ms)) = Expiry::of(kv.lease).zip(self.now_ms) {
-            let lease = expiry.exported(now_ms);
-            self.leases
-                .extend(self.added.insert(lease.0).then_some(lease));
-            kv.lease = lease.0;
+            kv.lease = self.lease_for(expiry.exported_ttl_s(now_ms));
+            details.remaining_ms = Some(expiry.remaining_ms(now_ms));
         }
-        Ok(Some(HistoryItem::Put(kv, operation)))
+        Ok(Some(HistoryItem::Put(kv, details)))
+    }
+
+    /// Returns the id of the lease of this duration that stands for deadlines. Adds it if it is new.
+    fn lease_for(&mut self, ttl_s: u64) -> i64 {
+        *self.added.entry(ttl_s).or_insert_with(|| {
+            let id = exported_lease_id(ttl_s, 0, |id| self.ids.contains(&id));
+            let remaining_s = 0;
+            self.ids.insert(id);
+            self.leases.push((id, GrantedLease { ttl_s, remaining_s }));
+            id
+        })
     }
 }

@@ -108,6 +108,12 @@ impl StateImport {
         self.machine.state.leases.import(id, lease)
     }
 
+    /// Lets keys have deadlines. No lease may have one of their ids.
+    #[doc(hidden)]
+    pub fn enable_deadlines(&mut self) {
+        self.machine.state.leases.has_deadlines = true;
+    }
+
     /// Sets the users and roles.
     pub fn set_users(&mut self, users: ImportedUsers) -> Result<(), Refusal> {
         let auth = AuthStore::imported(users).map_err(Refusal::Auth)?;
@@ -154,7 +160,13 @@ impl StateImport {
         state.revision = self.last.0.max(self.compacted);
         state.compacted = self.compacted;
         state.version = VERSION;
-        state.advance(IMPORTED_AT, 0, digest, &[]);
+        // An earlier release makes leases of the same file, and so another state.
+        let outcome: &[u8] = if state.leases.has_deadlines() {
+            b"deadlines"
+        } else {
+            b""
+        };
+        state.advance(IMPORTED_AT, 0, digest, outcome);
         state.revision_times.record(0, state.revision);
         Ok(())
     }

@@ -205,11 +205,11 @@ pub use command::{
 #[doc(hidden)]
 pub use command::{CommandTag, carry_over, is_carried_over, revisions_of_command, tag_of_command};
 #[doc(hidden)]
-pub use deadlines::{Expiry, expiry_of};
+pub use deadlines::{Expiry, ExportedLeases, expiry_of, exported_lease_id};
 pub use error::{MachineError, QueryError};
 pub use events::{ChangeEvent, EventPage};
 #[doc(hidden)]
-pub use history::{HistoryItem, StoredHistory};
+pub use history::{HistoryItem, PutDetails, StoredHistory};
 pub use import::StateImport;
 pub use install::Install;
 #[doc(hidden)]

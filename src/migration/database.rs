@@ -13,7 +13,7 @@ use super::{
 use crate::{
     config::Limits,
     env::{Disk, File, task::yield_now},
-    machine::{ChangeEvent, GrantedLease},
+    machine::{ChangeEvent, ExportedLeases, GrantedLease},
     node::{DataDirImport, NodeConfig},
     types::Revision,
 };
@@ -128,15 +128,22 @@ impl EtcdDatabase {
         }
         let limits = config.limits.clone();
         let mut import = DataDirImport::begin(config, disk, self.compacted).await?;
+        let mut leases = self.leases().await?;
+        let deadlines = ExportedLeases::take_from(&mut leases);
+        if !deadlines.is_empty() {
+            import.enable_deadlines();
+        }
         let mut changes = self.changes(Some(&limits)).await?;
-        while let Some(change) = changes.next(None).await? {
+        while let Some(mut change) = changes.next(None).await? {
+            if let Some(kv) = &mut change.event.kv {
+                kv.lease = deadlines.imported(kv.lease, change.remaining_ms);
+            }
             import.add_change(change.event, change.operation).await?;
             if changes.count.is_multiple_of(RECORDS_PER_REPORT) {
                 on_progress(changes.records.as_ref().map_or(0, BucketEntries::bytes));
             }
         }
         import.reach(changes.last.0);
-        let leases = self.leases().await?;
         for (id, lease) in &leases {
             import.add_lease(*id, *lease)?;
         }

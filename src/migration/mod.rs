@@ -23,7 +23,7 @@
 //! |---|---|
 //! | `key` | all versions of all keys, in the order of their revisions (`records`) |
 //! | `meta` | the compacted revision |
-//! | `lease` | leases with the time that they had left; it begins when the new cluster has a leader |
+//! | `lease` | leases with the time that they had left; it begins when the new cluster has a leader. Those that an export has made of deadlines become deadlines again |
 //! | `authUsers`, `authRoles`, `auth` | users with their passwords, roles, and whether clients must authenticate (`users`) |
 //! | `members`, `cluster`, `alarm` | no: they belong to the old cluster |
 //!
@@ -52,7 +52,6 @@ mod users;
 
 pub use bbolt::BboltError;
 pub use error::ImportError;
-pub(crate) use export::{ExportError, SortingExport};
 #[cfg(feature = "simulated")]
 pub use format1::OldDirectory;
 #[cfg(not(feature = "simulated"))]
@@ -62,17 +61,17 @@ pub(crate) use format1::migrate_with_progress;
 pub use format1::{MigrateError, Migrated};
 pub use import::{ImportSource, ImportSummary, import};
 
-#[cfg(not(feature = "simulated"))]
-pub(crate) use self::{
-    bbolt::has_magic as is_etcd_database,
-    export::ScratchSpace,
-    import::{import_backup, verify},
-    restored::{RestoredDirectory, RestoredError},
-};
 #[cfg(feature = "simulated")]
 pub use self::{
     bbolt::has_magic as is_etcd_database,
-    export::ScratchSpace,
+    export::{ExportError, ExportedPages, ScratchSpace, SortedExport, SortingExport},
+    import::{import_backup, verify},
+    restored::{RestoredDirectory, RestoredError},
+};
+#[cfg(not(feature = "simulated"))]
+pub(crate) use self::{
+    bbolt::has_magic as is_etcd_database,
+    export::{ExportError, ScratchSpace, SortingExport},
     import::{import_backup, verify},
     restored::{RestoredDirectory, RestoredError},
 };

@@ -9,6 +9,8 @@
 //!
 //! The numbers in keys are big-endian. So the keys of the bucket `key` are in the order of their changes.
 //!
+//! The value of a key with a deadline has one more field, [`DeadlineRecord`], which etcd ignores.
+//!
 //! A record of the bucket `key` with an empty value only states that the store has reached its revision.
 //! `etcdutl snapshot restore --bump-revision` writes one.
 
@@ -37,11 +39,21 @@ pub(super) struct LeaseRecord {
     pub remaining_ttl: i64,
 }
 
+/// The addition to `mvccpb.KeyValue` for a key whose lease stands for a deadline. The lease is rounded up, and this is exact.
+#[derive(Clone, PartialEq, Message)]
+struct DeadlineRecord {
+    /// The time that is left, in milliseconds. The tag is far from those that etcd uses.
+    #[prost(uint64, optional, tag = "2000")]
+    remaining_ms: Option<u64>,
+}
+
 /// A change of a key, and its place among those of its revision.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct StoredChange {
     pub event: ChangeEvent,
     pub operation: u32,
+    /// The time that the key had left until its deadline, in milliseconds; `None` if the record does not tell.
+    pub remaining_ms: Option<u64>,
 }
 
 /// The key of a record of the bucket `key`, in the order of that bucket.
@@ -77,8 +89,10 @@ impl RecordKey {
 
 /// Encodes a record of the bucket `key`. A change counts as a deletion.
 pub(super) fn encode_item(item: HistoryItem) -> (RecordKey, Bytes) {
+    let mut deadline = DeadlineRecord::default();
     let (revision, operation, is_deleted, stored) = match item {
-        HistoryItem::Put(kv, operation) => {
+        HistoryItem::Put(kv, details) => {
+            deadline.remaining_ms = details.remaining_ms;
             let stored = mvccpb::KeyValue {
                 key: kv.key,
                 create_revision: signed(kv.create_revision),
@@ -87,7 +101,7 @@ pub(super) fn encode_item(item: HistoryItem) -> (RecordKey, Bytes) {
                 value: kv.value,
                 lease: kv.lease,
             };
-            (kv.mod_revision, operation, false, stored)
+            (kv.mod_revision, details.operation, false, stored)
         }
         HistoryItem::Change {
             revision,
@@ -106,7 +120,10 @@ pub(super) fn encode_item(item: HistoryItem) -> (RecordKey, Bytes) {
         operation,
         is_deleted,
     };
-    (key, stored.encode_to_vec().into())
+    let mut value = Vec::with_capacity(stored.encoded_len() + deadline.encoded_len());
+    stored.encode_raw(&mut value);
+    deadline.encode_raw(&mut value);
+    (key, value.into())
 }
 
 /// Encodes a record of the bucket `lease`.
@@ -142,6 +159,7 @@ pub(super) fn change(key: &[u8], value: Bytes) -> Result<StoredChange, String> {
         operation,
         is_deleted,
     } = RecordKey::decode(key)?;
+    let deadline = DeadlineRecord::decode(&value[..]).map_err(|error| error.to_string())?;
     let stored = mvccpb::KeyValue::decode(value).map_err(|error| error.to_string())?;
     if revision < 2 || stored.key.is_empty() {
         return Err("it has no key, or belongs to no transaction".to_owned());
@@ -155,7 +173,11 @@ pub(super) fn change(key: &[u8], value: Bytes) -> Result<StoredChange, String> {
         key: stored.key,
         kv,
     };
-    Ok(StoredChange { event, operation })
+    Ok(StoredChange {
+        event,
+        operation,
+        remaining_ms: deadline.remaining_ms,
+    })
 }
 
 fn key_value(stored: &mvccpb::KeyValue, revision: Revision) -> Result<KeyValue, &'static str> {

@@ -2,7 +2,8 @@
 //!
 //! It is an ordinary client of both, so everything is written anew: revisions and versions begin from 1 there. All keys are
 //! read at one revision. A lease keeps its id and gets its whole duration again, as after the election of a leader, so that
-//! it does not end before its owner has found the other store. The deadline of a Redis key becomes a lease with the time that is left.
+//! it does not end before its owner has found the other store. The deadline of a Redis key becomes a lease with the time that is left,
+//! and with an id by which an import makes a deadline of it again.
 //!
 //! An export that was interrupted is repeated with `--overwrite`.
 
@@ -15,7 +16,7 @@ use serde_json::json;
 use super::{CommandError, CommandResult, NO, args::login, output::Output};
 use crate::{
     client::{Client, Login, ScanRequest},
-    machine::Expiry,
+    machine::{Expiry, exported_lease_id},
     rpc::proto::{
         etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op},
         mvccpb::KeyValue,
@@ -68,6 +69,8 @@ struct Export {
     target: Client,
     /// The leases that were looked up. False for those that have ended.
     leases: BTreeMap<i64, bool>,
+    /// The leases that stand for deadlines, by the ids of those.
+    deadlines: BTreeMap<i64, i64>,
     /// The next transaction, and the size of its keys and values in bytes.
     puts: Vec<PutRequest>,
     bytes: usize,
@@ -85,6 +88,7 @@ pub(super) async fn run(
         source,
         target: target.without_identity(),
         leases: BTreeMap::new(),
+        deadlines: BTreeMap::new(),
         puts: Vec::new(),
         bytes: 0,
         keys: 0,
@@ -127,7 +131,7 @@ impl Export {
             self.leases.insert(id, true);
         }
         for id in self.source.leases().await? {
-            self.copy_lease(id, id).await?;
+            self.copy_lease(id).await?;
         }
         let mut scan = ScanRequest {
             limit: PAGE_KEYS,
@@ -155,17 +159,16 @@ impl Export {
     }
 
     async fn copy_key(&mut self, kv: KeyValue) -> Result<(), CommandError> {
-        // With the id of a deadline, a lease would be in the way after a move back.
         let is_deadline = Expiry::of(kv.lease).is_some() && !self.leases.contains_key(&kv.lease);
         let lease = if is_deadline {
-            kv.lease & i64::MAX
+            self.copy_deadline(kv.lease).await?
         } else {
-            kv.lease
+            (kv.lease == 0 || self.copy_lease(kv.lease).await?).then_some(kv.lease)
         };
-        if lease != 0 && !self.copy_lease(kv.lease, lease).await? {
+        let Some(lease) = lease else {
             // The lease has ended since the revision that is read, and the key with it.
             return Ok(());
-        }
+        };
         let bytes = kv.key.len() + kv.value.len();
         if self.puts.len() == PUTS_MAX || self.bytes + bytes > TXN_BYTES {
             self.send().await?;
@@ -181,17 +184,39 @@ impl Export {
     }
 
     /// Creates a lease with the time of one in the source, unless it exists. Returns false if that has ended.
-    async fn copy_lease(&mut self, source: i64, id: i64) -> Result<bool, CommandError> {
+    async fn copy_lease(&mut self, id: i64) -> Result<bool, CommandError> {
         if let Some(exists) = self.leases.get(&id) {
             return Ok(*exists);
         }
-        let lease = self.source.lease_time(source, false).await?;
+        let lease = self.source.lease_time(id, false).await?;
         let exists = lease.ttl > 0;
         if exists {
             self.target.grant_lease(lease.granted_ttl, id).await?;
         }
         self.leases.insert(id, exists);
         Ok(exists)
+    }
+
+    /// Creates the lease that stands for a deadline, unless it exists, and returns its id. `None` if `deadline` was the id of a
+    /// lease that has ended.
+    async fn copy_deadline(&mut self, deadline: i64) -> Result<Option<i64>, CommandError> {
+        if let Some(id) = self.deadlines.get(&deadline) {
+            return Ok(Some(*id));
+        }
+        let lease = self.source.lease_time(deadline, false).await?;
+        if lease.ttl <= 0 {
+            return Ok(None);
+        }
+        let is_taken = |id| self.leases.contains_key(&id);
+        let id = exported_lease_id(
+            lease.granted_ttl.unsigned_abs(),
+            self.leases.len(),
+            is_taken,
+        );
+        self.target.grant_lease(lease.granted_ttl, id).await?;
+        self.leases.insert(id, true);
+        self.deadlines.insert(deadline, id);
+        Ok(Some(id))
     }
 
     /// Sends the next transaction.

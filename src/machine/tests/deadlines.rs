@@ -69,3 +69,26 @@ fn each_step_of_a_sequence_has_a_revision_unless_a_condition_fails() {
         assert_eq!(bench.get("a", 0).await.unwrap().version, 2);
     });
 }
+
+#[test]
+fn only_a_lease_whose_id_repeats_its_duration_is_imported_as_a_deadline() {
+    let lease = |id, ttl_s, remaining_s| (id, GrantedLease { ttl_s, remaining_s });
+    let first = exported_lease_id(60, 0, |_| false);
+    let second = exported_lease_id(60, 0, |id| id == first);
+    // An etcd whose member id ends like the prefix.
+    let foreign = lease(0x7ead_8c3b_51f2_7704, 60, 0);
+    let exported = [lease(first, 60, 0), foreign, lease(second, 60, 20)];
+    let mut leases = exported.to_vec();
+    let deadlines = ExportedLeases::take_from(&mut leases);
+    assert_eq!(leases, [foreign]);
+    for (id, exact_ms, expected) in [
+        (first, None, Expiry::At(60_000).lease()),
+        (first, Some(59_100), Expiry::At(59_100).lease()),
+        (second, Some(59_100), Expiry::At(20_000).lease()),
+        (foreign.0, Some(5), foreign.0),
+    ] {
+        assert_eq!(deadlines.imported(id, exact_ms), expected);
+    }
+    let mut leases = vec![exported[0], lease(Expiry::At(5).lease(), 60, 0)];
+    assert!(ExportedLeases::take_from(&mut leases).is_empty());
+}

@@ -48,7 +48,7 @@ fn shape() -> BboltShape {
 
 /// The reason why an export has failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ExportError {
+pub enum ExportError {
     /// The state cannot be read.
     #[error(transparent)]
     State(#[from] MachineError),
@@ -58,13 +58,13 @@ pub(crate) enum ExportError {
 }
 
 /// The first phase of an export.
-pub(crate) struct SortingExport {
+pub struct SortingExport {
     history: StoredHistory,
     sorter: RecordSorter,
 }
 
 /// The sorted contents of a database.
-pub(crate) struct SortedExport {
+pub struct SortedExport {
     revision: Revision,
     compacted: Revision,
     /// The leases, ascending by their stored keys.
@@ -74,7 +74,7 @@ pub(crate) struct SortedExport {
 }
 
 /// One layout of a database.
-pub(crate) struct ExportedPages {
+pub struct ExportedPages {
     writer: BboltWriter,
     records: MergedRecords,
     /// The last revision of the store.

@@ -55,6 +55,12 @@ impl DataDirImport {
         self.state.add_lease(id, lease)
     }
 
+    /// Lets keys have deadlines. No lease may have one of their ids.
+    #[doc(hidden)]
+    pub fn enable_deadlines(&mut self) {
+        self.state.enable_deadlines();
+    }
+
     /// Sets the users and roles.
     pub fn set_users(&mut self, users: ImportedUsers) -> Result<(), Refusal> {
         self.state.set_users(users)

@@ -36,7 +36,7 @@ async fn start(name: &str) -> Option<Cluster> {
 }
 
 /// Returns a command of `etcdctl` for a server.
-fn etcdctl(address: &str, command: &str) -> Command {
+pub fn etcdctl(address: &str, command: &str) -> Command {
     let mut etcdctl = Command::new("etcdctl");
     etcdctl.args(["--endpoints", address, "--command-timeout", "60s"]);
     etcdctl.args(command.split(' '));
@@ -44,7 +44,7 @@ fn etcdctl(address: &str, command: &str) -> Command {
 }
 
 /// Saves a snapshot of the first node. Returns the file.
-fn save(cluster: &Cluster) -> PathBuf {
+pub fn save(cluster: &Cluster) -> PathBuf {
     let file = cluster.dir().join("snapshot.db");
     run(etcdctl(cluster.address(0), "snapshot save").arg(&file));
     file
@@ -59,7 +59,7 @@ fn snapshot_tool(command: &str, file: &Path) -> Command {
 }
 
 /// Returns the command that restores a file into a directory.
-fn restore(file: &Path, dir: &Path) -> Command {
+pub fn restore(file: &Path, dir: &Path) -> Command {
     let mut tool = snapshot_tool("restore", file);
     tool.arg("--data-dir").arg(dir);
     tool

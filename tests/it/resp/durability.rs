@@ -1,6 +1,7 @@
 //! Values and deadlines through failures, splits, backups and exports.
 
 use std::{
+    path::Path,
     process::Command,
     time::{Duration, Instant},
 };
@@ -11,6 +12,7 @@ use super::{
 };
 use crate::{
     etcd::{migration::run, process::Etcd},
+    etcd_snapshots::{etcdctl, restore, save},
     support::{Cluster, needs},
 };
 
@@ -119,8 +121,82 @@ fn deadlines_survive_a_restart_a_split_and_a_backup() {
     await_absence(&restored, "later");
 }
 
+/// Asserts that a node gives the session no more time than it has left by the clock of the test, except for `lost`.
+#[track_caller]
+fn assert_no_time_gained(cluster: &Cluster, at: usize, written: Instant, lost: Duration) {
+    let mut redis = Redis::connect(cluster.redis_address(at));
+    let (left_ms, passed) = eventually(|| {
+        let passed = written.elapsed();
+        let left_ms: u64 = redis.call("PTTL|session").strip_prefix(':')?.parse().ok()?;
+        Some((left_ms, passed))
+    });
+    let most = Duration::from_secs(3_600) - passed + lost;
+    assert!(Duration::from_millis(left_ms) <= most, "{left_ms} {most:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_gives_a_key_no_more_time_than_the_cluster_was_down() {
+    /// The time since the last stamp, and that of a commit on a busy machine.
+    const SLACK: Duration = Duration::from_millis(1_500);
+    let (mut cluster, mut redis) = start("resp-ttl", 3, &["--limit=election_ticks=40"]);
+    write_session(&mut redis);
+    let written = Instant::now();
+    let follower = (cluster.leader().await + 1) % 3;
+    tokio::time::sleep(2 * SLACK).await;
+    cluster.kill(follower);
+    cluster.restart(follower);
+    assert_no_time_gained(&cluster, follower, written, SLACK);
+
+    let stopped = Instant::now();
+    (0..3).for_each(|at| cluster.kill(at));
+    (0..3).for_each(|at| cluster.restart(at));
+    connect(&cluster, 0).succeed("SET|lasting|1");
+    let lost = stopped.elapsed() + SLACK;
+    (0..3).for_each(|at| assert_no_time_gained(&cluster, at, written, lost));
+}
+
+/// Saves a snapshot of a server, and starts a node on what each of two commands makes of it.
+fn assert_session_is_restored(name: &str, address: &str) {
+    let import = (env!("CARGO_BIN_EXE_sisyphus"), ["import", "--from"]);
+    let restore = (env!("CARGO_BIN_EXE_sicli"), ["backup", "restore"]);
+    for (program, words) in [import, restore] {
+        let mut restored = Cluster::reserve(&format!("{name}-{}", words[0]), 1).serving_redis();
+        let file = restored.dir().join("snapshot.db");
+        run(etcdctl(address, "snapshot save").arg(&file));
+        run(Command::new(program)
+            .args(words)
+            .arg(file)
+            .args(restored.arguments(0)));
+        restored.restart(0);
+        assert_session(&mut connect(&restored, 0));
+    }
+}
+
 #[test]
-fn an_export_turns_a_deadline_into_a_lease() {
+fn a_snapshot_in_etcds_format_keeps_deadlines_also_through_an_etcd() {
+    let Some(_) = needs::tool(&needs::ETCDCTL) else {
+        return;
+    };
+    let (cluster, mut redis) = start("resp-snapshot", 1, &["--snapshot-format", "etcd"]);
+    write_session(&mut redis);
+    assert_session_is_restored("resp-snapshot", cluster.address(0));
+
+    let file = save(&cluster);
+    let prepare = |dir: &Path| drop(run(&mut restore(&file, dir)));
+    let Some(etcd) = Etcd::start_on("resp-snapshot-etcd", prepare) else {
+        return;
+    };
+    eventually(|| {
+        etcdctl(&etcd.address, "get session")
+            .output()
+            .ok()
+            .filter(|it| it.status.success())
+    });
+    assert_session_is_restored("resp-snapshot-back", &etcd.address);
+}
+
+#[test]
+fn an_export_turns_a_deadline_into_a_lease_and_an_import_turns_it_back() {
     let (Some(etcd), Some(etcdctl)) = (Etcd::start("resp-etcd"), needs::tool(&needs::ETCDCTL))
     else {
         return;
@@ -144,6 +220,7 @@ fn an_export_turns_a_deadline_into_a_lease() {
         lease.contains("TTL(3") && lease.contains("[session]"),
         "{lease}"
     );
+    assert_session_is_restored("resp-exported", &etcd.address);
 }
 
 /// The sample has metadata of format 7, and sequences and the entry that enables deadlines in its log.

@@ -1,7 +1,7 @@
 //! A client of a run with a split. It has one request at a time, and sends each attempt to any node.
 
 mod reads;
-mod restored_node;
+pub(super) mod restored_node;
 mod restores;
 pub(super) mod users;
 

@@ -5,12 +5,14 @@
 //! * [`client`]: requests through the gateways of all nodes, with [`requests`] for their contents.
 //! * [`history`]: the responses, which are judged by [`model`]: one unsharded store that executes the requests in the order of
 //!   their revisions.
+//! * [`deadlines`]: the time that a key has left, after the last step.
 //!
 //! # Left out
 //!
 //! The expiry of leases, and etcd's front ends. Their code is the same with shards.
 
 mod client;
+mod deadlines;
 mod history;
 mod model;
 mod operator;
@@ -90,7 +92,8 @@ pub(super) async fn run(site: &Arc<Site>, plan: &ShardsPlan) -> OracleResult {
     let what = "a node has started on a restored backup";
     (operator.until_repaired(what, |_| clients.are_idle())).await?;
     history.lock().check()?;
-    operator.audit().await
+    operator.audit().await?;
+    deadlines::check(&mut operator).await
 }
 
 /// Performs the steps of a plan, and waits until the cluster has its shards and all requests have a result.

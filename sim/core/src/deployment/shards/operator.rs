@@ -269,7 +269,7 @@ impl ShardOperator {
     }
 
     /// Sends a request to one node after the other, until it returns true.
-    async fn insist<F: Future<Output = bool> + Send + 'static>(
+    pub(super) async fn insist<F: Future<Output = bool> + Send + 'static>(
         &mut self,
         what: &str,
         request: impl Fn(Gateway, RequestContext) -> F,

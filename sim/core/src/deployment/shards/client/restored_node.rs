@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The timeout of each request. The node has no faults.
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(in crate::deployment::shards) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The number of writes, which suffices for a leader to take them for a series.
 const WRITES: usize = 40;
@@ -37,10 +37,10 @@ impl Transport for LoneTransport {
     fn send(&self, _: NodeId, _: Lane, _: Bytes) {}
 }
 
-/// Restores a backup as `sicli backup restore --shards` does, and starts its only node.
-async fn start(archive: &Archive, shards: u32, rng: Rng) -> Result<Node, Box<dyn Error>> {
-    let (node, disk) = (NodeId(1), Arc::new(MemDisk::new()));
-    let config = NodeConfig {
+/// Returns the settings of the only node of a restored cluster.
+pub(in crate::deployment::shards) fn lone_config() -> NodeConfig {
+    let node = NodeId(1);
+    NodeConfig {
         cluster: 2,
         node,
         name: node.to_string(),
@@ -50,13 +50,14 @@ async fn start(archive: &Archive, shards: u32, rng: Rng) -> Result<Node, Box<dyn
         history: HistoryLimit::Forever,
         supported_version: VERSION,
         limits: limits(),
-    };
-    let restore = DataDirRestore::begin(config.clone(), disk.clone()).await?;
-    let mut restore = restore.into_shards(shards).await?;
-    for piece in &archive.pieces {
-        restore.add_piece(piece).await?;
     }
-    restore.finish().await?.accept_sealed().await?;
+}
+
+/// Starts that node.
+pub(in crate::deployment::shards) async fn start_lone(
+    disk: Arc<MemDisk>,
+    rng: Rng,
+) -> Result<Node, Box<dyn Error>> {
     let environment = Environment {
         disk,
         transport: Arc::new(LoneTransport),
@@ -64,7 +65,19 @@ async fn start(archive: &Archive, shards: u32, rng: Rng) -> Result<Node, Box<dyn
         rng,
         observer: None,
     };
-    Ok(Node::start(config, environment).await?)
+    Ok(Node::start(lone_config(), environment).await?)
+}
+
+/// Restores a backup as `sicli backup restore --shards` does, and starts its only node.
+async fn start(archive: &Archive, shards: u32, rng: Rng) -> Result<Node, Box<dyn Error>> {
+    let disk = Arc::new(MemDisk::new());
+    let restore = DataDirRestore::begin(lone_config(), disk.clone()).await?;
+    let mut restore = restore.into_shards(shards).await?;
+    for piece in &archive.pieces {
+        restore.add_piece(piece).await?;
+    }
+    restore.finish().await?.accept_sealed().await?;
+    start_lone(disk, rng).await
 }
 
 /// Returns the keys of a restored node. Errors: also a revision that does not follow `floor`, or that watches cannot reach.
