@@ -71,11 +71,13 @@ impl Listeners {
     }
 }
 
-/// The sockets that serve the same as one of [`Listeners`], and that for Redis clients.
+/// The sockets that serve the same as one of [`Listeners`], and those for HTTP alone and for Redis clients.
 #[derive(Debug, Default)]
 pub(super) struct FurtherListeners {
     /// For clients.
     pub clients: Vec<TcpListener>,
+    /// For probes, metrics and etcd's JSON API alone.
+    pub http: Vec<TcpListener>,
     /// For peers.
     pub peers: Vec<TcpListener>,
     /// For probes and metrics.
@@ -113,6 +115,12 @@ impl FurtherListeners {
                 listeners.push(bind(purpose, listen.address, flag).await?);
             }
         }
+        for listen in options.startup.http_addresses() {
+            let flag = "--listen-client-http-urls";
+            further
+                .http
+                .push(bind("HTTP clients", listen.address, flag).await?);
+        }
         let address = config.listen_http();
         if address != config.listen_client() {
             further
@@ -134,7 +142,12 @@ impl FurtherListeners {
 
     /// The addresses of the sockets.
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        let all = self.clients.iter().chain(&self.peers).chain(&self.metrics);
+        let all = self
+            .clients
+            .iter()
+            .chain(&self.http)
+            .chain(&self.peers)
+            .chain(&self.metrics);
         all.flat_map(TcpListener::local_addr).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! The ports of a node and what each of them serves.
 
 mod client_filter;
+mod http_only;
 mod member_list;
 
 use std::{iter::once, sync::Arc, time::Duration};
@@ -8,7 +9,7 @@ use std::{iter::once, sync::Arc, time::Duration};
 use sisyphus_resp::RespServer;
 
 pub(super) use self::member_list::ask_peer;
-use self::{client_filter::ClientFilter, member_list::PeerHandler};
+use self::{client_filter::ClientFilter, http_only::HttpOnlyHandler, member_list::PeerHandler};
 use super::{
     auth::Tokens,
     certificates::Certificates,
@@ -81,6 +82,25 @@ impl Ports<'_> {
                 port.tls = port.tls.filter(|_| url.is_encrypted);
                 port.allow_plain |= url.is_plain;
             }
+            clients.push(spawn(port.serve(listener, stopping.clone())));
+        }
+        let needs_tls = !client.allow_plain && client_urls.iter().all(|url| !url.is_plain);
+        let http = ClientFilter {
+            options: client.handler.options.clone(),
+            inner: HttpOnlyHandler {
+                json: client.handler.inner.clone(),
+                probes: ServiceHandler(app.clone().probes()),
+                client_tls: client.tls.clone().filter(|_| needs_tls),
+            },
+        };
+        for (listener, url) in further
+            .http
+            .into_iter()
+            .zip(self.options.startup.http_addresses())
+        {
+            let mut port = client.speaking("HTTP", http.clone());
+            port.tls = port.tls.filter(|_| url.is_encrypted);
+            port.allow_plain = url.is_plain;
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
         if let Some(listener) = further.resp {

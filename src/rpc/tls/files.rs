@@ -57,6 +57,8 @@ pub(super) struct RustlsSettings {
     pub server: Option<Arc<ServerConfig>>,
     /// For opened connections.
     pub client: Arc<ClientConfig>,
+    /// True if an accepted connection may show the certificate of the opened ones, or needs none.
+    pub accepts_itself: bool,
 }
 
 /// A file that cannot be used.
@@ -183,9 +185,13 @@ impl RustlsSettings {
         let of_clients = clients_verifier(files, policy, contents, outgoing.as_deref())?;
         let of_servers = servers_verifier(&of_clients, policy, contents);
         let protocols = &policy.protocols;
-        let server = own.clone().map(|own| server(protocols, of_clients, own));
-        let client = client(protocols, of_servers, outgoing.or(own));
+        let outgoing = outgoing.or(own.clone());
+        let accepts_itself =
+            (outgoing.as_ref()).is_some_and(|it| of_clients.accepts_client(&it.cert));
+        let server = own.map(|own| server(protocols, of_clients, own));
+        let client = client(protocols, of_servers, outgoing);
         Ok(RustlsSettings {
+            accepts_itself,
             server: server.transpose().map_err(|error| cert.problem(error))?,
             client: client.map_err(|error| cert.problem(error))?,
         })

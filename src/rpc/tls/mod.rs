@@ -150,6 +150,12 @@ impl TlsContext {
         Ok(stream)
     }
 
+    /// Returns true if this port would accept a connection from its own node, as of the time when the files were read.
+    #[doc(hidden)]
+    pub fn accepts_itself(&self) -> bool {
+        self.shared.current.lock().settings.accepts_itself
+    }
+
     /// Compares the names in a peer's certificate. This may need DNS, which a handshake cannot wait for.
     async fn check_member(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
         let (socket, connection) = stream.get_ref();

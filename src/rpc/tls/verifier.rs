@@ -36,6 +36,15 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
+    /// Returns true if a client with this chain is accepted now. Without authorities all are.
+    pub fn accepts_client(&self, chain: &[CertificateDer<'_>]) -> bool {
+        let is_valid = |(leaf, issuers)| {
+            self.verify_client_cert(leaf, issuers, UnixTime::now())
+                .is_ok()
+        };
+        self.authorities.is_empty() || chain.split_first().is_some_and(is_valid)
+    }
+
     fn verify(
         &self,
         leaf: &CertificateDer<'_>,

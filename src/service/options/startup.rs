@@ -24,6 +24,8 @@ const UNSHARDED_MEMBERS_MAX: usize = 7;
 pub(crate) struct StartupOptions {
     /// The URLs to listen on for clients, instead of `listen.client`. Each is encrypted as its scheme says.
     pub listen_client_urls: Vec<String>,
+    /// Further URLs to listen on, for probes, metrics and etcd's JSON API alone.
+    pub listen_client_http_urls: Vec<String>,
     /// The URLs to listen on for peers, instead of `listen.peer`.
     pub listen_peer_urls: Vec<String>,
     /// The URLs to listen on for probes and metrics, instead of `listen.metrics`.
@@ -98,12 +100,20 @@ impl StartupOptions {
     /// Validates the section.
     pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
         self.check_shards(config)?;
+        self.check_http_addresses()?;
         let (listen, tls) = (&config.listen, &config.tls);
         for (purpose, urls, single, files, flag) in [
             (
                 "client",
                 &self.listen_client_urls,
                 &listen.client,
+                &tls.client,
+                "--",
+            ),
+            (
+                "client-http",
+                &self.listen_client_http_urls,
+                &None,
                 &tls.client,
                 "--",
             ),
@@ -156,11 +166,32 @@ impl StartupOptions {
         Ok(())
     }
 
+    /// Errors: an address is to serve both all routes and only some.
+    fn check_http_addresses(&self) -> Result<(), ConfigError> {
+        let clients = ListenAddress::of_urls(&self.listen_client_urls);
+        let is_shared = |http: &ListenAddress| clients.iter().any(|it| it.address == http.address);
+        match self.http_addresses().into_iter().find(is_shared) {
+            Some(shared) => Err(ConfigError::new(
+                "listen-client-http-urls",
+                shared.address,
+                "is also in listen-client-urls",
+                "use another port, or remove it from one list",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the addresses for probes, metrics and etcd's JSON API alone.
+    pub fn http_addresses(&self) -> Vec<ListenAddress> {
+        ListenAddress::of_urls(&self.listen_client_http_urls)
+    }
+
     /// Returns true if a listen URL needs the certificate for clients.
     fn encrypts_clients(&self) -> bool {
         let mut urls = self
             .listen_client_urls
             .iter()
+            .chain(&self.listen_client_http_urls)
             .chain(&self.listen_metrics_urls);
         urls.any(|url| is_encrypted(url))
     }

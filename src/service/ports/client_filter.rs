@@ -40,8 +40,7 @@ impl<H: Handler> Handler for ClientFilter<H> {
 impl<H> ClientFilter<H> {
     /// Returns the response to a request that must not be executed.
     fn refusal(&self, request: &Request<RequestBody>) -> Option<(StatusCode, &'static str)> {
-        let is_gateway = |path: &&str| request.uri().path().starts_with(path);
-        if self.options.json_api == Some(false) && GATEWAY_PATHS.iter().any(is_gateway) {
+        if self.options.json_api == Some(false) && is_json_api(request) {
             let text = "the JSON API is turned off by --enable-grpc-gateway=false\n";
             return Some((StatusCode::NOT_FOUND, text));
         }
@@ -56,6 +55,12 @@ impl<H> ClientFilter<H> {
         let text = "the host name of this request is not in --host-whitelist\n";
         (!hosts.iter().any(is_listed)).then_some((StatusCode::MISDIRECTED_REQUEST, text))
     }
+}
+
+/// Returns true if the path of a request belongs to etcd's JSON API.
+pub(super) fn is_json_api(request: &Request<RequestBody>) -> bool {
+    let path = request.uri().path();
+    GATEWAY_PATHS.iter().any(|start| path.starts_with(start))
 }
 
 /// Returns the requested host, without port and brackets.

@@ -121,3 +121,62 @@ fn hosts_and_the_json_api_can_be_restricted() {
     assert_eq!(http(&a.client, "GET /version", "other").0, 421);
     assert_eq!(http(&a.client, "POST /v3/maintenance/status", "db").0, 404);
 }
+
+/// The requests that show or change keys, members or the configuration, apart from those of the JSON API.
+const DATA_REQUESTS: [&str; 9] = [
+    "GET /v1/kv/key",
+    "PUT /v1/kv/key",
+    "GET /v1/kv?prefix=",
+    "GET /get?key=key",
+    "GET /put?key=key&val=1",
+    "GET /delete?key=key",
+    "GET /v1/config",
+    "GET /v1/members/1/status",
+    "GET /ui",
+];
+
+#[test]
+fn the_listeners_for_http_and_metrics_serve_data_only_where_those_of_etcd_do() {
+    let Some(_) = needs::tool(&needs::ETCDCTL) else {
+        return;
+    };
+    let site = Site::with_certificates("http-only");
+    let a = Place::new("a");
+    let [web, metrics] = free_addresses(2).try_into().unwrap();
+    let url = format!("https://{}", a.client);
+    let line = format!(
+        "etcd {} {CLIENT_TLS} --client-cert-auth --listen-client-urls={url} --advertise-client-urls={url} \
+         --listen-metrics-urls=http://{metrics}",
+        a.flags("http")
+    );
+    let shared = format!("{line} --listen-client-http-urls=http://{}", a.client);
+    site.assert_refused(&shared, "is also in listen-client-urls");
+    for (flags, json_status) in [
+        ("--enable-grpc-gateway=false", 404),
+        ("", 200),
+        // The node's own certificate is then not that of a client.
+        ("--client-cert-allowed-hostname=elsewhere", 403),
+    ] {
+        let _process = site.start(&format!(
+            "{line} --listen-client-http-urls=http://{web} {flags}"
+        ));
+        wait_for_page(&web, "/readyz");
+        if json_status != 403 {
+            site.insist(&url, "put key value");
+        }
+        for (address, json_status) in [(&web, json_status), (&metrics, 404)] {
+            wait_for_page(address, "/metrics");
+            for request in DATA_REQUESTS {
+                assert_eq!(http(address, request, address).0, 404, "{request}");
+            }
+            for path in ["/v3/cluster/member/list", "/v3beta/maintenance/status"] {
+                let (status, body) = http(address, &format!("POST {path}"), address);
+                assert_eq!(status, json_status, "{flags} {path}: {body}");
+            }
+            assert!(
+                site.etcdctl(address, "get key --command-timeout=1s")
+                    .is_err()
+            );
+        }
+    }
+}

@@ -124,7 +124,12 @@ impl InitialSettings {
         if is_etcd {
             listen_by_default(table)?;
         }
-        drop_unused(table, &["client", "metrics"], &CLIENT_TLS, notices);
+        drop_unused(
+            table,
+            &["client", "client_http", "metrics"],
+            &CLIENT_TLS,
+            notices,
+        );
         drop_unused(table, &["peer"], &PEER_TLS, notices);
         let client_url = client_url(settings, table, notices)?;
         let (name, scheme) = (name(table), scheme(table, "peer"));
@@ -220,7 +225,10 @@ fn drop_unused(
     notices: &mut Notices,
 ) {
     let is_plain = |url: &Endpoint| url.scheme == Scheme::Http;
-    let plain = listen_urls(table, purposes[0]).into_iter().filter(is_plain);
+    let with_data = purposes.iter().filter(|purpose| **purpose != "metrics");
+    let plain = with_data
+        .flat_map(|purpose| listen_urls(table, purpose))
+        .filter(is_plain);
     let plain: Vec<String> = plain.map(|url| url.to_string()).collect();
     let is_set = |path| get(table, path).is_some_and(|value| value.as_bool() != Some(false));
     let flags: Vec<&str> = fields

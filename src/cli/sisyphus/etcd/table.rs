@@ -77,7 +77,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
     ]),
     ("Addresses", &[
         setting("listen-client-urls", Urls, To("startup.listen_client_urls"), "addresses for clients, each encrypted as its scheme says; no Unix sockets"),
-        setting("listen-client-http-urls", Urls, Translated, "further addresses for clients; every address serves both gRPC and HTTP"),
+        setting("listen-client-http-urls", Urls, To("startup.listen_client_http_urls"), "addresses for probes, metrics and the JSON API under `/v3/` alone"),
         setting("listen-peer-urls", Urls, To("startup.listen_peer_urls"), "addresses for peers, all with the same scheme"),
         setting("listen-metrics-urls", Urls, To("startup.listen_metrics_urls"), "addresses for probes and metrics; `https` has the certificates of clients"),
         setting("advertise-client-urls", Urls, Translated, "address for clients in the member list; only the first one is published"),

@@ -38,7 +38,12 @@ pub(super) fn paths(settings: &GivenSettings, notices: &mut Notices) -> Result<P
     for given in settings.iter() {
         paths.extend(apply(given, settings, notices)?);
     }
-    paths.extend(client_urls(settings).map(|urls| ("startup.listen_client_urls", urls.into())));
+    // The URLs for HTTP alone take the place of no other listener.
+    if !settings.urls("listen-client-http-urls").is_empty()
+        && settings.urls("listen-client-urls").is_empty()
+    {
+        paths.push(("startup.listen_client_urls", vec![CLIENT_URL].into()));
+    }
     paths.extend(timing(settings)?);
     paths.extend(history(settings)?.map(|history| ("history", history.into())));
     paths.extend(
@@ -91,19 +96,6 @@ pub(super) fn refusal(given: &GivenSetting) -> ConfigError {
         &problem,
         "remove it; see docs/etcd-settings.md",
     )
-}
-
-/// Returns all URLs to listen on for clients, if some are given for HTTP.
-fn client_urls(settings: &GivenSettings) -> Option<Vec<String>> {
-    let texts = |name| Vec::from_iter(settings.urls(name).iter().map(ToString::to_string));
-    let (mut urls, http) = (
-        texts("listen-client-urls"),
-        texts("listen-client-http-urls"),
-    );
-    if urls.is_empty() {
-        urls.push(CLIENT_URL.to_owned());
-    }
-    (!http.is_empty()).then(|| [urls, http].concat())
 }
 
 /// Returns the timing of Raft, if either part of it is given. As in etcd, a tick is one heartbeat.
