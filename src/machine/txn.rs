@@ -95,6 +95,9 @@ pub(super) async fn plan(
     })
 }
 
+/// The size of results from which even reads of single keys take turns, in bytes. So few large replies are built at a time.
+const SMALL_REPLY_BYTES: usize = 256 << 10;
+
 /// A transaction under way.
 struct TxnRun<'a> {
     db: Keyspace<'a>,
@@ -144,7 +147,12 @@ impl TxnRun<'_> {
         };
         let mut results = Vec::with_capacity(ops.len());
         for op in ops {
+            let before = self.reply_bytes;
             results.push(self.op(op).await?);
+            let is_large = self.reply_bytes > SMALL_REPLY_BYTES;
+            if is_large && self.slices.ends_with(self.reply_bytes - before) {
+                self.slices.next().await;
+            }
         }
         Ok((succeeded, results))
     }
