@@ -12,7 +12,7 @@ use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, validate};
 use crate::{
     env::{
         rare,
-        task::{OwnedSemaphorePermit, Semaphore, timeout},
+        task::{OwnedSemaphorePermit, Semaphore, oneshot, timeout},
     },
     machine::{KeyValue, Op, Query, RangeEnd, Refusal, Selection, Selector, SortBy, Txn, since},
     node::RequestError,
@@ -24,6 +24,9 @@ const RANGE_BYTES_MAX: usize = 128 << 20;
 
 /// The number of ranges that are joined at a time.
 const JOINED_MAX: usize = 2;
+
+/// The memory of the most candidates that are sorted on a thread of the runtime, in bytes.
+const INLINE_SORT_BYTES: usize = 512 << 10;
 
 /// The ranges of a node that are being joined. Clones share the limit.
 #[derive(Clone)]
@@ -111,18 +114,25 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<ReadReply, RequestError> {
-        self.read_whole_within(query, consistency, context, |_| ready(Ok(())))
-            .await
+        let mut joined = Vec::new();
+        let join = |kvs| {
+            joined.extend::<Vec<KeyValue>>(kvs);
+            ready(Ok(()))
+        };
+        let read = self.read_whole_within(query, consistency, context, join);
+        let mut reply = read.await?;
+        reply.page.kvs.append(&mut joined);
+        Ok(reply)
     }
 
-    /// Does the same. Before the response grows further, `grow` is awaited with the memory that it takes, in bytes.
+    /// Does the same. If there are several pages, their keys go to `join` instead of the reply. It waits for their memory.
     #[doc(hidden)]
     pub async fn read_whole_within<F: Future<Output = Result<(), RequestError>>>(
         &self,
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-        grow: impl Fn(usize) -> F,
+        mut join: impl FnMut(Vec<KeyValue>) -> F,
     ) -> Result<ReadReply, RequestError> {
         let mut pages = RangePages::new(query, consistency);
         let mut reply = self.next_page(&mut pages, context).await?;
@@ -130,10 +140,9 @@ impl Gateway {
             return Ok(reply);
         }
         let _room = self.room_to_join(context).await?;
-        let mut bytes = bytes_of(&reply);
-        while !pages.is_complete() {
-            let next = self.next_page(&mut pages, context).await?;
-            bytes += bytes_of(&next);
+        let mut bytes = 0;
+        loop {
+            bytes += bytes_of(&reply);
             let bytes_max = range_bytes_max();
             if bytes > bytes_max {
                 let reason = format!(
@@ -141,25 +150,34 @@ impl Gateway {
                 );
                 return Err(RequestError::TooLarge(reason));
             }
-            reply.page.kvs.extend(next.page.kvs);
-            reply.page.more = next.page.more;
-            let grown = grow(bytes + reply.page.kvs.len() * size_of::<KeyValue>());
-            self.wait_for_room(grown, context).await??;
+            let joined = join(std::mem::take(&mut reply.page.kvs));
+            self.wait_for_room(joined, context).await??;
+            if pages.is_complete() {
+                return Ok(reply);
+            }
+            let next = self.next_page(&mut pages, context).await?.page;
+            reply.page.kvs = next.kvs;
+            reply.page.more = next.more;
         }
-        Ok(reply)
     }
 
     /// Reads all keys of a query, filters and sorts them, and applies its limit. Errors: the result is too large for one
-    /// response. `grow` is that of [`Self::read_whole_within`].
+    /// response. Before it grows further, `grow` is awaited with the memory that it takes, in bytes. `offload` runs long
+    /// work on another thread.
     #[doc(hidden)]
-    pub async fn read_selected_within<F: Future<Output = Result<(), RequestError>>>(
+    pub async fn read_selected_within<F, O>(
         &self,
         query: Query,
         selection: &Selection,
         consistency: Consistency,
         context: &RequestContext,
         grow: impl Fn(usize) -> F,
-    ) -> Result<ReadReply, RequestError> {
+        offload: impl Fn(Box<dyn FnOnce() + Send>) -> O,
+    ) -> Result<ReadReply, RequestError>
+    where
+        F: Future<Output = Result<(), RequestError>>,
+        O: Future<Output = Result<(), RequestError>>,
+    {
         if query.count_only {
             return self.read(query, consistency, context).await;
         }
@@ -178,11 +196,17 @@ impl Gateway {
         };
         let mut kvs = std::mem::take(&mut reply.page.kvs);
         loop {
-            kvs.into_iter().try_for_each(|kv| selector.add(kv))?;
-            self.wait_for_room(grow(selector.memory_bytes()), context)
-                .await??;
+            let bytes = selector.memory_bytes();
+            let add = move || {
+                kvs.into_iter()
+                    .try_for_each(|kv| selector.add(kv))
+                    .map(|()| selector)
+            };
+            selector = sort(bytes, &offload, add).await?;
+            let bytes = selector.memory_bytes();
+            self.wait_for_room(grow(bytes), context).await??;
             if pages.is_complete() {
-                reply.page = selector.finish()?;
+                reply.page = sort(bytes, &offload, || selector.finish()).await?;
                 return Ok(reply);
             }
             kvs = self.next_page(&mut pages, context).await?.page.kvs;
@@ -248,6 +272,20 @@ impl Gateway {
         }
         Ok(())
     }
+}
+
+/// Does work that may sort candidates of so many bytes, through `offload` if they are many.
+async fn sort<T: Send + 'static, O: Future<Output = Result<(), RequestError>>>(
+    bytes: usize,
+    offload: &impl Fn(Box<dyn FnOnce() + Send>) -> O,
+    work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, RequestError> {
+    if bytes <= INLINE_SORT_BYTES {
+        return Ok(work()?);
+    }
+    let (done, result) = oneshot::channel();
+    offload(Box::new(move || drop(done.send(work())))).await?;
+    Ok(result.await.expect("the work has ended")?)
 }
 
 /// Returns the size of the keys and values of a page.

@@ -8,8 +8,8 @@ use std::{cmp::Ordering, ops::RangeInclusive};
 use bytes::Bytes;
 
 use super::{
-    KeyValue, Page, Query, Refusal, cursor::Cursor, page::answer_bytes, scan_turns::Slices,
-    txn::Stop,
+    KeyValue, Page, Query, Refusal, cursor::Cursor, mvcc::detach, page::answer_bytes,
+    scan_turns::Slices, txn::Stop,
 };
 use crate::types::Revision;
 
@@ -74,8 +74,8 @@ impl Selection {
 
 /// A selection in progress.
 #[doc(hidden)]
-pub struct Selector<'a> {
-    selection: &'a Selection,
+pub struct Selector {
+    selection: Selection,
     /// The number of keys to return.
     limit: usize,
     keys_only: bool,
@@ -86,12 +86,12 @@ pub struct Selector<'a> {
     bytes: usize,
 }
 
-impl<'a> Selector<'a> {
+impl Selector {
     /// Begins to select the keys that `query` asks for, which may have `bytes_max` together.
-    pub fn new(selection: &'a Selection, query: &Query, bytes_max: usize) -> Self {
+    pub fn new(selection: &Selection, query: &Query, bytes_max: usize) -> Self {
         let limit = usize::try_from(query.limit).ok().filter(|limit| *limit > 0);
         Selector {
-            selection,
+            selection: selection.clone(),
             limit: limit.unwrap_or(usize::MAX),
             keys_only: query.keys_only,
             bytes_max,
@@ -110,17 +110,17 @@ impl<'a> Selector<'a> {
             kv.value = Bytes::new();
         }
         self.bytes += answer_bytes(&kv);
-        self.page.kvs.push(kv);
+        self.page.kvs.push(detach(kv));
         match self.page.kvs.len() / 2 >= self.limit || self.bytes / 2 > self.bytes_max {
             true => self.reduce(),
             false => Ok(()),
         }
     }
 
-    /// Returns the memory that the candidates take, in bytes.
+    /// Returns the memory that the candidates take, in bytes. Their list exists twice while it grows or is sorted.
     #[doc(hidden)]
     pub fn memory_bytes(&self) -> usize {
-        self.bytes + self.page.kvs.len() * size_of::<KeyValue>()
+        self.bytes + 2 * self.page.kvs.len() * size_of::<KeyValue>()
     }
 
     /// Returns the selected keys, with the number of all keys in the range. Errors: they are too large.

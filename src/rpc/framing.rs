@@ -27,9 +27,20 @@ pub(crate) fn encode_with_length(message: &impl Message, length: usize) -> Optio
 /// Appends a message of this `encoded_len`.
 pub(crate) fn append(data: &mut Vec<u8>, message: &impl Message, length: u32) {
     data.reserve(PREFIX_BYTES + length as usize);
-    data.push(0);
-    data.extend_from_slice(&length.to_be_bytes());
+    data.extend_from_slice(&prefix(length));
     message.encode_raw(data);
+}
+
+/// Returns the prefix of a message without compression.
+pub(crate) fn prefix(length: u32) -> [u8; PREFIX_BYTES] {
+    let mut prefix = [0; PREFIX_BYTES];
+    prefix[1..].copy_from_slice(&length.to_be_bytes());
+    prefix
+}
+
+/// Returns an encoded message of less than 4 GiB with its prefix.
+pub(crate) fn with_prefix(message: &[u8]) -> Bytes {
+    [&prefix(message.len() as u32), message].concat().into()
 }
 
 /// Decodes a message. `None` unless `data` is exactly one valid message without compression.

@@ -9,7 +9,7 @@ use tonic::{Status, service::Routes};
 
 use super::{
     auth::{Authenticator, Passwords},
-    connections::{FileShares, STREAM_MESSAGE_BYTES_MAX},
+    connections::FileShares,
     console,
     dispatch::{ClientHandler, GrpcServices, LongRequests, ServiceHandler},
     grpc::{
@@ -19,6 +19,7 @@ use super::{
     health,
     http::App,
     json,
+    messages::MessageRules,
     ports::Ports,
     shards::ShardsService,
 };
@@ -26,8 +27,9 @@ use crate::{
     env::task::{Semaphore, Tasks, watch},
     rpc::proto::{
         etcdserverpb::{
-            auth_server::AuthServer, cluster_server::ClusterServer, lease_server::LeaseServer,
-            maintenance_server::MaintenanceServer, watch_server::WatchServer,
+            auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
+            lease_server::LeaseServer, maintenance_server::MaintenanceServer,
+            watch_server::WatchServer,
         },
         shards::shards_server::ShardsServer,
         v3electionpb::election_server::ElectionServer,
@@ -73,44 +75,53 @@ impl Ports<'_> {
         let limits = &self.config.limits;
         let cluster = self.config.cluster_id();
         let auth = app.authenticator().clone();
-        let frontend = Frontend::new(self.gateway.clone(), auth, cluster, self.node, limits)
-            .with_progress_interval(self.options.api.watch_progress_interval());
+        let frontend = Frontend::new(
+            self.gateway.clone(),
+            auth.clone(),
+            cluster,
+            self.node,
+            limits,
+        )
+        .with_progress_interval(self.options.api.watch_progress_interval());
         let watches = Arc::new(WatchService::new(frontend.clone(), stopping.clone()));
-        let watch_server = WatchServer::from_arc(watches.clone())
-            .max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
-        let leases = LeaseServer::new(leases).max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
         let long_requests = LongRequests::new(self.gateway.clone(), stopping.clone());
         let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
-        let health = health.max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX);
-        let message_bytes = 2 * limits.value_bytes_max + MESSAGE_OVERHEAD;
+        let rules = Arc::new(MessageRules {
+            gateway: self.gateway.clone(),
+            auth,
+            bytes_max: 2 * limits.value_bytes_max + MESSAGE_OVERHEAD,
+        });
+        let offload = frontend.offload.clone();
         let kv = KvService::new(frontend.clone());
         let others = Routes::new(ClusterServer::new(ClusterService::new(
             frontend.clone(),
             self.directory.clone(),
         )))
+        .add_service(KvServer::new(kv.clone()))
         .add_service(MaintenanceServer::new(self.maintenance(frontend.clone())))
         .add_service(ShardsServer::new(ShardsService {
             frontend: frontend.clone(),
             gateway: self.gateway.clone(),
         }))
         .add_service(AuthServer::new(AuthService::new(frontend)))
-        .add_service(watch_server)
-        .add_service(leases)
+        .add_service(WatchServer::from_arc(watches.clone()))
+        .add_service(LeaseServer::new(leases))
         .add_service(LockServer::new(queues.clone()))
         .add_service(ElectionServer::new(queues))
         .add_service(health);
         let others = reflection::add_to(others);
         let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
-        let grpc = GrpcServices::new(
+        let grpc = Arc::new(GrpcServices {
             kv,
             watches,
-            message_bytes,
-            others,
-            self.metrics.clone(),
+            others: others.prepare(),
+            rules,
+            offload,
+            metrics: self.metrics.clone(),
             long_requests,
-        );
+        });
         let others = json::routes(grpc.clone()).merge(console::routes());
         ClientHandler {
             http: ServiceHandler(app.router(others)),

@@ -1,50 +1,33 @@
 //! Dispatch of clients' requests: gRPC calls to their service, everything else to the HTTP API.
 //!
-//! Calls of the KV service, nearly all there are, bypass tonic's router. The router boxes and clones
-//! services for every call, which takes as much CPU time as the KV service itself. Reads, writes and
-//! transactions that arrive in one piece bypass its codec as well, which treats every call as two streams. All
-//! other messages, including the invalid ones, are left to tonic; compressed ones are inflated on their way to it.
+//! Every gRPC call reads its messages through a [`MessageReader`]. The unary calls of the KV service (`kv_calls`) and the
+//! responses of watches (`watch_stream`) bypass tonic; all else is left to it.
 
+mod kv_calls;
 mod long_requests;
 mod watch_stream;
 
-use std::{
-    convert::Infallible,
-    future::poll_fn,
-    pin::{Pin, pin},
-    sync::Arc,
-    task::{Context, Waker},
-    time::Duration,
-};
+use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use axum::{BoxError, Router, response::IntoResponse};
 use bytes::Bytes;
 use hyper::{Request, Response};
-use prost::Message;
-use tonic::{
-    body::Body,
-    codegen::{BoxFuture, Service},
-    metadata::MetadataMap,
-    server::NamedService,
-    service::Routes,
-};
+use tonic::{Status, body::Body, codegen::Service, service::Routes};
 
+use self::kv_calls::KvMethod;
 pub(super) use self::long_requests::LongRequests;
 use super::{
-    connections::{Handler, InflatedBody, PendingResponse, RequestBody, is_grpc},
+    connections::{Handler, PendingResponse, RequestBody, is_grpc},
     grpc::{KvService, WatchService, errors},
     http::{asked_timeout, error::HttpError},
     json::without_beta,
+    messages::{MessageReader, MessageRules},
     metrics::{GrpcCall, Metrics},
-    unary::respond,
+    offload::Offload,
 };
 use crate::{
     env::task::{Semaphore, timeout},
     node::RequestError,
-    rpc::{
-        framing,
-        proto::etcdserverpb::kv_server::{Kv, KvServer},
-    },
 };
 
 /// The beginning of the paths whose requests open a connection to another member.
@@ -53,145 +36,54 @@ const REPORTS_PATH: &str = "/v1/members/";
 /// The time that such a request waits for its turn.
 const REPORT_WAIT: Duration = Duration::from_secs(2);
 
-/// A unary method of the KV service.
-type KvMethod<M, R> =
-    fn(
-        &KvService,
-        tonic::Request<M>,
-    ) -> Pin<Box<dyn Future<Output = tonic::Result<tonic::Response<R>>> + Send + '_>>;
-
 /// The gRPC services of a node.
-#[derive(Clone)]
 pub(super) struct GrpcServices {
-    kv: Arc<KvService>,
-    watches: Arc<WatchService>,
-    /// The size of the largest request to the KV service, in bytes.
-    message_bytes: usize,
-    /// All other services.
-    others: Routes,
-    metrics: Arc<Metrics>,
-    long_requests: Arc<LongRequests>,
+    pub kv: KvService,
+    pub watches: Arc<WatchService>,
+    /// All methods that are left to tonic.
+    pub others: Routes,
+    pub rules: Arc<MessageRules>,
+    pub offload: Offload,
+    pub metrics: Arc<Metrics>,
+    pub long_requests: Arc<LongRequests>,
 }
 
 impl GrpcServices {
-    /// Creates the KV service and all `others`.
-    pub fn new(
-        kv: KvService,
-        watches: Arc<WatchService>,
-        message_bytes: usize,
-        others: Routes,
-        metrics: Arc<Metrics>,
-        long_requests: Arc<LongRequests>,
-    ) -> Self {
-        GrpcServices {
-            kv: Arc::new(kv),
-            watches,
-            message_bytes,
-            others: others.prepare(),
-            metrics,
-            long_requests,
-        }
-    }
-
     /// Executes a call and records its metrics.
-    pub fn call<B>(
-        &self,
-        request: Request<B>,
-    ) -> impl Future<Output = Response<Body>> + Send + 'static + use<B>
-    where
-        B: hyper::body::Body<Data = Bytes> + Send + 'static,
-        B::Error: Into<BoxError> + Send + 'static,
-    {
-        let path = request.uri().path();
-        let measured = GrpcCall::begin(&self.metrics, path);
+    pub fn call(self: Arc<Self>, request: Request<MessageReader>) -> PendingResponse {
+        let measured = GrpcCall::begin(&self.metrics, request.uri().path());
         let cutoff = self.long_requests.of_call(&request);
-        let call: BoxFuture<Response<Body>, Infallible> =
-            match service_of(path) == KvServer::<KvService>::NAME {
-                true => KvServer::from_arc(self.kv.clone())
-                    .max_decoding_message_size(self.message_bytes)
-                    .call(request),
-                false if watch_stream::is_watch(&request) => {
-                    let call = watch_stream::call(self.watches.clone(), request.map(Body::new));
-                    Box::pin(async { Ok(call.await) })
-                }
-                false => Box::pin(self.others.clone().call(request.map(Body::new))),
-            };
-        async move {
+        Box::pin(async move {
             let response = pin!(async {
-                let Ok(response) = call.await;
-                response
+                let Some(method) = KvMethod::at(request.uri().path()) else {
+                    return self.call_other(request).await;
+                };
+                let response = self.call_kv(method, request).await;
+                response.unwrap_or_else(Status::into_http)
             });
             measured.answered(cutoff.limit(response).await.unwrap_or_else(ended_early))
+        })
+    }
+
+    fn call_other(&self, request: Request<MessageReader>) -> PendingResponse {
+        if watch_stream::is_watch(&request) {
+            return Box::pin(watch_stream::call(self.watches.clone(), request));
         }
+        let call = self
+            .others
+            .clone()
+            .call(request.map(MessageReader::into_body));
+        Box::pin(async move {
+            let Ok(response) = call.await;
+            response
+        })
     }
 
     /// Executes a call from a connection.
-    fn dispatch(&self, request: Request<RequestBody>) -> PendingResponse {
-        match request.uri().path() {
-            "/etcdserverpb.KV/Range" => self.call_unary(request, |kv, call| kv.range(call)),
-            "/etcdserverpb.KV/Put" => self.call_unary(request, |kv, call| kv.put(call)),
-            "/etcdserverpb.KV/Txn" => self.call_unary(request, |kv, call| kv.txn(call)),
-            "/etcdserverpb.KV/DeleteRange" => {
-                self.call_unary(request, |kv, call| kv.delete_range(call))
-            }
-            _ => self.call_through_tonic(request),
-        }
-    }
-
-    /// Executes a call whose messages may arrive in pieces, or compressed.
-    fn call_through_tonic(&self, request: Request<RequestBody>) -> PendingResponse {
-        match InflatedBody::is_needed(&request) {
-            true => Box::pin(self.call(InflatedBody::wrap(request, self.message_bytes))),
-            false => Box::pin(self.call(request)),
-        }
-    }
-
-    /// Calls a method once its message begins to arrive. That is often a moment after the headers.
-    fn call_unary<M, R>(
-        &self,
-        mut request: Request<RequestBody>,
-        method: KvMethod<M, R>,
-    ) -> PendingResponse
-    where
-        M: Message + Default + 'static,
-        R: Message + 'static,
-    {
-        let now = &mut Context::from_waker(Waker::noop());
-        if request.body_mut().poll_arrival(now).is_ready() {
-            return self.call_arrived(request, method);
-        }
-        let services = self.clone();
-        Box::pin(async move {
-            poll_fn(|cx| request.body_mut().poll_arrival(cx)).await;
-            services.call_arrived(request, method).await
-        })
-    }
-
-    /// Calls a method directly, if the first piece of the body is its whole message.
-    fn call_arrived<M, R>(
-        &self,
-        request: Request<RequestBody>,
-        method: KvMethod<M, R>,
-    ) -> PendingResponse
-    where
-        M: Message + Default + 'static,
-        R: Message + 'static,
-    {
-        let data = request.body().peek();
-        let data = data.filter(|data| data.len() <= self.message_bytes);
-        let Some(message) = data.and_then(|data| framing::decode(data)) else {
-            return self.call_through_tonic(request);
-        };
-        let measured = GrpcCall::begin(&self.metrics, request.uri().path());
-        let cutoff = self.long_requests.of_call(&request);
-        let (parts, _) = request.into_parts();
-        let metadata = MetadataMap::from_headers(parts.headers);
-        let request = tonic::Request::from_parts(metadata, parts.extensions, message);
-        let kv = self.kv.clone();
-        Box::pin(async move {
-            let response = pin!(async { respond(method(&kv, request).await).await });
-            measured.answered(cutoff.limit(response).await.unwrap_or_else(ended_early))
-        })
+    fn dispatch(self: &Arc<Self>, request: Request<RequestBody>) -> PendingResponse {
+        let admission = self.rules.admission(&request, request.body().memory());
+        self.clone()
+            .call(MessageReader::of_body(request, admission))
     }
 }
 
@@ -204,7 +96,7 @@ fn ended_early(error: RequestError) -> Response<Body> {
 #[derive(Clone)]
 pub(super) struct ClientHandler {
     /// The services for gRPC calls.
-    pub grpc: GrpcServices,
+    pub grpc: Arc<GrpcServices>,
     /// The handler of all other requests.
     pub http: ServiceHandler<Router>,
     /// One permit for each socket that requests for reports of other members may open.
@@ -269,25 +161,5 @@ where
             let Ok(response) = call.await;
             response.map(Body::new)
         })
-    }
-}
-
-/// Returns the service in `/service/method`, or an empty string if there is none.
-fn service_of(path: &str) -> &str {
-    let named = path.strip_prefix('/').and_then(|path| path.split_once('/'));
-    named.map_or("", |(service, _)| service)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_service_is_parsed_from_the_path() {
-        assert_eq!(service_of("/etcdserverpb.KV/Put"), "etcdserverpb.KV");
-        assert_eq!(KvServer::<KvService>::NAME, "etcdserverpb.KV");
-        for other in ["", "/", "/etcdserverpb.KV", "etcdserverpb.KV/Put"] {
-            assert_eq!(service_of(other), "", "{other}");
-        }
     }
 }

@@ -13,7 +13,10 @@
 //! | `resp` | the Redis protocol, which is a crate of its own and keeps the state of its connections | yes |
 //! | `metrics` | Prometheus metrics | no |
 //! | `console` | a page for operators | no |
-//! | `dispatch`, `unary`, `large_responses`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
+//! | `dispatch`, `unary`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
+//! | `messages` | the checks of a message before it is decoded: size, caller, fields, memory | no |
+//! | `list_message`, `pieces` | large responses, encoded as fast as their client reads | no |
+//! | `pace`, `offload` | long work of a request: in steps, or on another thread | `offload` |
 //! | `assembly` | the order in which the parts of a node start and stop | yes |
 //! | `server`, `listen` | a node with its peers and front ends; its sockets | no |
 //! | `options` | settings that `Config` cannot take | no |
@@ -61,15 +64,22 @@ mod join;
 #[cfg(not(feature = "simulated"))]
 mod json;
 #[cfg(not(feature = "simulated"))]
-mod large_responses;
+mod list_message;
 #[cfg(not(feature = "simulated"))]
 mod listen;
 mod log_archiver;
 mod membership_sync;
 #[cfg(not(feature = "simulated"))]
+mod messages;
+#[cfg(not(feature = "simulated"))]
 pub mod metrics;
+mod offload;
 #[cfg(not(feature = "simulated"))]
 pub(crate) mod options;
+#[cfg(not(feature = "simulated"))]
+mod pace;
+#[cfg(not(feature = "simulated"))]
+mod pieces;
 #[cfg(not(feature = "simulated"))]
 mod ports;
 mod request;

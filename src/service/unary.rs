@@ -2,7 +2,7 @@
 
 use std::{
     pin::Pin,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use bytes::Bytes;
@@ -12,44 +12,84 @@ use hyper::{
     header::{CONTENT_TYPE, HeaderValue},
 };
 use prost::Message;
-use tonic::{Status, body::Body, metadata::GRPC_CONTENT_TYPE};
+use tonic::{
+    Status,
+    body::Body,
+    metadata::{GRPC_CONTENT_TYPE, MetadataMap},
+};
 
-use super::large_responses::{INLINE_BYTES_MAX, encode_in_turn};
-use crate::rpc::framing;
+use super::{
+    connections::{RequestMemory, UNCOUNTED_BYTES, no_memory_for_response},
+    list_message::{ListMessage, MessagePieces, STEP_ITEMS},
+    offload::Offload,
+};
+use crate::rpc::{etcd::EncodedKeys, framing, proto::etcdserverpb::RangeResponse};
+
+/// The size of the largest response that is encoded at once on a thread of the runtime, in bytes.
+const INLINE_BYTES_MAX: usize = 512 << 10;
 
 /// A message, followed by the trailers of a successful call.
-struct UnaryBody {
-    message: Option<Bytes>,
-    has_ended: bool,
+enum UnaryBody {
+    /// The whole message is next.
+    Whole(Bytes),
+    /// The rest of the message is next.
+    Pieces(MessagePieces),
+    /// The trailers are next.
+    Trailers,
+    /// Everything was sent.
+    Ended,
 }
 
-/// Encodes the result of a call.
+/// Encodes the response to a write or a transaction.
 pub(super) async fn respond(
-    result: Result<tonic::Response<impl Message + 'static>, Status>,
-) -> Response<Body> {
-    let (metadata, message, _) = match result {
-        Ok(response) => response.into_parts(),
-        Err(status) => return status.into_http(),
-    };
+    response: tonic::Response<impl Message + 'static>,
+    memory: &RequestMemory,
+    offload: &Offload,
+) -> Result<Response<Body>, Status> {
+    let (metadata, message, _) = response.into_parts();
     let length = message.encoded_len();
     let encode = move || framing::encode_with_length(&message, length);
-    let encoded = match length <= INLINE_BYTES_MAX {
-        true => encode(),
-        false => Box::pin(encode_in_turn(encode)).await,
+    let encoded = if length <= INLINE_BYTES_MAX {
+        encode()
+    } else {
+        memory.release();
+        let held = memory.hold(length);
+        let _held = held.ok_or_else(|| no_memory_for_response(false))?;
+        Box::pin(offload.run(encode)).await.ok().flatten()
     };
-    let Some(message) = encoded else {
-        // Not RESOURCE_EXHAUSTED, which means "no effect": the call was executed.
-        let reason = "the response exceeds 4 GiB, so the outcome is unknown: set a limit";
-        return Status::unavailable(reason).into_http();
-    };
-    let mut response = Response::new(Body::new(UnaryBody {
-        message: Some(message),
-        has_ended: false,
-    }));
-    let headers = response.headers_mut();
-    *headers = metadata.into_headers();
-    headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
-    response
+    let encoded = encoded.ok_or_else(|| no_memory_for_response(false))?;
+    Ok(UnaryBody::Whole(encoded).into_response(metadata))
+}
+
+/// Encodes the response to a read. A large one is encoded while it is sent.
+pub(super) async fn respond_to_range(
+    response: tonic::Response<RangeResponse>,
+    first_keys: EncodedKeys,
+    memory: &RequestMemory,
+) -> Result<Response<Body>, Status> {
+    let (metadata, message, _) = response.into_parts();
+    let is_short = first_keys.pages.is_empty() && message.kvs.len() <= STEP_ITEMS;
+    let length = is_short.then(|| message.encoded_len());
+    let small = length.filter(|length| framing::PREFIX_BYTES + length <= UNCOUNTED_BYTES);
+    if let Some(whole) = small.and_then(|length| framing::encode_with_length(&message, length)) {
+        return Ok(UnaryBody::Whole(whole).into_response(metadata));
+    }
+    memory.release();
+    let list = Box::pin(ListMessage::of_range(message, first_keys)).await;
+    let list = list.ok_or_else(|| no_memory_for_response(true))?;
+    let held = memory.hold(list.memory_bytes());
+    let held = held.ok_or_else(|| no_memory_for_response(true))?;
+    Ok(UnaryBody::Pieces(list.into_pieces(Some(held))).into_response(metadata))
+}
+
+impl UnaryBody {
+    fn into_response(self, metadata: MetadataMap) -> Response<Body> {
+        let mut response = Response::new(Body::new(self));
+        let headers = response.headers_mut();
+        *headers = metadata.into_headers();
+        headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        response
+    }
 }
 
 impl hyper::body::Body for UnaryBody {
@@ -58,22 +98,29 @@ impl hyper::body::Body for UnaryBody {
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
+        cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = match self.message.take() {
-            Some(message) => Frame::data(message),
-            None if self.has_ended => return Poll::Ready(None),
-            None => {
-                self.has_ended = true;
+        if let UnaryBody::Pieces(pieces) = &mut *self
+            && let Some(piece) = ready!(pieces.as_mut().poll_next(cx))
+        {
+            return Poll::Ready(Some(Ok(Frame::data(piece))));
+        }
+        let frame = match std::mem::replace(&mut *self, UnaryBody::Ended) {
+            UnaryBody::Whole(message) => {
+                *self = UnaryBody::Trailers;
+                Frame::data(message)
+            }
+            UnaryBody::Pieces(_) | UnaryBody::Trailers => {
                 let mut trailers = HeaderMap::with_capacity(1);
                 trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
                 Frame::trailers(trailers)
             }
+            UnaryBody::Ended => return Poll::Ready(None),
         };
         Poll::Ready(Some(Ok(frame)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.has_ended
+        matches!(self, UnaryBody::Ended)
     }
 }

@@ -18,6 +18,7 @@
 //!   reused an exactly-once identity for a different request. That is the client's error
 //!   ([`InvalidRequest::ReusedIdentity`]), not a panic.
 
+mod encoded_keys;
 mod overlap;
 mod post_process;
 mod request;
@@ -26,11 +27,12 @@ mod response;
 mod tests;
 mod watch;
 
+pub(crate) use encoded_keys::EncodedKeys;
 pub use post_process::PostProcessing;
-pub(crate) use request::txn_within;
 pub use request::{
     BranchSteps, RangeRead, ResultStep, Transaction, delete_range, or_zero, put, range, txn,
 };
+pub(crate) use request::{txn_weight, txn_within};
 pub use response::{
     HeaderFields, delete_range_response, key_value, put_response, range_response, txn_response,
 };

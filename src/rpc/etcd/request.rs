@@ -15,6 +15,9 @@ use crate::{
 /// Maximum number of conditions, and of operations in each branch, of a transaction; etcd's default.
 const OPERATIONS_MAX: usize = 128;
 
+/// The [weight](txn_weight) of a condition or an operation beside its keys.
+const ELEMENT_WEIGHT: usize = 64;
+
 /// A parsed read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeRead {
@@ -118,6 +121,19 @@ pub(crate) fn txn_within(
     check_branch(&parsed.txn.success)?;
     check_branch(&parsed.txn.failure)?;
     Ok(parsed)
+}
+
+/// Estimates the work of parsing a transaction, in bytes of keys that are compared. The decoder bounds the depth.
+pub(crate) fn txn_weight(request: &pb::TxnRequest) -> usize {
+    let content = |op: &pb::RequestOp| match &op.request {
+        Some(Request::RequestPut(put)) => put.key.len(),
+        Some(Request::RequestDeleteRange(delete)) => delete.key.len() + delete.range_end.len(),
+        Some(Request::RequestTxn(nested)) => txn_weight(nested),
+        Some(Request::RequestRange(_)) | None => 0,
+    };
+    let ops = request.success.iter().chain(&request.failure);
+    let ops_weight: usize = ops.map(|op| ELEMENT_WEIGHT + content(op)).sum();
+    request.compare.len() * ELEMENT_WEIGHT + ops_weight
 }
 
 /// Returns true if a list in a transaction, or in a nested one, is longer than `most`. The decoder bounds the depth.

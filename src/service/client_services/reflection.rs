@@ -5,8 +5,6 @@ use prost_reflect::prost_types::FileDescriptorSet;
 use tonic::service::Routes;
 use tonic_reflection::{pb, server::Builder};
 
-use crate::service::connections::STREAM_MESSAGE_BYTES_MAX;
-
 /// The package of the service between members, which has a port of its own.
 const PEER_PACKAGE: &str = "sisyphus.peer";
 
@@ -16,9 +14,7 @@ const VALID: &str = "the compiled descriptors are valid";
 pub(super) fn add_to(routes: Routes) -> Routes {
     let v1 = described().build_v1().expect(VALID);
     let v1alpha = described().build_v1alpha().expect(VALID);
-    routes
-        .add_service(v1.max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX))
-        .add_service(v1alpha.max_decoding_message_size(STREAM_MESSAGE_BYTES_MAX))
+    routes.add_service(v1).add_service(v1alpha)
 }
 
 /// Returns the description of all services of the port, with etcd's names of fields.

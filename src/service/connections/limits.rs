@@ -23,10 +23,11 @@ pub struct ConnectionLimits {
 impl ConnectionLimits {
     /// Creates the limits for `connections` with `bytes` of large messages.
     pub fn new(connections: usize, bytes: usize, clock: &Clock) -> ConnectionLimits {
+        let budget = MemoryBudget::new(bytes);
         ConnectionLimits {
             slots: ConnectionSlots::new(connections, clock.clone()),
-            budget: MemoryBudget::new(bytes),
-            oversized: OversizedResponses::new(None),
+            oversized: OversizedResponses::new(&budget, None),
+            budget,
             unread: UnreadResponses::new(clock.clone()),
             traffic: GrpcTraffic::default(),
             refusals: Arc::new(LogLimit::new(clock.clone())),
@@ -36,7 +37,7 @@ impl ConnectionLimits {
     /// Limits single responses by the memory budget of the node, if it has one.
     pub(in crate::service) fn for_memory(self, budget_bytes: Option<u64>) -> ConnectionLimits {
         ConnectionLimits {
-            oversized: OversizedResponses::new(budget_bytes),
+            oversized: OversizedResponses::new(&self.budget, budget_bytes),
             ..self
         }
     }

@@ -6,15 +6,15 @@
 //! |---|---|---|
 //! | open files | a number of connections; if all are taken, the one that is idle for longest is closed | `files`, `slots` |
 //! | frames and streams of HTTP/2 | limits that only a flood reaches | `http2` |
-//! | size of a compressed message | that of a plain one; it counts against the budget | `inflated_body` |
 //! | memory for requests and responses | a budget for the node, a quarter of it for each connection | `budget` |
-//! | memory for responses of watches | half of that budget; they wait for it before they are encoded | `reservation` |
-//! | memory for a whole list, or all events of a revision | an eighth of `--memory`; one at a time above a 32nd | `oversized` |
+//! | memory for responses of watches | half of that budget; they wait for it before they are sent | `reservation` |
+//! | memory for a whole list, or all events of a revision | as much as fits into `--memory`; one at a time above that quarter | `oversized` |
 //! | output that waits for the socket | 64 KiB | `coalescing` |
 //! | time of a handshake, of headers, of a request's body | timeouts | here, `request_body` |
 //! | time of a response | none, until another message lacks the memory | `unread` |
 //!
-//! Messages of up to 64 KiB do not count against the budget, so that they never wait for large ones.
+//! Messages of up to 64 KiB do not count against the budget, so that they never wait for large ones. The bodies of
+//! gRPC and JSON become more than their bytes, so [`messages`](super::messages) charges them.
 //!
 //! A connection holds its slot for as long as its socket is open, in every phase. A port has one socket beyond its
 //! slots: the accepted one that waits for a slot.
@@ -27,7 +27,6 @@ mod budget;
 mod coalescing;
 mod files;
 mod http2;
-mod inflated_body;
 mod limits;
 mod oversized;
 mod request_body;
@@ -52,7 +51,6 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
 };
-use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -64,29 +62,28 @@ pub use self::{
     budget::MemoryBudget, files::RESERVED_FILES, limits::ConnectionLimits, slots::ConnectionSlots,
     traffic::GrpcTraffic,
 };
+pub(super) use self::{
+    budget::UNCOUNTED_BYTES,
+    files::FileShares,
+    http2::Http2Settings,
+    request_body::{BodyRules, RequestBody},
+    reservation::{HeldResponse, RequestMemory},
+    resp::RespPort,
+    response_body::{is_plain_read, no_memory_for_response},
+};
 use self::{
     budget::{ConnectionBudget, UsedMemory},
     coalescing::Coalescing,
-    oversized::{OversizedResponses, OversizedTurn},
-    reservation::ReservedMemory,
-    response_body::{ResponseBody, is_plain_read},
+    oversized::OversizedResponses,
+    reservation::Reservations,
+    response_body::ResponseBody,
     slots::{Activity, ConnectionSlot},
     unread::UnreadResponses,
 };
-pub(super) use self::{
-    files::FileShares,
-    http2::Http2Settings,
-    inflated_body::InflatedBody,
-    request_body::{BodyRules, RequestBody, STREAM_MESSAGE_BYTES_MAX},
-    resp::RespPort,
-};
 use crate::{
-    env::task::{JoinSet, Semaphore, select, sleep, timeout, watch},
+    env::task::{JoinSet, select, sleep, timeout, watch},
     rpc::tls::{HANDSHAKE_TIMEOUT, Security, TlsContext, explain},
-    service::{
-        auth::{CommonName, common_name},
-        grpc::ResponseMemory,
-    },
+    service::auth::{CommonName, common_name},
 };
 
 /// The first byte of a TLS connection: the type of a handshake record (RFC 8446, section 5.1).
@@ -107,7 +104,7 @@ pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + 
 /// The requests of a port.
 pub(super) trait Handler: Clone + Send + Sync + 'static {
     /// Executes a request. Its extensions contain [`Security::Tls`] if it was encrypted, and the [`CommonName`] of the
-    /// client's certificate if there is one. Those of a stream and of a range contain its [`ResponseMemory`].
+    /// client's certificate if there is one. Unless it belongs to gRPC, they contain its [`RequestMemory`].
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
 }
 
@@ -173,14 +170,7 @@ pub(super) struct OpenConnection {
 /// The state of a request, as long as its bodies exist.
 struct RequestState {
     connection: Arc<OpenConnection>,
-    /// The memory that the request's data takes.
-    memory: Mutex<Option<UsedMemory>>,
-    /// The memory of the next large frame of the response, if it was reserved.
-    reserved: Mutex<Option<ReservedMemory>>,
-    /// The right to wait for that memory. Of two waits, the earlier frame might never get what a later one has taken.
-    reserving: Semaphore,
-    /// The turn of that frame, if it is oversized.
-    turn: Mutex<Option<OversizedTurn>>,
+    reserved: Reservations,
 }
 
 impl OpenConnection {
@@ -196,10 +186,7 @@ impl RequestState {
         connection.activity.begin();
         Arc::new(RequestState {
             connection: connection.clone(),
-            memory: Mutex::default(),
-            reserved: Mutex::default(),
-            reserving: Semaphore::new(1),
-            turn: Mutex::default(),
+            reserved: Reservations::default(),
         })
     }
 }
@@ -398,15 +385,17 @@ impl<H: Handler> ServerPort<H> {
         let is_stream = is_grpc && self.streams.iter().any(|stream| path.starts_with(stream));
         let mut body = RequestBody::new(body, is_grpc, self.bodies, state.clone());
         let failure = is_stream.then(|| body.begin_stream());
-        if is_stream || is_read || path.starts_with("/v3") {
-            let memory: Arc<dyn ResponseMemory> = Arc::new(Arc::downgrade(&state));
-            parts.extensions.insert(memory);
+        if is_grpc || path.starts_with("/v3") {
+            body.leave_charge_to_reader();
+        }
+        if !is_grpc {
+            parts.extensions.insert(body.memory());
         }
         let response = self.handler.call(Request::from_parts(parts, body));
         async move {
             let response = response.await;
             // The response no longer uses the request's data.
-            drop(state.memory.lock().take());
+            state.reserved.set_request(None);
             Ok(response.map(|body| ResponseBody::new(body, is_grpc, is_read, failure, state)))
         }
     }

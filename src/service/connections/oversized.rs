@@ -1,58 +1,50 @@
-//! Responses that are large beside the memory budget of the node.
+//! Responses that are too large for a connection's share of the memory for messages.
 //!
 //! A list without a limit and the events of a revision without fragments are one message each, and their size is known only
-//! after they were read. One that outgrows a small share of the budget waits for the node's single turn, and keeps it until
-//! its client has read it. One that the node cannot hold fails.
+//! after they were read. One that outgrows that share waits for the node's single turn, and keeps it until its client has
+//! read it. The turn stands for its memory. One that the node cannot hold fails.
 
 use std::sync::Arc;
 
-use super::unread::UnreadResponse;
+use super::MemoryBudget;
 use crate::{
     env::task::{OwnedSemaphorePermit, Semaphore},
     node::RequestError,
 };
 
-/// The fraction of the budget, as a divisor, that one response may take. It exists twice while it is encoded, and the
-/// allocator may still hold both copies of the one before.
-const LARGEST_SHARE: usize = 8;
-
-/// The fraction of the budget, as a divisor, up to which a response needs no turn.
-const USUAL_SHARE: usize = 32;
+/// The fraction of the node's memory, as a divisor, that remains for its other parts beside the largest response.
+const OTHERS_SHARE: usize = 4;
 
 /// The limit on the oversized responses of a node. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct OversizedResponses {
-    budget_bytes: usize,
+    /// The size up to which a response needs no turn, in bytes.
+    pub usual_bytes: usize,
+    bytes_max: usize,
     turn: Arc<Semaphore>,
 }
 
-/// The right to hold an oversized response.
-pub(super) struct OversizedTurn {
-    pub permit: OwnedSemaphorePermit,
-    pub unread: UnreadResponse,
-}
-
 impl OversizedResponses {
-    /// Creates the limit of a node that may use so much memory. Without a budget no response is oversized.
-    pub fn new(budget_bytes: Option<u64>) -> OversizedResponses {
-        let budget_bytes = budget_bytes.and_then(|bytes| bytes.try_into().ok());
+    /// Creates the limit of a node that may use `memory_bytes`, if that is known.
+    pub fn new(messages: &MemoryBudget, memory_bytes: Option<u64>) -> OversizedResponses {
+        let memory_bytes = memory_bytes.and_then(|bytes| usize::try_from(bytes).ok());
         OversizedResponses {
-            budget_bytes: budget_bytes.unwrap_or(usize::MAX),
+            usual_bytes: messages.share_bytes(),
+            bytes_max: memory_bytes.map_or(usize::MAX, |bytes| bytes - bytes / OTHERS_SHARE),
             turn: Arc::new(Semaphore::new(1)),
         }
     }
 
     /// Returns true if a response that takes so much memory needs the turn. Errors: the node cannot hold it.
     pub fn needs_turn(&self, bytes: usize) -> Result<bool, RequestError> {
-        let bytes_max = self.budget_bytes / LARGEST_SHARE;
-        if bytes > bytes_max {
+        if bytes > self.bytes_max {
             return Err(RequestError::TooLarge(format!(
-                "the response needs more than {} MiB, an eighth of the node's memory budget (JSON counts \
-                 three times): read with a smaller `limit`, watch with `fragment`, or raise `--memory`",
-                bytes_max >> 20
+                "the response needs more than the {} MiB that the node's memory budget has room for: read \
+                 with a smaller `limit`, watch with `fragment`, or raise `--memory`",
+                self.bytes_max >> 20
             )));
         }
-        Ok(bytes > self.budget_bytes / USUAL_SHARE)
+        Ok(bytes > self.usual_bytes)
     }
 
     /// Waits for the turn, after those that came earlier.

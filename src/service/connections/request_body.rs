@@ -13,19 +13,16 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tonic::Status;
 
 use super::{
-    RequestState,
+    RequestMemory, RequestState,
     budget::{UNCOUNTED_BYTES, UsedMemory},
 };
 use crate::{
-    env::task::{oneshot, select, sleep, timeout, watch},
+    env::task::{oneshot, select, sleep, watch},
     rpc::framing::{self, PREFIX_BYTES},
 };
 
 /// The time that incomplete bodies have once the server stops. Their requests have not begun.
 const STOP_GRACE: Duration = Duration::from_millis(500);
-
-/// Maximum size of a message on a stream of a client: two of the largest keys.
-pub(in crate::service) const STREAM_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// The rules for the bodies of a port.
 #[derive(Clone, Copy, Debug)]
@@ -81,8 +78,6 @@ pub(in crate::service) struct RequestBody {
     failure: Option<oneshot::Sender<Status>>,
     /// A received frame that waits for memory.
     waiting: Option<(Frame<Bytes>, MemoryRequest)>,
-    /// A frame that [`RequestBody::poll_arrival`] has received.
-    peeked: Option<io::Result<Frame<Bytes>>>,
     /// Ends when the body takes too long. Created only if it does not arrive at once.
     late: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
@@ -105,7 +100,6 @@ impl RequestBody {
             is_silent: true,
             failure: None,
             waiting: None,
-            peeked: None,
             late: None,
         }
     }
@@ -120,61 +114,27 @@ impl RequestBody {
         failure
     }
 
+    /// Exempts a single message from the budget, because its reader knows better what it takes.
+    pub(super) fn leave_charge_to_reader(&mut self) {
+        self.is_admitted |= matches!(self.rules, BodyRules::Single { .. });
+    }
+
+    /// Returns true if this is a stream of small messages.
+    pub(in crate::service) fn is_stream(&self) -> bool {
+        matches!(self.rules, BodyRules::Messages { .. })
+    }
+
     /// Ends the response with an error, if this is a stream of small messages.
-    pub(super) fn fail_stream(&mut self, status: Status) {
+    pub(in crate::service) fn fail_stream(&mut self, status: Status) {
         if let Some(failure) = self.failure.take() {
             // The response may have ended already.
             let _ = failure.send(status);
         }
     }
 
-    /// Waits until the first frame or the end has arrived. It stays in the body.
-    pub(in crate::service) fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.peeked = ready!(Pin::new(&mut *self).poll_frame(cx));
-        Poll::Ready(())
-    }
-
-    /// Returns the data that has [arrived](Self::poll_arrival), if there is any.
-    pub(in crate::service) fn peek(&self) -> Option<&Bytes> {
-        self.peeked.as_ref()?.as_ref().ok()?.data_ref()
-    }
-
-    /// Returns the size of the largest message that the rules allow, in bytes.
-    pub(super) fn message_bytes_max(&self) -> usize {
-        match self.rules {
-            BodyRules::Messages { .. } => STREAM_MESSAGE_BYTES_MAX,
-            BodyRules::Single { .. } | BodyRules::Stream { .. } => usize::MAX,
-        }
-    }
-
-    /// Replaces the memory of the request by `bytes`. Errors: they are not available in time.
-    pub(super) async fn reserve(&mut self, bytes: usize) -> Result<(), Status> {
-        drop(self.request.memory.lock().take());
-        let memory = self.request.connection.take_memory(bytes);
-        let memory = timeout(self.rules.timeout(), memory).await;
-        let memory =
-            memory.map_err(|_| Status::resource_exhausted("etcdserver: too many requests"))?;
-        *self.request.memory.lock() = Some(memory);
-        Ok(())
-    }
-
-    /// Returns the memory of the request beyond `bytes` to the budget.
-    pub(super) fn shrink_memory(&self, bytes: usize) {
-        if let Some(memory) = self.request.memory.lock().as_mut() {
-            memory.shrink(bytes);
-        }
-    }
-
-    /// Returns the memory of the previous message of a stream. That of a single message is used until its response.
-    pub(super) fn release_stream_memory(&self) {
-        if let BodyRules::Messages { .. } = self.rules {
-            self.shrink_memory(0);
-        }
-    }
-
-    /// Returns true if a received frame has not been passed on.
-    fn holds_frame(&self) -> bool {
-        self.waiting.is_some() || self.peeked.is_some()
+    /// Returns the memory of the request.
+    pub(in crate::service) fn memory(&self) -> RequestMemory {
+        RequestMemory(self.request.clone())
     }
 
     /// Counts received data. Returns the length of the message, as far as the client has announced it.
@@ -294,13 +254,10 @@ impl Body for RequestBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let this = self.get_mut();
-        if let Some(frame) = this.peeked.take() {
-            return Poll::Ready(Some(frame));
-        }
         if let Some((frame, mut memory)) = this.waiting.take() {
             match memory.as_mut().poll(cx) {
                 Poll::Ready(used) => {
-                    *this.request.memory.lock() = Some(used);
+                    this.request.reserved.set_request(Some(used));
                     return Poll::Ready(Some(Ok(frame)));
                 }
                 Poll::Pending => {
@@ -336,13 +293,13 @@ impl Body for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        !self.holds_frame() && self.inner.is_end_stream()
+        self.waiting.is_none() && self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        match self.holds_frame() {
-            false => self.inner.size_hint(),
-            true => SizeHint::default(),
+        match self.waiting {
+            None => self.inner.size_hint(),
+            Some(_) => SizeHint::default(),
         }
     }
 }

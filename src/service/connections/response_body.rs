@@ -13,7 +13,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use tonic::{Status, codegen::http::HeaderMap};
 
-use super::{RequestState, budget::UNCOUNTED_BYTES, reservation::ReservedMemory};
+use super::{HeldResponse, RequestMemory, RequestState, budget::UNCOUNTED_BYTES};
 use crate::env::task::oneshot;
 
 /// The body of a response. The request is in progress as long as it exists.
@@ -28,23 +28,34 @@ pub(in crate::service) struct ResponseBody {
     rest: Option<UnsentData>,
     /// True after the response was cut short by an error.
     is_refused: bool,
-    request: Arc<RequestState>,
+    memory: RequestMemory,
 }
 
 /// Data that waits until the client reads, with its memory.
 struct UnsentData {
     bytes: Bytes,
-    memory: ReservedMemory,
+    memory: HeldResponse,
 }
 
 /// Returns true if the gRPC method at `path` reads keys or leases once, and never has an effect.
-pub(super) fn is_plain_read(path: &str) -> bool {
+pub(in crate::service) fn is_plain_read(path: &str) -> bool {
     matches!(
         path,
         "/etcdserverpb.KV/Range"
             | "/etcdserverpb.KV/RangeStream"
             | "/etcdserverpb.Lease/LeaseTimeToLive"
             | "/etcdserverpb.Lease/LeaseLeases"
+    )
+}
+
+/// Returns the status of a call that was executed, and whose response has no memory.
+pub(in crate::service) fn no_memory_for_response(is_read: bool) -> Status {
+    if is_read {
+        return Status::resource_exhausted("etcdserver: too many requests");
+    }
+    // RESOURCE_EXHAUSTED always means "no effect".
+    Status::unavailable(
+        "etcdserver: no memory for the response, so the outcome is unknown: read before writing again",
     )
 }
 
@@ -63,7 +74,7 @@ impl ResponseBody {
             failure,
             rest: None,
             is_refused: false,
-            request,
+            memory: RequestMemory(request),
         }
     }
 
@@ -72,23 +83,10 @@ impl ResponseBody {
         let mut rest = self.rest.take()?;
         let slice = rest.bytes.split_to(UNCOUNTED_BYTES.min(rest.bytes.len()));
         if !rest.bytes.is_empty() {
-            rest.memory.unread.progressed();
+            rest.memory.sent(slice.len());
             self.rest = Some(rest);
         }
         Some(Frame::data(slice))
-    }
-
-    /// Ends a response for which there is no memory.
-    fn refuse(&mut self) -> Option<Result<Frame<Bytes>, Status>> {
-        self.request.connection.unread.abort_stalled();
-        // RESOURCE_EXHAUSTED always means "no effect", and the request was executed.
-        let status = match self.is_read {
-            true => Status::resource_exhausted("etcdserver: too many requests"),
-            false => Status::unavailable(
-                "etcdserver: no memory for the response, so the outcome is unknown: read before writing again",
-            ),
-        };
-        self.end_with(status)
     }
 
     /// Cuts the response short.
@@ -133,7 +131,7 @@ impl Body for ResponseBody {
             && let Some(Ok(frame)) = &next
             && let Some(data) = frame.data_ref()
         {
-            this.request.connection.traffic.sent(data.len());
+            this.memory.0.connection.traffic.sent(data.len());
         }
         let is_large = |frame: &Frame<Bytes>| {
             frame
@@ -144,7 +142,7 @@ impl Body for ResponseBody {
             Some(Ok(frame)) if is_large(&frame) => frame.into_data().unwrap_or_default(),
             other => return Poll::Ready(other),
         };
-        match this.request.memory_for_frame(data.len()) {
+        match this.memory.hold(data.len()) {
             Some(memory) => {
                 this.rest = Some(UnsentData {
                     bytes: data,
@@ -152,7 +150,7 @@ impl Body for ResponseBody {
                 });
                 Poll::Ready(this.next_slice().map(Ok))
             }
-            None => Poll::Ready(this.refuse()),
+            None => Poll::Ready(this.end_with(no_memory_for_response(this.is_read))),
         }
     }
 

@@ -21,8 +21,9 @@ use crate::env::{
     task::{select, sleep},
 };
 
-/// The time without progress after which a response counts as stalled, in microseconds.
-const STALLED_US: u64 = 5_000_000;
+/// The time without progress after which a response counts as stalled, in microseconds. It is shorter than the usual
+/// timeout, so that a request that waits for the memory can still be executed.
+const STALLED_US: u64 = 3_000_000;
 
 /// The large responses in progress. Clones share them.
 #[derive(Clone, Debug)]

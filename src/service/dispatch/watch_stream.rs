@@ -1,9 +1,7 @@
 //! The responses of a watch stream on the wire.
 //!
 //! All events of a revision are in one response, which has hundreds of megabytes after a large deletion. Tonic would encode it
-//! on the thread that runs Raft. Here such a response is encoded and freed on a blocking thread.
-//!
-//! A large response waits for its memory before it is encoded. Until then it shares its values with other streams.
+//! at once, on the thread that runs Raft. Here such a response waits for its memory, and is encoded in pieces.
 
 use std::{
     pin::Pin,
@@ -18,20 +16,18 @@ use sisyphus_proto::Buffered;
 use tonic::{Status, Streaming, body::Body, codec::Codec, metadata::GRPC_CONTENT_TYPE};
 
 use crate::{
-    env::task::{Receiver, yield_now},
+    env::task::Receiver,
     rpc::{
         framing::{self, PREFIX_BYTES},
         proto::etcdserverpb::{WatchRequest, WatchResponse, watch_server::Watch},
     },
     service::{
-        connections::STREAM_MESSAGE_BYTES_MAX,
-        grpc::{ResponseMemory, WatchService},
-        large_responses::{INLINE_BYTES_MAX, encode_in_turn},
+        connections::{RequestMemory, UNCOUNTED_BYTES},
+        grpc::WatchService,
+        list_message::{ListMessage, MessagePieces, STEP_ITEMS},
+        messages::MessageReader,
     },
 };
-
-/// The most events of a response that is encoded on a thread of the runtime.
-const INLINE_EVENTS_MAX: usize = 8_192;
 
 /// Responses that wait are sent together up to this size, in bytes. Twice as much does not count against the budget.
 const TOGETHER_BYTES: usize = 32 << 10;
@@ -39,7 +35,7 @@ const TOGETHER_BYTES: usize = 32 << 10;
 /// The body of a watch stream.
 struct WatchBody {
     responses: Receiver<Result<WatchResponse, Status>>,
-    memory: Option<Arc<dyn ResponseMemory>>,
+    memory: Option<RequestMemory>,
     next: NextFrame,
 }
 
@@ -47,8 +43,10 @@ struct WatchBody {
 enum NextFrame {
     /// The responses that wait.
     Queued,
-    /// A large response that waits for memory, or is being encoded.
-    Encoding(Pin<Box<dyn Future<Output = Option<Bytes>> + Send>>),
+    /// A large response that is being measured, or waits for memory.
+    Waiting(Pin<Box<dyn Future<Output = Result<MessagePieces, Status>> + Send>>),
+    /// The rest of a large response.
+    Pieces(MessagePieces),
     /// The status of the call; `None` once it was sent.
     Trailers(Option<Status>),
 }
@@ -61,11 +59,15 @@ pub(super) fn is_watch<B>(request: &Request<B>) -> bool {
 }
 
 /// Executes a call of Watch.
-pub(super) async fn call(service: Arc<WatchService>, request: Request<Body>) -> Response<Body> {
+pub(super) async fn call(
+    service: Arc<WatchService>,
+    mut request: Request<MessageReader>,
+) -> Response<Body> {
     let decoder = Buffered::<WatchResponse, WatchRequest>::default().decoder();
-    let bytes_max = Some(STREAM_MESSAGE_BYTES_MAX);
-    let memory = request.extensions().get().cloned();
-    let request = request.map(|body| Streaming::new_request(decoder, body, None, bytes_max));
+    let memory = request.body().memory().clone();
+    request.extensions_mut().insert(memory.for_services());
+    let request =
+        request.map(|reader| Streaming::new_request(decoder, reader.into_body(), None, None));
     let responses = match service.watch(tonic::Request::from_http(request)).await {
         Ok(response) => response.into_inner().into_inner(),
         Err(status) => return status.into_http(),
@@ -73,7 +75,7 @@ pub(super) async fn call(service: Arc<WatchService>, request: Request<Body>) -> 
     let next = NextFrame::Queued;
     let mut response = Response::new(Body::new(WatchBody {
         responses,
-        memory,
+        memory: Some(memory),
         next,
     }));
     response
@@ -94,8 +96,8 @@ impl WatchBody {
                 Ok(response) => match small_length(&response) {
                     Some(length) => framing::append(&mut data, &response, length),
                     None => {
-                        let encoded = encode_large(response, self.memory.clone());
-                        self.next = NextFrame::Encoding(Box::pin(encoded));
+                        let pieces = begin_large(response, self.memory.clone());
+                        self.next = NextFrame::Waiting(Box::pin(pieces));
                     }
                 },
                 Err(status) => self.next = NextFrame::Trailers(Some(status)),
@@ -107,38 +109,25 @@ impl WatchBody {
 
 /// Returns the encoded length of a response; `None` if it is too large to be sent with others.
 fn small_length(response: &WatchResponse) -> Option<u32> {
-    let length = (response.events.len() <= INLINE_EVENTS_MAX).then(|| response.encoded_len())?;
+    let length = (response.events.len() <= STEP_ITEMS).then(|| response.encoded_len())?;
     (PREFIX_BYTES + length <= TOGETHER_BYTES).then_some(length as u32)
 }
 
-/// Encodes a response as soon as there is memory for it. `None` if it is too large for a message.
-async fn encode_large(
-    mut response: WatchResponse,
-    memory: Option<Arc<dyn ResponseMemory>>,
-) -> Option<Bytes> {
-    let events = std::mem::take(&mut response.events);
-    let mut length = response.encoded_len();
-    for (number, slice) in events.chunks(INLINE_EVENTS_MAX).enumerate() {
-        if number > 0 {
-            yield_now().await;
-        }
-        // Each event follows a tag of one byte, and its length.
-        let field = |bytes: usize| 1 + prost::length_delimiter_len(bytes) + bytes;
-        length += slice
-            .iter()
-            .map(|it| field(it.encoded_len()))
-            .sum::<usize>();
-    }
-    let is_inline = events.len() <= INLINE_EVENTS_MAX && length <= INLINE_BYTES_MAX;
-    response.events = events;
-    if let Some(memory) = memory {
-        memory.reserve(PREFIX_BYTES + length).await;
-    }
-    let encode = move || framing::encode_with_length(&response, length);
-    match is_inline {
-        true => encode(),
-        false => encode_in_turn(encode).await,
-    }
+/// Returns the pieces of a response as soon as there is memory for it.
+async fn begin_large(
+    response: WatchResponse,
+    memory: Option<RequestMemory>,
+) -> Result<MessagePieces, Status> {
+    let too_large = "the events of a revision exceed 4 GiB: watch with `fragment`";
+    let message = ListMessage::of_watch(response).await;
+    let message = message.ok_or_else(|| Status::unavailable(too_large))?;
+    let bytes = message.memory_bytes();
+    let Some(memory) = memory.filter(|_| bytes > UNCOUNTED_BYTES) else {
+        return Ok(message.into_pieces(None));
+    };
+    let reserved = memory.reserve_events(bytes).await;
+    reserved.map_err(|error| Status::unavailable(format!("etcdserver: {error}")))?;
+    Ok(message.into_pieces(memory.hold(bytes)))
 }
 
 impl hyper::body::Body for WatchBody {
@@ -149,25 +138,24 @@ impl hyper::body::Body for WatchBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let queued = self.take_queued(cx);
-        let frame = match &mut self.next {
-            _ if !queued.is_empty() => Ok(Frame::data(queued.into())),
-            NextFrame::Queued => return Poll::Pending,
-            NextFrame::Encoding(encoded) => match ready!(encoded.as_mut().poll(cx)) {
-                Some(data) => {
-                    self.next = NextFrame::Queued;
-                    Ok(Frame::data(data))
+        loop {
+            let queued = self.take_queued(cx);
+            self.next = match &mut self.next {
+                _ if !queued.is_empty() => {
+                    return Poll::Ready(Some(Ok(Frame::data(queued.into()))));
                 }
-                None => {
-                    self.next = NextFrame::Trailers(None);
-                    trailers(Status::unavailable(
-                        "the events of a revision exceed 4 GiB: watch with `fragment`",
-                    ))
-                }
-            },
-            NextFrame::Trailers(status) => return Poll::Ready(status.take().map(trailers)),
-        };
-        Poll::Ready(Some(frame))
+                NextFrame::Queued => return Poll::Pending,
+                NextFrame::Waiting(pieces) => match ready!(pieces.as_mut().poll(cx)) {
+                    Ok(pieces) => NextFrame::Pieces(pieces),
+                    Err(status) => NextFrame::Trailers(Some(status)),
+                },
+                NextFrame::Pieces(pieces) => match ready!(pieces.as_mut().poll_next(cx)) {
+                    Some(piece) => return Poll::Ready(Some(Ok(Frame::data(piece)))),
+                    None => NextFrame::Queued,
+                },
+                NextFrame::Trailers(status) => return Poll::Ready(status.take().map(trailers)),
+            };
+        }
     }
 
     fn is_end_stream(&self) -> bool {
@@ -191,15 +179,7 @@ mod tests {
     #[tokio::test]
     async fn small_and_large_responses_keep_their_order_before_the_status() {
         let ((sender, responses), mut expected) = (channel(8), Vec::new());
-        for events in [
-            1,
-            INLINE_EVENTS_MAX + 1,
-            2,
-            INLINE_EVENTS_MAX,
-            3,
-            INLINE_EVENTS_MAX + 2,
-            4,
-        ] {
+        for events in [1, STEP_ITEMS + 1, 2, STEP_ITEMS, 3, STEP_ITEMS + 2, 4] {
             let response = WatchResponse {
                 events: vec![
                     Event {

@@ -81,7 +81,7 @@ pub(super) fn stopping() -> Status {
 }
 
 /// Returns the status of a request that is invalid for `reason`.
-pub(super) fn invalid(reason: &str) -> Status {
+pub(in crate::service) fn invalid(reason: &str) -> Status {
     not_done(Status::invalid_argument(format!("etcdserver: {reason}")))
 }
 

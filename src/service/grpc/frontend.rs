@@ -19,7 +19,8 @@ use crate::{
     rpc::etcd::{BEHIND_ENTRIES, HeaderFields, LEADER_HEARD_MS, MIN_REVISION},
     service::{
         access::Need,
-        auth::{Authenticator, Credentials},
+        auth::{Authenticator, CommonName, Credentials},
+        offload::Offload,
         request::granted_timeout,
         write_identity,
     },
@@ -49,6 +50,8 @@ pub struct Frontend {
     pub(super) gateway: Gateway,
     /// Identifies the callers.
     pub(super) auth: Authenticator,
+    /// Takes the heavy work of requests.
+    pub(in crate::service) offload: Offload,
     /// The interval at which watches that request it receive their progress.
     pub(super) progress_interval: Duration,
     cluster: u64,
@@ -69,6 +72,7 @@ impl Frontend {
         Frontend {
             gateway,
             auth,
+            offload: Offload::new(timeout),
             progress_interval: rare::interval(
                 "progress",
                 PROGRESS_INTERVAL,
@@ -191,16 +195,18 @@ fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a HeaderValue> {
 
 /// Returns the proof of the caller's identity in a request.
 pub(super) fn credentials<T>(request: &Request<T>) -> Credentials {
-    let metadata = request.metadata();
-    let token = TOKENS.iter().find_map(|name| header(metadata, name));
+    let common_name = request.extensions().get().cloned();
+    credentials_in(request.metadata().as_ref(), common_name)
+}
+
+/// Does the same for the headers of a call, and the user in its certificate.
+pub(crate) fn credentials_in(headers: &HeaderMap, common_name: Option<CommonName>) -> Credentials {
+    let token = TOKENS.iter().find_map(|name| find(headers, name));
     let token = token.map(|token| {
         let token = token.as_bytes();
         Bytes::copy_from_slice(token.strip_prefix(b"Bearer ").unwrap_or(token))
     });
-    Credentials {
-        token,
-        common_name: request.extensions().get().cloned(),
-    }
+    Credentials { token, common_name }
 }
 
 /// Returns true if a client wants an error at once if there is no leader.

@@ -9,11 +9,11 @@ use super::{
     frontend::{add_staleness, header, min_revision},
 };
 use crate::{
-    env::task::{Sender, channel, spawn},
+    env::task::{Sender, channel, spawn, yield_now},
     gateway::{Consistency, RangePages, RequestContext, WriteReply},
     machine::{RangeEnd, Txn},
     rpc::{
-        etcd::{self, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
+        etcd::{self, EncodedKeys, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
         proto::etcdserverpb::{
             CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
             PutRequest, PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest,
@@ -21,6 +21,9 @@ use crate::{
         },
     },
 };
+
+/// The [weight](etcd::txn_weight) of the heaviest transaction that is parsed on a thread of the runtime.
+const INLINE_WEIGHT_MAX: usize = 128 << 10;
 
 /// Implementation of etcd's KV service.
 #[derive(Clone)]
@@ -52,6 +55,65 @@ impl KvService {
 }
 
 impl KvService {
+    /// Reads a range. Returns its response, and the keys that come before those in it.
+    pub(in crate::service) async fn read_range(
+        &self,
+        request: Request<RangeRequest>,
+    ) -> Result<(Response<RangeResponse>, EncodedKeys), Status> {
+        let context = self.frontend.admit("KV/Range", &request).await?;
+        let least = min_revision(request.metadata())?;
+        let skip_count = header(request.metadata(), SKIP_COUNT).is_some();
+        let (_, extensions, request) = request.into_parts();
+        let grow = |bytes| {
+            let memory: Option<&Arc<dyn ResponseMemory>> = extensions.get();
+            async move {
+                match memory {
+                    Some(memory) => memory.grow_list(bytes).await,
+                    None => Ok(()),
+                }
+            }
+        };
+        let mut read = etcd::range(request).map_err(errors::of_invalid_request)?;
+        read.query.skip_count = skip_count;
+        let consistency = match least {
+            None if !read.stale => Consistency::Linearizable,
+            _ => Consistency::Stale(least.unwrap_or(0)),
+        };
+        let gateway = &self.frontend.gateway;
+        let mut first_keys = EncodedKeys::default();
+        let reply = match read.post.delegate(&read.query) {
+            Some((query, selection)) => {
+                let offload = |work| self.frontend.offload.run(work);
+                let read = gateway.read_selected_within(
+                    query,
+                    &selection,
+                    consistency,
+                    &context,
+                    grow,
+                    offload,
+                );
+                Box::pin(read).await
+            }
+            // Clients that skip the count read page by page, and a single key is one page.
+            None if skip_count || read.query.keys.end == RangeEnd::Single => {
+                gateway.read(read.query, consistency, &context).await
+            }
+            None => {
+                let join = |kvs| {
+                    first_keys.add(kvs);
+                    grow(first_keys.bytes)
+                };
+                Box::pin(gateway.read_whole_within(read.query, consistency, &context, join)).await
+            }
+        };
+        let reply = reply.map_err(errors::of_request)?;
+        let header = self.frontend.header(reply.revision, reply.term);
+        let response = etcd::range_response(header, &read.post, reply.page);
+        let mut response = Response::new(response.map_err(errors::of_invalid_request)?);
+        add_staleness(response.metadata_mut(), reply.behind);
+        Ok((response, first_keys))
+    }
+
     /// Sends a range page by page. Each page has the usual time or that of the call; the time for all is not limited.
     async fn send_range(
         self,
@@ -107,45 +169,8 @@ impl Kv for KvService {
         &self,
         request: Request<RangeRequest>,
     ) -> Result<Response<RangeResponse>, Status> {
-        let context = self.frontend.admit("KV/Range", &request).await?;
-        let least = min_revision(request.metadata())?;
-        let skip_count = header(request.metadata(), SKIP_COUNT).is_some();
-        let (_, extensions, request) = request.into_parts();
-        let grow = |bytes| {
-            let memory: Option<&Arc<dyn ResponseMemory>> = extensions.get();
-            async move {
-                match memory {
-                    Some(memory) => memory.grow(bytes).await,
-                    None => Ok(()),
-                }
-            }
-        };
-        let mut read = etcd::range(request).map_err(errors::of_invalid_request)?;
-        read.query.skip_count = skip_count;
-        let consistency = match least {
-            None if !read.stale => Consistency::Linearizable,
-            _ => Consistency::Stale(least.unwrap_or(0)),
-        };
-        let gateway = &self.frontend.gateway;
-        let reply = match read.post.delegate(&read.query) {
-            Some((query, selection)) => {
-                let read =
-                    gateway.read_selected_within(query, &selection, consistency, &context, grow);
-                Box::pin(read).await
-            }
-            // Clients that skip the count read page by page, and a single key is one page.
-            None if skip_count || read.query.keys.end == RangeEnd::Single => {
-                gateway.read(read.query, consistency, &context).await
-            }
-            None => {
-                Box::pin(gateway.read_whole_within(read.query, consistency, &context, grow)).await
-            }
-        };
-        let reply = reply.map_err(errors::of_request)?;
-        let header = self.frontend.header(reply.revision, reply.term);
-        let response = etcd::range_response(header, &read.post, reply.page);
-        let mut response = Response::new(response.map_err(errors::of_invalid_request)?);
-        add_staleness(response.metadata_mut(), reply.behind);
+        let (mut response, first_keys) = self.read_range(request).await?;
+        first_keys.prepend_to(response.get_mut());
         Ok(response)
     }
 
@@ -185,12 +210,25 @@ impl Kv for KvService {
     }
 
     async fn txn(&self, mut request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        let txn = etcd::txn_within(take(&mut request), self.frontend.gateway.operations_max());
+        let (message, operations_max) =
+            (take(&mut request), self.frontend.gateway.operations_max());
+        let is_light = etcd::txn_weight(&message) <= INLINE_WEIGHT_MAX;
+        let parse = move || etcd::txn_within(message, operations_max);
+        let txn = if is_light {
+            parse()
+        } else {
+            let parsed = Box::pin(self.frontend.offload.run(parse)).await;
+            parsed.map_err(errors::of_request)?
+        };
         let mut txn = txn.map_err(errors::of_invalid_request)?;
         if self.frontend.gateway.has_whole_ranges() || !txn.txn.writes() {
             txn.delegate_selections();
         }
         let (header, written) = self.write("KV/Txn", &request, txn.txn).await?;
+        if !is_light {
+            // The execution of its reads has just had the thread.
+            yield_now().await;
+        }
         let response = etcd::txn_response(header, &txn.steps, written.reply);
         Ok(Response::new(response.map_err(errors::of_applied_request)?))
     }

@@ -33,7 +33,7 @@ pub use cluster::ClusterService;
 pub use concurrency::ConcurrencyService;
 pub use frontend::Frontend;
 #[cfg(not(feature = "simulated"))]
-pub(crate) use frontend::{requires_leader_in, timeout_in};
+pub(crate) use frontend::{credentials_in, requires_leader_in, timeout_in};
 pub use kv::KvService;
 pub use lease::LeaseService;
 pub use maintenance::MaintenanceService;

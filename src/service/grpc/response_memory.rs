@@ -5,9 +5,10 @@ use crate::node::RequestError;
 /// The memory of a call's responses, which its connection provides.
 #[tonic::async_trait]
 pub(crate) trait ResponseMemory: Send + Sync {
-    /// Waits until the next large response has `bytes`, or as many as one can get. Reduces an earlier reservation to that.
-    async fn reserve(&self, bytes: usize);
+    /// Waits until the list that is being built may take `bytes`. The caller sets the deadline. Errors: it never may.
+    async fn grow_list(&self, bytes: usize) -> Result<(), RequestError>;
 
-    /// Waits until the response that is being built may take `bytes`. Errors: it never may; its reservation has ended.
-    async fn grow(&self, bytes: usize) -> Result<(), RequestError>;
+    /// Waits until the events that are being read may take `bytes`. Errors: they never may (`TooLarge`), or not in time;
+    /// their reservation has ended.
+    async fn grow_events(&self, bytes: usize) -> Result<(), RequestError>;
 }

@@ -305,10 +305,10 @@ impl WatchSession {
                 self.drain().await?;
             }
             if let Some(memory) = self.memory.as_ref().filter(|_| !is_complete || is_large) {
-                // Always before the turn, whose holder must not wait for streams that wait for the turn.
-                memory.reserve(usize::MAX).await;
-                if let Err(error) = memory.grow(part.memory_bytes).await {
-                    return Ok(Err(error));
+                match memory.grow_events(part.memory_bytes).await {
+                    Ok(()) => {}
+                    Err(error @ RequestError::TooLarge(_)) => return Ok(Err(error)),
+                    Err(error) => return self.end_because(error).await.map(Ok),
                 }
             }
             if is_complete {
@@ -416,8 +416,12 @@ impl WatchSession {
     async fn fail(&self, error: QueryError) -> Step {
         let gateway = &self.frontend.gateway;
         let error = gateway.read_error(error, &self.caller).await;
-        self.end(Status::unavailable(format!("etcdserver: {error}")))
-            .await
+        self.end_because(error).await
+    }
+
+    async fn end_because(&self, error: RequestError) -> Step {
+        let status = Status::unavailable(format!("etcdserver: {error}"));
+        self.end(status).await
     }
 
     async fn end(&self, status: Status) -> Step {

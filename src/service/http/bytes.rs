@@ -1,6 +1,5 @@
-//! Bytes in URLs and in JSON.
+//! Bytes in URLs.
 
-use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 
 /// Decodes percent-encoding to bytes. `plus_is_space` applies to query strings, where forms encode spaces
@@ -22,14 +21,6 @@ fn hex(digit: u8) -> Option<u8> {
     char::from(digit).to_digit(16).map(|value| value as u8)
 }
 
-/// Returns a JSON field for bytes: text if they are UTF-8, else base64 under `{name}_base64`.
-pub(super) fn json_field(name: &str, bytes: &[u8]) -> (String, String) {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => (name.to_owned(), text.to_owned()),
-        Err(_) => (format!("{name}_base64"), BASE64_STANDARD.encode(bytes)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -46,13 +37,6 @@ mod tests {
         for broken in ["%", "%4", "%zz", "a%+1"] {
             assert_eq!(percent_decode(broken, true), None, "{broken}");
         }
-    }
-
-    #[test]
-    fn bytes_that_are_not_utf8_become_base64() {
-        let named = |name: &str, text: &str| (name.to_owned(), text.to_owned());
-        assert_eq!(json_field("key", "grün".as_bytes()), named("key", "grün"));
-        assert_eq!(json_field("key", b"\x00\xff"), named("key_base64", "AP8="));
     }
 
     proptest! {

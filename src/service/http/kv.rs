@@ -1,16 +1,14 @@
 //! Requests for one key. The body is the value, the ETag the revision.
 
-use std::error::Error;
-
 use axum::{
     Extension, Json,
-    body::{Body, to_bytes},
+    body::Body,
     extract::State,
     http::{HeaderMap, HeaderValue, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use http_body_util::LengthLimitError;
+use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use serde_json::json;
 
@@ -27,6 +25,7 @@ use crate::{
         etcd::{BEHIND_ENTRIES, LEADER_HEARD_MS},
         tls::explain,
     },
+    service::pace::Pace,
     types::Revision,
 };
 
@@ -108,22 +107,30 @@ pub(super) async fn put(
 }
 
 /// Reads a value of at most `most` bytes. If the client announces more, it is not received at all.
-async fn read_value(body: Body, most: usize) -> HttpResult<Bytes> {
+async fn read_value(mut body: Body, most: usize) -> HttpResult<Bytes> {
     let too_large = || {
         let error =
             format!("the value is too large: at most {most} bytes (`limits.value_bytes_max`)");
         HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, error)
     };
-    if body.size_hint().lower() > most as u64 {
+    let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    if announced > most {
         return Err(too_large());
     }
-    to_bytes(body, most).await.map_err(|error| {
-        let cause = error.source();
-        match cause.is_some_and(|cause| cause.is::<LengthLimitError>()) {
-            true => too_large(),
-            false => HttpError::new(StatusCode::REQUEST_TIMEOUT, explain(&error)),
+    // One buffer, because a list of the frames would be many times as large as tiny ones.
+    let mut value = Vec::new();
+    let mut pace = Pace::default();
+    while let Some(frame) = body.frame().await {
+        let late = |error| HttpError::new(StatusCode::REQUEST_TIMEOUT, explain(&error));
+        let data = frame.map_err(late)?.into_data().unwrap_or_default();
+        if value.len() + data.len() > most {
+            return Err(too_large());
         }
-    })
+        value.reserve(announced.saturating_sub(value.len()));
+        value.extend_from_slice(&data);
+        pace.step().await;
+    }
+    Ok(value.into())
 }
 
 pub(super) async fn delete(

@@ -4,35 +4,33 @@ use std::time::Duration;
 
 use axum::{
     Extension,
-    body::Body,
     extract::State,
     http::{HeaderMap, Uri, header},
     response::Response,
 };
 use bytes::Bytes;
-use serde_json::{Map, Value};
-use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
     App,
-    bytes::json_field,
     error::HttpResult,
     kv::{REVISION, add_staleness},
+    lines::PageLines,
     request::Params,
 };
 use crate::{
-    env::task::{Sender, channel, spawn},
+    env::task::spawn,
     gateway::{Consistency, ReadReply},
-    machine::{Caller, KeyRange, KeyValue, Page, Query, RangeEnd},
+    machine::{Caller, KeyRange, Page, Query, RangeEnd},
     node::RequestError,
+    service::{
+        connections::{HeldResponse, RequestMemory, UNCOUNTED_BYTES},
+        pieces::{BodyClosed, PieceWriter},
+    },
     types::key_after,
 };
 
-/// Number of keys per page; a listing holds few pages in memory.
+/// Number of keys per page; a listing holds one page in memory.
 const PAGE_KEYS: u64 = 256;
-
-/// Number of pages buffered for a slow client.
-const PAGES_AHEAD: usize = 1;
 
 /// A listing in progress.
 struct KeyListing {
@@ -44,14 +42,14 @@ struct KeyListing {
     timeout: Duration,
     /// Number of keys still to be returned.
     remaining: u64,
+    /// The access to the budget; `None` if the routes are served without this crate's ports.
+    memory: Option<RequestMemory>,
 }
-
-/// An encoded page. An error aborts the response, so that a partial listing does not look complete.
-type EncodedPage = Result<Bytes, RequestError>;
 
 pub(super) async fn list(
     State(app): State<App>,
     Extension(caller): Extension<Caller>,
+    memory: Option<Extension<RequestMemory>>,
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
@@ -74,15 +72,17 @@ pub(super) async fn list(
             ..Query::of(prefix_range(prefix))
         },
         remaining: limit,
+        memory: memory.map(|Extension(memory)| memory),
         app,
         caller,
     };
     // The first page determines the revision and the status of the response.
     let first = listing.next_page().await?;
     let (revision, behind) = (first.revision, first.behind);
-    let (pages, body) = channel::<EncodedPage>(PAGES_AHEAD);
-    spawn(listing.send(first, pages));
-    let mut response = Response::new(Body::from_stream(ReceiverStream::new(body)));
+    let held = listing.hold(&first.page)?;
+    let (pieces, body) = PieceWriter::new(Vec::new());
+    spawn(listing.send(first.page, held, pieces));
+    let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(
         header::CONTENT_TYPE,
@@ -109,20 +109,44 @@ impl KeyListing {
         Ok(reply)
     }
 
+    /// Returns the memory of a page, if it counts. Errors: there is none.
+    fn hold(&self, page: &Page) -> Result<Option<HeldResponse>, RequestError> {
+        let bytes = page
+            .kvs
+            .iter()
+            .map(|kv| kv.key.len() + kv.value.len())
+            .sum();
+        let Some(memory) = self.memory.as_ref().filter(|_| bytes > UNCOUNTED_BYTES) else {
+            return Ok(None);
+        };
+        let reason = "no memory for the response: retry, or raise `message_bytes_max`";
+        let refusal = || RequestError::Unavailable(reason.to_owned());
+        memory.hold(bytes).ok_or_else(refusal).map(Some)
+    }
+
     /// Sends all pages. Ends at the end of the range, or when the client disconnects.
-    async fn send(mut self, first: ReadReply, pages: Sender<EncodedPage>) {
-        let mut page = first.page;
+    async fn send(
+        mut self,
+        mut page: Page,
+        mut held: Option<HeldResponse>,
+        mut body: PieceWriter,
+    ) -> Result<(), BodyClosed> {
         loop {
             let has_more = self.advance_past(&page);
-            let turn = self.app.gateway.scan_turn().await;
-            let encoded = encode(page.kvs);
-            drop(turn);
-            if pages.send(Ok(encoded)).await.is_err() || !has_more {
-                return;
+            // Many lists begin their pages a few at a time. None waits for its client during a turn.
+            drop(self.app.gateway.scan_turn().await);
+            let lines = PageLines {
+                body: &mut body,
+                held,
+            };
+            lines.send(page.kvs).await?;
+            if !has_more {
+                return Ok(());
             }
-            page = match self.next_page().await {
-                Ok(reply) => reply.page,
-                Err(error) => return drop(pages.send(Err(error)).await),
+            let next = self.next_page().await;
+            (held, page) = match next.and_then(|next| Ok((self.hold(&next.page)?, next.page))) {
+                Ok(next) => next,
+                Err(error) => return Err(body.abort(&error.to_string()).await),
             };
         }
     }
@@ -157,24 +181,6 @@ fn prefix_range(prefix: Bytes) -> KeyRange {
         false => prefix,
     };
     KeyRange { start, end }
-}
-
-/// Encodes keys and values as JSON lines.
-fn encode(kvs: Vec<KeyValue>) -> Bytes {
-    let mut out = Vec::new();
-    for kv in kvs {
-        let mut line = Map::new();
-        for (name, bytes) in [("key", &kv.key), ("value", &kv.value)] {
-            let (name, text) = json_field(name, bytes);
-            line.insert(name, Value::String(text));
-        }
-        line.insert("create_revision".to_owned(), kv.create_revision.into());
-        line.insert("mod_revision".to_owned(), kv.mod_revision.into());
-        line.insert("version".to_owned(), kv.version.into());
-        out.extend_from_slice(Value::Object(line).to_string().as_bytes());
-        out.push(b'\n');
-    }
-    out.into()
 }
 
 #[cfg(test)]

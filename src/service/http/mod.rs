@@ -51,6 +51,7 @@ mod config;
 pub(super) mod error;
 mod exposition;
 mod kv;
+mod lines;
 mod list;
 mod members;
 mod probes;

@@ -47,6 +47,9 @@ const OPTIONS: [&str; 22] = [
     "from_key",
 ];
 
+/// The maximum number of parameters. Each unknown one is compared with all known ones.
+const PARAMS_MAX: usize = 256;
+
 /// The shortest name in which one wrong letter counts as a misspelling.
 const MISSPELT_LETTERS_MIN: usize = 5;
 
@@ -57,7 +60,12 @@ pub(super) struct Params(Vec<(Bytes, Bytes)>);
 impl Params {
     pub(super) fn parse(query: Option<&str>) -> HttpResult<Params> {
         let pairs = query.unwrap_or_default().split('&');
-        let pairs = pairs.filter(|pair| !pair.is_empty()).map(|pair| {
+        let pairs = pairs.filter(|pair| !pair.is_empty());
+        if pairs.clone().count() > PARAMS_MAX {
+            let error = format!("more than {PARAMS_MAX} parameters: leave out unknown ones");
+            return Err(HttpError::bad_request(error));
+        }
+        let pairs = pairs.map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             Some((percent_decode(name, true)?, percent_decode(value, true)?))
         });
@@ -261,6 +269,7 @@ mod tests {
         assert_eq!(params.number("other"), Ok(0));
         assert!(params.number("val").is_err());
         assert!(Params::parse(Some("key=%f")).is_err());
+        assert!(Params::parse(Some(&"a&".repeat(PARAMS_MAX + 1))).is_err());
         assert!(Params::parse(None).unwrap().key().is_err());
     }
 

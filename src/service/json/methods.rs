@@ -1,13 +1,14 @@
 //! The methods of the JSON API, and the conversion of their messages.
 
-use std::sync::LazyLock;
-
 use bytes::Bytes;
-use prost_reflect::{
-    DescriptorPool, DeserializeOptions, DynamicMessage, MethodDescriptor, SerializeOptions,
-};
-use serde_json::{Deserializer, Serializer};
-use tonic::Status;
+use prost::Message;
+use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor};
+use serde_json::Deserializer;
+
+use crate::{rpc::framing, service::messages::DESCRIPTORS};
+
+/// The most characters of a parser's error, which may quote a whole value.
+const PROBLEM_CHARS_MAX: usize = 300;
 
 /// The paths below `/v3/`, as etcd has them, with service and method.
 pub const METHODS: &[(&str, &str, &str)] = &[
@@ -110,12 +111,6 @@ pub fn grpc_method(path: &str) -> Option<usize> {
     methods.position(|(_, of, name)| *name == method && *of == service)
 }
 
-/// The messages and services with the names of their fields, from the .proto files.
-static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    let bytes = sisyphus_proto::JSON_DESCRIPTORS;
-    DescriptorPool::decode(bytes).expect("the build script wrote valid descriptors")
-});
-
 /// A method of the JSON API.
 #[derive(Clone)]
 pub(super) struct JsonMethod(MethodDescriptor);
@@ -135,6 +130,16 @@ impl JsonMethod {
         format!("/{}/{}", self.0.parent_service().full_name(), self.0.name())
     }
 
+    /// Returns the type of the response.
+    pub fn output(&self) -> MessageDescriptor {
+        self.0.output()
+    }
+
+    /// Returns true if the request is a stream.
+    pub fn takes_stream(&self) -> bool {
+        self.0.is_client_streaming()
+    }
+
     /// Returns true if the response is a stream.
     pub fn returns_stream(&self) -> bool {
         self.0.is_server_streaming()
@@ -145,9 +150,26 @@ impl JsonMethod {
         matches!(self.0.name(), "Watch" | "Observe")
     }
 
-    /// Encodes the JSON of a request as protobuf: one message, or any number if the method takes a stream. Errors: the
-    /// reason why the JSON is invalid.
-    pub fn parse(&self, json: &[u8]) -> Result<Vec<Bytes>, String> {
+    /// Encodes the JSON of a request as the body of a gRPC call: one message, or any number if the method takes a stream.
+    /// Errors: the reason why the JSON is invalid.
+    pub fn parse(&self, json: Vec<u8>) -> Result<Bytes, String> {
+        let mut messages = self.parse_messages(&json)?;
+        drop(json);
+        match (messages.len(), self.takes_stream()) {
+            // An empty body stands for an empty message.
+            (0, false) => messages.push(DynamicMessage::new(self.0.input())),
+            (2.., false) => return Err("more than one JSON value".to_owned()),
+            _ => {}
+        }
+        let mut body = Vec::new();
+        for message in messages {
+            // The size of the JSON is limited.
+            framing::append(&mut body, &message, message.encoded_len() as u32);
+        }
+        Ok(body.into())
+    }
+
+    fn parse_messages(&self, json: &[u8]) -> Result<Vec<DynamicMessage>, String> {
         let options = DeserializeOptions::new().deny_unknown_fields(false);
         let mut input = Deserializer::from_slice(json);
         let mut messages = Vec::new();
@@ -155,28 +177,11 @@ impl JsonMethod {
             let input_type = self.0.input();
             let message =
                 DynamicMessage::deserialize_with_options(input_type, &mut input, &options);
-            let message = message.map_err(|error| format!("invalid JSON: {error}"))?;
-            messages.push(prost::Message::encode_to_vec(&message).into());
-        }
-        match (messages.len(), self.0.is_client_streaming()) {
-            // An empty body stands for an empty message.
-            (0, false) => messages.push(Bytes::new()),
-            (2.., false) => return Err("more than one JSON value".to_owned()),
-            _ => {}
+            messages.push(message.map_err(|error| {
+                format!("invalid JSON: {:.PROBLEM_CHARS_MAX$}", error.to_string())
+            })?);
         }
         Ok(messages)
-    }
-
-    /// Converts a response from protobuf to JSON.
-    pub fn format(&self, message: Bytes) -> Result<Vec<u8>, Status> {
-        let invalid = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
-        let message =
-            DynamicMessage::decode(self.0.output(), message).map_err(|error| invalid(&error))?;
-        let options = SerializeOptions::new().use_proto_field_name(true);
-        let mut json = Vec::new();
-        let written = message.serialize_with_options(&mut Serializer::new(&mut json), &options);
-        written.map_err(|error| invalid(&error))?;
-        Ok(json)
     }
 }
 
@@ -184,6 +189,7 @@ impl JsonMethod {
 mod tests {
     use super::*;
     use crate::rpc::proto::etcdserverpb::{Member, MemberListResponse, RangeRequest};
+    use crate::service::json::writer::JsonWriter;
 
     fn method(path: &str) -> JsonMethod {
         JsonMethod::find(path).expect("the method exists")
@@ -210,20 +216,18 @@ mod tests {
             r#"{"key":"Zm9v","range_end":"Zm9w","limit":"5","unknown":{}}"#,
             r#"{"key":"Zm9v","rangeEnd":"Zm9w","limit":5}"#,
         ] {
-            let messages = range.parse(json.as_bytes()).unwrap();
-            let [message] = &messages[..] else {
-                panic!("{messages:?}");
-            };
-            let parsed: RangeRequest = prost::Message::decode(&message[..]).unwrap();
+            let parsed: RangeRequest = framing::decode(&range.parse(json.into()).unwrap()).unwrap();
             let expected = (&b"foo"[..], &b"fop"[..], 5);
             let found = (&parsed.key[..], &parsed.range_end[..], parsed.limit);
             assert_eq!(found, expected);
         }
-        assert_eq!(range.parse(b" "), Ok(vec![Bytes::new()]));
-        let wrong = range.parse(br#"{"key":"Zm9v!"}"#).unwrap_err();
+        let empty = framing::prefix(0);
+        assert_eq!(range.parse(" ".into()).unwrap(), empty[..]);
+        let wrong = range.parse(r#"{"key":"Zm9v!"}"#.into()).unwrap_err();
         assert!(wrong.contains("line 1"), "{wrong}");
-        assert!(range.parse(b"{} {}").is_err());
-        assert_eq!(method("/v3/watch").parse(b"{}\n{}").unwrap().len(), 2);
+        assert!(range.parse("{} {}".into()).is_err());
+        let stream = method("/v3/watch").parse("{}\n{}".into());
+        assert_eq!(stream.unwrap(), empty.repeat(2));
     }
 
     #[test]
@@ -237,10 +241,12 @@ mod tests {
             }],
             ..MemberListResponse::default()
         };
-        let message = prost::Message::encode_to_vec(&response);
-        let json = method("/v3/cluster/member/list").format(message.into());
+        let (message, mut json) = (response.encode_to_vec(), Vec::new());
+        let output = method("/v3/cluster/member/list").output();
+        let mut writer = JsonWriter::begin(output, message.len(), &mut json);
+        writer.write(&message, &mut json).unwrap();
         assert_eq!(
-            String::from_utf8(json.unwrap()).unwrap(),
+            String::from_utf8(json).unwrap(),
             r#"{"members":[{"ID":"18446744073709551615","peerURLs":["http://a:1"],"isLearner":true}]}"#
         );
     }

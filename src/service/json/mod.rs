@@ -14,42 +14,36 @@
 //! `message`. It has that status as well, unless a result came before it. `/v3beta/` is an older name of `/v3/`.
 //!
 //! * `methods`: the paths and their methods, with the types of their messages.
-//! * `memory`: the share of a response in the budget.
-//! * `grpc_body`: the messages in the body of a gRPC call.
+//! * `request`: the admission and the parsing of a body.
+//! * `response`, `writer`: the translation of a response, as fast as its client reads.
 
-mod grpc_body;
-mod memory;
 mod methods;
+mod request;
+mod response;
+mod writer;
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::{
-    Router,
-    body::{Body, to_bytes},
+    Extension, Router,
+    body::Body,
     extract::{Request, State},
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, request::Parts},
     response::{IntoResponse, Response},
     routing::any,
 };
-use bytes::Bytes;
 use serde_json::json;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 pub(super) use self::methods::{METHODS, grpc_method};
-use self::{
-    grpc_body::{GrpcMessages, encode_messages},
-    memory::JsonMemory,
-    methods::JsonMethod,
+use self::{methods::JsonMethod, request::JsonBody, response::CallResponse};
+use super::{
+    connections::RequestMemory,
+    dispatch::GrpcServices,
+    messages::MessageReader,
+    pieces::{BodyClosed, PieceWriter},
 };
-use super::{dispatch::GrpcServices, grpc::ResponseMemory};
-use crate::{
-    env::task::{Sender, channel, select, spawn, timeout},
-    rpc::tls::explain,
-};
-
-/// The maximum size of a request in bytes. The limits of gRPC messages apply as well.
-const BODY_BYTES_MAX: usize = 64 << 20;
+use crate::env::task::{select, spawn, timeout};
 
 /// The beginning of headers that become metadata of the call.
 const METADATA_PREFIX: &str = "grpc-metadata-";
@@ -57,8 +51,8 @@ const METADATA_PREFIX: &str = "grpc-metadata-";
 /// The time for which a stream that may remain silent withholds its status, in case it fails.
 const SILENCE_MAX: Duration = Duration::from_millis(200);
 
-/// The next message of a stream, `None` at its end, or its failure.
-type StreamMessage = Result<Option<Bytes>, Status>;
+/// The length of the next message of a stream, `None` at its end, or its failure.
+type StreamMessage = Result<Option<usize>, Status>;
 
 /// Returns the address under `/v3/` for one under `/v3beta/`; `None` for all others.
 pub(super) fn without_beta(uri: &Uri) -> Option<Uri> {
@@ -69,61 +63,89 @@ pub(super) fn without_beta(uri: &Uri) -> Option<Uri> {
 }
 
 /// Returns the route for all methods.
-pub(super) fn routes<S: Clone + Send + Sync + 'static>(services: GrpcServices) -> Router<S> {
+pub(super) fn routes<S: Clone + Send + Sync + 'static>(services: Arc<GrpcServices>) -> Router<S> {
     let methods = any(call);
     Router::new()
         .route("/v3/{*method}", methods)
         .with_state(services)
 }
 
-async fn call(State(services): State<GrpcServices>, request: Request) -> Response {
-    let called = execute(&services, request).await;
+async fn call(
+    State(services): State<Arc<GrpcServices>>,
+    Extension(memory): Extension<RequestMemory>,
+    request: Request,
+) -> Response {
+    let called = execute(services, memory, request).await;
     called.unwrap_or_else(|status| error_response(&status))
 }
 
-async fn execute(services: &GrpcServices, request: Request) -> Result<Response, Status> {
+async fn execute(
+    services: Arc<GrpcServices>,
+    memory: RequestMemory,
+    request: Request,
+) -> Result<Response, Status> {
     let (parts, body) = request.into_parts();
     let method = JsonMethod::find(parts.uri.path());
     let method = method.ok_or_else(|| Status::not_found("Not Found"))?;
     if parts.method != Method::POST {
         return Err(Status::unimplemented("Method Not Allowed"));
     }
-    let json = to_bytes(body, BODY_BYTES_MAX).await;
-    let json = json.map_err(|error| Status::invalid_argument(explain(&error)))?;
-    let messages = method.parse(&json).map_err(Status::invalid_argument)?;
-    let call = grpc_request(&method, &parts, encode_messages(&messages))?;
-    let mut responses = GrpcMessages::new(services.call(call).await);
+    let call = grpc_request(&method, &parts)?;
+    let admission = services.rules.admission(&call, memory.clone());
+    let mut body = JsonBody::new(body);
+    let messages = match body.parse(&method, &services, &admission).await {
+        Ok(messages) => messages,
+        Err(status) => {
+            memory.release();
+            body.discard().await;
+            return Err(status);
+        }
+    };
+    let call = MessageReader::of_bytes(call.map(|()| messages), method.takes_stream(), admission);
+    let response = services.call(call).await;
+    memory.release();
+    let response = CallResponse::new(method.clone(), response, memory);
     if method.returns_stream() {
-        return Ok(stream_response(method, responses).await);
+        return Ok(stream_response(&method, response).await);
     }
-    let message = responses.next().await?;
-    let message = message.ok_or_else(|| Status::internal("the call returned no message"))?;
-    Ok(json_response(
-        StatusCode::OK,
-        method.format(message)?.into(),
-    ))
+    unary_response(response).await
+}
+
+/// Returns the response of a unary call. A large one is translated while it is sent.
+async fn unary_response(mut response: CallResponse) -> Result<Response, Status> {
+    let length = response.next_message().await?;
+    let length = length.ok_or_else(|| Status::internal("the call returned no message"))?;
+    let mut json = Vec::new();
+    let writer = response.begin(length, &mut json).await?;
+    if writer.is_complete() {
+        return Ok(json_response(StatusCode::OK, json.into()));
+    }
+    let (mut pieces, body) = PieceWriter::new(json);
+    spawn(async move {
+        response.send_rest(writer, &mut pieces).await?;
+        drop(response);
+        pieces.flush().await
+    });
+    Ok(json_response(StatusCode::OK, body))
 }
 
 /// Returns the response of a stream, once its first message has decided the status.
-async fn stream_response(method: JsonMethod, mut responses: GrpcMessages) -> Response {
+async fn stream_response(method: &JsonMethod, mut response: CallResponse) -> Response {
     let first = match method.may_be_silent() {
-        true => timeout(SILENCE_MAX, responses.next()).await.ok(),
-        false => Some(responses.next().await),
+        true => timeout(SILENCE_MAX, response.next_message()).await.ok(),
+        false => Some(response.next_message().await),
     };
     if let Some(Err(status)) = &first {
         return json_response(http_status(status.code()), error_line(status).into());
     }
-    let (lines, stream) = channel(1);
-    spawn(send_lines(method, first, responses, lines));
-    json_response(
-        StatusCode::OK,
-        Body::from_stream(ReceiverStream::new(stream)),
-    )
+    let (lines, body) = PieceWriter::new(Vec::new());
+    spawn(send_lines(first, response, lines));
+    json_response(StatusCode::OK, body)
 }
 
-/// Creates the gRPC call of a request.
-fn grpc_request(method: &JsonMethod, parts: &Parts, body: Bytes) -> Result<Request, Status> {
-    let mut request = Request::new(Body::from(body));
+/// Creates the gRPC call of a request, without its messages.
+fn grpc_request(method: &JsonMethod, parts: &Parts) -> Result<Request<()>, Status> {
+    let mut request = Request::new(());
     *request.method_mut() = Method::POST;
     let path = method.grpc_path().parse();
     *request.uri_mut() = path.map_err(|_| Status::internal("invalid path"))?;
@@ -131,10 +153,6 @@ fn grpc_request(method: &JsonMethod, parts: &Parts, body: Bytes) -> Result<Reque
     let content_type = HeaderValue::from_static("application/grpc");
     headers.insert(header::CONTENT_TYPE, content_type);
     headers.extend(metadata(&parts.headers));
-    if let Some(memory) = parts.extensions.get().cloned() {
-        let memory: Arc<dyn ResponseMemory> = Arc::new(JsonMemory(memory));
-        request.extensions_mut().insert(memory);
-    }
     Ok(request)
 }
 
@@ -152,33 +170,34 @@ fn metadata(headers: &HeaderMap) -> impl Iterator<Item = (HeaderName, HeaderValu
 
 /// Sends the responses of a stream as lines until it ends, or the client has gone.
 async fn send_lines(
-    method: JsonMethod,
     mut first: Option<StreamMessage>,
-    mut responses: GrpcMessages,
-    lines: Sender<Result<Bytes, Infallible>>,
-) {
-    loop {
+    mut response: CallResponse,
+    mut lines: PieceWriter,
+) -> Result<(), BodyClosed> {
+    let status = loop {
         let next = match first.take() {
             Some(first) => first,
             None => select! {
                 biased;
-                () = lines.closed() => return,
-                next = responses.next() => next,
+                () = lines.closed() => return Ok(()),
+                next = response.next_message() => next,
             },
         };
-        let result = match next {
-            Ok(Some(message)) => method.format(message),
-            Ok(None) => return,
-            Err(status) => Err(status),
+        lines.piece.extend_from_slice(b"{\"result\":");
+        let writer = match next {
+            Ok(Some(length)) => response.begin(length, &mut lines.piece).await,
+            Ok(None) => return Ok(()),
+            Err(status) => break status,
         };
-        let (line, is_last) = match result {
-            Ok(result) => ([&b"{\"result\":"[..], &result, b"}\n"].concat(), false),
-            Err(status) => (error_line(&status), true),
-        };
-        if lines.send(Ok(line.into())).await.is_err() || is_last {
-            return;
+        match writer {
+            Ok(writer) => response.send_rest(writer, &mut lines).await?,
+            Err(status) => break status,
         }
-    }
+        lines.piece.extend_from_slice(b"}\n");
+        lines.flush().await?;
+    };
+    lines.piece = error_line(&status);
+    lines.flush().await
 }
 
 /// Returns the last line of a stream that has failed.

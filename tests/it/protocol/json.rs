@@ -140,3 +140,19 @@ async fn every_counter_exceeds_a_negative_operand() {
         400
     );
 }
+
+#[tokio::test]
+async fn a_large_message_with_an_invalid_token_asks_for_a_new_login() {
+    let cluster = Cluster::start_with("large-with-old-token", 1, &["--bcrypt-cost=4"]);
+    let to = ready(&cluster, 0).await;
+    enable_users(to).await;
+    let body = json!({ "key": KEY, "value": "AAAA".repeat(1 << 20) });
+    let response = call(to, "kv/put", &["authorization: old"], body).await;
+    assert_eq!(response.json()["error"], "etcdserver: invalid auth token");
+    // The refusal does not wait for the message.
+    let connection = connect(to, 1 << 20).await;
+    let mut put = RawCall::begin(&connection, "/etcdserverpb.KV/Put", &[("token", "old")]).await;
+    put.send(vec![0, 0, 16, 0, 0].into(), false);
+    let refused = put.next::<()>().await.unwrap_err();
+    assert_eq!(refused.message(), "etcdserver: invalid auth token");
+}

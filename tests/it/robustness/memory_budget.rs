@@ -11,22 +11,30 @@ use sisyphus::{
 use tonic::{Code, Status};
 
 use crate::{
-    api::call::{RawCall, connect},
+    api::{
+        call::{RawCall, connect},
+        client::send,
+    },
     support::Cluster,
 };
 
 const BUDGET_MIB: u64 = 192;
 const VALUE_BYTES: usize = 1 << 20;
 
-/// The keys below `a`, which fit into an eighth of the budget. As many below `b` make the whole store too large.
-const KEYS: usize = 20;
+/// The keys below `a`, which take more than a third of the budget.
+const KEYS: usize = 70;
 
-async fn filled(name: &str) -> Cluster {
-    let cluster = Cluster::start_with(name, 1, &["--memory", &format!("{BUDGET_MIB}MiB")]);
+/// The smallest budget, and a number of keys for which it has no room.
+const SMALL_BUDGET_MIB: u64 = 128;
+const TOO_MANY_KEYS: usize = 100;
+
+/// Starts a node with so much memory, and with so many keys.
+async fn filled(name: &str, memory_mib: u64, keys: usize) -> Cluster {
+    let cluster = Cluster::start_with(name, 1, &["--memory", &format!("{memory_mib}MiB")]);
     cluster.leader().await;
     let mut client = cluster.client(0);
-    for (folder, key) in (0..KEYS).flat_map(|key| [("a", key), ("b", key)]) {
-        let (key, value) = (format!("{folder}{key}"), vec![7; VALUE_BYTES]);
+    for key in 0..keys {
+        let (key, value) = (format!("a{key}"), vec![7; VALUE_BYTES]);
         client.put(key.into(), value.into()).await.unwrap();
     }
     cluster
@@ -40,10 +48,10 @@ async fn begin(address: &str, method: &str, request: impl Message, is_last: bool
     call
 }
 
-async fn list(address: String, end: &'static str, order: SortOrder) -> Result<usize, Status> {
+async fn list(address: String, order: SortOrder) -> Result<usize, Status> {
     let request = RangeRequest {
         key: "a".into(),
-        range_end: end.into(),
+        range_end: "b".into(),
         sort_order: order.into(),
         ..RangeRequest::default()
     };
@@ -51,10 +59,10 @@ async fn list(address: String, end: &'static str, order: SortOrder) -> Result<us
     Ok(call.next::<RangeResponse>().await?.kvs.len())
 }
 
-async fn watch(address: &str, end: &'static str, fragment: bool) -> RawCall {
+async fn watch(address: &str, fragment: bool) -> RawCall {
     let create = WatchCreateRequest {
         key: "a".into(),
-        range_end: end.into(),
+        range_end: "b".into(),
         prev_kv: true,
         fragment,
         ..WatchCreateRequest::default()
@@ -86,25 +94,43 @@ async fn events(mut call: RawCall) -> Result<usize, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_lists_take_turns_and_one_beyond_the_budget_is_refused() {
-    let cluster = filled("budget-lists").await;
+async fn large_lists_take_turns_and_exist_only_once() {
+    let cluster = filled("budget-lists", BUDGET_MIB, KEYS).await;
     let address = || cluster.address(0).to_owned();
     let orders = [SortOrder::None, SortOrder::Descend];
-    let lists = (orders.repeat(8).into_iter()).map(|order| spawn(list(address(), "b", order)));
+    let lists = (orders.repeat(3).into_iter()).map(|order| spawn(list(address(), order)));
     for list in lists.collect::<Vec<_>>() {
         assert_eq!(list.await.unwrap().unwrap(), KEYS);
     }
-    for order in orders {
-        let error = list(address(), "c", order).await.unwrap_err();
-        assert_eq!(error.code(), Code::ResourceExhausted);
-        assert!(error.message().contains("raise `--memory`"), "{error}");
-    }
+    let (to, body) = (
+        address().parse().unwrap(),
+        br#"{"key":"YQ==","range_end":"Yg=="}"#,
+    );
+    let response = send(to, "POST /v3/kv/range", &["grpc-timeout: 30S"], body).await;
+    assert!(response.body.len() > KEYS * VALUE_BYTES / 3 * 4);
+    assert!(
+        response
+            .text()
+            .ends_with(&format!(r#"}}],"count":"{KEYS}"}}"#))
+    );
     cluster.assert_peak_below(0, BUDGET_MIB);
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_list_beyond_the_budget_is_refused() {
+    let cluster = filled("budget-refused", SMALL_BUDGET_MIB, TOO_MANY_KEYS).await;
+    for order in [SortOrder::None, SortOrder::Descend] {
+        let error = list(cluster.address(0).to_owned(), order)
+            .await
+            .unwrap_err();
+        assert_eq!(error.code(), Code::ResourceExhausted);
+        assert!(error.message().contains("raise `--memory`"), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_list_that_is_not_read_loses_its_turn() {
-    let cluster = filled("budget-unread").await;
+    let cluster = filled("budget-unread", BUDGET_MIB, KEYS).await;
     let request = RangeRequest {
         key: "a".into(),
         range_end: "b".into(),
@@ -112,33 +138,68 @@ async fn a_list_that_is_not_read_loses_its_turn() {
     };
     let mut unread = begin(cluster.address(0), "KV/Range", request, true).await;
     unread.accepted().await.unwrap();
-    let listed = list(cluster.address(0).to_owned(), "b", SortOrder::None);
+    let listed = list(cluster.address(0).to_owned(), SortOrder::None);
     assert_eq!(listed.await.unwrap(), KEYS);
     assert!(cluster.log(0).contains("does not read its response"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_revisions_take_turns_and_one_beyond_the_budget_ends_its_watch() {
-    let cluster = filled("budget-events").await;
+async fn large_revisions_take_turns_and_exist_only_once() {
+    let cluster = filled("budget-events", BUDGET_MIB, KEYS).await;
     let address = cluster.address(0);
-    let too_large = spawn(events(watch(address, "c", false).await));
-    let in_fragments = spawn(events(watch(address, "c", true).await));
-    let mut fitting = Vec::new();
-    for _ in 0..12 {
-        fitting.push(spawn(events(watch(address, "b", false).await)));
+    let mut watchers = Vec::new();
+    for fragment in [true, false, false, false, false] {
+        watchers.push(spawn(events(watch(address, fragment).await)));
     }
+    delete_all(address).await;
+    for watcher in watchers {
+        assert_eq!(watcher.await.unwrap(), Ok(KEYS));
+    }
+    cluster.assert_peak_below(0, BUDGET_MIB);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revision_beyond_the_budget_ends_a_watch_without_fragments() {
+    let cluster = filled("budget-ended", SMALL_BUDGET_MIB, TOO_MANY_KEYS).await;
+    let address = cluster.address(0);
+    let too_large = spawn(events(watch(address, false).await));
+    let in_fragments = spawn(events(watch(address, true).await));
+    delete_all(address).await;
+    assert_eq!(in_fragments.await.unwrap(), Ok(TOO_MANY_KEYS));
+    let reason = too_large.await.unwrap().unwrap_err();
+    assert!(reason.contains("watch with `fragment`"), "{reason}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn few_large_results_of_transactions_are_built_at_a_time() {
+    let cluster = filled("budget-transactions", BUDGET_MIB, KEYS).await;
+    let read = |key| RequestOp {
+        request: Some(request_op::Request::RequestRange(RangeRequest {
+            key: format!("a{}", key % KEYS).into(),
+            ..RangeRequest::default()
+        })),
+    };
+    let mut calls = Vec::new();
+    for first in 0..30 {
+        let txn = TxnRequest {
+            success: (first..first + 15).map(read).collect(),
+            ..TxnRequest::default()
+        };
+        calls.push(begin(cluster.address(0), "KV/Txn", txn, true).await);
+    }
+    for mut call in calls {
+        // Most are refused, because the responses before them are not read.
+        let _ = call.accepted().await;
+    }
+    cluster.assert_peak_below(0, BUDGET_MIB);
+}
+
+async fn delete_all(address: &str) {
     let request = DeleteRangeRequest {
         key: "a".into(),
-        range_end: "c".into(),
+        range_end: "b".into(),
         ..DeleteRangeRequest::default()
     };
     let mut deletion = begin(address, "KV/DeleteRange", request, true).await;
     deletion.next::<DeleteRangeResponse>().await.unwrap();
-    for watcher in fitting {
-        assert_eq!(watcher.await.unwrap(), Ok(KEYS));
-    }
-    assert_eq!(in_fragments.await.unwrap(), Ok(2 * KEYS));
-    let reason = too_large.await.unwrap().unwrap_err();
-    assert!(reason.contains("watch with `fragment`"), "{reason}");
-    cluster.assert_peak_below(0, BUDGET_MIB);
 }
