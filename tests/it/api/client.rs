@@ -42,17 +42,22 @@ pub async fn send(to: SocketAddr, line: &str, headers: &[&str], body: &[u8]) -> 
 
 /// Sends a request without reading the response.
 pub async fn begin(to: SocketAddr, line: &str, headers: &[&str], body: &[u8]) -> TcpStream {
+    let mut stream = begin_head(to, line, headers, body.len()).await;
+    stream.write_all(body).await.unwrap();
+    stream
+}
+
+/// Sends the head of a request whose body has so many bytes.
+pub async fn begin_head(to: SocketAddr, line: &str, headers: &[&str], bytes: usize) -> TcpStream {
     let mut stream = TcpStream::connect(to).await.unwrap();
     let mut request = format!(
-        "{line} HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: {}\r\n",
-        body.len()
+        "{line} HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: {bytes}\r\n"
     );
     headers
         .iter()
         .for_each(|header| request += &format!("{header}\r\n"));
     request += "\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
-    stream.write_all(body).await.unwrap();
     stream
 }
 

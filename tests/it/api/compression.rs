@@ -35,13 +35,15 @@ pub async fn node_with_little_memory() -> SingleNode {
     }
 }
 
-fn gzip(data: &[u8]) -> Vec<u8> {
+/// Compresses data.
+pub fn gzip(data: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(data).unwrap();
     encoder.finish().unwrap()
 }
 
-fn compressed(gzip: &[u8]) -> Bytes {
+/// Returns compressed data as a message with its prefix.
+pub fn compressed(gzip: &[u8]) -> Bytes {
     let length = (gzip.len() as u32).to_be_bytes();
     [&[1][..], &length, gzip].concat().into()
 }

@@ -5,7 +5,7 @@ mod bursts;
 pub mod call;
 pub mod client;
 mod client_package;
-mod compression;
+pub mod compression;
 mod console;
 mod deployed;
 mod framing;

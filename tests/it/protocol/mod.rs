@@ -40,7 +40,8 @@ async fn ready(cluster: &Cluster, at: usize) -> SocketAddr {
     to
 }
 
-async fn get(to: SocketAddr, target: &str) -> HttpResponse {
+/// Sends a GET request.
+pub async fn get(to: SocketAddr, target: &str) -> HttpResponse {
     send(to, &format!("GET {target}"), &[], b"").await
 }
 
@@ -58,7 +59,7 @@ async fn must(to: SocketAddr, method: &str, headers: &[&str], body: Value) -> Va
 }
 
 /// Creates the users root and joe, who may read the key `k` alone, and requires a login.
-async fn enable_users(to: SocketAddr) {
+pub async fn enable_users(to: SocketAddr) {
     for (method, body) in [
         ("user/add", json!({ "name": "root", "password": "pw" })),
         ("user/add", json!({ "name": "joe", "password": "pw" })),
@@ -76,7 +77,7 @@ async fn enable_users(to: SocketAddr) {
 }
 
 /// Returns a token of a user.
-async fn login(to: SocketAddr, name: &str) -> String {
+pub async fn login(to: SocketAddr, name: &str) -> String {
     let login = json!({ "name": name, "password": "pw" });
     let response = must(to, "auth/authenticate", &[], login).await;
     response["token"].as_str().unwrap().to_owned()

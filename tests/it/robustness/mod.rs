@@ -7,6 +7,7 @@
 )]
 
 mod connections;
+mod costly_requests;
 mod damage;
 mod descriptors;
 mod earlier_releases;

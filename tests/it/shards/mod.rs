@@ -57,7 +57,7 @@ async fn sharded(name: &str, size: usize) -> Cluster {
 }
 
 /// Waits until every running node knows a leader of each of so many shards, and so many voters.
-async fn await_shards(cluster: &Cluster, shards: usize, voters: usize) {
+pub async fn await_shards(cluster: &Cluster, shards: usize, voters: usize) {
     for at in cluster.running() {
         let is_complete = |it: &&Shard| it.leader != 0 && it.voters.len() == voters;
         await_map(cluster, at, |map| {
