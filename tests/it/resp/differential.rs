@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use sisyphus::rng::Rng;
 
 use super::{client::Redis, sicli, start};
-use crate::support::{free_addresses, needs};
+use crate::support::{Cluster, free_addresses, needs};
 
 /// The number of pipelines for each protocol and number of shards.
 const PIPELINES: usize = 600;
@@ -66,13 +66,24 @@ const VALUES: [&str; 9] = [
 ];
 
 /// A server, killed when dropped.
-struct ServerProcess(Child);
+pub(super) struct ServerProcess(Child);
 
 impl Drop for ServerProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+/// Starts a real server in the directory of a cluster, and connects to it; `None` if none is installed.
+pub(super) fn start_redis(cluster: &Cluster) -> Option<(ServerProcess, Redis)> {
+    let mut server = Command::new(needs::tool(&needs::REDIS)?);
+    let address = free_addresses(1).remove(0);
+    let (host, port) = address.split_once(':').unwrap();
+    server.args(["--bind", host, "--port", port, "--save", ""]);
+    server.current_dir(cluster.dir()).stdout(Stdio::null());
+    let server = ServerProcess(server.spawn().unwrap());
+    Some((server, Redis::connect(&address)))
 }
 
 /// A source of commands.
@@ -136,22 +147,10 @@ fn rounded(item: &str) -> String {
 
 #[test]
 fn random_commands_are_answered_like_redis() {
-    let Some(program) = needs::tool(&needs::REDIS) else {
+    let (cluster, mut ours) = start("resp-differential", 1, &[]);
+    let Some((_server, mut theirs)) = start_redis(&cluster) else {
         return;
     };
-    let (cluster, mut ours) = start("resp-differential", 1, &[]);
-    let address = free_addresses(1).remove(0);
-    let (host, port) = address.split_once(':').unwrap();
-    let mut server = Command::new(program);
-    server.args(["--bind", host, "--port", port, "--save", ""]);
-    let _server = ServerProcess(
-        server
-            .current_dir(cluster.dir())
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap(),
-    );
-    let mut theirs = Redis::connect(&address);
     let seed = std::env::var("SEED").map_or(1, |it| it.parse().unwrap());
     let mut source = RandomCommands {
         rng: Rng::new(seed),
