@@ -12,6 +12,7 @@ mod durability;
 mod limits;
 mod listings;
 mod refusals;
+mod scripts;
 mod users;
 
 use self::{

@@ -1,0 +1,32 @@
+local function changed(change, ...)
+  local list = {1, 2, "c", 4}
+  return list, change(list, ...)
+end
+for place = -2, 7 do
+  try(changed, table.insert, place, "new")
+  try(changed, table.remove, place)
+  try(table.concat, {1, 2.5, "c", 4}, ", ", place)
+  try(table.concat, {1, 2.5, "c", 4}, 0, 2, place)
+  try(unpack, {1, 2, 3}, place, 4)
+end
+try(changed, table.insert, "last")
+try(changed, table.remove)
+try(table.concat, NUMBERS, " ")
+try(table.concat, {{}})
+try(table.maxn, {1, [7.5] = 1, a = 1})
+try(table.getn, {1, 2})
+try(table.sort, {1, "a"})
+try(function() return select("#", unpack({}, 1, 7997)) end)
+try(error, "text")
+try(error, {err = "text"})
+try(function() error("text", 2) end)
+try(nil)
+try(unpack, {}, 1, 8001)
+try(tonumber, "ff", 16)
+try(tonumber, (" "):rep(100) .. 12)
+try(math.max, 1, "3", 2)
+try(math.min)
+try(rawset, redis, "call", 1)
+try(table.insert, _G, 1)
+try(redis.sha1hex, 1 / 3)
+return lines
