@@ -116,6 +116,11 @@ impl WorkMeter {
         self.excess().map_or(Ok(()), |it| Err(self.abort(it)))
     }
 
+    /// Makes the next charge look at the clock, however small it is.
+    pub fn check_next(&self) {
+        self.checked_work.set(0);
+    }
+
     /// Counts a pass over so many bytes.
     pub fn charge_bytes(&self, bytes: usize) -> Fallible<()> {
         self.charge((bytes / WORK_BYTES) as u64)

@@ -90,7 +90,9 @@ impl InstructionMeter {
         self.charge(CALL_INSTRUCTIONS + (bytes / INSTRUCTION_BYTES) as u64)
     }
 
-    pub fn remaining(&self) -> u64 {
-        INSTRUCTIONS_MAX.saturating_sub(self.count.get())
+    /// Counts the instructions between two hooks. They may have been slow, so the deadline is checked each time.
+    pub fn charge_hook(&self, instructions: u32) -> mlua::Result<()> {
+        self.work.check_next();
+        self.charge(instructions.into())
     }
 }

@@ -124,13 +124,20 @@ fn compile(lua: &Lua, source: &[u8]) -> mlua::Result<Function> {
     chunk.set_mode(ChunkMode::Text).into_function()
 }
 
+/// Returns an error without the calls of the host's functions through which it has passed.
+fn root_cause(error: &mlua::Error) -> &mlua::Error {
+    match error {
+        mlua::Error::CallbackError { cause, .. } => root_cause(cause),
+        other => other,
+    }
+}
+
 /// Returns the reply to a failure of the interpreter.
 fn failure(cause: &mlua::Error) -> RespFrame {
-    match cause {
+    match root_cause(cause) {
         mlua::Error::SyntaxError { message, .. } => error(format_args!(
             "Error compiling script (new function): {message}"
         )),
-        mlua::Error::CallbackError { cause, .. } => failure(cause),
         mlua::Error::RuntimeError(message) => error(message),
         other => error(other),
     }
@@ -178,7 +185,7 @@ impl ScriptCall {
         keys.database = self.database.clone();
         let result = self.interpret(keys, &InstructionMeter::new(keys.meter.clone()));
         keys.release(bytes);
-        result.map_err(|cause| match cause {
+        result.map_err(|cause| match root_cause(&cause) {
             mlua::Error::SyntaxError { .. } => failure(&cause),
             mlua::Error::MemoryError(_) => {
                 (keys.meter).abort(UnitAbort::Lacks(Shortage::ScriptMemory))
@@ -200,8 +207,11 @@ impl ScriptCall {
         }
         let (counter, triggers) = (meter.clone(), HookTriggers::new());
         let instructions = hook_instructions(memory_bytes);
-        lua.set_hook(triggers.every_nth_instruction(instructions), move |_, _| {
-            (counter.charge(instructions.into())).map(|()| VmState::Continue)
+        // The hook of a thread is slower, and fails while a function has about 8,000 values on its stack.
+        lua.set_global_hook(triggers.every_nth_instruction(instructions), move |_, _| {
+            counter
+                .charge_hook(instructions)
+                .map(|()| VmState::Continue)
         })?;
         let (seed, keys) = (keys.rng.next_u64(), RefCell::new(keys));
         let (is_ok, result): (bool, Value) = lua.scope(|scope| {
