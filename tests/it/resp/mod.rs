@@ -5,7 +5,7 @@
     reason = "the tests use processes and sockets"
 )]
 
-mod client;
+pub mod client;
 mod databases;
 mod differential;
 mod durability;

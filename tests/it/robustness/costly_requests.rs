@@ -1,11 +1,16 @@
 //! The costliest requests within the limits of each protocol, and some beyond them. None may stop a node.
 
+mod redis;
+
 use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use prost::Message;
 use sisyphus::{
-    env::task::{select, sleep, timeout},
+    env::{
+        run_blocking,
+        task::{select, sleep, timeout},
+    },
     rpc::{
         framing,
         proto::etcdserverpb::{request_op::Request, watch_request::RequestUnion, *},
@@ -50,6 +55,8 @@ enum CostlyRequest {
     Json(&'static str, String),
     /// A request line of the HTTP API, with a body.
     Http(String, Vec<u8>),
+    /// Commands of one Redis connection.
+    Redis(Vec<String>),
 }
 
 /// A request, with parts of its outcomes.
@@ -262,6 +269,12 @@ impl CostlyRequest {
             CostlyRequest::Grpc(method, body) => {
                 return call(to, method, body.clone(), token).await;
             }
+            CostlyRequest::Redis(commands) => {
+                let (address, commands) = (cluster.redis_address(at).to_owned(), commands.clone());
+                let logs_in = token.is_some();
+                let send = move || redis::send(&address, &commands, logs_in);
+                return run_blocking(send).await.unwrap();
+            }
             CostlyRequest::Json(method, body) => {
                 send(to, &format!("POST /v3/{method}"), &headers, body.as_bytes()).await
             }
@@ -347,6 +360,7 @@ async fn send_all(name: &str, shards: usize) {
         ("gRPC", grpc_rows()),
         ("JSON", json_rows()),
         ("HTTP", http_rows()),
+        ("Redis", redis::rows()),
     ] {
         for row in rows {
             for (token, expected) in [(None, row.without_login), (Some(&*token), row.with_login)] {
