@@ -30,6 +30,9 @@ pub trait MemoryPool: Send + Sync {
 
 /// Memory of a pool, which returns there when this is dropped.
 pub trait MemoryGrant: Send + Sync {
+    /// Grows to so many bytes if they are available. A pool treats the whole as one message, which matters if it keeps room for small ones.
+    fn try_grow(&mut self, bytes: usize) -> bool;
+
     /// Returns all beyond so many bytes.
     fn shrink(&mut self, bytes: usize);
 }
@@ -95,15 +98,26 @@ impl Reservation {
         let Some(lacking) = self.lacking(bytes) else {
             return true;
         };
-        let grant = self.memory.pool.try_take(lacking);
-        grant.map(|grant| self.add(lacking, grant)).is_some()
+        let Some((size, grant)) = self.grants.last_mut() else {
+            let grant = self.memory.pool.try_take(lacking);
+            return grant.map(|grant| self.add(lacking, grant)).is_some();
+        };
+        if !grant.try_grow(*size + lacking) {
+            // It may have grown in part.
+            grant.shrink(*size);
+            return false;
+        }
+        *size += lacking;
+        self.granted += lacking;
+        true
     }
 
     /// Grows to cover so many bytes in all. Errors: they are not available within this time.
     pub async fn cover(&mut self, bytes: usize, patience: Duration) -> Result<(), RequestError> {
-        let Some(lacking) = self.lacking(bytes) else {
+        if self.try_cover(bytes) {
             return Ok(());
-        };
+        }
+        let lacking = bytes - self.granted;
         let memory = self.memory.clone();
         let may_overdraw = self.is_additional || !self.is_empty();
         let wait = async {
@@ -139,10 +153,10 @@ impl Reservation {
         }
     }
 
-    /// Returns the size of the next grant; `None` if none is needed. A reservation that keeps growing takes few.
+    /// Returns the number of bytes by which it has to grow; `None` if it need not.
     fn lacking(&self, bytes: usize) -> Option<usize> {
         let is_covered = bytes <= self.granted + uncounted_bytes() || self.overdraft.is_some();
-        (!is_covered).then(|| (bytes - self.granted).max(self.granted / 8))
+        (!is_covered).then(|| bytes - self.granted)
     }
 
     fn add(&mut self, bytes: usize, grant: Box<dyn MemoryGrant>) {

@@ -11,10 +11,11 @@ const DEPTH_MAX: usize = 100;
 const BYTES_MAX: usize = 16 << 20;
 
 /// The size of a value that is being converted. A table may contain itself, or another one many times.
-#[derive(Default)]
 pub(super) struct ValueBudget {
-    pub bytes: usize,
+    bytes: usize,
     depth: usize,
+    /// The memory that the script has for it, in bytes.
+    memory_bytes: usize,
 }
 
 /// Returns a string or a number as the word of a command.
@@ -51,8 +52,17 @@ pub(super) fn to_lua(lua: &Lua, reply: RespFrame, meter: &InstructionMeter) -> m
 }
 
 impl ValueBudget {
+    /// Begins the conversion of a value that may take so much memory.
+    pub fn new(memory_bytes: usize) -> ValueBudget {
+        ValueBudget {
+            bytes: 0,
+            depth: 0,
+            memory_bytes,
+        }
+    }
+
     /// Converts one value, which may contain others. Errors: the whole is too deep or too large.
-    pub fn within<T>(
+    fn within<T>(
         &mut self,
         value: &Value,
         convert: impl FnOnce(&mut Self) -> mlua::Result<T>,
@@ -62,6 +72,9 @@ impl ValueBudget {
             return Err(mlua::Error::runtime(format!(
                 "reached lua stack limit: a value has at most {DEPTH_MAX} levels and {BYTES_MAX} bytes"
             )));
+        }
+        if self.bytes > self.memory_bytes {
+            return Err(mlua::Error::MemoryError(String::new()));
         }
         self.depth += 1;
         let converted = convert(self);

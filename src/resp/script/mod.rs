@@ -226,7 +226,7 @@ impl ScriptCall {
             sandbox.call((script, command, host))
         })?;
         match is_ok {
-            true => ValueBudget::default().reply(&result),
+            true => ValueBudget::new(memory_bytes).reply(&result),
             false => self.thrown(&result),
         }
     }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{
     ConnectionLimits, OpenConnection, PortProtocol, ServerPort,
-    budget::{UNCOUNTED_BYTES, UsedMemory},
+    budget::{ConnectionBudget, UNCOUNTED_BYTES, UsedMemory},
     unread::UnreadResponse,
 };
 use crate::{
@@ -39,21 +39,35 @@ pub(in crate::service) struct RespPort {
     pub ignores_common_name: bool,
 }
 
+/// Memory of a command. A connection has one command at a time, so each has a connection's share.
+struct CommandMemory {
+    budget: ConnectionBudget,
+    used: UsedMemory,
+}
+
 #[async_trait]
 impl MemoryPool for ConnectionLimits {
     fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>> {
-        Some(Box::new(self.budget.connection().try_take(bytes)?))
+        let budget = self.budget.connection();
+        let used = budget.try_take(bytes)?;
+        Some(Box::new(CommandMemory { budget, used }))
     }
 
     async fn take(&self, bytes: usize) -> Box<dyn MemoryGrant> {
-        let memory = self.budget.connection().take(bytes).await;
-        Box::new(self.unread.clone().make_room_for(memory).await)
+        let budget = self.budget.connection();
+        let used = budget.clone().take(bytes).await;
+        let used = self.unread.clone().make_room_for(used).await;
+        Box::new(CommandMemory { budget, used })
     }
 }
 
-impl MemoryGrant for UsedMemory {
+impl MemoryGrant for CommandMemory {
+    fn try_grow(&mut self, bytes: usize) -> bool {
+        self.budget.try_grow(&mut self.used, bytes)
+    }
+
     fn shrink(&mut self, bytes: usize) {
-        UsedMemory::shrink(self, bytes);
+        self.used.shrink(bytes);
     }
 }
 

@@ -19,7 +19,10 @@ pub struct SimulatedPool {
     bytes: u32,
 }
 
-struct SimulatedGrant(OwnedSemaphorePermit);
+struct SimulatedGrant {
+    pool: SimulatedPool,
+    permit: OwnedSemaphorePermit,
+}
 
 impl SimulatedPool {
     pub fn new(rng: &mut Rng) -> SimulatedPool {
@@ -33,6 +36,11 @@ impl SimulatedPool {
         self.free.available_permits() == self.bytes as usize
     }
 
+    fn grant(&self, permit: OwnedSemaphorePermit) -> Box<dyn MemoryGrant> {
+        let pool = self.clone();
+        Box::new(SimulatedGrant { pool, permit })
+    }
+
     fn permits(&self, bytes: usize) -> u32 {
         bytes.min(self.bytes as usize) as u32
     }
@@ -42,17 +50,24 @@ impl SimulatedPool {
 impl MemoryPool for SimulatedPool {
     fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>> {
         let permit = (self.free.clone()).try_acquire_many_owned(self.permits(bytes));
-        Some(Box::new(SimulatedGrant(permit.ok()?)))
+        Some(self.grant(permit.ok()?))
     }
 
     async fn take(&self, bytes: usize) -> Box<dyn MemoryGrant> {
         let permit = (self.free.clone()).acquire_many_owned(self.permits(bytes));
-        Box::new(SimulatedGrant(permit.await.expect("it is never closed")))
+        self.grant(permit.await.expect("it is never closed"))
     }
 }
 
 impl MemoryGrant for SimulatedGrant {
+    fn try_grow(&mut self, bytes: usize) -> bool {
+        let lacking = self.pool.permits(bytes) - self.permit.num_permits() as u32;
+        let more = self.pool.free.clone().try_acquire_many_owned(lacking);
+        more.map(|more| self.permit.merge(more)).is_ok()
+    }
+
     fn shrink(&mut self, bytes: usize) {
-        drop(self.0.split(self.0.num_permits().saturating_sub(bytes)));
+        let surplus = self.permit.num_permits().saturating_sub(bytes);
+        drop(self.permit.split(surplus));
     }
 }
