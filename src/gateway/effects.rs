@@ -10,8 +10,8 @@ use super::{Consistency, Gateway, RequestContext, SHARD, validate};
 use crate::{
     env::{rare, task::timeout},
     machine::{
-        Caller, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request, Txn,
-        expiry_of, slot_of,
+        Caller, Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request,
+        Txn, expiry_of, slot_of,
     },
     node::{Contender, RequestError},
     types::{Revision, ShardId},
@@ -103,6 +103,9 @@ impl Gateway {
         mut visit: impl FnMut(&[u8], Option<u64>),
     ) -> Result<Revision, RequestError> {
         let reader = self.reader_for(consistency, context).await?;
+        if consistency == Consistency::Linearizable && reader.has_deadlines() {
+            self.await_log_time(context).await?;
+        }
         let now_ms = self.log_time_ms();
         let before_ms = if only_overdue { now_ms } else { u64::MAX };
         let visit = |key: &[u8], deadline_ms: u64| visit(key, deadline_ms.checked_sub(now_ms));
