@@ -36,6 +36,7 @@ mod net;
 mod os_disk;
 mod os_resources;
 mod overlay;
+mod pace;
 pub mod platform;
 mod process_usage;
 pub mod rare;
@@ -62,6 +63,7 @@ pub use net::{Inbound, Lane, Transport};
 pub use os_disk::{OsDisk, open_file};
 pub use os_resources::{raise_open_files, read_file};
 pub use overlay::Overlay;
+pub use pace::Pace;
 pub use process_usage::ProcessUsage;
 pub use rate::{RateLimiter, TokenBucket};
 #[doc(hidden)]

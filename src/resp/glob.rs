@@ -1,6 +1,6 @@
 //! Redis' patterns: `*`, `?`, `[a-z]`, `[^a]`, and `\` before a literal byte.
 
-use crate::slice::TimeSlice;
+use crate::env::Pace;
 
 /// The number of steps of a match between two pauses.
 const STEPS: usize = 1_024;
@@ -57,10 +57,10 @@ pub(crate) fn is_match(pattern: &[u8], text: &[u8]) -> bool {
 }
 
 /// Does the same for a text of any length, and lets other tasks run meanwhile.
-pub(crate) async fn is_match_paced(pattern: &[u8], text: &[u8], slice: &mut TimeSlice) -> bool {
+pub(crate) async fn is_match_paced(pattern: &[u8], text: &[u8], pace: &mut Pace) -> bool {
     let mut search = GlobMatch::new(pattern, text);
     loop {
-        slice.pace().await;
+        pace.step().await;
         if let Some(is_match) = search.advance() {
             return is_match;
         }

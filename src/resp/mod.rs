@@ -22,7 +22,7 @@
 //! * A key is absent for a client only after its deletion is committed, also if it has expired. Only the numbers of keys leave out
 //!   overdue ones before that.
 //! * A permission or a limit of the server aborts a whole unit (`meter`), which then has no effect.
-//! * Memory beyond 64 KiB is reserved before it is kept (`memory`). Work beyond a few milliseconds yields (`slice`) or has a thread
+//! * Memory beyond 64 KiB is reserved before it is kept (`memory`). Work beyond a few milliseconds yields or has a thread
 //!   (`threads`), and ends at the deadline.
 //!
 //! # Choices
@@ -52,7 +52,6 @@ mod output;
 mod parser;
 mod script;
 mod server;
-mod slice;
 mod table;
 mod threads;
 mod unit;

@@ -11,11 +11,9 @@ use std::{pin::Pin, vec};
 use bytes::Bytes;
 use futures_util::{Stream, stream::unfold};
 use prost::Message;
+use sisyphus_env::Pace;
 
-use super::{
-    connections::{HeldResponse, UNCOUNTED_BYTES},
-    pace::Pace,
-};
+use super::connections::{HeldResponse, UNCOUNTED_BYTES};
 use crate::rpc::{
     etcd::EncodedKeys,
     framing::{self, PREFIX_BYTES},

@@ -16,7 +16,7 @@
 //! | `dispatch`, `unary`, `health` | dispatch of gRPC calls to their service; gRPC health service | no |
 //! | `messages` | the checks of a message before it is decoded: size, caller, fields, memory | no |
 //! | `list_message`, `pieces` | large responses, encoded as fast as their client reads | no |
-//! | `pace`, `offload` | long work of a request: in steps, or on another thread | `offload` |
+//! | `offload` | long work of a request that cannot yield, on another thread | `offload` |
 //! | `assembly` | the order in which the parts of a node start and stop | yes |
 //! | `server`, `listen` | a node with its peers and front ends; its sockets | no |
 //! | `options` | settings that `Config` cannot take | no |
@@ -76,8 +76,6 @@ pub mod metrics;
 mod offload;
 #[cfg(not(feature = "simulated"))]
 pub(crate) mod options;
-#[cfg(not(feature = "simulated"))]
-mod pace;
 #[cfg(not(feature = "simulated"))]
 mod pieces;
 #[cfg(not(feature = "simulated"))]

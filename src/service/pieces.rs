@@ -8,9 +8,9 @@ use std::io;
 use axum::body::Body;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
+use sisyphus_env::Pace;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::pace::Pace;
 use crate::env::task::{Sender, channel};
 
 /// The size from which a piece is sent, in bytes.

@@ -19,6 +19,7 @@ use bytes::{Bytes, BytesMut};
 use self::{login::ClientLabels, transaction::TransactionState};
 use crate::{
     RedisDatabase, RespOutput, RespServer,
+    env::Pace,
     executor::{UNITS_MAX, UnitReplies},
     frame::{Fallible, OK, RespFrame, error},
     gateway::RequestContext,
@@ -27,7 +28,6 @@ use crate::{
     memory::Reservation,
     parser::{RespParser, memory_of_words},
     script::ScriptCall,
-    slice::TimeSlice,
     table::{CommandKind, CommandSpec},
     unit::{PreparedCall, WorkUnit},
 };
@@ -147,13 +147,13 @@ impl RespConnection {
     /// Executes the commands that have arrived, or the first of them. A reply does not wait for a second slow command: its client would
     /// time out.
     pub async fn respond(&mut self, output: &mut RespOutput) -> ConnectionNeed {
-        let slice = TimeSlice::begin(&self.server.clock);
+        let mut pace = Pace::default();
         while !output.is_full() && !self.is_closing {
             self.parse();
             if self.units.is_empty() && self.next.is_none() {
                 return self.reserve_input(output).await;
             }
-            if !output.is_empty() && slice.has_ended() {
+            if pace.is_due() && !output.is_empty() {
                 break;
             }
             let began_us = self.server.clock.now_us();

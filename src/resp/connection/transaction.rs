@@ -10,13 +10,13 @@ use bytes::Bytes;
 use super::{ConnectionCommand, RespConnection};
 use crate::{
     RedisDatabase,
+    env::Pace,
     executor::UnitReplies,
     frame::{Fallible, OK, RespFrame, coded, error},
     gateway::{Consistency, RequestContext},
     machine::{Access, AuthError, AuthStore, Caller, KeyRange},
     parser::{memory_of_words, size_of_words},
     script::split_keys,
-    slice::TimeSlice,
     table::{CommandKind, CommandSpec},
     unit::{PreparedCall, WatchedKey, WorkUnit},
     workspace::too_large,
@@ -187,7 +187,7 @@ impl RespConnection {
             CommandKind::Script(..) => split_keys(words).map_or(&[][..], |(keys, _)| keys),
             _ => &[],
         };
-        let mut slice = TimeSlice::begin(&self.server.clock);
+        let mut pace = Pace::default();
         for (place, name) in spec.keys(words).chain(script_keys).enumerate() {
             let key = KeyRange::single(self.transaction.database.stored(name).into_owned());
             let check = |access| auth.check_access(&self.caller, access, &key);
@@ -199,7 +199,7 @@ impl RespConnection {
                 _ if spec.name == "copy" || !spec.writes() => check(Access::Read)?,
                 _ => check(Access::Write)?,
             }
-            slice.pace().await;
+            pace.step().await;
         }
         Ok(())
     }
@@ -242,7 +242,7 @@ impl RespConnection {
         mut bytes: usize,
         context: &RequestContext,
     ) -> Fallible<Vec<PreparedCall>> {
-        let mut slice = TimeSlice::begin(&self.server.clock);
+        let mut pace = Pace::default();
         let mut calls = Vec::with_capacity(queued.len());
         let bytes_max = self.server.unit_bytes_max();
         for (spec, words) in queued {
@@ -255,7 +255,7 @@ impl RespConnection {
                 self.reserve(bytes, context).await?;
             }
             calls.push(call);
-            slice.pace().await;
+            pace.step().await;
         }
         Ok(calls)
     }
@@ -266,10 +266,10 @@ impl RespConnection {
         self.check_room([self.transaction.queued_size, size])?;
         self.reserve(size.memory_bytes, context).await?;
         let mut watched = Vec::with_capacity(names.len());
-        let mut slice = TimeSlice::begin(&self.server.clock);
+        let mut pace = Pace::default();
         for names in names.chunks(WATCHED_KEYS) {
             watched.extend(self.read_watched(names, context).await?);
-            slice.pace().await;
+            pace.step().await;
         }
         self.transaction.watched.append(&mut watched);
         self.transaction.watched_size = size;

@@ -16,14 +16,13 @@ use crate::{
     RedisDatabase, RespServer,
     commands::keyword,
     database::numbered_keys,
-    env::task::timeout,
+    env::{Pace, task::timeout},
     frame::{Fallible, OK, RespFrame, error, syntax_error},
     gateway::RequestContext,
     glob,
     machine::{KeyRange, KeyValue, Op, Request, Txn},
     memory::Reservation,
     meter::too_slow,
-    slice::TimeSlice,
 };
 
 /// The most keys that are read at a time.
@@ -108,10 +107,10 @@ impl Listing<'_> {
         is_old: bool,
     ) -> Fallible<()> {
         let gateway = &self.server.gateway;
-        let mut slice = TimeSlice::begin(&self.server.clock);
+        let mut pace = Pace::default();
         let mut matches = Vec::new();
         for kv in page {
-            if glob::is_match_paced(pattern, self.database.name(&kv.key), &mut slice).await {
+            if glob::is_match_paced(pattern, self.database.name(&kv.key), &mut pace).await {
                 matches.push(kv);
             }
         }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use serde_json::json;
+use sisyphus_env::Pace;
 
 use super::{
     App,
@@ -25,7 +26,6 @@ use crate::{
         etcd::{BEHIND_ENTRIES, LEADER_HEARD_MS},
         tls::explain,
     },
-    service::pace::Pace,
     types::Revision,
 };
 

@@ -4,6 +4,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
+use sisyphus_env::Pace;
 use tonic::Status;
 
 use super::methods::JsonMethod;
@@ -14,7 +15,6 @@ use crate::{
         dispatch::GrpcServices,
         grpc::errors,
         messages::{MessageAdmission, fields_max, too_large},
-        pace::Pace,
     },
 };
 

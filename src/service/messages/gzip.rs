@@ -4,8 +4,7 @@ use std::io::{self, Write};
 
 use bytes::Bytes;
 use flate2::write::MultiGzDecoder;
-
-use crate::service::pace::Pace;
+use sisyphus_env::Pace;
 
 /// The maximum input of one step, in bytes. The decoder limits its output to 32 KiB, but each of its blocks, of two bytes
 /// or more, costs microseconds.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::stream::try_unfold;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::{Request, body::Frame};
+use sisyphus_env::Pace;
 use tonic::{Status, body::Body};
 
 use super::{MessageAdmission, fields::RequestLayout, gzip, too_large};
@@ -18,7 +19,6 @@ use crate::{
     service::{
         connections::{RequestBody, RequestMemory, UNCOUNTED_BYTES},
         grpc::errors,
-        pace::Pace,
     },
 };
 
