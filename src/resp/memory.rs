@@ -20,7 +20,7 @@ const UNCOUNTED_BYTES: usize = 64 << 10;
 
 /// The budget that the Redis front end shares with the others.
 #[async_trait]
-pub trait MemoryPool: Send + Sync {
+pub trait SharedBudget: Send + Sync {
     /// Takes so many bytes if they are available. More than the whole budget count as that.
     fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>>;
 
@@ -39,7 +39,7 @@ pub trait MemoryGrant: Send + Sync {
 
 /// The memory of a node's Redis connections.
 pub(crate) struct RespMemory {
-    pool: Box<dyn MemoryPool>,
+    pool: Box<dyn SharedBudget>,
     /// The right to overdraw the pool.
     overdraft: Arc<Semaphore>,
 }
@@ -61,7 +61,7 @@ fn uncounted_bytes() -> usize {
 }
 
 impl RespMemory {
-    pub fn new(pool: Box<dyn MemoryPool>) -> Arc<RespMemory> {
+    pub fn new(pool: Box<dyn SharedBudget>) -> Arc<RespMemory> {
         let overdraft = Arc::new(Semaphore::new(1));
         Arc::new(RespMemory { pool, overdraft })
     }

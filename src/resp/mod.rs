@@ -67,7 +67,7 @@ use sisyphus_node as node;
 pub use self::{
     connection::{ConnectionNeed, RespConnection},
     database::RedisDatabase,
-    memory::{MemoryGrant, MemoryPool},
+    memory::{MemoryGrant, SharedBudget},
     output::RespOutput,
     server::{RespHost, RespServer, RespSettings},
 };

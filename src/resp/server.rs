@@ -6,9 +6,9 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use crate::{
-    MemoryPool, RedisDatabase,
+    RedisDatabase, SharedBudget,
     connection::info::CommandStatistics,
-    env::{Clock, ProcessUsage},
+    env::Clock,
     executor::JobQueues,
     gateway::{Gateway, RequestContext},
     listing::{KeyCensus, ScanPositions},
@@ -34,11 +34,14 @@ pub trait RespHost: Send + Sync {
         context: &RequestContext,
     ) -> Result<AuthenticatedUser, RequestError>;
 
+    /// Executes work on a thread that no task needs.
+    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>);
+
     /// Counts a command with the labels of its operation and its result, and its duration in microseconds.
     fn count(&self, operation: &'static str, result: &'static str, us: u64);
 
-    /// Measures the process. `None` if the system does not tell.
-    fn usage(&self) -> Option<ProcessUsage>;
+    /// Measures the memory of the process, in bytes. `None` if the system does not tell.
+    fn resident_bytes(&self) -> Option<u64>;
 }
 
 /// The settings of the Redis front end.
@@ -74,7 +77,7 @@ impl RespServer {
     pub fn new(
         gateway: Gateway,
         host: Box<dyn RespHost>,
-        pool: Box<dyn MemoryPool>,
+        pool: Box<dyn SharedBudget>,
         clock: Clock,
         rng: Rng,
         settings: RespSettings,

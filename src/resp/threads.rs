@@ -15,10 +15,7 @@ use parking_lot::Mutex;
 
 use crate::{
     RespServer,
-    env::{
-        run_blocking,
-        task::{Semaphore, timeout},
-    },
+    env::task::{Semaphore, oneshot, timeout},
     gateway::RequestContext,
     meter::too_slow,
     node::RequestError,
@@ -122,12 +119,11 @@ impl RespServer {
         let all = self.threads.lanes[lane as usize].clone();
         let run = async {
             let turn = (share.acquire_owned().await, all.acquire_owned().await);
-            run_blocking(move || {
-                // The turn ends with the work, even if its client has gone.
-                let _turn = turn;
-                work()
-            })
-            .await
+            let (done, result) = oneshot::channel();
+            // The turn ends with the work, even if its client has gone.
+            let work = move || drop((done.send(work()), turn));
+            self.host.run_apart(Box::new(work)).await;
+            result.await.ok()
         };
         let result = timeout(self.gateway.remaining(context), run).await;
         result.ok().flatten().ok_or_else(too_slow)

@@ -178,7 +178,7 @@ impl Ports<'_> {
             count: move |operation, result, us| {
                 metrics.count("resp", operation, result, us as f64 / 1e6);
             },
-            usage: ProcessUsage::measure,
+            resident_bytes: || Some(ProcessUsage::measure()?.resident_bytes),
         });
         let (gateway, clock) = (self.gateway.clone(), self.clock.clone());
         let settings = self.options.resp.settings();

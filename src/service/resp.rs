@@ -1,10 +1,9 @@
-//! The Redis front end's link to the users and the metrics of a node. [`sisyphus_resp`] documents its design.
+//! The Redis front end's link to the users and the threads of a node. [`sisyphus_resp`] documents its design.
 
 use async_trait::async_trait;
-use sisyphus_env::ProcessUsage;
 #[cfg(feature = "simulated")]
 pub use sisyphus_resp::{
-    ConnectionNeed, MemoryGrant, MemoryPool, RespConnection, RespOutput, RespServer, RespSettings,
+    ConnectionNeed, MemoryGrant, RespConnection, RespOutput, RespServer, RespSettings, SharedBudget,
 };
 
 use super::auth::Authenticator;
@@ -16,8 +15,8 @@ pub struct SharedServices<C> {
     pub auth: Authenticator,
     /// Receives the operation, the result and the duration in microseconds.
     pub count: C,
-    /// Measures the process.
-    pub usage: fn() -> Option<ProcessUsage>,
+    /// Measures the memory of the process, in bytes.
+    pub resident_bytes: fn() -> Option<u64>,
 }
 
 #[async_trait]
@@ -33,8 +32,12 @@ impl<C: Fn(&'static str, &'static str, u64) + Send + Sync> sisyphus_resp::RespHo
         self.auth.login(name, password, context).await
     }
 
-    fn usage(&self) -> Option<ProcessUsage> {
-        (self.usage)()
+    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>) {
+        sisyphus_env::run_blocking(work).await;
+    }
+
+    fn resident_bytes(&self) -> Option<u64> {
+        (self.resident_bytes)()
     }
 
     fn count(&self, operation: &'static str, result: &'static str, us: u64) {

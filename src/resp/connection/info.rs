@@ -124,8 +124,8 @@ fn clients(server: &RespServer) -> String {
 }
 
 fn memory(server: &RespServer) -> String {
-    let used = server.census.lock().usage.map_or(String::new(), |usage| {
-        let bytes = usage.resident_bytes;
+    let resident_bytes = server.census.lock().resident_bytes;
+    let used = resident_bytes.map_or(String::new(), |bytes| {
         let mebibytes = bytes as f64 / f64::from(1 << 20);
         format!("used_memory:{bytes} used_memory_human:{mebibytes:.2}M used_memory_rss:{bytes}")
     });

@@ -49,7 +49,7 @@ impl BatchEvaluation {
 }
 
 /// The end of a run.
-enum RunOutcome {
+enum RunEnd {
     Done(BatchEvaluation),
     /// It has read these keys, which were not loaded.
     Missing(BTreeMap<Bytes, bool>),
@@ -58,7 +58,7 @@ enum RunOutcome {
 }
 
 /// An evaluation in progress.
-struct Evaluator<'a> {
+struct UnitEvaluator<'a> {
     server: &'a RespServer,
     units: &'a [Arc<WorkUnit>],
     consistency: Consistency,
@@ -84,25 +84,23 @@ pub(super) async fn evaluate(
     context: &RequestContext,
     alone: Option<&Reservation>,
 ) -> Result<BatchEvaluation, RequestError> {
-    let mut evaluator = Evaluator::new(server, units, consistency, context, alone.is_some());
+    let mut evaluator = UnitEvaluator::new(server, units, consistency, context, alone.is_some());
     let mut memory = alone.map_or_else(|| server.memory.reservation(), Reservation::additional);
     let mut runs = 0;
     while runs < RUNS_MAX {
         let outcome = evaluator.run(memory).await?;
         memory = alone.map_or_else(|| server.memory.reservation(), Reservation::additional);
         match outcome {
-            RunOutcome::Done(evaluation) => return Ok(evaluator.unless_killed(evaluation)),
-            RunOutcome::Missing(keys) => {
+            RunEnd::Done(evaluation) => return Ok(evaluator.unless_killed(evaluation)),
+            RunEnd::Missing(keys) => {
                 runs += 1;
                 for (key, wants_value) in keys {
                     evaluator.key_bytes += KEY_ENTRY_BYTES + key.len();
                     *evaluator.keys.entry(key).or_default() |= wants_value;
                 }
             }
-            RunOutcome::Short(_) if alone.is_none() => return Ok(BatchEvaluation::default()),
-            RunOutcome::Short(shortage) => {
-                Box::pin(evaluator.supply(shortage, &mut memory)).await?
-            }
+            RunEnd::Short(_) if alone.is_none() => return Ok(BatchEvaluation::default()),
+            RunEnd::Short(shortage) => Box::pin(evaluator.supply(shortage, &mut memory)).await?,
         }
     }
     Err(RequestError::Invalid(format!(
@@ -110,7 +108,7 @@ pub(super) async fn evaluate(
     )))
 }
 
-impl<'a> Evaluator<'a> {
+impl<'a> UnitEvaluator<'a> {
     fn new(
         server: &'a RespServer,
         units: &'a [Arc<WorkUnit>],
@@ -131,7 +129,7 @@ impl<'a> Evaluator<'a> {
         } else {
             RunLimit::Quick
         };
-        Evaluator {
+        UnitEvaluator {
             server,
             units,
             consistency,
@@ -146,11 +144,11 @@ impl<'a> Evaluator<'a> {
     }
 
     /// Loads the keys, and runs the units once.
-    async fn run(&mut self, memory: Reservation) -> Result<RunOutcome, RequestError> {
+    async fn run(&mut self, memory: Reservation) -> Result<RunEnd, RequestError> {
         let loaded = match self.load(memory).await? {
             Ok(loaded) => loaded,
             Err(bytes) if self.units.len() == 1 => {
-                return Ok(RunOutcome::Short(Shortage::Memory(bytes)));
+                return Ok(RunEnd::Short(Shortage::Memory(bytes)));
             }
             // Fewer units need less.
             Err(bytes) => {
@@ -283,7 +281,7 @@ fn refusal_of(unit: &WorkUnit, refusal: RespFrame) -> RespFrame {
 }
 
 /// Runs as many units as fit into one entry, and into the limits of the run.
-fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunOutcome {
+fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunEnd {
     let mut frames = Vec::with_capacity(units.len());
     let (mut writes, mut bytes) = (0, 0);
     let mut shortage = None;
@@ -312,14 +310,14 @@ fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunOutcome {
         }
     }
     if !workspace.missing.is_empty() {
-        return RunOutcome::Missing(workspace.missing);
+        return RunEnd::Missing(workspace.missing);
     }
     if let Some(shortage) = shortage {
-        return RunOutcome::Short(shortage);
+        return RunEnd::Short(shortage);
     }
     let (effects, memory) = workspace.into_effects();
     let memory = (!memory.is_empty()).then(|| Arc::new(memory));
-    RunOutcome::Done(BatchEvaluation {
+    RunEnd::Done(BatchEvaluation {
         replies: UnitReplies { frames, memory },
         effects,
     })

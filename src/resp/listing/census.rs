@@ -6,10 +6,7 @@ use super::{Listing, pages};
 use crate::{
     RespServer,
     database::DATABASES,
-    env::{
-        ProcessUsage,
-        task::{spawn, timeout},
-    },
+    env::task::{spawn, timeout},
     frame::{Fallible, RespFrame},
     gateway::Consistency,
     machine::Caller,
@@ -39,8 +36,8 @@ pub(crate) struct DatabaseCounts {
 pub(crate) struct KeyCensus {
     /// They are in the order of the databases; none before the first census.
     pub databases: Vec<DatabaseCounts>,
-    /// The resources of the process, whose measurement grows with its connections.
-    pub usage: Option<ProcessUsage>,
+    /// The memory of the process in bytes, whose measurement grows with its connections.
+    pub resident_bytes: Option<u64>,
     /// The time before which no further census begins, in microseconds.
     next_us: u64,
 }
@@ -70,8 +67,8 @@ impl RespServer {
             }
             census.next_us = u64::MAX;
         }
-        let usage = self.host.usage();
-        self.census.lock().usage = usage;
+        let resident_bytes = self.host.resident_bytes();
+        self.census.lock().resident_bytes = resident_bytes;
         let server = self.clone();
         let task = spawn(async move {
             let counted = timeout(CENSUS_TIMEOUT, server.count_keys()).await;

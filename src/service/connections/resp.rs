@@ -7,7 +7,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use sisyphus_resp::{
-    ConnectionNeed, MemoryGrant, MemoryPool, RespConnection, RespOutput, RespServer,
+    ConnectionNeed, MemoryGrant, RespConnection, RespOutput, RespServer, SharedBudget,
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -46,7 +46,7 @@ struct CommandMemory {
 }
 
 #[async_trait]
-impl MemoryPool for ConnectionLimits {
+impl SharedBudget for ConnectionLimits {
     fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>> {
         let budget = self.budget.connection();
         let used = budget.try_take(bytes)?;

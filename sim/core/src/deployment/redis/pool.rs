@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use sisyphus::{
     env::task::{OwnedSemaphorePermit, Semaphore},
     rng::Rng,
-    service::resp::{MemoryGrant, MemoryPool},
+    service::resp::{MemoryGrant, SharedBudget},
 };
 
 /// The sizes of a budget, in bytes.
@@ -47,7 +47,7 @@ impl SimulatedPool {
 }
 
 #[async_trait]
-impl MemoryPool for SimulatedPool {
+impl SharedBudget for SimulatedPool {
     fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>> {
         let permit = (self.free.clone()).try_acquire_many_owned(self.permits(bytes));
         Some(self.grant(permit.ok()?))

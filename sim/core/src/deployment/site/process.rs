@@ -266,7 +266,7 @@ impl ServerProcess {
         let services = Box::new(SharedServices {
             auth: auth.clone(),
             count: |_, _, _| {},
-            usage: || None,
+            resident_bytes: || None,
         });
         let resp_pool = SimulatedPool::new(&mut rng.fork("pool"));
         let (pool, settings) = (Box::new(resp_pool.clone()), RespSettings::default());
