@@ -37,22 +37,22 @@ const ORDINARY_SHARE: usize = 8;
 /// The memory for large messages of all connections of a node. Clones share it.
 #[derive(Clone, Debug)]
 pub struct MemoryBudget {
-    total: MemoryPool,
-    bulk: MemoryPool,
-    watches: MemoryPool,
+    total: BudgetPool,
+    bulk: BudgetPool,
+    watches: BudgetPool,
 }
 
 /// The part of the budget that one connection may take.
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionBudget {
     node: MemoryBudget,
-    share: MemoryPool,
-    watches_share: MemoryPool,
+    share: BudgetPool,
+    watches_share: BudgetPool,
 }
 
 /// A limit on the memory of some messages. Clones share it.
 #[derive(Clone, Debug)]
-struct MemoryPool {
+struct BudgetPool {
     free: Arc<Semaphore>,
     units: usize,
 }
@@ -64,10 +64,10 @@ pub(super) struct UsedMemory {
     permits: Vec<OwnedSemaphorePermit>,
 }
 
-impl MemoryPool {
-    fn new(units: usize) -> MemoryPool {
+impl BudgetPool {
+    fn new(units: usize) -> BudgetPool {
         let free = Arc::new(Semaphore::new(units));
-        MemoryPool { free, units }
+        BudgetPool { free, units }
     }
 
     fn units_for(&self, bytes: usize) -> u32 {
@@ -77,7 +77,7 @@ impl MemoryPool {
 
 impl UsedMemory {
     /// Waits for `bytes` of a pool of which nothing is held yet.
-    async fn acquire(mut self, pool: &MemoryPool, bytes: usize) -> UsedMemory {
+    async fn acquire(mut self, pool: &BudgetPool, bytes: usize) -> UsedMemory {
         let permit = pool.free.clone().acquire_many_owned(pool.units_for(bytes));
         let permit = permit.await.expect("the semaphores are never closed");
         self.permits.push(permit);
@@ -85,7 +85,7 @@ impl UsedMemory {
     }
 
     /// Raises the part of a pool to `bytes`. False if they are not available.
-    fn try_raise(&mut self, pool: &MemoryPool, bytes: usize) -> bool {
+    fn try_raise(&mut self, pool: &BudgetPool, bytes: usize) -> bool {
         let mut permits = self.permits.iter_mut();
         let held = permits.find(|permit| Arc::ptr_eq(permit.semaphore(), &pool.free));
         let held_units = held.as_ref().map_or(0, |held| held.num_permits() as u32);
@@ -114,9 +114,9 @@ impl MemoryBudget {
     pub fn new(bytes: usize) -> MemoryBudget {
         let units = (bytes / UNIT).max(ORDINARY_SHARE);
         MemoryBudget {
-            total: MemoryPool::new(units),
-            bulk: MemoryPool::new(units - units / ORDINARY_SHARE),
-            watches: MemoryPool::new(units / WATCHES_SHARE),
+            total: BudgetPool::new(units),
+            bulk: BudgetPool::new(units - units / ORDINARY_SHARE),
+            watches: BudgetPool::new(units / WATCHES_SHARE),
         }
     }
 
@@ -125,8 +125,8 @@ impl MemoryBudget {
         let units = self.share_bytes() / UNIT;
         ConnectionBudget {
             node: self.clone(),
-            share: MemoryPool::new(units),
-            watches_share: MemoryPool::new(units),
+            share: BudgetPool::new(units),
+            watches_share: BudgetPool::new(units),
         }
     }
 
@@ -141,7 +141,7 @@ impl MemoryBudget {
     }
 
     /// Returns the pools of all connections that apply to a message, and its charge in bytes.
-    fn pools_for(&self, bytes: usize) -> (impl Iterator<Item = &MemoryPool>, usize) {
+    fn pools_for(&self, bytes: usize) -> (impl Iterator<Item = &BudgetPool>, usize) {
         let reserved_bytes = (self.total.units - self.bulk.units) * UNIT;
         let is_bulk = bytes > ORDINARY_BYTES_MAX.min(reserved_bytes);
         let pools = is_bulk.then_some(&self.bulk).into_iter();
