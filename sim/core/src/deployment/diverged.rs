@@ -10,10 +10,9 @@ use sisyphus::{rng::Rng, types::NodeId};
 
 use super::{
     plan::TimedStep,
-    rival::launch,
     site::{
-        MACHINES, MachineFault, ProcessExit, ServiceManager, Site, Supervisor, audit, limits,
-        start_writer,
+        MACHINES, MachineFault, ProcessExit, ServiceManager, Site, Supervisor, audit, launch,
+        limits, start_writer,
     },
 };
 use crate::{
@@ -27,6 +26,9 @@ pub(super) const WHOLE_CLUSTER: NodeId = NodeId(0);
 
 /// The time within which a cluster without faults must raise the alarm, in milliseconds.
 const ALARM_MS: u64 = 15_000;
+
+/// The most attempts to end the alarm.
+const DISARMS_MAX: usize = 10;
 
 /// A run with replicas that differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,27 +78,38 @@ pub(super) async fn run(site: &Arc<Site>, plan: &DivergedPlan) -> OracleResult {
     services.wait(plan.age_ms).await?;
     stop_and_falsify(&mut services, &plan.skews_ms).await?;
     services.enabled.extend(launches());
-    for step in &plan.steps {
-        services.wait(step.after_ms).await?;
-        site.inject(&step.what);
-    }
+    services.inject(&plan.steps).await?;
     services.settle().await?;
     expect_alarm(&mut services, "the replicas differ").await?;
-    let disarming = site.nodes().next().map(|node| {
-        site.request(&node, |gateway, context| async move {
-            (gateway.set_corruption_alarm(WHOLE_CLUSTER, false, &context)).await
-        })
-    });
-    if let Some(disarming) = disarming {
-        // Whatever the outcome is, the alarm is owed.
-        let _ = disarming.await;
-    }
+    disarm(&mut services).await?;
     expect_alarm(
         &mut services,
         "the replicas still differ after it was ended",
     )
     .await?;
     audit(&mut services, 0..count).await
+}
+
+/// Ends the alarm, and repeats that until a node has applied it. An alarm on that node is then a new one.
+async fn disarm(services: &mut ServiceManager) -> OracleResult {
+    let site = services.site().clone();
+    for _ in 0..DISARMS_MAX {
+        services.settle().await?;
+        let disarming = site.nodes().next().map(|node| {
+            site.request(&node, |gateway, context| async move {
+                (gateway.set_corruption_alarm(WHOLE_CLUSTER, false, &context)).await
+            })
+        });
+        if let Some(disarming) = disarming
+            && let Ok(Ok(_)) = disarming.await
+        {
+            return Ok(());
+        }
+    }
+    Err(Violation::new(
+        "LIVE",
+        "the alarm cannot be ended".to_owned(),
+    ))
 }
 
 /// Cuts the power of all machines, and falsifies the states on their drives. A state that has no entry to apply stays.

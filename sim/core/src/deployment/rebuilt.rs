@@ -8,10 +8,9 @@ use sisyphus::{cluster::AdminCommand, config::Limits, env::DiskResult, rng::Rng,
 
 use super::{
     plan::TimedStep,
-    rival::launch,
     site::{
         MACHINES, MachineFault, ProcessExit, ServerLaunch, ServiceManager, Site, Supervisor, audit,
-        start_writer,
+        launch, start_writer,
     },
 };
 use crate::{disk::Drive, draw::log_uniform, oracle::OracleResult, plan::check_ranges};
@@ -91,10 +90,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &RebuiltPlan) -> OracleResult {
             .enabled
             .extend([keeping_log(machine, machine % 2..count)]);
     }
-    for step in &plan.steps {
-        services.wait(step.after_ms).await?;
-        site.inject(&step.what);
-    }
+    services.inject(&plan.steps).await?;
     services.settle().await?;
     audit(&mut services, 1..count).await
 }

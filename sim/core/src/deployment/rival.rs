@@ -1,18 +1,14 @@
 //! An operator who tries to grow a stopped cluster by listing more than twice as many members. The new nodes bootstrap a second
 //! cluster with the same name, whose events no oracle judges. The first one must keep its writes, and go on.
 
-use std::{ops::Range, sync::Arc};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sisyphus::{config::Config, rng::Rng, types::NodeId};
+use sisyphus::{rng::Rng, types::NodeId};
 
 use super::{
-    initial_cluster::name_of,
     plan::TimedStep,
-    site::{
-        MACHINES, MachineFault, ServerLaunch, ServiceManager, Site, Supervisor, WayIn, address_of,
-        audit, limits, start_writer,
-    },
+    site::{MACHINES, MachineFault, ServiceManager, Site, Supervisor, audit, launch, start_writer},
 };
 use crate::{draw::log_uniform, oracle::OracleResult, plan::check_ranges};
 
@@ -56,18 +52,6 @@ impl RivalPlan {
     }
 }
 
-/// Returns the command line of a machine, which lists these machines.
-pub(super) fn launch(machine: usize, listed: Range<usize>) -> ServerLaunch {
-    let mut text = format!("node = {}\nhistory = \"forever\"\n", machine + 1);
-    for other in listed {
-        let (id, name, client) = (other + 1, name_of(other), address_of(other));
-        text += &format!("[[members]]\nid = {id}\npeer = \"{name}:2380\"\nclient = \"{client}\"\n");
-    }
-    let mut config = Config::load(&text, Vec::new()).expect("a valid configuration");
-    config.limits = limits();
-    ServerLaunch::new(config, WayIn::Configured)
-}
-
 /// Runs a plan.
 pub(super) async fn run(site: &Arc<Site>, plan: &RivalPlan) -> OracleResult {
     let (old, all) = (plan.founders, 2 * plan.founders + 1);
@@ -83,10 +67,7 @@ pub(super) async fn run(site: &Arc<Site>, plan: &RivalPlan) -> OracleResult {
     services.until("the new nodes start", have_started).await?;
     services.wait(plan.lead_ms).await?;
     (services.enabled).extend((0..old).map(|it| (it, launch(it, 0..all))));
-    for step in &plan.steps {
-        services.wait(step.after_ms).await?;
-        site.inject(&step.what);
-    }
+    services.inject(&plan.steps).await?;
     site.disarm();
     let machines = Vec::from_iter(0..old);
     let what = "the old nodes are the voters of their cluster, and ready";

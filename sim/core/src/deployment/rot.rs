@@ -17,12 +17,9 @@ use sisyphus::{
     rng::Rng,
 };
 
-use super::{
-    rival::launch,
-    site::{
-        DiskCut, MachineFault, ProcessExit, ServerLaunch, ServiceManager, Site, Supervisor, audit,
-        files_of, limits, start_writer,
-    },
+use super::site::{
+    DiskCut, MachineFault, ProcessExit, ServerLaunch, ServiceManager, Site, Supervisor, audit,
+    files_of, launch, limits, start_writer,
 };
 use crate::{
     draw::log_uniform,

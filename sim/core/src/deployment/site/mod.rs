@@ -11,6 +11,7 @@ mod faults;
 mod impairments;
 mod ledger;
 mod links;
+mod member_list;
 mod process;
 mod supervisor;
 mod writer;
@@ -31,6 +32,7 @@ use self::{faults::FaultState, impairments::ImpairedState, ledger::SiteLedger};
 pub(super) use self::{
     faults::{DiskCut, MachineFault},
     impairments::Impairment,
+    member_list::launch,
     process::{ServerLaunch, ServingNode, WayIn},
     supervisor::{ServiceManager, Supervisor, files_of},
     writer::{audit, start_writer},

@@ -9,8 +9,9 @@ use std::{
 use bytes::Bytes;
 use sisyphus::cluster::AdminCommand;
 
-use super::{MACHINES, ProcessExit, ServerLaunch, Site};
+use super::{MACHINES, MachineFault, ProcessExit, ServerLaunch, Site};
 use crate::{
+    deployment::plan::TimedStep,
     disk::Drive,
     oracle::{OracleResult, Violation},
 };
@@ -145,6 +146,15 @@ impl ServiceManager {
                 .is_settled(&Vec::from_iter(this.enabled.keys().copied()))
         })
         .await
+    }
+
+    /// Injects faults, each after its wait.
+    pub async fn inject(&mut self, steps: &[TimedStep<MachineFault>]) -> OracleResult {
+        for step in steps {
+            self.wait(step.after_ms).await?;
+            self.site.inject(&step.what);
+        }
+        Ok(())
     }
 
     /// Repeats a command until some node has applied it.
