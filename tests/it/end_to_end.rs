@@ -265,7 +265,7 @@ async fn members_are_added_removed_and_replaced_under_load_without_data_loss() {
 async fn an_initial_member_with_a_lost_disk_is_rejected_after_a_full_restart() {
     let mut cluster = Cluster::start("lost_disk", 3);
     cluster.leader().await;
-    crate::backups::introduced(&cluster).await;
+    crate::support::introduced(&cluster).await;
     let writer = SequentialWriter::start(cluster.client(0));
     writer.wait_for_more(WRITES).await;
     let written = writer.stop().await;

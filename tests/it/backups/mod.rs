@@ -24,7 +24,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use crate::support::{Cluster, PATIENCE};
+use crate::support::{Cluster, PATIENCE, introduced};
 use bytes::Bytes;
 use serde_json::Value;
 use sisyphus::{
@@ -60,23 +60,6 @@ async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
         assert!(began.elapsed() < PATIENCE, "not in time: {what}");
         Clock::system().sleep(Duration::from_millis(100)).await;
     }
-}
-
-/// Waits until all members are introduced, so that backups have their ids.
-pub async fn introduced(cluster: &Cluster) {
-    let (began, mut client) = (Instant::now(), cluster.client(0));
-    while !client
-        .members()
-        .await
-        .unwrap()
-        .members
-        .iter()
-        .all(|it| it.started)
-    {
-        assert!(began.elapsed() < PATIENCE, "a member is not introduced");
-        Clock::system().sleep(Duration::from_millis(50)).await;
-    }
-    cluster.caught_up().await;
 }
 
 /// Starts a cluster that takes backups at an interval. Returns it and their place.

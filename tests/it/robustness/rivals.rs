@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{run, wait_until};
-use crate::{backups::introduced, support::Cluster};
+use crate::support::{Cluster, introduced};
 
 /// Returns three stopped nodes. The first one has run alone, and has a key.
 async fn grown(name: &str) -> Cluster {

@@ -5,7 +5,7 @@
 use serde_json::json;
 
 use super::{Caller, b64, eventually};
-use crate::{backups::introduced, support::Cluster};
+use crate::support::{Cluster, introduced};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_is_rebuilt_after_a_founder_was_replaced() {

@@ -7,6 +7,7 @@
     reason = "the tests start processes and write files; not every test uses every function"
 )]
 
+mod members;
 mod memory;
 pub mod needs;
 mod shared;
@@ -24,7 +25,10 @@ use sisyphus::{
     rpc::proto::etcdserverpb::StatusResponse,
 };
 
-pub use self::shared::{TempDir, empty_dir, free_addresses, remove_after_test};
+pub use self::{
+    members::introduced,
+    shared::{TempDir, empty_dir, free_addresses, remove_after_test},
+};
 
 /// Timeout of every step; long enough for a loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
