@@ -21,6 +21,9 @@ const OUT_OF_MEMORY: &str = "not enough memory";
 /// cause is a failed allocation.
 const STACK_FAILURES: [&[u8]; 2] = [b"stack overflow (", b"too many results to unpack"];
 
+/// The text that `mlua` puts in the place of a traceback for which the memory has not sufficed.
+const FAILED_TRACEBACK: &str = "<traceback unavailable>";
+
 /// The level of the caller of a failed function, seen from a protected call within the handler of its error.
 const HANDLER_CALLER_LEVEL: usize = 4;
 
@@ -86,6 +89,9 @@ fn describe_failure(call: &LibraryCall, mut cause: &Error) -> mlua::Result<Multi
         traceback,
     } = cause
     {
+        if traceback == FAILED_TRACEBACK {
+            return call.results((OUT_OF_MEMORY, true));
+        }
         traceback_bytes += traceback.len();
         cause = inner;
     }
