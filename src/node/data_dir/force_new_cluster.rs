@@ -10,7 +10,7 @@
 //! the data directory.
 //!
 //! A survivor whose log is damaged is rejected, unless the operator accepts the loss. Its log is then continued with all intact
-//! entries of the segments that were set aside, and a no-op for each that is lost. The segments stay.
+//! entries of the segments that were set aside, and a placeholder for each that is lost. The segments stay.
 //!
 //! The data directory gets a new id. By that the backups of the old cluster, which may have the lost entries, are told from
 //! those of the new one and never pruned.

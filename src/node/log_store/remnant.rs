@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 use super::{LogStoreError, change::LogRecord};
 use crate::{
     env::Disk,
+    machine::{Command, Request, version_of_command},
     node::shard::SYSTEM,
     raft::{Base, Entry, Membership, Payload, Restored},
     types::{Index, LogPosition, NodeId, ShardId},
@@ -36,7 +37,7 @@ struct Remnant {
 /// The entries that continue a shortened log to its former end.
 #[derive(Debug, Default)]
 pub(crate) struct Continuation {
-    /// Consecutive entries. A no-op stands for each that is lost.
+    /// Consecutive entries. One that changes no key stands for each that is lost.
     pub entries: Vec<Entry>,
     /// The indexes of the lost entries, ascending.
     pub lost: Vec<RangeInclusive<Index>>,
@@ -86,6 +87,7 @@ impl Remnants {
                 _ => continuation.skip(LogPosition { term, index }),
             }
         }
+        continuation.restore_versions();
         continuation
     }
 }
@@ -127,6 +129,26 @@ impl Remnant {
 }
 
 impl Continuation {
+    /// Raises the cluster version at the end of each gap to the one that the next entries need. A lost entry may have raised it,
+    /// and all later writes would be refused without that. If the version is that high already, nothing happens.
+    fn restore_versions(&mut self) {
+        let mut needed = 1;
+        let mut gaps = self.lost.iter().rev().peekable();
+        for entry in self.entries.iter_mut().rev() {
+            if gaps.next_if(|gap| *gap.end() == entry.at.index).is_some() {
+                if needed > 1 {
+                    let raise = Command::anonymous(Request::ClusterVersion(needed));
+                    entry.payload = Payload::of_command(0, raise.encode());
+                }
+                needed = 1;
+            } else if raises_version(entry) {
+                needed = 1;
+            } else if entry.payload.membership().is_none() {
+                needed = needed.max(version_of_command(entry.payload.data()).unwrap_or(1));
+            }
+        }
+    }
+
     /// Adds a no-op in the place of a lost entry.
     fn skip(&mut self, at: LogPosition) {
         let payload = Payload::Noop;
@@ -136,4 +158,13 @@ impl Continuation {
             _ => self.lost.push(at.index..=at.index),
         }
     }
+}
+
+/// Returns true if an entry raises the cluster version.
+fn raises_version(entry: &Entry) -> bool {
+    let Payload::Command { data, .. } = &entry.payload else {
+        return false;
+    };
+    let command = Command::decode(data.clone());
+    command.is_ok_and(|command| matches!(command.request, Request::ClusterVersion(_)))
 }

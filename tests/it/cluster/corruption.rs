@@ -5,6 +5,8 @@ use std::{sync::Arc, time::Duration};
 use sisyphus::{
     config::Limits,
     env::{Clock, Disk, MemDisk},
+    gateway::SHARD,
+    machine::{Command, Request, VERSION},
     node::{ForceOptions, force_new_cluster, force_with},
     types::NodeId,
 };
@@ -135,6 +137,45 @@ async fn an_operator_gets_all_intact_writes_back_if_no_replica_is_undamaged() {
         let kept = cluster.disks[&id].list("damaged/log-1").await.unwrap();
         assert!(!kept.is_empty());
     }
+}
+
+#[tokio::test]
+async fn writes_survive_the_loss_of_the_entry_that_raised_the_cluster_version() {
+    let limits = Limits {
+        memtable_bytes: 1 << 20,
+        ..long_log()
+    };
+    let mut cluster = Cluster::new(1, limits.clone()).await;
+    let id = cluster.leader().await;
+    let node = cluster.net.nodes.lock()[&id].clone();
+    let is_raised = async || node.cluster_version(SHARD) == VERSION;
+    wait_until("the cluster version rises", is_raised).await;
+    write(cluster.at(1), "k", "v").await;
+    stop(&mut cluster, id).await;
+    let disk = cluster.disks[&id].clone();
+    // The entry's command, and the padding that ends its record.
+    let raise = Command::anonymous(Request::ClusterVersion(VERSION)).encode();
+    let mut damaged = 0;
+    for name in disk.list("log").await.unwrap() {
+        let file = format!("log/{name}");
+        let bytes = disk.contents(&file);
+        for (number, word) in bytes.chunks(8).enumerate() {
+            if word.starts_with(&raise) && word[raise.len()..].iter().all(|byte| *byte == 0) {
+                disk.flip_bit(&file, 8 * number);
+                damaged += 1;
+            }
+        }
+    }
+    assert_eq!(damaged, 1);
+    let options = ForceOptions {
+        is_confirmed: true,
+        skips_damage: true,
+    };
+    let forced = force_with(Arc::new(disk), &limits, &Clock::system(), options).await;
+    assert_eq!(forced.unwrap().skipped.len(), 1);
+    cluster.power_loss(id);
+    cluster.start(id).await;
+    assert_eq!(value(cluster.at(1), "k").await.as_deref(), Some("v"));
 }
 
 #[tokio::test]
