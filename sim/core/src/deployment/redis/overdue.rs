@@ -20,12 +20,13 @@ use crate::oracle::{OracleResult, Violation};
 /// The lifetime of the keys, in milliseconds.
 const LIFETIME_MS: u64 = 80;
 
-/// Commands on the keys, with their replies once all are overdue. `@` stands for their prefix.
+/// Commands on the keys, with the ends of their replies once all are overdue. `@` stands for their prefix. A page of SCAN that is cut
+/// short has a cursor.
 const PROBES: [(&str, &str); 6] = [
     ("MGET|@a|@b|@c|@d", "[nil nil nil nil]"),
     ("EXISTS|@a|@b|@c|@d", "0"),
     ("KEYS|@*", "[]"),
-    ("SCAN|0|MATCH|@*", "[0 []]"),
+    ("SCAN|0|MATCH|@*", " []]"),
     ("EXPIRE|@d|9000", "0"),
     ("RENAMENX|@d|@c", "ERR"),
 ];
@@ -67,7 +68,7 @@ impl StringClient {
             Ok(Some(reply))
                 if !is_refusal(&reply)
                     && !reply.is_error("UNKNOWN")
-                    && shown(&reply) != expected =>
+                    && !shown(&reply).ends_with(expected) =>
             {
                 let what = format!("{probe} sees an overdue key: {reply:?}");
                 Err(Violation::new("EXP", what))
