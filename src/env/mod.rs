@@ -51,7 +51,7 @@ pub mod watch;
 use sisyphus_base::{rng, types};
 
 pub use background::start_background_threads;
-pub use blocking::run_blocking;
+pub use blocking::{run_blocking, start_on_new_thread};
 pub use clock::{Clock, Timer};
 pub use disk::{Disk, DiskError, DiskResult, DiskSpace, File};
 pub use entropy::machine_rng;
@@ -60,7 +60,7 @@ pub use log_output::{dropped_log_lines, end_log_output, log_output};
 pub use machine_probe::{free_bytes, measure_syncs, memory_limit, open_files_max};
 pub use mem_disk::MemDisk;
 pub use net::{Inbound, Lane, Transport};
-pub use os_disk::{OsDisk, open_file};
+pub use os_disk::{OsDisk, create_dir, open_file};
 pub use os_resources::{raise_open_files, read_file};
 pub use overlay::Overlay;
 pub use pace::Pace;

@@ -382,7 +382,7 @@ fn open_options() -> fs::OpenOptions {
 }
 
 /// Creates a directory, and those above it, that only its owner can access.
-fn create_dir(path: &Path) -> io::Result<()> {
+pub fn create_dir(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)

@@ -1,6 +1,6 @@
 //! `sisyphus dev`: runs a local cluster in one process.
 
-use std::{fs::DirBuilder, net::SocketAddr, os::unix::fs::DirBuilderExt, path::PathBuf};
+use std::{net::SocketAddr, path::PathBuf};
 
 use clap::Args;
 
@@ -121,10 +121,7 @@ impl Dev {
         match recorded.and_then(|text| text.trim().parse::<u64>().ok()) {
             _ if !has_data => {
                 // The first node reports a directory that cannot be written.
-                let _ = DirBuilder::new()
-                    .recursive(true)
-                    .mode(0o700)
-                    .create(&self.data_dir)
+                let _ = sisyphus_env::create_dir(&self.data_dir)
                     .and_then(|()| std::fs::write(file, self.nodes.to_string()));
                 Ok(())
             }
