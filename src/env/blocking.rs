@@ -17,3 +17,13 @@ pub async fn run_blocking<T: Send + 'static>(
         }
     }
 }
+
+/// Starts work on a thread that ends with it. The allocator keeps freed memory for each thread, so this is for work that takes much.
+/// The work is dropped if no thread can be started.
+pub async fn start_on_new_thread(work: Box<dyn FnOnce() + Send>) {
+    if super::simulator::installed().is_some() {
+        run_blocking(work).await;
+    } else if let Err(error) = std::thread::Builder::new().spawn(work) {
+        tracing::warn!("cannot start a thread: {error}");
+    }
+}

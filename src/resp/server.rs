@@ -34,8 +34,8 @@ pub trait RespHost: Send + Sync {
         context: &RequestContext,
     ) -> Result<AuthenticatedUser, RequestError>;
 
-    /// Executes work on a thread that no task needs.
-    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>);
+    /// Starts work on a thread that no task needs. Work that `is_large` must leave no memory behind in the allocator.
+    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>, is_large: bool);
 
     /// Counts a command with the labels of its operation and its result, and its duration in microseconds.
     fn count(&self, operation: &'static str, result: &'static str, us: u64);

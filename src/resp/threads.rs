@@ -122,7 +122,8 @@ impl RespServer {
             let (done, result) = oneshot::channel();
             // The turn ends with the work, even if its client has gone.
             let work = move || drop((done.send(work()), turn));
-            self.host.run_apart(Box::new(work)).await;
+            let is_large = lane != ThreadLane::QuickScripts;
+            self.host.run_apart(Box::new(work), is_large).await;
             result.await.ok()
         };
         let result = timeout(self.gateway.remaining(context), run).await;

@@ -32,8 +32,12 @@ impl<C: Fn(&'static str, &'static str, u64) + Send + Sync> sisyphus_resp::RespHo
         self.auth.login(name, password, context).await
     }
 
-    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>) {
-        sisyphus_env::run_blocking(work).await;
+    async fn run_apart(&self, work: Box<dyn FnOnce() + Send>, is_large: bool) {
+        if is_large {
+            sisyphus_env::start_on_new_thread(work).await;
+        } else {
+            sisyphus_env::run_blocking(work).await;
+        }
     }
 
     fn resident_bytes(&self) -> Option<u64> {

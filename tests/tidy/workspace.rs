@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use crate::{code, manifests::manifest, none, root, sources};
 
 /// The items of `env` that reach the real machine. The compiler would let a simulated crate use them.
-const PRODUCTION_ONLY: [&str; 12] = [
+const PRODUCTION_ONLY: [&str; 13] = [
     "OsDisk",
     "ProcessUsage",
     "free_bytes(&",
@@ -20,6 +20,7 @@ const PRODUCTION_ONLY: [&str; 12] = [
     "read_file",
     "run_blocking",
     "start_background_threads",
+    "start_on_new_thread",
 ];
 
 /// Returns the folders in a list of the workspace.
