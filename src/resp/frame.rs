@@ -95,12 +95,15 @@ impl RespFrame {
         }
     }
 
+    /// Returns true for the error of a command that has had no effect, and may succeed later.
+    pub fn is_try_again(&self) -> bool {
+        matches!(self, RespFrame::Error(text) if text.starts_with(b"TRYAGAIN"))
+    }
+
     /// Returns the label of the result in metrics.
     pub fn outcome(&self) -> &'static str {
         match self {
-            RespFrame::Error(it) if it.starts_with(b"TRYAGAIN") || it.starts_with(b"UNKNOWN") => {
-                "failed"
-            }
+            RespFrame::Error(it) if self.is_try_again() || it.starts_with(b"UNKNOWN") => "failed",
             RespFrame::Error(_) => "refused",
             _ => "ok",
         }

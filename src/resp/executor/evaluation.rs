@@ -270,7 +270,7 @@ impl<'a> UnitEvaluator<'a> {
 /// Returns the reply to a unit that the server has refused with this error.
 fn refusal_of(unit: &WorkUnit, refusal: RespFrame) -> RespFrame {
     match (unit, &refusal) {
-        (WorkUnit::Block(..), RespFrame::Error(text)) if !text.starts_with(b"TRYAGAIN") => {
+        (WorkUnit::Block(..), RespFrame::Error(text)) if !refusal.is_try_again() => {
             let reason = String::from_utf8_lossy(text);
             coded(format_args!(
                 "EXECABORT Transaction discarded because of: {reason}"

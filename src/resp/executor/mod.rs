@@ -82,10 +82,15 @@ impl RespServer {
             0 => self.write(light, context).await,
             reads => self.read(&light[..reads], context).await,
         };
-        if replies.frames.is_empty() {
-            return Box::pin(self.run_alone(&units[0], context, held.additional())).await;
+        if !replies.frames.is_empty() {
+            return replies;
         }
-        replies
+        let replies = Box::pin(self.run_alone(&units[0], context, held.additional())).await;
+        match &replies.frames[..] {
+            // The others have waited as long. In the pipeline of a client that does not read, each would queue for memory again.
+            [late] if late.is_try_again() => UnitReplies::repeated(late.clone(), units.len()),
+            _ => replies,
+        }
     }
 
     async fn read(&self, mut units: &[Arc<WorkUnit>], context: &RequestContext) -> UnitReplies {

@@ -118,6 +118,18 @@ fn work_ends_at_the_deadline_of_its_command() {
 }
 
 #[test]
+fn a_pipeline_does_not_wait_again_behind_a_command_that_was_late() {
+    let (_cluster, mut redis) = start("resp-late-pipeline", 1, &["--resp-timeout-ms=500"]);
+    redis.succeed("SETBIT|bits|60000000|1");
+    let endless = "EVAL|while true do redis.call('bitcount', 'bits') end|0";
+    redis.send(&[endless, "SET|a|1"]);
+    for _ in 0..2 {
+        assert!(redis.reply().starts_with("-TRYAGAIN"));
+    }
+    assert_eq!(redis.number("EXISTS|a"), 0);
+}
+
+#[test]
 fn readers_that_stall_take_bounded_memory_and_starve_nobody() {
     let (cluster, mut redis) = start("resp-stalled", 1, &["--memory=256MiB"]);
     for page in 0..15 {
