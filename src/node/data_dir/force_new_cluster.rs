@@ -142,7 +142,13 @@ async fn force(
     let mut skipped = Vec::new();
     if restored.damaged && skips_damage {
         let remnants = damaged_log::read(&disk).await?;
-        let Continuation { entries, lost } = remnants.continuation(shard, &mut restored);
+        let mut continuation = remnants.continuation(shard, &mut restored);
+        let mut members = newest_members(&restored, &machine);
+        if members.is_empty() {
+            members = Members::nameless(restored.base.membership.electors());
+        }
+        continuation.restore_announcements(members);
+        let Continuation { entries, lost } = continuation;
         let continued = Persist {
             entries,
             ..Persist::default()
@@ -157,11 +163,10 @@ async fn force(
         });
     }
     super::check_whole(&machine, &restored.entries, node)?;
-    let pending = last_members(&restored.entries);
     let survivor = Survivor {
         shard,
         node,
-        members: pending.map_or_else(|| machine.members().clone(), |(_, members)| members),
+        members: newest_members(&restored, &machine),
         restored,
     };
     let (recovery, batch) = survivor.alone()?;
@@ -174,6 +179,12 @@ async fn force(
     identity.data_dir_id = Rng::new(identity.data_dir_id ^ clock.wall_ms()).between(1, u64::MAX);
     write_identity(disk.as_ref(), &identity).await?;
     Ok(forced)
+}
+
+/// Returns the list of members at the end of a log.
+fn newest_members(log: &Restored, machine: &Machine) -> Members {
+    let pending = last_members(&log.entries);
+    pending.map_or_else(|| machine.members().clone(), |(_, members)| members)
 }
 
 /// Returns true if a crash has interrupted [`force_new_cluster`] on this data directory: it still has an id that the record

@@ -3,13 +3,14 @@
 //! A replay checks that each record continues the log. Here any record may be missing, so the entries are only collected by
 //! their indexes. The result tells who votes, and lets an operator continue without the entries that are lost.
 
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{collections::BTreeMap, ops::RangeInclusive, slice};
 
 use super::{LogStoreError, change::LogRecord};
 use crate::{
+    cluster::{Member, Members},
     env::Disk,
     machine::{Command, Request, version_of_command},
-    node::shard::SYSTEM,
+    node::{replica::membership::last_members, shard::SYSTEM},
     raft::{Base, Entry, Membership, Payload, Restored},
     types::{Index, LogPosition, NodeId, ShardId},
     wal::intact_records,
@@ -141,10 +142,40 @@ impl Continuation {
                     entry.payload = Payload::of_command(0, raise.encode());
                 }
                 needed = 1;
-            } else if raises_version(entry) {
+            } else if raised_version(entry).is_some() {
                 needed = 1;
             } else if entry.payload.membership().is_none() {
                 needed = needed.max(version_of_command(entry.payload.data()).unwrap_or(1));
+            }
+        }
+    }
+
+    /// Lets the members announce each version to which an entry raises the cluster, in the place of a lost entry before it. Their own
+    /// announcement may be lost, and the version would not rise without it. `members` is the list before the first entry.
+    pub(crate) fn restore_announcements(&mut self, mut members: Members) {
+        // The last lost entry after the last list.
+        let mut free = None;
+        for place in 0..self.entries.len() {
+            let entry = &self.entries[place];
+            let is_lost = || self.lost.iter().any(|gap| gap.contains(&entry.at.index));
+            if let Some((_, list)) = last_members(slice::from_ref(entry)) {
+                members = list;
+                free = None;
+            } else if entry.payload == Payload::Noop && is_lost() {
+                free = Some(place);
+            } else if let Some(version) = raised_version(entry)
+                && members.supported_version() < version
+                && let Some(free) = free.take()
+            {
+                for member in Vec::from_iter(members.iter().cloned()) {
+                    let announced = Member {
+                        supported_version: member.supported_version.max(version),
+                        ..member
+                    };
+                    members.put(announced).expect("its name and URL stay");
+                }
+                let list = Command::anonymous(Request::Members(members.clone()));
+                self.entries[free].payload = Payload::of_command(0, list.encode());
             }
         }
     }
@@ -160,11 +191,13 @@ impl Continuation {
     }
 }
 
-/// Returns true if an entry raises the cluster version.
-fn raises_version(entry: &Entry) -> bool {
+/// Returns the version to which an entry raises the cluster; `None` for any other entry.
+fn raised_version(entry: &Entry) -> Option<u32> {
     let Payload::Command { data, .. } = &entry.payload else {
-        return false;
+        return None;
     };
-    let command = Command::decode(data.clone());
-    command.is_ok_and(|command| matches!(command.request, Request::ClusterVersion(_)))
+    match Command::decode(data.clone()).ok()?.request {
+        Request::ClusterVersion(version) => Some(version),
+        _ => None,
+    }
 }
