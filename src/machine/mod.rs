@@ -129,6 +129,7 @@ mod catch_up;
 mod chunk;
 mod command;
 mod compact;
+mod compare;
 mod count_cache;
 mod cursor;
 mod deadlines;

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use super::{
     AuthError, Bounds, Compare, KeyRange, KeyValue, MachineError, Op, OpResult, Query, RangeEnd,
-    Refusal, Relation, Reply, Selection, Selector, SortBy, Target, Txn,
+    Refusal, Reply, Selection, Selector, SortBy, Target, Txn,
+    compare::holds,
     cursor::{Change, Cursor, TxnOverlay},
     keyspace::Keyspace,
     latest_keys::LatestKeys,
@@ -16,6 +17,7 @@ use super::{
     written_once::written_once,
 };
 use crate::{
+    env::task::yield_now,
     lsm::{LsmError, ValuePart},
     types::Revision,
 };
@@ -81,6 +83,7 @@ pub(super) async fn plan(
         overlay: TxnOverlay::new(),
         reply_bytes: 0,
         reads: 0,
+        steps: 0,
         slices,
     };
     let (succeeded, results) = run.branch(txn).await?;
@@ -98,6 +101,9 @@ pub(super) async fn plan(
 /// The size of results from which even reads of single keys take turns, in bytes. So few large replies are built at a time.
 const SMALL_REPLY_BYTES: usize = 256 << 10;
 
+/// The number of conditions and operations after which other tasks run.
+const SLICE_STEPS: usize = 512;
+
 /// A transaction under way.
 struct TxnRun<'a> {
     db: Keyspace<'a>,
@@ -110,6 +116,8 @@ struct TxnRun<'a> {
     reply_bytes: usize,
     /// The number of stored keys that ranges and deletions have read.
     reads: u64,
+    /// The number of conditions and operations so far.
+    steps: usize,
     slices: Slices<'a>,
 }
 
@@ -147,6 +155,7 @@ impl TxnRun<'_> {
         };
         let mut results = Vec::with_capacity(ops.len());
         for op in ops {
+            self.step().await;
             let before = self.reply_bytes;
             results.push(self.op(op).await?);
             let is_large = self.reply_bytes > SMALL_REPLY_BYTES;
@@ -157,8 +166,17 @@ impl TxnRun<'_> {
         Ok((succeeded, results))
     }
 
+    /// Begins a condition or an operation.
+    async fn step(&mut self) {
+        self.steps += 1;
+        if self.steps.is_multiple_of(SLICE_STEPS) {
+            yield_now().await;
+        }
+    }
+
     async fn all_hold(&mut self, compares: &[Compare]) -> Result<bool, Stop> {
         for compare in compares {
+            self.step().await;
             let holds = match (&compare.end, &compare.target) {
                 (RangeEnd::Single, Target::Value(_)) => {
                     holds(compare, self.stored(&compare.key).await?.as_ref())
@@ -417,26 +435,5 @@ pub(super) fn readable(
             compacted,
             latest,
         }),
-    }
-}
-
-/// Evaluates a comparison against the stored key.
-fn holds(compare: &Compare, kv: Option<&KeyValue>) -> bool {
-    let number = |of: fn(&KeyValue) -> u64| kv.map_or(0, of);
-    let order = match &compare.target {
-        Target::Version(version) => number(|kv| kv.version).cmp(version),
-        Target::CreateRevision(revision) => number(|kv| kv.create_revision).cmp(revision),
-        Target::ModRevision(revision) => number(|kv| kv.mod_revision).cmp(revision),
-        Target::Lease(id) => kv.map_or(0, |kv| kv.lease).cmp(id),
-        Target::Value(value) => match kv {
-            Some(kv) => kv.value.cmp(value),
-            None => return false,
-        },
-    };
-    match compare.relation {
-        Relation::Equal => order.is_eq(),
-        Relation::Greater => order.is_gt(),
-        Relation::Less => order.is_lt(),
-        Relation::NotEqual => order.is_ne(),
     }
 }

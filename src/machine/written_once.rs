@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::{KeyRange, Op, Refusal, cursor::within};
+use super::{KeyRange, Op, RangeEnd, Refusal, cursor::within};
 
 /// The keys that some operations may write.
 #[derive(Default)]
@@ -19,8 +19,23 @@ struct WrittenKeys<'a> {
 pub(super) fn written_once(ops: &[Op]) -> Result<(), Refusal> {
     match ops.len() {
         0 | 1 if !matches!(ops, [Op::Txn(_)]) => Ok(()),
+        _ if ascend(ops, &mut None) => Ok(()),
         _ => written_by(ops).map(drop),
     }
+}
+
+/// Returns true if all operations write single keys, each behind the one before. The largest transactions, those of Redis clients, have
+/// this form, and sets of their keys would keep the thread for long.
+fn ascend<'a>(ops: &'a [Op], last: &mut Option<&'a Bytes>) -> bool {
+    ops.iter().all(|op| {
+        let key = match op {
+            Op::Put { key, .. } | Op::PutLeased { key, .. } => key,
+            Op::Delete { keys, .. } if keys.end == RangeEnd::Single => &keys.start,
+            Op::Txn(txn) => return txn.failure.is_empty() && ascend(&txn.success, last),
+            _ => return false,
+        };
+        last.replace(key) < Some(key)
+    })
 }
 
 fn written_by(ops: &[Op]) -> Result<WrittenKeys<'_>, Refusal> {

@@ -104,6 +104,25 @@ fn a_large_deletion_yields_often_and_appears_at_once() {
 }
 
 #[test]
+fn a_transaction_with_many_conditions_yields_often() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        let absent = |number| Compare::of(key(number), Relation::Equal, Target::ModRevision(0));
+        let txn = Txn {
+            compares: (0..20_000).map(absent).collect(),
+            ..always(vec![put("a", "1")])
+        };
+        let mut applied = pin!(machine.apply(Request::Txn(txn)));
+        let mut context = std::task::Context::from_waker(Waker::noop());
+        let mut slices = 0;
+        while applied.as_mut().poll(&mut context).is_pending() {
+            slices += 1;
+        }
+        assert!(slices > 30, "{slices}");
+    });
+}
+
+#[test]
 fn the_space_of_hot_keys_returns_after_a_compaction() {
     block_on(async {
         let mut machine = LargeMachine::new().await;
