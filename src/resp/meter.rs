@@ -22,7 +22,7 @@ const QUICK_WORK: u64 = 1 << 18;
 const QUICK_US: u64 = 20_000;
 
 /// The work between two looks at the clock.
-const CHECK_WORK: u64 = 100;
+const CHECK_WORK: u64 = 2_000;
 
 /// The number of bytes whose copy or inspection counts as one instruction.
 const WORK_BYTES: usize = 16;
@@ -65,6 +65,8 @@ pub(crate) struct WorkMeter {
     work: Cell<u64>,
     earlier_work: Cell<u64>,
     checked_work: Cell<u64>,
+    /// The work for which a unit may keep others waiting.
+    quick_work: u64,
     abort: RefCell<Option<UnitAbort>>,
 }
 
@@ -97,7 +99,8 @@ impl WorkMeter {
             clock,
             work: Cell::new(0),
             earlier_work: Cell::new(0),
-            checked_work: Cell::new(CHECK_WORK),
+            checked_work: Cell::new(CHECK_WORK.min(quick_work())),
+            quick_work: quick_work(),
             abort: RefCell::new(None),
         }
     }
@@ -111,8 +114,8 @@ impl WorkMeter {
         if self.work.get() < self.checked_work.get() {
             return Ok(());
         }
-        self.checked_work
-            .set(self.work.get().saturating_add(CHECK_WORK));
+        let step = CHECK_WORK.min(self.quick_work);
+        self.checked_work.set(self.work.get().saturating_add(step));
         self.excess().map_or(Ok(()), |it| Err(self.abort(it)))
     }
 
@@ -130,7 +133,7 @@ impl WorkMeter {
         let now_us = self.clock.now_us();
         match &self.limit {
             RunLimit::Quick => {
-                let is_slow = self.work.get() - self.earlier_work.get() > quick_work()
+                let is_slow = self.work.get() - self.earlier_work.get() > self.quick_work
                     || now_us - self.began_us > QUICK_US;
                 is_slow.then_some(UnitAbort::Lacks(Shortage::Work))
             }
@@ -162,6 +165,6 @@ impl WorkMeter {
 
     /// Returns true if the run has had enough work for a batch.
     pub fn is_used_up(&self) -> bool {
-        self.work.get() > quick_work()
+        self.work.get() > self.quick_work
     }
 }

@@ -25,8 +25,8 @@ use crate::{
 /// The memory of a key that is loaded or written, beside its bytes: its entries in maps, its condition and its operation.
 pub(crate) const KEY_ENTRY_BYTES: usize = 256;
 
-/// The work of an access, beside that for the bytes of its key.
-const ACCESS_WORK: u64 = 32;
+/// The work of an access beside that for its key, as a number of bytes.
+const ACCESS_BYTES: usize = 512;
 
 /// The content of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -129,10 +129,7 @@ impl Workspace {
         if let Some(written) = self.own.get(key).or_else(|| self.earlier.get(key)) {
             return Ok(written.clone());
         }
-        Ok(self.stored(key, wants_value)?.map(|kv| StringValue {
-            bytes: kv.value.clone(),
-            lease: kv.lease,
-        }))
+        Ok(self.stored(key, wants_value)?.map(|(value, _)| value))
     }
 
     /// Reads the bytes of a key.
@@ -152,17 +149,25 @@ impl Workspace {
     pub fn is_at(&mut self, key: &Bytes, revision: Revision) -> Fallible<bool> {
         self.check(Access::Read, key)?;
         let is_written = self.earlier.contains_key(key);
-        Ok(!is_written && self.stored(key, false)?.map_or(0, |kv| kv.mod_revision) == revision)
+        Ok(!is_written && self.stored(key, false)?.map_or(0, |(_, own)| own) == revision)
     }
 
-    fn stored(&mut self, key: &Bytes, wants_value: bool) -> Fallible<Option<&KeyValue>> {
-        let loaded = self.loaded.kvs.get(key);
-        let revision = loaded
-            .filter(|(kv, has_value)| *has_value || !wants_value || kv.is_none())
-            .map(|(kv, _)| kv.as_ref().map_or(0, |kv| kv.mod_revision));
-        if let Some(revision) = revision {
+    /// Returns a loaded key with its revision.
+    fn stored(
+        &mut self,
+        key: &Bytes,
+        wants_value: bool,
+    ) -> Fallible<Option<(StringValue, Revision)>> {
+        if let Some((kv, has_value)) = self.loaded.kvs.get(key)
+            && (*has_value || !wants_value || kv.is_none())
+        {
+            let revision = kv.as_ref().map_or(0, |kv| kv.mod_revision);
             self.read.insert(key.clone(), revision);
-            return Ok(self.loaded.kvs[key].0.as_ref());
+            let value = kv.as_ref().map(|kv| StringValue {
+                bytes: kv.value.clone(),
+                lease: kv.lease,
+            });
+            return Ok(value.map(|value| (value, revision)));
         }
         if (1..=self.loaded.key_bytes_max).contains(&key.len()) {
             if !self.missing.contains_key(key) {
@@ -232,8 +237,7 @@ impl Workspace {
     }
 
     fn check(&self, access: Access, key: &Bytes) -> Fallible<()> {
-        self.meter.charge(ACCESS_WORK)?;
-        self.meter.charge_bytes(key.len())?;
+        self.meter.charge_bytes(ACCESS_BYTES + key.len())?;
         let (auth, caller) = (&self.loaded.settings.auth, &self.loaded.caller);
         if auth.is_enabled() {
             let checked = auth.check_access(caller, access, &KeyRange::single(key.clone()));
