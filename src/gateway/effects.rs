@@ -94,31 +94,35 @@ impl Gateway {
     }
 
     /// Visits the keys that have deadlines, or only the overdue ones, without a check of permissions. Each comes with its remaining time
-    /// in milliseconds, or `None` if it is overdue. Returns the revision at which they were read.
-    pub async fn visit_deadlines(
+    /// in milliseconds, or `None` if it is overdue. Returns the revision at which they were read, and the summary that `visit` has built.
+    pub async fn visit_deadlines<T: Default>(
         &self,
         consistency: Consistency,
         only_overdue: bool,
         context: &RequestContext,
-        mut visit: impl FnMut(&[u8], Option<u64>),
-    ) -> Result<Revision, RequestError> {
+        visit: impl Fn(&mut T, &[u8], Option<u64>),
+    ) -> Result<(Revision, T), RequestError> {
         let reader = self.reader_for(consistency, context).await?;
         if consistency == Consistency::Linearizable && reader.has_deadlines() {
             self.await_log_time(context).await?;
         }
         let now_ms = self.log_time_ms();
         let before_ms = if only_overdue { now_ms } else { u64::MAX };
-        let visit = |key: &[u8], deadline_ms: u64| visit(key, deadline_ms.checked_sub(now_ms));
-        let (all, scan) = (
-            KeyRange::all(),
-            pin!(reader.visit_deadlines(before_ms, visit)),
-        );
-        match self.await_shards(&reader, &all, context, scan).await? {
-            Ok(Some(revision)) => Ok(revision),
-            Ok(None) => Err(RequestError::Unavailable(
-                "the history was compacted meanwhile".to_owned(),
-            )),
-            Err(error) => Err(self.read_error(error, &context.caller).await),
+        loop {
+            let mut summary = T::default();
+            let visit = |key: &[u8], deadline_ms: u64| {
+                visit(&mut summary, key, deadline_ms.checked_sub(now_ms));
+            };
+            let scan = Box::pin(reader.visit_deadlines(before_ms, visit));
+            match (self.await_shards(&reader, &KeyRange::all(), context, scan)).await? {
+                Ok(Some(revision)) => return Ok((revision, summary)),
+                Ok(None) if self.pause(context).await => {}
+                Ok(None) => {
+                    let reason = "the shards keep being moved or compacted";
+                    return Err(RequestError::Unavailable(reason.to_owned()));
+                }
+                Err(error) => return Err(self.read_error(error, &context.caller).await),
+            }
         }
     }
 

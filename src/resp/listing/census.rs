@@ -29,13 +29,18 @@ pub(crate) struct DatabaseCounts {
     /// The number of those with a deadline, and the sum of their remaining times in milliseconds.
     pub expiring: u64,
     pub remaining_ms: u128,
+    /// The number of further keys that are overdue.
+    overdue: u64,
 }
+
+/// The keys of all databases, in their order.
+type AllCounts = [DatabaseCounts; DATABASES as usize];
 
 /// The last numbers of all databases, and of the process.
 #[derive(Default)]
 pub(crate) struct KeyCensus {
-    /// They are in the order of the databases; none before the first census.
-    pub databases: Vec<DatabaseCounts>,
+    /// They are 0 before the first census.
+    pub databases: AllCounts,
     /// The memory of the process in bytes, whose measurement grows with its connections.
     pub resident_bytes: Option<u64>,
     /// The time before which no further census begins, in microseconds.
@@ -45,10 +50,10 @@ pub(crate) struct KeyCensus {
 impl Listing<'_> {
     pub(super) async fn size(&self) -> Fallible {
         let gateway = &self.server.gateway;
-        let mut overdue = 0;
-        let visit = |key: &[u8], _| overdue += u64::from(self.database.lists(key));
+        let visit =
+            |overdue: &mut u64, key: &[u8], _| *overdue += u64::from(self.database.lists(key));
         let present = gateway.visit_deadlines(Consistency::Linearizable, true, self.context, visit);
-        let present = present.await?;
+        let (present, overdue) = present.await?;
         let stored = pages::count(gateway, self.database.ranges(b""), present, self.context);
         Ok(RespFrame::count(
             stored.await?.saturating_sub(overdue) as usize
@@ -85,31 +90,30 @@ impl RespServer {
         let _ = timeout(PATIENCE, task).await;
     }
 
-    async fn count_keys(&self) -> Result<Vec<DatabaseCounts>, RequestError> {
+    async fn count_keys(&self) -> Result<AllCounts, RequestError> {
         let gateway = &self.gateway;
         let context = gateway.context(CENSUS_TIMEOUT).for_caller(Caller::Cluster);
         let databases = (0..DATABASES).map(|number| self.settings.database.with_number(number));
         let databases = Vec::from_iter(databases);
-        let mut counts = vec![DatabaseCounts::default(); databases.len()];
-        let mut overdue = vec![0; databases.len()];
-        let visit = |key: &[u8], remaining_ms: Option<u64>| {
+        let visit = |all: &mut AllCounts, key: &[u8], remaining_ms: Option<u64>| {
             let Some(number) = databases.iter().position(|it| it.lists(key)) else {
                 return;
             };
+            let counts = &mut all[number];
             match remaining_ms {
                 Some(ms) => {
-                    counts[number].expiring += 1;
-                    counts[number].remaining_ms += u128::from(ms);
+                    counts.expiring += 1;
+                    counts.remaining_ms += u128::from(ms);
                 }
-                None => overdue[number] += 1,
+                None => counts.overdue += 1,
             }
         };
-        let revision = gateway.visit_deadlines(Consistency::Stale(0), false, &context, visit);
-        let revision = revision.await?;
-        for (number, database) in databases.iter().enumerate() {
+        let visited = gateway.visit_deadlines(Consistency::Stale(0), false, &context, visit);
+        let (revision, mut all) = visited.await?;
+        for (counts, database) in all.iter_mut().zip(&databases) {
             let stored = pages::count(gateway, database.ranges(b""), revision, &context).await?;
-            counts[number].keys = stored.saturating_sub(overdue[number]);
+            counts.keys = stored.saturating_sub(counts.overdue);
         }
-        Ok(counts)
+        Ok(all)
     }
 }
