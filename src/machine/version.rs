@@ -18,6 +18,9 @@ use crate::cluster::{Member, Members};
 /// The newest cluster version that this software supports. Version 2 introduced leases, nested transactions, and
 /// comparisons of ranges and leases. Version 3 introduced users, and alarms that are set by hand. [`since`] lists
 /// what version 4 introduced.
+///
+/// Versions up to 4 are released, and so frozen: nodes of release 0.3 apply the same log. A new command, a new stored format
+/// or a changed outcome needs version 5.
 pub const VERSION: u32 = 4;
 
 /// The cluster versions from which on features exist.
