@@ -5,12 +5,13 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 39] = [
+const PRODUCTION_ONLY: [&str; 42] = [
     "axum",
     "bcrypt",
     "chrono",
     "clap",
     "clap_complete",
+    "der",
     "flate2",
     "futures-util",
     "h2",
@@ -22,6 +23,7 @@ const PRODUCTION_ONLY: [&str; 39] = [
     "jsonwebtoken",
     "mimalloc",
     "object_store",
+    "pkcs8",
     "prometheus-client",
     "prost-reflect",
     "rand",
@@ -37,6 +39,7 @@ const PRODUCTION_ONLY: [&str; 39] = [
     "sisyphus-input",
     "sisyphus-tls",
     "strsim",
+    "tempfile",
     "tokio-rustls",
     "tokio-stream",
     "toml",
