@@ -1,8 +1,8 @@
 //! The layers of the product and the simulator: which modules a module may import.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
-use crate::{code, none, root, sources, workspace::shipped};
+use crate::{code, code_spans, none, overview, root, sources, workspace::shipped};
 
 /// The layer of every crate of the server, and of every module in `src/`. A module imports modules of lower layers, and itself.
 const LAYERS: [(&str, u32); 27] = [
@@ -226,4 +226,21 @@ fn every_module_has_a_layer() {
         .map(str::to_owned)
         .collect();
     none(&missing, "add the module to LAYERS in tests/tidy/layers.rs");
+}
+
+#[test]
+fn the_overview_lists_every_module_in_its_layer() {
+    let overview = overview();
+    let is_listed = |module: &str, layer: u32| {
+        let start = format!("| {layer} |");
+        let rows = overview.lines().filter(|line| line.starts_with(&start));
+        rows.flat_map(code_spans)
+            .any(|path| Path::new(path).ends_with(module))
+    };
+    let missing: Vec<String> = LAYERS
+        .iter()
+        .filter(|(module, layer)| !is_listed(module, *layer))
+        .map(|(module, layer)| format!("{module} in layer {layer}"))
+        .collect();
+    none(&missing, "docs/architecture.md has the table LAYERS");
 }

@@ -100,22 +100,27 @@ fn code(text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// Reads the page on the architecture.
+fn overview() -> String {
+    std::fs::read_to_string(root().join("docs/architecture.md")).unwrap()
+}
+
+/// Returns the spans of code in Markdown.
+fn code_spans(text: &str) -> impl Iterator<Item = &str> {
+    text.split('`').skip(1).step_by(2)
+}
+
 #[test]
 fn every_path_in_the_overview_exists() {
-    let overview = std::fs::read_to_string(root().join("src/lib.rs")).unwrap();
-    let code = overview.split('`').skip(1).step_by(2);
-    let paths: Vec<&str> = code
-        .filter(|path| {
-            ["src/", "checker/", "sim/"]
-                .iter()
-                .any(|folder| path.starts_with(folder))
-        })
+    let overview = overview();
+    let paths: Vec<&str> = code_spans(&overview)
+        .filter(|span| span.contains('/') && !span.contains(char::is_whitespace))
         .collect();
     assert!(paths.len() > 20, "the overview names the file of each step");
     let missing = paths.iter().filter(|path| !root().join(path).exists());
     none(
         &missing.map(ToString::to_string).collect::<Vec<_>>(),
-        "src/lib.rs names existing files",
+        "docs/architecture.md names existing files",
     );
 }
 
