@@ -32,8 +32,9 @@ env:
   - name: SISYPHUS_RESP_ALLOW_FLUSH
     value: {{ .Values.redis.allowFlush | default false | quote }}
   {{- with .Values.redis.prefix }}
+  # Kubernetes expands $(NAME) in a value, and turns $$ into $.
   - name: SISYPHUS_RESP_PREFIX
-    value: {{ . | quote }}
+    value: {{ replace "$" "$$" . | quote }}
   {{- end }}
   {{- end }}
   # For `kubectl exec POD -- sicli …`.
