@@ -9,8 +9,8 @@ import time
 
 from harness import REPOSITORY, holds_for, image_values, run, wait_for
 
-# Release 0.2.
-PREVIOUS_COMMIT = "8a675a6"
+# Release 0.3.
+PREVIOUS_COMMIT = "4ce25c5"
 
 
 def create_secret(release, name):
@@ -50,25 +50,23 @@ def restarts(release):
 
 
 def upgrade(release):
-    """Release 0.2 is upgraded with its values, but not while a member is down. Then it gets a secret."""
+    """Release 0.3 is upgraded with its values, and waits while a member is down. Then it gets its first secret."""
     archive = release.scratch / "previous.tar"
     run("git", "archive", "--output", archive, PREVIOUS_COMMIT, "deploy")
     run("tar", "--extract", "--file", archive, "--directory", release.scratch)
-    members = release.install(image_values(release.options.previous_image), chart=release.scratch / "deploy/helm/sisyphus")
-    # Pods of release 0.2 close their port while the Service still sends connections there.
-    with release.workload(may_fail=True):
-        release.break_pod(0)
-        assert_refused(release, image_values(release.options.image), "only 2 of 3 pods are ready")
-        release.kubectl("delete pod sisyphus-0")
-        release.settle()
+    values = image_values(release.options.previous_image) | {"clusterSecret": "-"}
+    members = release.install(values, chart=release.scratch / "deploy/helm/sisyphus")
+    release.break_pod(0)
+    with release.workload():
         release.upgrade(image_values(release.options.image))
+        wait_for("the highest pod to wait", lambda: "the majority depends on this node" in release.log(2))
+        release.kubectl("delete pod sisyphus-0")
         assert release.settle() == members
     create_secret(release, "own")
     with release.workload():
         assert_refused(release, {"clusterSecret": "own"}, "clusterSecretStep=accept")
-        change_secret(release, {"clusterSecret": "own"})
+        change_secret(release, {"clusterSecret": "own", "previousClusterSecret": "-"})
     assert "not authenticated" not in release.log(0)
-    assert not release.kubectl("get configmap sisyphus --ignore-not-found")
 
 
 def rotation(release):
