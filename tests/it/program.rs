@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::TempDir;
+use crate::support::{TempDir, free_offset};
 
 /// Maximum time from the start of the program until all addresses are printed; measured at 0.2 s.
 const STARTUP_TIME_MAX: Duration = Duration::from_secs(2);
@@ -246,7 +246,8 @@ fn a_failed_start_exits_with_1() {
 fn dev_starts_three_nodes_quickly() {
     let dir = TempDir::new();
     // Avoids the ports of a developer's running cluster, and the ephemeral ports from 32768 on.
-    let offset = (2 + std::process::id() % 380).to_string();
+    let ports = [2_379, 2_380, 22_379, 22_380, 32_379, 32_380];
+    let offset = free_offset(2..=380, &ports).to_string();
     let began = Instant::now();
     let mut cluster = RunningServer::start(
         program()

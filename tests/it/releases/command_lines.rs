@@ -9,17 +9,16 @@
 use std::{
     fs,
     io::{BufRead, BufReader},
-    net::TcpListener,
     path::Path,
     process::{Child, Command, Output, Stdio},
 };
 
 use serde_json::Value;
-use sisyphus::{config::Config, env::machine_rng};
+use sisyphus::config::Config;
 
 use crate::{
     api::{client::send, node::TempDir},
-    support::free_addresses,
+    support::{free_addresses, free_offset},
 };
 
 /// A server process, killed when dropped.
@@ -166,21 +165,12 @@ fn the_deployed_files_give_each_node_its_ports() {
     assert_eq!(pod, ["[::]:5000", "[::]:9000", "[::]:8000"]);
 }
 
-/// Returns a random offset from `least` to `most` with which all `ports` are free.
-fn free_offset<const N: usize>(least: u64, most: u64, ports: [u16; N]) -> u16 {
-    let mut rng = machine_rng();
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let mut offsets = (0..1_000).map(|_| rng.between(least, most) as u16);
-    let free = offsets.find(|offset| ports.iter().all(|port| is_free(port + offset)));
-    free.expect("some ports are free")
-}
-
 #[tokio::test]
 async fn dev_serves_the_ports_of_its_offset() {
-    // The offsets differ from those of other tests, and only release 0.1 took the second one.
+    // Only release 0.1 took the second offset.
     let offsets = [
-        free_offset(400, 990, [2_379, 2_380, 8_001, 9_001]),
-        free_offset(3_001, 13_000, [5_001, 8_001, 9_001]),
+        free_offset(400..=990, &[2_379, 2_380, 5_001, 6_379, 8_001, 9_001]),
+        free_offset(3_001..=13_000, &[5_001, 6_379, 8_001, 9_001]),
     ];
     for offset in offsets {
         let dir = TempDir::new();

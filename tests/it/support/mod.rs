@@ -10,6 +10,7 @@
 mod members;
 mod memory;
 pub mod needs;
+mod ports;
 mod shared;
 
 use std::{
@@ -27,7 +28,8 @@ use sisyphus::{
 
 pub use self::{
     members::introduced,
-    shared::{TempDir, empty_dir, free_addresses, remove_after_test},
+    ports::{free_addresses, free_offset},
+    shared::{TempDir, empty_dir, remove_after_test},
 };
 
 /// Timeout of every step; long enough for a loaded machine.

@@ -1,4 +1,4 @@
-//! The resources of the machine that concurrent tests share: ports, and the disk.
+//! The disk, which concurrent tests share.
 
 use std::{
     cell::RefCell,
@@ -8,8 +8,7 @@ use std::{
 };
 
 use parking_lot::{Condvar, Mutex};
-use sisyphus::env::{free_bytes, machine_rng};
-use tokio::net::TcpSocket;
+use sisyphus::env::free_bytes;
 
 /// The most tests with clusters at a time. More cores bring no further disk, and slow syncs cause elections.
 const TURNS_MAX: usize = 4;
@@ -87,24 +86,4 @@ pub fn remove_after_test(dir: PathBuf) {
     if !std::thread::panicking() {
         LEFTOVERS.with_borrow_mut(|leftovers| leftovers.push(TempDir(dir)));
     }
-}
-
-/// Ports below the ephemeral range. The system does not assign them to outgoing connections before the server
-/// binds them or while a killed server is down.
-const PORTS: std::ops::RangeInclusive<u64> = 10_000..=32_000;
-
-/// Returns different unused loopback addresses. They are tried without listening: a process that another test starts has the sockets
-/// of this one for a moment, and a listening one would keep the server from its address.
-pub fn free_addresses(count: usize) -> Vec<String> {
-    let mut rng = machine_rng();
-    let mut addresses = Vec::new();
-    while addresses.len() < count {
-        let address = format!("127.0.0.1:{}", rng.between(*PORTS.start(), *PORTS.end()));
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_reuseaddr(true).unwrap();
-        if socket.bind(address.parse().unwrap()).is_ok() && !addresses.contains(&address) {
-            addresses.push(address);
-        }
-    }
-    addresses
 }
