@@ -11,7 +11,7 @@ use std::sync::{
 
 use crate::env::{
     rare,
-    task::{OwnedSemaphorePermit, Semaphore},
+    task::{OwnedSemaphorePermit, Semaphore, yield_now},
 };
 
 /// Commands of up to this size in bytes are always admitted.
@@ -54,6 +54,8 @@ impl LargeWrites {
             (self.shared_until_us).store(now_us + EXPECTED_US, Ordering::Relaxed);
             return None;
         }
+        // The command was just copied, and the log copies it again. Other tasks run between the two.
+        yield_now().await;
         let weight = match now_us < self.shared_until_us.load(Ordering::Relaxed) {
             true => ALONE_FACTOR,
             false => 1,

@@ -17,7 +17,7 @@ use crate::env::{DiskError, DiskResult, File};
 const PAGE_BYTES: u64 = 4 << 10;
 
 /// The largest preallocation beyond what a batch needs.
-const GROWTH_BYTES_MAX: u64 = 1 << 20;
+pub(super) const GROWTH_BYTES_MAX: u64 = 1 << 20;
 
 /// Returns the step in which a file grows that is to have `segment_bytes`.
 pub(super) fn growth(segment_bytes: u64) -> u64 {

@@ -143,7 +143,11 @@ pub fn list<T>(
     if count > input.remaining() as u64 {
         return Err(input.error("a count of more items than there are bytes"));
     }
-    (0..count).map(|_| item(input)).collect()
+    let mut items = Vec::with_capacity(count as usize);
+    for _ in 0..count {
+        items.push(item(input)?);
+    }
+    Ok(items)
 }
 
 fn lease(input: &mut Decoder) -> Result<i64, DecodeError> {

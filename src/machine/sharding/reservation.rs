@@ -146,7 +146,7 @@ impl ReservedBatch {
             Err(Stop::Failed(error)) => return Err(error),
         };
         planned.reply.revision = revision;
-        let parts = Parts::of(&txn, &planned, self.last.len() as u32);
+        let parts = Parts::of(&txn, &planned, self.last.len() as u32).await;
         let too_large = |bytes_max: usize| {
             rare::probe("a decision was too large for the log");
             let bytes_max = bytes_max as u64;
@@ -156,7 +156,7 @@ impl ReservedBatch {
         if parts.content_bytes > request.bytes + COPIED_BYTES_MAX {
             return too_large(COPIED_BYTES_MAX);
         }
-        let decision = request.decision(revision, parts.encode(), &Ok(planned.reply));
+        let decision = request.decision(revision, parts.encode().await, &Ok(planned.reply));
         if decision.len() > decision_bytes_max() {
             return too_large(decision_bytes_max());
         }
@@ -195,28 +195,36 @@ struct Parts {
     parts: BTreeMap<ShardId, (Vec<u64>, Vec<Op>)>,
     /// The size of the keys and values in all these operations, in bytes.
     content_bytes: usize,
+    slices: Slices<'static>,
 }
 
 impl Parts {
     /// Divides the writes among so many shards.
-    fn of(txn: &Txn, planned: &TxnPlan, shards: u32) -> Parts {
+    async fn of(txn: &Txn, planned: &TxnPlan, shards: u32) -> Parts {
+        let mut slices = Slices::default();
         let mut owners = vec![ShardId(0); planned.changes.len()];
         for (key, change) in &planned.changes {
             owners[change.operation as usize] = owner_of(slot_of(key), shards);
+            if slices.ends_with(key.len()) {
+                slices.next().await;
+            }
         }
         let mut all = Parts {
             owners: owners.into_iter(),
             place: 0,
             parts: BTreeMap::new(),
             content_bytes: 0,
+            slices,
         };
-        all.add_branch(txn, planned.reply.succeeded, &planned.reply.results);
+        let reply = &planned.reply;
+        all.add_branch(txn, reply.succeeded, &reply.results).await;
         all
     }
 
     /// Returns the encoded writes of each shard that has some.
-    fn encode(self) -> Vec<(ShardId, Bytes)> {
-        let encode = |(shard, (places, success)): (ShardId, (Vec<u64>, Vec<Op>))| {
+    async fn encode(mut self) -> Vec<(ShardId, Bytes)> {
+        let mut encoded = Vec::with_capacity(self.parts.len());
+        for (shard, (places, success)) in self.parts {
             let mut out = Vec::new();
             put_varint(&mut out, places.len() as u64);
             places.iter().for_each(|place| put_varint(&mut out, *place));
@@ -225,12 +233,15 @@ impl Parts {
                 ..Txn::default()
             };
             out.extend_from_slice(&Command::anonymous(Request::Txn(txn)).encode());
-            (shard, out.into())
-        };
-        self.parts.into_iter().map(encode).collect()
+            if self.slices.ends_with(out.len()) {
+                self.slices.next().await;
+            }
+            encoded.push((shard, out.into()));
+        }
+        encoded
     }
 
-    fn add_branch(&mut self, txn: &Txn, succeeded: bool, results: &[OpResult]) {
+    async fn add_branch(&mut self, txn: &Txn, succeeded: bool, results: &[OpResult]) {
         let ops = match succeeded {
             true => &txn.success,
             false => &txn.failure,
@@ -238,11 +249,14 @@ impl Parts {
         for (op, result) in ops.iter().zip(results) {
             match (op, result) {
                 (Op::Txn(txn), OpResult::Txn { succeeded, results }) => {
-                    self.add_branch(txn, *succeeded, results);
+                    Box::pin(self.add_branch(txn, *succeeded, results)).await;
                 }
                 (_, OpResult::Put(_)) => self.add(op, 1),
                 (_, OpResult::Delete { deleted, .. }) => self.add(op, *deleted as usize),
                 _ => {}
+            }
+            if self.slices.ends_with(0) {
+                self.slices.next().await;
             }
         }
     }
