@@ -82,7 +82,8 @@ impl Gateway {
                 let overdue = self.overdue(kvs.iter().flatten());
                 Box::pin(self.expire(overdue, context)).await?;
             }
-            let (before, again) = (found.revision, Consistency::Linearizable);
+            let before = found.revision;
+            let again = Consistency::Linearizable;
             found = Box::pin(self.read_stored(keys, again, context, admit)).await?;
             // The time of a new leader can be behind this node's estimate.
             if found.revision == before && !Box::pin(self.pause(context)).await {
@@ -93,37 +94,60 @@ impl Gateway {
         Ok(found)
     }
 
-    /// Visits the keys that have deadlines, or only the overdue ones, without a check of permissions. Each comes with its remaining time
+    /// Counts the overdue keys that `is_counted` selects, without a check of permissions. Also returns the present revision, at which
+    /// they were read.
+    pub async fn count_overdue(
+        &self,
+        context: &RequestContext,
+        is_counted: impl Fn(&[u8]) -> bool,
+    ) -> Result<(Revision, u64), RequestError> {
+        let reader = self.linearizable_reader(context).await?;
+        if reader.has_deadlines() {
+            self.await_log_time(context).await?;
+        }
+        let visit = |count: &mut u64, key: &[u8], _| *count += u64::from(is_counted(key));
+        (self.scan_deadlines(&reader, self.log_time_ms(), context, visit)).await
+    }
+
+    /// Visits the keys that have deadlines, as this node knows them, without a check of permissions. Each comes with its remaining time
     /// in milliseconds, or `None` if it is overdue. Returns the revision at which they were read, and the summary that `visit` has built.
     pub async fn visit_deadlines<T: Default>(
         &self,
-        consistency: Consistency,
-        only_overdue: bool,
         context: &RequestContext,
         visit: impl Fn(&mut T, &[u8], Option<u64>),
     ) -> Result<(Revision, T), RequestError> {
-        let reader = self.reader_for(consistency, context).await?;
-        if consistency == Consistency::Linearizable && reader.has_deadlines() {
+        let reader = self.reader_for(Consistency::Stale(0), context).await?;
+        let now_ms = self.log_time_ms();
+        let visit = |summary: &mut T, key: &[u8], deadline_ms: u64| {
+            visit(summary, key, deadline_ms.checked_sub(now_ms));
+        };
+        self.scan_deadlines(&reader, u64::MAX, context, visit).await
+    }
+
+    async fn scan_deadlines<T: Default>(
+        &self,
+        reader: &Reader,
+        before_ms: u64,
+        context: &RequestContext,
+        visit: impl Fn(&mut T, &[u8], u64),
+    ) -> Result<(Revision, T), RequestError> {
+        let scan = Box::pin(reader.visit_deadlines(before_ms, visit));
+        match (self.await_shards(reader, &KeyRange::all(), context, scan)).await? {
+            Ok(found) => Ok(found),
+            Err(error) => Err(self.read_error(error, &context.caller).await),
+        }
+    }
+
+    /// Waits until this node's estimate of the log time can judge the deadlines of these keys.
+    pub async fn await_time_of<'a>(
+        &self,
+        mut kvs: impl Iterator<Item = &'a KeyValue>,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        if kvs.any(|kv| Expiry::of(kv.lease).is_some()) {
             self.await_log_time(context).await?;
         }
-        let now_ms = self.log_time_ms();
-        let before_ms = if only_overdue { now_ms } else { u64::MAX };
-        loop {
-            let mut summary = T::default();
-            let visit = |key: &[u8], deadline_ms: u64| {
-                visit(&mut summary, key, deadline_ms.checked_sub(now_ms));
-            };
-            let scan = Box::pin(reader.visit_deadlines(before_ms, visit));
-            match (self.await_shards(&reader, &KeyRange::all(), context, scan)).await? {
-                Ok(Some(revision)) => return Ok((revision, summary)),
-                Ok(None) if self.pause(context).await => {}
-                Ok(None) => {
-                    let reason = "the shards keep being moved or compacted";
-                    return Err(RequestError::Unavailable(reason.to_owned()));
-                }
-                Err(error) => return Err(self.read_error(error, &context.caller).await),
-            }
-        }
+        Ok(())
     }
 
     async fn reader_for(
@@ -155,9 +179,8 @@ impl Gateway {
         match self.await_shards(&reader, &range, context, read).await? {
             Ok(found) => {
                 self.has_replied(found.revision);
-                let has_deadline = |kv: &KeyValue| Expiry::of(kv.lease).is_some();
-                if found.has_deadlines && found.kvs.iter().flatten().any(has_deadline) {
-                    self.await_log_time(context).await?;
+                if found.has_deadlines {
+                    (self.await_time_of(found.kvs.iter().flatten(), context)).await?;
                 }
                 Ok(found)
             }

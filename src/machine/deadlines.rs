@@ -32,10 +32,10 @@ use std::{
 use bytes::Bytes;
 
 use super::{
-    Compare, GrantedLease, KeyRange, Machine, MachineError, Op, Reader, Relation, Target, Txn,
-    keyspace::Keyspace, mvcc, scan_turns::Slices,
+    Compare, GrantedLease, KeyRange, Machine, MachineError, Op, QueryError, Reader, Relation,
+    Target, Txn, keyspace::Keyspace, mvcc, scan_turns::Slices,
 };
-use crate::lsm::ValuePart;
+use crate::{lsm::ValuePart, types::Revision};
 
 /// The greatest deadline and the longest duration, in milliseconds.
 const TIME_MAX: u64 = (1 << 48) - 1;
@@ -257,6 +257,37 @@ impl Reader {
         self.caches.deadlines.earliest_ms.load(SeqCst) < u64::MAX
     }
 
+    /// Visits the keys of all shards whose deadlines are before a log time, each with its deadline, whoever the caller is. Returns the
+    /// revision at which they were read, which was the latest, and the summary that `visit` has built.
+    pub async fn visit_deadlines<T: Default>(
+        &self,
+        before_ms: u64,
+        visit: impl Fn(&mut T, &[u8], u64),
+    ) -> Result<(Revision, T), QueryError> {
+        loop {
+            let view = self.steady().await;
+            let revision = view.revision;
+            let mut summary = T::default();
+            if !view.has_deadlines {
+                return Ok((revision, summary));
+            }
+            let view = self.gather(view, &KeyRange::all(), revision).await;
+            let visit = |key: Bytes, deadline_ms| {
+                let is_wanted = deadline_ms < before_ms;
+                if is_wanted {
+                    visit(&mut summary, &key, deadline_ms);
+                }
+                is_wanted
+            };
+            let slices = Slices::taking(&self.turns);
+            let scanned = scan_deadlines(view.keyspace(&self.db), revision, 0, slices, visit).await;
+            if self.is_valid(&view, revision) {
+                scanned?;
+                return Ok((revision, summary));
+            }
+        }
+    }
+
     /// Returns at most so many keys of this machine whose deadlines are before a log time, each with its lease id. One task may call
     /// this, and must not cancel it.
     pub async fn overdue_keys(
@@ -294,21 +325,34 @@ async fn first_deadlines(
     [from_ms, now_ms]: [u64; 2],
     keys_max: usize,
 ) -> Result<Vec<(Bytes, i64)>, MachineError> {
+    let mut keys = Vec::new();
+    let visit = |key, deadline_ms| {
+        keys.push((key, Expiry::At(deadline_ms).lease()));
+        keys.len() < keys_max && deadline_ms < now_ms
+    };
+    scan_deadlines(db, at, from_ms, Slices::default(), visit).await?;
+    Ok(keys)
+}
+
+/// Visits the keys with deadlines from a log time on, in the order of their deadlines, for as long as `visit` returns true.
+async fn scan_deadlines(
+    db: Keyspace<'_>,
+    at: Revision,
+    from_ms: u64,
+    mut slices: Slices<'_>,
+    mut visit: impl FnMut(Bytes, u64) -> bool,
+) -> Result<(), MachineError> {
     let [start, end] =
         [Expiry::At(from_ms).lease(), DURATIONS].map(|it| mvcc::attached_key(it, &[]));
     let mut range = db.range([&start, &end], at, ValuePart::Whole);
-    let (mut keys, mut slices) = (Vec::new(), Slices::default());
-    while keys.len() < keys_max
-        && let Some((stored, _)) = range.next().await?
+    while let Some((stored, _)) = range.next().await?
         && let Some((lease, key)) = mvcc::attachment(&stored)
+        && let Some(Expiry::At(deadline_ms)) = Expiry::of(lease)
+        && visit(key, deadline_ms)
     {
-        keys.push((key, lease));
-        if lease >= Expiry::At(now_ms).lease() {
-            break;
-        }
-        if slices.ends_with(0) {
-            slices.next().await;
+        if slices.ends_with(stored.len()) {
+            slices.next_holding(0).await;
         }
     }
-    Ok(keys)
+    Ok(())
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    ClusterSettings, Expiry, KeyRange, KeyValue, MachineError, QueryError, Reader, Refusal,
-    ShardPhase, mvcc, owner_of, reader::View, scan_turns::Slices, slot_of,
+    ClusterSettings, Expiry, KeyValue, QueryError, Reader, Refusal, ShardPhase, mvcc, owner_of,
+    reader::View, scan_turns::Slices, slot_of,
 };
 use crate::{lsm::ValuePart, types::Revision};
 
@@ -64,42 +64,6 @@ impl Reader {
                 });
             }
         }
-    }
-
-    /// Visits the keys whose deadlines are before a log time, each with its deadline, whoever the caller is. Returns the revision at which
-    /// they were read, which was the latest; `None` if that was compacted or replaced meanwhile.
-    pub async fn visit_deadlines(
-        &self,
-        before_ms: u64,
-        mut visit: impl FnMut(&[u8], u64),
-    ) -> Result<Option<Revision>, QueryError> {
-        let view = self.steady().await;
-        let revision = view.revision;
-        if !view.has_deadlines {
-            return Ok(Some(revision));
-        }
-        let view = self.gather(view, &KeyRange::all(), revision).await;
-        let [start, end] = [0, before_ms].map(|ms| mvcc::attached_key(Expiry::At(ms).lease(), &[]));
-        let mut range = (view.keyspace(&self.db)).range([&start, &end], revision, ValuePart::Whole);
-        let mut slices = Slices::taking(&self.turns);
-        let scan = async {
-            while let Some((stored, _)) = range.next().await?
-                && let Some((lease, key)) = mvcc::attachment(&stored)
-                && let Some(Expiry::At(deadline_ms)) = Expiry::of(lease)
-            {
-                visit(&key, deadline_ms);
-                if slices.ends_with(key.len()) {
-                    slices.next_holding(0).await;
-                }
-            }
-            Ok::<_, MachineError>(())
-        };
-        let scanned = scan.await;
-        if !self.is_valid(&view, revision) {
-            return Ok(None);
-        }
-        scanned?;
-        Ok(Some(revision))
     }
 
     async fn read_each(

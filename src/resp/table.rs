@@ -2,12 +2,15 @@
 
 use bytes::Bytes;
 
-use self::CommandKind::{Connection, Constant, Keyspace, Local, Overwrite, Read, Script, Write};
+use self::CommandKind::{
+    Connection, Constant, Info, Keyspace, Local, Overwrite, Read, Script, Select, Write,
+};
 use crate::{
     commands::{bits, counters, expiry, keys, lcs, strings, wrong_arity},
-    connection::{ConnectionCommand, RespConnection, describe, info},
+    connection::{ConnectionCommand, RespConnection, describe},
     frame::{Fallible, RespFrame, error, shown},
     listing::KeyspaceCommand,
+    machine::Access,
     workspace::Workspace,
 };
 
@@ -34,6 +37,10 @@ pub(crate) enum CommandKind {
     Keyspace(KeyspaceCommand),
     /// It reads or changes the connection or the node, without waiting.
     Local(fn(&mut RespConnection, &[Bytes]) -> Fallible),
+    /// It chooses the database of the commands behind it, also in a transaction or a script.
+    Select,
+    /// It describes the node. Outside of a transaction it may wait for new figures.
+    Info,
     /// It changes the state of the connection, and may wait.
     Connection(ConnectionCommand),
 }
@@ -110,7 +117,7 @@ pub(crate) static COMMANDS: &[CommandSpec] = commands! {
     "incr" 2 ONE "string" Write(counters::incr);
     "incrby" 3 ONE "string" Write(counters::incr);
     "incrbyfloat" 3 ONE "string" Write(counters::incrbyfloat);
-    "info" -1 NO_KEYS "server" Local(info::info);
+    "info" -1 NO_KEYS "server" Info;
     "keys" 2 NO_KEYS "generic" Keyspace(KeyspaceCommand::Keys);
     "lcs" -3 TWO "string" Read(lcs::lcs);
     "mget" -2 ALL "string" Read(strings::mget);
@@ -134,7 +141,7 @@ pub(crate) static COMMANDS: &[CommandSpec] = commands! {
     "reset" 1 NO_KEYS "connection" Connection(ConnectionCommand::Reset);
     "scan" -2 NO_KEYS "generic" Keyspace(KeyspaceCommand::Scan);
     "script" -2 NO_KEYS "scripting" Connection(ConnectionCommand::Script);
-    "select" 2 NO_KEYS "connection" Local(describe::select);
+    "select" 2 NO_KEYS "connection" Select;
     "set" -3 ONE "string" Overwrite(strings::set);
     "setbit" 4 ONE "bitmap" Write(bits::setbit);
     "setex" 4 ONE "string" Overwrite(strings::setex);
@@ -207,6 +214,19 @@ impl CommandSpec {
         }
     }
 
+    /// Returns the permissions of which it needs one for the key at a place among its keys; none if its words do not tell.
+    pub fn access_to(&self, place: usize) -> &'static [Access] {
+        match (self.kind, self.name, place) {
+            // Only its run tells which of the two a script needs.
+            (Script(..), ..) => &[Access::Read, Access::Write],
+            (_, "copy", 0) => &[Access::Read],
+            // The destination may be in another database.
+            (_, "copy", _) => &[],
+            _ if self.writes() => &[Access::Write],
+            _ => &[Access::Read],
+        }
+    }
+
     /// Returns true if it runs on a workspace.
     pub fn runs_on_keys(&self) -> bool {
         matches!(self.kind, Read(_) | Write(_) | Overwrite(_) | Script(..))
@@ -230,7 +250,7 @@ impl CommandSpec {
             _ if matches!(self.name, "del" | "unlink" | "flushdb" | "flushall") => "delete",
             Read(_) | Keyspace(_) => "range",
             Write(_) | Overwrite(_) => "put",
-            Constant(_) | Local(_) | Connection(_) => "other",
+            Constant(_) | Local(_) | Select | Info | Connection(_) => "other",
         }
     }
 }

@@ -34,7 +34,14 @@ pub(crate) struct WatchedKey {
 }
 
 /// Commands that take one revision together.
-pub(crate) enum WorkUnit {
+pub(crate) struct WorkUnit {
+    body: UnitBody,
+    /// The number of its keys, of which long ones count several times, and at least 1. The work and the memory of routing and loading
+    /// it are proportional to that.
+    pub weight: usize,
+}
+
+enum UnitBody {
     Single(PreparedCall),
     /// The block of a MULTI.
     Block(Vec<PreparedCall>, Vec<WatchedKey>),
@@ -59,11 +66,36 @@ impl PreparedCall {
 }
 
 impl WorkUnit {
+    /// Returns the unit of one command.
+    pub fn single(call: PreparedCall) -> WorkUnit {
+        WorkUnit::of(UnitBody::Single(call))
+    }
+
+    /// Returns the unit of a MULTI.
+    pub fn block(calls: Vec<PreparedCall>, watched: Vec<WatchedKey>) -> WorkUnit {
+        WorkUnit::of(UnitBody::Block(calls, watched))
+    }
+
+    fn of(body: UnitBody) -> WorkUnit {
+        let mut unit = WorkUnit { body, weight: 0 };
+        let mut weight = 0;
+        unit.visit_names(|database, name, _| {
+            weight += 1 + (database.prefix_bytes() + name.len()) / WEIGHT_BYTES;
+        });
+        unit.weight = weight.max(unit.calls().len()).max(1);
+        unit
+    }
+
     fn calls(&self) -> &[PreparedCall] {
-        match self {
-            WorkUnit::Single(call) => std::slice::from_ref(call),
-            WorkUnit::Block(calls, _) => calls,
+        match &self.body {
+            UnitBody::Single(call) => std::slice::from_ref(call),
+            UnitBody::Block(calls, _) => calls,
         }
+    }
+
+    /// Returns true if it is the block of a MULTI.
+    pub fn is_block(&self) -> bool {
+        matches!(self.body, UnitBody::Block(..))
     }
 
     /// Returns true if it may change a key.
@@ -78,16 +110,6 @@ impl WorkUnit {
     /// Returns true if it runs a script.
     pub fn has_scripts(&self) -> bool {
         (self.calls().iter()).any(|call| matches!(call, PreparedCall::Script(_)))
-    }
-
-    /// Returns its weight, at least 1: the number of its keys, of which long ones count several times. The work and the memory of
-    /// routing and loading it are proportional to that.
-    pub fn weight(&self) -> usize {
-        let mut weight = 0;
-        self.visit_names(|database, name, _| {
-            weight += 1 + (database.prefix_bytes() + name.len()) / WEIGHT_BYTES;
-        });
-        weight.max(self.calls().len()).max(1)
     }
 
     /// Visits the stored keys that it names, each with the part that it reads. A script may use further ones.
@@ -112,7 +134,7 @@ impl WorkUnit {
                 PreparedCall::Done(_) => {}
             }
         }
-        if let WorkUnit::Block(_, watched) = self {
+        if let UnitBody::Block(_, watched) = &self.body {
             let whole_keyspace = RedisDatabase::default();
             for watched in watched {
                 each(&whole_keyspace, &watched.key, KeyUse::Presence);
@@ -122,12 +144,12 @@ impl WorkUnit {
 
     /// Runs the unit, and returns its reply. Errors: it is aborted, and the meter has the reason.
     pub fn run(&self, keys: &mut Workspace) -> Fallible {
-        match self {
-            WorkUnit::Single(call) => call.run(keys),
-            WorkUnit::Block(_, watched) if !is_unchanged(keys, watched)? => {
+        match &self.body {
+            UnitBody::Single(call) => call.run(keys),
+            UnitBody::Block(_, watched) if !is_unchanged(keys, watched)? => {
                 Ok(RespFrame::NullArray)
             }
-            WorkUnit::Block(calls, _) => {
+            UnitBody::Block(calls, _) => {
                 let replies = calls.iter().map(|call| call.run(keys));
                 replies.collect::<Fallible<_>>().map(RespFrame::Array)
             }

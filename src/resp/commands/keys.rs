@@ -45,7 +45,9 @@ pub(crate) fn rename(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 }
 
 pub(crate) fn copy(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
-    let (from, to, mut options) = (&words[1], &words[2], words[3..].iter());
+    let from = &words[1];
+    let to = &words[2];
+    let mut options = words[3..].iter();
     let mut overwrites = false;
     let mut target = keys.database.clone();
     while let Some(option) = options.next() {
@@ -62,7 +64,8 @@ pub(crate) fn copy(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
 }
 
 pub(crate) fn move_key(keys: &mut Workspace, words: &[Bytes]) -> Fallible {
-    let (name, target) = (&words[1], keys.loaded.default_database.select(&words[2])?);
+    let name = &words[1];
+    let target = keys.loaded.default_database.select(&words[2])?;
     Ok((copy_key(keys, name, (&target, name), false)? && keys.delete(name)?).into())
 }
 

@@ -92,7 +92,7 @@ pub(crate) fn config(_: &mut RespConnection, words: &[Bytes]) -> Fallible {
     }
 }
 
-pub(crate) fn select(connection: &mut RespConnection, words: &[Bytes]) -> Fallible {
+pub(super) fn select(connection: &mut RespConnection, words: &[Bytes]) -> Fallible {
     connection.database = connection.server.settings.database.select(&words[1])?;
     Ok(OK)
 }

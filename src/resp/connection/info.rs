@@ -7,11 +7,11 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{RespConnection, describe::REDIS_VERSION};
+use super::describe::REDIS_VERSION;
 use crate::{
     RespServer,
     commands::keyword,
-    frame::{Fallible, RespFrame},
+    frame::RespFrame,
     table::{COMMANDS, CommandSpec},
 };
 
@@ -92,18 +92,23 @@ fn asks_for(words: &[Bytes], section: &str, is_default: bool) -> bool {
     words.len() == 1 && is_default || words[1..].iter().any(is_named)
 }
 
-pub(crate) fn info(connection: &mut RespConnection, words: &[Bytes]) -> Fallible {
+/// Returns true if the words of an INFO ask for figures of the census.
+pub(super) fn shows_census(words: &[Bytes]) -> bool {
+    asks_for(words, "Memory", true) || asks_for(words, "Keyspace", true)
+}
+
+pub(super) fn info(server: &RespServer, words: &[Bytes]) -> RespFrame {
     let mut sections = Vec::new();
     for (name, is_default, fields) in SECTIONS {
         if asks_for(words, name, is_default) {
             let mut text = format!("# {name}\r\n");
-            for field in fields(&connection.server).split_whitespace() {
+            for field in fields(server).split_whitespace() {
                 write!(text, "{field}\r\n").expect("the text grows");
             }
             sections.push(text);
         }
     }
-    Ok(RespFrame::text(sections.join("\r\n")))
+    RespFrame::text(sections.join("\r\n"))
 }
 
 fn server(server: &RespServer) -> String {

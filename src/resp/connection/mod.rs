@@ -248,7 +248,7 @@ impl RespConnection {
             match CommandSpec::of(&words) {
                 Ok(spec) if is_plain && spec.runs_on_keys() => {
                     let bytes = memory_of_words(&words);
-                    let unit = WorkUnit::Single(self.prepare(spec, words));
+                    let unit = WorkUnit::single(self.prepare(spec, words));
                     self.units.push_back(unit.into());
                     self.commands.push_back((spec, bytes));
                     self.unit_bytes += bytes;
@@ -273,6 +273,8 @@ impl RespConnection {
             }
             CommandKind::Constant(run) => run(&words),
             CommandKind::Local(run) => run(self, &words),
+            CommandKind::Select => describe::select(self, &words),
+            CommandKind::Info => Ok(info::info(&self.server, &words)),
             CommandKind::Keyspace(_) | CommandKind::Connection(_) => {
                 Err(transaction::not_allowed())
             }
@@ -345,14 +347,17 @@ impl RespConnection {
     ) -> Fallible<UnitReplies> {
         self.check_login(context).await?;
         let held_bytes = self.held_bytes() + memory_of_words(&words);
-        if spec.name == "info" {
-            self.server.refresh_census().await;
-        }
         let reply = match spec.kind {
             CommandKind::Connection(ConnectionCommand::Watch) => {
                 self.watch(&words[1..], context).await?
             }
             CommandKind::Connection(_) => self.server.script(&words, context).await?,
+            CommandKind::Info => {
+                if info::shows_census(&words) {
+                    self.server.refresh_census().await;
+                }
+                info::info(&self.server, &words)
+            }
             CommandKind::Keyspace(command) => {
                 let listing = Listing {
                     server: &self.server,
@@ -360,13 +365,12 @@ impl RespConnection {
                     context,
                     memory: &mut self.memory,
                     held_bytes,
-                    lacking_bytes: None,
                 };
                 listing.run(command, &words).await?
             }
             _ => match self.prepare(spec, words) {
                 PreparedCall::Done(reply) => reply,
-                call => return Ok(self.run_unit(WorkUnit::Single(call), context).await),
+                call => return Ok(self.run_unit(WorkUnit::single(call), context).await),
             },
         };
         // Only a command that describes something has a large reply without an earlier reservation.

@@ -14,7 +14,7 @@ use crate::{
     executor::UnitReplies,
     frame::{Fallible, OK, RespFrame, coded, error},
     gateway::{Consistency, RequestContext},
-    machine::{Access, AuthError, AuthStore, Caller, KeyRange},
+    machine::{AuthError, AuthStore, Caller, KeyRange},
     parser::{memory_of_words, size_of_words},
     script::split_keys,
     table::{CommandKind, CommandSpec},
@@ -132,7 +132,7 @@ impl RespConnection {
         let checked = checked.await;
         let state = &mut self.transaction;
         checked.map_err(|error| state.spoil(error))?;
-        if spec.name == "select"
+        if let CommandKind::Select = spec.kind
             && let Ok(database) = self.server.settings.database.select(&words[1])
         {
             state.database = database;
@@ -146,7 +146,8 @@ impl RespConnection {
 
     /// Errors: a transaction cannot have commands and watched keys of these sizes.
     fn check_room(&self, [queued, watched]: [WordsSize; 2]) -> Fallible<()> {
-        let (most, memory_max) = (self.command_bytes_max(), self.server.unit_bytes_max());
+        let most = self.command_bytes_max();
+        let memory_max = self.server.unit_bytes_max();
         if queued.bytes + watched.bytes > most {
             return Err(error(format_args!(
                 "a transaction has at most {most} bytes (`limits.value_bytes_max`): divide it"
@@ -190,15 +191,9 @@ impl RespConnection {
         let mut pace = Pace::default();
         for (place, name) in spec.keys(words).chain(script_keys).enumerate() {
             let key = KeyRange::single(self.transaction.database.stored(name).into_owned());
-            let check = |access| auth.check_access(&self.caller, access, &key);
-            match spec.kind {
-                // Only its run tells which of the two a script needs.
-                CommandKind::Script(..) => check(Access::Read).or_else(|_| check(Access::Write))?,
-                // The destination of a copy may be in another database.
-                _ if spec.name == "copy" && place > 0 => {}
-                _ if spec.name == "copy" || !spec.writes() => check(Access::Read)?,
-                _ => check(Access::Write)?,
-            }
+            let choices = spec.access_to(place).iter();
+            let checks = choices.map(|access| auth.check_access(&self.caller, *access, &key));
+            checks.reduce(Result::or).transpose()?;
             pace.step().await;
         }
         Ok(())
@@ -223,7 +218,7 @@ impl RespConnection {
         let queued = state.queued.unwrap_or_default();
         let replies = match self.prepare_all(queued, held_bytes, context).await {
             Ok(calls) => {
-                let block = WorkUnit::Block(calls, state.watched);
+                let block = WorkUnit::block(calls, state.watched);
                 self.run_unit(block, context).await
             }
             Err(error) => error.into(),

@@ -115,20 +115,20 @@ impl<'a> BatchWorker<'a> {
             }
             _ => BatchAttempt::Refused(error),
         };
-        let (server, alone) = (self.server, self.alone.as_ref());
+        let server = self.server;
+        let alone = self.alone.as_ref();
         let evaluate = |consistency| evaluate(server, units, consistency, context, alone);
         // The conditions of a commit prove that the keys are current. A result without writes needs a read that does, and a unit that
         // runs alone is too slow to find that out first.
-        let mut consistency = match alone {
-            Some(_) => Consistency::Linearizable,
-            None => Consistency::Stale(0),
-        };
-        let evaluated = loop {
-            match evaluate(consistency).await {
-                Ok(it) if it.only_reads() && consistency != Consistency::Linearizable => {}
-                evaluated => break evaluated,
-            }
-            consistency = Consistency::Linearizable;
+        let evaluated = match alone {
+            Some(_) => evaluate(Consistency::Linearizable).await,
+            None => match evaluate(Consistency::Stale(0)).await {
+                Ok(it) if it.only_reads() => {
+                    drop(it);
+                    Box::pin(evaluate(Consistency::Linearizable)).await
+                }
+                evaluated => evaluated,
+            },
         };
         let BatchEvaluation { replies, effects } = match evaluated {
             Ok(it) if it.effects.success.is_empty() => return BatchAttempt::Done(it.replies),
@@ -214,7 +214,8 @@ fn slots_of<'a>(keys: impl IntoIterator<Item = &'a Bytes>) -> Vec<u16> {
 
 /// Gives the jobs the replies to their first units, and the first job its turn even without any. Returns the others.
 fn answer(jobs: Vec<UnitJob>, replies: UnitReplies) -> Vec<UnitJob> {
-    let (mut jobs, mut frames) = (jobs.into_iter(), replies.frames.into_iter());
+    let mut jobs = jobs.into_iter();
+    let mut frames = replies.frames.into_iter();
     for job in jobs.by_ref() {
         let own = UnitReplies {
             frames: frames.by_ref().take(job.units.len()).collect(),

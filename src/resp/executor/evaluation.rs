@@ -136,7 +136,7 @@ impl<'a> UnitEvaluator<'a> {
             context,
             limit,
             keys: BTreeMap::new(),
-            key_bytes: units.iter().map(|it| it.weight() * KEY_ENTRY_BYTES).sum(),
+            key_bytes: units.iter().map(|it| it.weight * KEY_ENTRY_BYTES).sum(),
             seed: if has_scripts { server.draw() } else { 0 },
             script_bytes: FIRST_SCRIPT_BYTES,
             lane,
@@ -156,7 +156,9 @@ impl<'a> UnitEvaluator<'a> {
                 return Err(Refusal::ReplyTooLarge { bytes_max }.into());
             }
         };
-        let (limit, clock, seed) = (self.limit.clone(), self.server.clock.clone(), self.seed);
+        let limit = self.limit.clone();
+        let clock = self.server.clock.clone();
+        let seed = self.seed;
         let begin = move || Workspace::new(loaded, WorkMeter::new(limit, clock), Rng::new(seed));
         let Some(lane) = self.lane else {
             return Ok(run_units(begin(), self.units));
@@ -171,8 +173,11 @@ impl<'a> UnitEvaluator<'a> {
         &mut self,
         mut memory: Reservation,
     ) -> Result<Result<LoadedKeys, usize>, RequestError> {
-        let (server, context, key_bytes) = (self.server, self.context, self.key_bytes);
-        let (gateway, used_bytes_max) = (&server.gateway, server.unit_bytes_max());
+        let server = self.server;
+        let context = self.context;
+        let key_bytes = self.key_bytes;
+        let gateway = &server.gateway;
+        let used_bytes_max = server.unit_bytes_max();
         let mut used_bytes = key_bytes;
         let mut is_covered = true;
         let mut admit = |value_bytes: usize| {
@@ -269,8 +274,8 @@ impl<'a> UnitEvaluator<'a> {
 
 /// Returns the reply to a unit that the server has refused with this error.
 fn refusal_of(unit: &WorkUnit, refusal: RespFrame) -> RespFrame {
-    match (unit, &refusal) {
-        (WorkUnit::Block(..), RespFrame::Error(text)) if !refusal.is_try_again() => {
+    match &refusal {
+        RespFrame::Error(text) if unit.is_block() && !refusal.is_try_again() => {
             let reason = String::from_utf8_lossy(text);
             coded(format_args!(
                 "EXECABORT Transaction discarded because of: {reason}"
@@ -283,7 +288,8 @@ fn refusal_of(unit: &WorkUnit, refusal: RespFrame) -> RespFrame {
 /// Runs as many units as fit into one entry, and into the limits of the run.
 fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunEnd {
     let mut frames = Vec::with_capacity(units.len());
-    let (mut writes, mut bytes) = (0, 0);
+    let mut writes = 0;
+    let mut bytes = 0;
     let mut shortage = None;
     for unit in units {
         let reply = unit.run(&mut workspace).unwrap_or_else(|error| error);

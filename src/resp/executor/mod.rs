@@ -72,7 +72,7 @@ impl RespServer {
     ) -> UnitReplies {
         let mut room = weight_max();
         let light = units.iter().take_while(|unit| {
-            let rest = room.checked_sub(unit.weight());
+            let rest = room.checked_sub(unit.weight);
             room = rest.unwrap_or(0);
             rest.is_some()
         });
@@ -130,7 +130,9 @@ impl RespServer {
         held: Reservation,
     ) -> UnitReplies {
         let (replies, receiver) = oneshot::channel();
-        let (server, units, own_context) = (self.clone(), [unit.clone()], context.clone());
+        let server = self.clone();
+        let units = [unit.clone()];
+        let own_context = context.clone();
         let mut task = Tasks::default();
         task.spawn_background(async move {
             let (_, job) = server.route(&units, own_context, replies);
@@ -173,7 +175,8 @@ impl RespServer {
         };
         let mut shard = None;
         for unit in units {
-            let (before, mut is_together) = (job.keys.len(), true);
+            let before = job.keys.len();
+            let mut is_together = true;
             unit.visit_keys(|key, key_use| {
                 let own = self.gateway.shard_of_key(key);
                 is_together &= *shard.get_or_insert(own) == own;
@@ -184,7 +187,7 @@ impl RespServer {
                 break;
             }
             job.units.push(unit.clone());
-            job.weight += unit.weight();
+            job.weight += unit.weight;
             if !is_together {
                 return (None, job);
             }

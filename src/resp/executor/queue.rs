@@ -132,8 +132,10 @@ impl JobQueues {
 impl JobQueue {
     /// Takes the first jobs of one caller that need no key of a worker, or of a job that they would overtake.
     fn take_batch(&mut self) -> Vec<UnitJob> {
-        let (mut batch, mut passed) = (Vec::<UnitJob>::new(), Vec::new());
-        let (mut units, mut awaited) = (0, BTreeSet::new());
+        let mut batch = Vec::<UnitJob>::new();
+        let mut passed = Vec::new();
+        let mut units = 0;
+        let mut awaited = BTreeSet::new();
         let mut examined_weight = 0;
         while units < rare::bound("units of a batch", UNITS_MAX, 1)
             && passed.len() < EXAMINED_MAX

@@ -2,13 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{Listing, pages};
+use super::{Listing, ListingResult, pages};
 use crate::{
     RespServer,
     database::DATABASES,
     env::task::{spawn, timeout},
-    frame::{Fallible, RespFrame},
-    gateway::Consistency,
+    frame::RespFrame,
     machine::Caller,
     node::RequestError,
 };
@@ -48,11 +47,9 @@ pub(crate) struct KeyCensus {
 }
 
 impl Listing<'_> {
-    pub(super) async fn size(&self) -> Fallible {
+    pub(super) async fn size(&self) -> ListingResult {
         let gateway = &self.server.gateway;
-        let visit =
-            |overdue: &mut u64, key: &[u8], _| *overdue += u64::from(self.database.lists(key));
-        let present = gateway.visit_deadlines(Consistency::Linearizable, true, self.context, visit);
+        let present = gateway.count_overdue(self.context, |key| self.database.lists(key));
         let (present, overdue) = present.await?;
         let stored = pages::count(gateway, self.database.ranges(b""), present, self.context);
         Ok(RespFrame::count(
@@ -108,8 +105,7 @@ impl RespServer {
                 None => counts.overdue += 1,
             }
         };
-        let visited = gateway.visit_deadlines(Consistency::Stale(0), false, &context, visit);
-        let (revision, mut all) = visited.await?;
+        let (revision, mut all) = gateway.visit_deadlines(&context, visit).await?;
         for (counts, database) in all.iter_mut().zip(&databases) {
             let stored = pages::count(gateway, database.ranges(b""), revision, &context).await?;
             counts.keys = stored.saturating_sub(counts.overdue);

@@ -50,8 +50,22 @@ pub(crate) struct Listing<'a> {
     /// The memory of its connection, and the number of bytes of that which its reply cannot use.
     pub memory: &'a mut Reservation,
     pub held_bytes: usize,
-    /// The number of bytes that the last attempt has lacked for its reply.
-    pub lacking_bytes: Option<usize>,
+}
+
+/// The reason why an attempt has no result.
+enum ListingStop {
+    /// The command has this error.
+    Failed(RespFrame),
+    /// Its reply needs at least so many bytes, which are not available now.
+    LacksMemory(usize),
+}
+
+type ListingResult<T = RespFrame> = Result<T, ListingStop>;
+
+impl<E: Into<RespFrame>> From<E> for ListingStop {
+    fn from(error: E) -> Self {
+        ListingStop::Failed(error.into())
+    }
 }
 
 /// The names that a listing has found, and their memory in bytes.
@@ -65,9 +79,10 @@ impl Listing<'_> {
     /// Executes the command. One that lacks memory begins again when it has more, so that it keeps no page while it waits.
     pub async fn run(mut self, command: KeyspaceCommand, words: &[Bytes]) -> Fallible {
         loop {
-            let reply = self.attempt(command, words).await;
-            let Some(bytes) = self.lacking_bytes.take() else {
-                return reply;
+            let bytes = match self.attempt(command, words).await {
+                Ok(reply) => return Ok(reply),
+                Err(ListingStop::Failed(error)) => return Err(error),
+                Err(ListingStop::LacksMemory(bytes)) => bytes,
             };
             self.memory.shrink(self.held_bytes);
             let patience = self.server.gateway.remaining(self.context);
@@ -75,7 +90,7 @@ impl Listing<'_> {
         }
     }
 
-    async fn attempt(&mut self, command: KeyspaceCommand, words: &[Bytes]) -> Fallible {
+    async fn attempt(&mut self, command: KeyspaceCommand, words: &[Bytes]) -> ListingResult {
         let patience = self.server.gateway.remaining(self.context);
         let reply = match command {
             KeyspaceCommand::Scan => timeout(patience, self.scan(words)).await,
@@ -83,7 +98,7 @@ impl Listing<'_> {
             KeyspaceCommand::Random => timeout(patience, self.random_key()).await,
             KeyspaceCommand::Size => timeout(patience, self.size()).await,
             // The gateway tells whether a write that is late can have had an effect.
-            KeyspaceCommand::Flush => return self.flush(words).await,
+            KeyspaceCommand::Flush => return Ok(self.flush(words).await?),
         };
         reply.map_err(|_| too_slow())?
     }
@@ -105,7 +120,7 @@ impl Listing<'_> {
         page: Vec<KeyValue>,
         pattern: &[u8],
         is_old: bool,
-    ) -> Fallible<()> {
+    ) -> ListingResult<()> {
         let gateway = &self.server.gateway;
         let mut pace = Pace::default();
         let mut matches = Vec::new();
@@ -118,8 +133,7 @@ impl Listing<'_> {
         let entry_bytes = |kv: &KeyValue| 2 * size_of::<RespFrame>() + kv.key.len();
         found.bytes += matches.iter().map(entry_bytes).sum::<usize>();
         if !self.memory.try_cover(self.held_bytes + found.bytes) {
-            self.lacking_bytes = Some(found.bytes);
-            return Err(error("the reply lacks memory"));
+            return Err(ListingStop::LacksMemory(found.bytes));
         }
         for key in pages::existing(gateway, matches, is_old, self.context).await? {
             let name = Bytes::copy_from_slice(self.database.name(&key));
@@ -128,7 +142,7 @@ impl Listing<'_> {
         Ok(())
     }
 
-    async fn keys(&mut self, pattern: &[u8]) -> Fallible {
+    async fn keys(&mut self, pattern: &[u8]) -> ListingResult {
         let mut pages = KeyPages::new(self.ranges_of(pattern)?, 0);
         let mut found = FoundNames::default();
         while pages.position().is_some() {
@@ -136,14 +150,14 @@ impl Listing<'_> {
             let page = page.await?;
             self.add_matches(&mut found, page, pattern, false).await?;
             if found.bytes > REPLY_BYTES_MAX {
-                return Err(error("the reply would be too large: use SCAN"));
+                return Err(error("the reply would be too large: use SCAN").into());
             }
         }
         Ok(RespFrame::Array(found.names))
     }
 
     /// Returns one of the keys that follow a random byte, or one of the first keys.
-    async fn random_key(&mut self) -> Fallible {
+    async fn random_key(&mut self) -> ListingResult {
         let random_byte = Bytes::from(vec![self.server.draw() as u8]);
         for start in [random_byte, Bytes::new()] {
             let mut pages = KeyPages::new(self.database.ranges(b""), 0);

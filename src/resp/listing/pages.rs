@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     gateway::{Consistency, Gateway, RequestContext},
-    machine::{Expiry, KeyRange, KeyValue, Query, RangeEnd},
+    machine::{KeyRange, KeyValue, Query, RangeEnd},
     node::RequestError,
     types::{Revision, key_after},
 };
@@ -112,9 +112,7 @@ pub(super) async fn existing(
     is_old: bool,
     context: &RequestContext,
 ) -> Result<Vec<Bytes>, RequestError> {
-    if page.iter().any(|kv| Expiry::of(kv.lease).is_some()) {
-        gateway.await_log_time(context).await?;
-    }
+    gateway.await_time_of(page.iter(), context).await?;
     let now_ms = gateway.log_time_ms();
     let doubtful = page.iter().filter(|kv| is_old || kv.is_overdue(now_ms));
     let doubtful = Vec::from_iter(doubtful.map(|kv| (kv.key.clone(), false)));

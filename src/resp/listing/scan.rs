@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use ring::digest::{SHA256, digest};
 
-use super::{FoundNames, Listing, PAGE_KEYS, pages, pages::KeyPages};
+use super::{FoundNames, Listing, ListingResult, PAGE_KEYS, pages, pages::KeyPages};
 use crate::{
     commands::{integer, keyword},
-    frame::{Fallible, RespFrame, error, syntax_error},
+    frame::{RespFrame, error, syntax_error},
     gateway::Consistency,
     glob,
     machine::{KeyRange, KeyValue, Refusal},
@@ -100,21 +100,24 @@ impl ScanPositions {
 }
 
 impl Listing<'_> {
-    pub(super) async fn scan(&mut self, words: &[Bytes]) -> Fallible {
+    pub(super) async fn scan(&mut self, words: &[Bytes]) -> ListingResult {
         let number = str::from_utf8(&words[1]).ok();
         let number = number.and_then(|it| it.parse::<u64>().ok());
         let number = number.ok_or_else(|| error("invalid cursor"))?;
-        let (mut pattern, mut count, mut wants_strings) = (&b"*"[..], 10, true);
+        let mut pattern = &b"*"[..];
+        let mut count = 10;
+        let mut wants_strings = true;
         for option in words[2..].chunks(2) {
             match (keyword(&option[0]).as_str(), option.get(1)) {
                 ("match", Some(text)) => pattern = text,
                 ("count", Some(number)) if integer(number)? > 0 => count = integer(number)? as u64,
                 ("type", Some(name)) => wants_strings = keyword(name) == "string",
-                _ => return Err(syntax_error()),
+                _ => return Err(syntax_error().into()),
             }
         }
         let ranges = self.ranges_of(pattern)?;
-        let (server, context) = (self.server, self.context);
+        let server = self.server;
+        let context = self.context;
         let present = (server.gateway).read_keys(&[], Consistency::Linearizable, context);
         let present = present.await?.revision;
         let subject = self.subject_of(pattern);
@@ -163,7 +166,8 @@ impl Listing<'_> {
         cursor: ScanCursor,
         keys_max: u64,
     ) -> Result<(KeyPages, Vec<KeyValue>), RequestError> {
-        let (gateway, positions) = (&self.server.gateway, &self.server.positions);
+        let gateway = &self.server.gateway;
+        let positions = &self.server.positions;
         let mut pages = KeyPages::new(ranges.to_vec(), cursor.revision);
         let (mut passed, key) = positions.lock().nearest(cursor);
         pages.skip_to(&key);

@@ -131,10 +131,8 @@ impl RespServer {
         } else {
             ThreadLane::QuickScripts
         };
-        let (limit, clock) = (
-            RunLimit::Until(context.deadline_us, None),
-            self.clock.clone(),
-        );
+        let limit = RunLimit::Until(context.deadline_us, None);
+        let clock = self.clock.clone();
         let check = move || {
             let work = Rc::new(WorkMeter::new(limit, clock));
             let compiled = InstructionMeter::new(work.clone())

@@ -266,7 +266,7 @@ impl ScriptCall {
             }
             CommandKind::Constant(run) => run(words),
             // The connection keeps its database, as in Redis.
-            _ if spec.name == "select" => {
+            CommandKind::Select => {
                 keys.database = keys.loaded.default_database.select(&words[1])?;
                 Ok(OK)
             }
