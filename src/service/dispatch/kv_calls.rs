@@ -55,7 +55,8 @@ impl GrpcServices {
         let message = message.ok_or_else(|| errors::invalid("the call has no message"))?;
         let memory = reader.memory().clone();
         drop(reader);
-        let (kv, offload) = (&self.kv, &self.offload);
+        let kv = &self.kv;
+        let offload = &self.offload;
         match method {
             KvMethod::Range => {
                 parts.extensions.insert(memory.for_services());

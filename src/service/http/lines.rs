@@ -82,10 +82,8 @@ mod tests {
 
     #[tokio::test]
     async fn long_texts_and_bytes_equal_their_whole_encoding() {
-        let (text, bytes) = (
-            "a\u{1}€\"".repeat(PIECE_BYTES),
-            vec![0xff; 2 * STEP_BYTES + 1],
-        );
+        let text = "a\u{1}€\"".repeat(PIECE_BYTES);
+        let bytes = vec![0xff; 2 * STEP_BYTES + 1];
         let kv = KeyValue {
             key: bytes.clone().into(),
             value: text.clone().into(),
@@ -96,7 +94,8 @@ mod tests {
         };
         let (mut body, pieces) = PieceWriter::new(Vec::new());
         spawn(async move {
-            let (body, held) = (&mut body, None);
+            let body = &mut body;
+            let held = None;
             PageLines { body, held }.send(vec![kv; 2]).await
         });
         let line = json!({

@@ -241,7 +241,8 @@ mod tests {
             }],
             ..MemberListResponse::default()
         };
-        let (message, mut json) = (response.encode_to_vec(), Vec::new());
+        let message = response.encode_to_vec();
+        let mut json = Vec::new();
         let output = method("/v3/cluster/member/list").output();
         let mut writer = JsonWriter::begin(output, message.len(), &mut json);
         writer.write(&message, &mut json).unwrap();

@@ -105,7 +105,8 @@ impl JsonWriter {
         let message = self.open.last_mut().expect("a field has a message");
         let field = message.descriptor.get_field(number);
         let field = field.ok_or_else(|| untranslatable(&number))?;
-        let (kind, length) = (field.kind(), value as usize);
+        let kind = field.kind();
+        let length = value as usize;
         if kind == Kind::String && rest.len() < length {
             return Ok(false);
         }
@@ -211,9 +212,11 @@ mod tests {
     }
 
     fn translate(descriptor: MessageDescriptor, data: &[u8], frame_bytes: usize) -> String {
-        let (mut json, mut piece) = (Vec::new(), Vec::new());
+        let mut json = Vec::new();
+        let mut piece = Vec::new();
         let mut writer = JsonWriter::begin(descriptor, data.len(), &mut piece);
-        let (mut written, mut arrived) = (0, 0);
+        let mut written = 0;
+        let mut arrived = 0;
         while !writer.is_complete() {
             arrived = data.len().min(arrived + frame_bytes);
             written += writer.write(&data[written..arrived], &mut piece).unwrap();

@@ -84,7 +84,8 @@ async fn an_idle_node_proves_its_last_write_once() {
 #[tokio::test]
 async fn an_operator_gets_all_intact_writes_back_if_no_replica_is_undamaged() {
     let keys: Vec<String> = (0..40).map(|n| format!("key-{n:03}")).collect();
-    let (id, clock) = (NodeId(1), Clock::system());
+    let id = NodeId(1);
+    let clock = Clock::system();
     for (nodes, lost) in [(1, 0), (1, 38), (1, 39), (3, 38), (3, 39)] {
         let mut cluster = Cluster::new(nodes, long_log()).await;
         for key in &keys {

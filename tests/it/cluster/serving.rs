@@ -181,7 +181,8 @@ async fn a_request_retried_after_thousands_of_sessions_is_applied_once() {
 #[tokio::test]
 async fn no_group_proposes_a_command_that_is_too_large() {
     let cluster = Cluster::new(1, Limits::default()).await;
-    let (gateway, node) = (cluster.at(1), cluster.net.nodes.lock()[&NodeId(1)].clone());
+    let gateway = cluster.at(1);
+    let node = cluster.net.nodes.lock()[&NodeId(1)].clone();
     let large = Request::Txn(put("k", &"v".repeat(COMMAND_BYTES_MAX)));
     let large = Command::anonymous(large).encode();
     let assert_refused = async |shard| {

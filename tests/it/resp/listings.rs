@@ -29,7 +29,8 @@ fn a_scan_continues_on_any_node_while_its_keys_are_deleted() {
     let (mut cluster, mut redis) = start("resp-scan-nodes", 3, &["--resp-timeout-ms=30s"]);
     for compacts in [false, true] {
         let keys = fill(&mut redis, 200);
-        let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
+        let mut cursor = "0".to_owned();
+        let mut found = Vec::new();
         for turn in 0.. {
             if turn == 4 && compacts {
                 let status = sicli(&cluster, "--output=json put revision 1");

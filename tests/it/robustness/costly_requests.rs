@@ -270,7 +270,8 @@ impl CostlyRequest {
                 return call(to, method, body.clone(), token).await;
             }
             CostlyRequest::Redis(commands) => {
-                let (address, commands) = (cluster.redis_address(at).to_owned(), commands.clone());
+                let address = cluster.redis_address(at).to_owned();
+                let commands = commands.clone();
                 let logs_in = token.is_some();
                 let send = move || redis::send(&address, &commands, logs_in);
                 return run_blocking(send).await.unwrap();

@@ -8,7 +8,8 @@ use super::{Cluster, PATIENCE};
 
 /// Waits until all members are introduced, so that backups have their ids.
 pub async fn introduced(cluster: &Cluster) {
-    let (began, mut client) = (Instant::now(), cluster.client(0));
+    let began = Instant::now();
+    let mut client = cluster.client(0);
     while !client
         .members()
         .await

@@ -46,7 +46,8 @@ fn a_torn_or_damaged_proof_loses_nothing() {
         let expected = open(&pristine.restart()).await.1;
         assert_eq!(last(&expected[&SHARD]), at(1, 3));
         for offset in (batch.end..batch.end + 4_400).step_by(24) {
-            let (torn, damaged) = (pristine.restart(), pristine.restart());
+            let torn = pristine.restart();
+            let damaged = pristine.restart();
             torn.truncate_file(FILE, offset);
             damaged.flip_bit(FILE, offset);
             assert_eq!(open(&torn).await.1, expected, "{offset}");

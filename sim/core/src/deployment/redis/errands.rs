@@ -177,7 +177,8 @@ impl StringClient {
     /// Returns the keys of all pages, each of which any node reads, or the first reply that is no page. A key that comes again after a
     /// compaction counts once.
     async fn scan(&mut self, pattern: &str) -> RedisReply {
-        let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
+        let mut cursor = "0".to_owned();
+        let mut keys = Vec::new();
         for _ in 0..PAGES_MAX {
             let command = format!("SCAN|{cursor}|MATCH|{pattern}|COUNT|1");
             let reply = self.send(vec![command]).await.remove(0);

@@ -11,7 +11,9 @@ use crate::deployment::initial_cluster::name_of;
 pub(in crate::deployment) fn launch(machine: usize, listed: Range<usize>) -> ServerLaunch {
     let mut text = format!("node = {}\nhistory = \"forever\"\n", machine + 1);
     for other in listed {
-        let (id, name, client) = (other + 1, name_of(other), address_of(other));
+        let id = other + 1;
+        let name = name_of(other);
+        let client = address_of(other);
         text += &format!("[[members]]\nid = {id}\npeer = \"{name}:2380\"\nclient = \"{client}\"\n");
     }
     let mut config = Config::load(&text, Vec::new()).expect("a valid configuration");

@@ -269,7 +269,8 @@ impl ServerProcess {
             resident_bytes: || None,
         });
         let resp_pool = SimulatedPool::new(&mut rng.fork("pool"));
-        let (pool, settings) = (Box::new(resp_pool.clone()), RespSettings::default());
+        let pool = Box::new(resp_pool.clone());
+        let settings = RespSettings::default();
         let node = Arc::new(ServingNode {
             resp: RespServer::new(gateway, services, pool, clock, rng.fork("resp"), settings),
             resp_pool,
