@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The fraction of the node's memory, as a divisor, that remains for its other parts beside the largest response.
-const OTHERS_SHARE: usize = 4;
+const OTHERS_SHARE: usize = 3;
 
 /// The limit on the oversized responses of a node. Clones share it.
 #[derive(Clone, Debug)]
