@@ -5,7 +5,7 @@
 #   docker run --rm --entrypoint sicli sisyphus --help
 #   docker build --target etcd -t sisyphus/etcd .       in the place of etcd's image: docs/kubeadm.md
 
-FROM rust:1-bookworm AS build
+FROM rust:1.95.0-bookworm AS build
 WORKDIR /build
 COPY . .
 # Static with glibc: `scratch` has no loader and no libraries. Since glibc 2.34 the resolver's "files"
@@ -17,20 +17,32 @@ COPY . .
 ENV RUSTFLAGS="-C target-feature=+crt-static" \
     CARGO_PROFILE_DIST_DEBUG=none \
     CARGO_PROFILE_DIST_STRIP=symbols
-RUN target="$(rustc --print host-tuple)" \
+# The caches keep downloaded and compiled dependencies between builds; they need BuildKit. Cargo compares the times of
+# files, so without `touch` it would take the cached crates of a newer checkout for those of this one.
+RUN --mount=type=cache,id=sisyphus-registry,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,id=sisyphus-target,target=/build/target,sharing=locked \
+    find . -path ./target -prune -o -type f -exec touch {} + \
+    && target="$(rustc --print host-tuple)" \
     && cargo build --locked --profile dist --package sisyphus --bins --target "$target" \
     && mkdir -p image/bin image/data \
     && cp "target/$target/dist/sisyphus" "target/$target/dist/sicli" image/bin/ \
     && ln -sf sisyphus image/bin/etcd
 
+# The labels of both images. deploy/release reads them, one from each line.
+FROM scratch AS labelled
+LABEL org.opencontainers.image.title="SisyphusDB"
+LABEL org.opencontainers.image.description="A distributed, strongly consistent key-value store that speaks etcd's protocol"
+LABEL org.opencontainers.image.version="0.4.0"
+LABEL org.opencontainers.image.licenses="MIT"
+
 # The same programs for manifests that were written for etcd's image. Those expect root: kubeadm's keys and data directory
 # belong to it.
-FROM scratch AS etcd
+FROM labelled AS etcd
 COPY --from=build /build/image/bin /usr/local/bin
 EXPOSE 2379 2380
 CMD ["/usr/local/bin/etcd"]
 
-FROM scratch
+FROM labelled
 COPY --from=build /build/image/bin /bin
 # An empty directory of the right owner: a fresh named volume takes both from here.
 COPY --from=build --chown=10001:10001 /build/image/data /data
