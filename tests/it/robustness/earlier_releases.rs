@@ -6,6 +6,8 @@
 //! Check out its tag, and run `cargo build && tests/data/keep`. It writes `tests/data/VERSION`, which this test finds by
 //! itself. Commit it. The folders of earlier releases never change. If the test fails for one of them, the program must
 //! learn to read the old format again.
+//!
+//! The programs of release 0.3 (commit 4ce25c5) state version 0.2.0, so its folder comes from `tests/data/keep 0.3.0`.
 
 use std::{
     fs,
@@ -18,24 +20,26 @@ use std::{
 use serde_json::Value;
 
 use crate::{
+    resp::client::Redis,
     robustness::run,
     support::{Cluster, PATIENCE, empty_dir},
 };
 
-/// The oldest release whose files every later one reads.
-const OLDEST: &str = "0.2.0";
+/// The samples that must exist. Those of later releases are found without being listed.
+const REQUIRED: [&str; 3] = ["0.2.0-files", "0.3.0-files", "0.3.0-shards"];
 
 /// Parts of a response that belong to the node that gives it: the term of its leader, its id, the time that is left.
 const CHANGING: [&str; 3] = ["raft_term", "member_id", "TTL"];
 
-/// The kept files of a release.
+/// One archive of a release, unpacked.
 struct Kept {
-    version: String,
+    /// The version and the name of the archive, as in `0.3.0-shards`.
+    name: String,
     dir: PathBuf,
 }
 
 impl Kept {
-    /// Unpacks the files of all releases for a test.
+    /// Unpacks the archives of all releases for a test.
     fn all(test: &str) -> Vec<Kept> {
         let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
         let entries = fs::read_dir(data).unwrap().map(|entry| entry.unwrap());
@@ -44,18 +48,66 @@ impl Kept {
         // The files of 0.1 need a migration, which `format1` tests.
         let releases =
             entries.filter(|entry| entry.path().is_dir() && entry.file_name() != "0.1.0");
-        let releases = releases.map(|entry| {
-            let version = entry.file_name().into_string().unwrap();
-            let dir = empty_dir(&format!("{test}-files-of-{version}"));
-            let archive = entry.path().join("files.tar.gz");
-            run(Command::new("tar")
-                .arg("-xzf")
-                .arg(archive)
-                .arg("-C")
-                .arg(&dir));
-            Kept { version, dir }
-        });
-        releases.collect()
+        let mut all = Vec::new();
+        for release in releases {
+            for archive in fs::read_dir(release.path()).unwrap() {
+                let archive = archive.unwrap();
+                let file = archive.file_name().into_string().unwrap();
+                let stem = file.trim_end_matches(".tar.gz");
+                let name = format!("{}-{stem}", release.file_name().display());
+                let dir = empty_dir(&format!("{test}-{name}"));
+                run(Command::new("tar")
+                    .arg("-xzf")
+                    .arg(archive.path())
+                    .arg("-C")
+                    .arg(&dir));
+                all.push(Kept { name, dir });
+            }
+        }
+        for name in REQUIRED {
+            assert!(
+                all.iter().any(|kept| kept.name == name),
+                "{name} is missing"
+            );
+        }
+        all
+    }
+
+    /// Restores one of the backups to a new node, with these further arguments, and checks all of its data.
+    async fn restore(&self, backup: &str, arguments: &[&str]) {
+        let name = format!("restored-from-{}-{backup}", self.name);
+        let mut cluster = Cluster::reserve(&name, 1).serving_redis();
+        let backup = self.dir.join(backup);
+        run(cluster.sicli().args(["backup", "verify"]).arg(&backup));
+        run(cluster
+            .sicli()
+            .args(["backup", "restore", "--bump-revision", "0"])
+            .args(arguments)
+            .arg(&backup)
+            .args(cluster.arguments(0)));
+        cluster.restart(0);
+        cluster.leader().await;
+        self.compare(cluster.address(0), &[&CHANGING[..], &["header"]].concat());
+        self.check_deadlines(&cluster);
+    }
+
+    /// Checks the lifetimes of the keys that a Redis client has written. Only the samples with shards have such keys.
+    fn check_deadlines(&self, cluster: &Cluster) {
+        if !self.name.ends_with("-shards") {
+            return;
+        }
+        let mut redis = Redis::connect(cluster.redis_address(0));
+        for prefix in ["before-split", "after-backup"] {
+            for (key, seconds) in [("set", 1_000_000), ("moved", 2_000_000)] {
+                let left = redis.number(&format!("TTL|{prefix}/{key}"));
+                assert!(
+                    (seconds - 1_000..=seconds).contains(&left),
+                    "{prefix}/{key} of {}: {left}",
+                    self.name
+                );
+            }
+            assert_eq!(redis.number(&format!("TTL|{prefix}/removed")), -1);
+        }
     }
 
     /// Sends the kept requests to a node. Its responses must be those that the release gave, apart from the fields in
@@ -76,7 +128,7 @@ impl Kept {
             assert!(
                 found == expected,
                 "{path} {request} of {}:\n{}\nand not\n{}",
-                self.version,
+                self.name,
                 beginning(&found),
                 beginning(&expected)
             );
@@ -121,14 +173,14 @@ fn remove(value: &mut Value, fields: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_on_the_files_of_every_earlier_release() {
-    let releases = Kept::all("upgrade");
-    assert!(releases.iter().any(|kept| kept.version == OLDEST));
-    for kept in releases {
-        let name = format!("upgraded-from-{}", kept.version);
-        let data = kept.dir.join("data");
-        let mut cluster = Cluster::start_on(&name, 1, |dir| fs::rename(&data, dir).unwrap());
+    for kept in Kept::all("upgrade") {
+        let name = format!("upgraded-from-{}", kept.name);
+        let mut cluster = Cluster::reserve(&name, 1).serving_redis();
+        fs::rename(kept.dir.join("data"), cluster.data_dir(0)).unwrap();
+        cluster.restart(0);
         cluster.leader().await;
         kept.compare(cluster.address(0), &CHANGING);
+        kept.check_deadlines(&cluster);
 
         // The old files and those of this release belong together from now on.
         let mut client = cluster.client(0);
@@ -153,19 +205,20 @@ async fn a_node_starts_on_the_files_of_every_earlier_release() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backups_and_histories_of_every_earlier_release_are_read() {
     for kept in Kept::all("restore") {
-        let name = format!("restored-from-{}", kept.version);
-        let mut cluster = Cluster::reserve(&name, 1);
-        let (backup, history) = (kept.dir.join("backup"), kept.dir.join("history.jsonl"));
-        run(cluster.sicli().arg("check").arg(history));
-        run(cluster.sicli().args(["backup", "verify"]).arg(&backup));
-        let restore = ["backup", "restore", "--bump-revision", "0"];
-        run(cluster
-            .sicli()
-            .args(restore)
-            .arg(&backup)
-            .args(cluster.arguments(0)));
-        cluster.restart(0);
-        cluster.leader().await;
-        kept.compare(cluster.address(0), &[&CHANGING[..], &["header"]].concat());
+        let history = kept.dir.join("history.jsonl");
+        run(Command::new(env!("CARGO_BIN_EXE_sicli"))
+            .arg("check")
+            .arg(history));
+        kept.restore("backup", &["--until", "latest"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_survivors_backups_of_earlier_releases_are_restored() {
+    let mut samples = Kept::all("survivor");
+    samples.retain(|kept| kept.dir.join("survivor").exists());
+    assert!(!samples.is_empty());
+    for kept in samples {
+        kept.restore("survivor", &[]).await;
     }
 }
