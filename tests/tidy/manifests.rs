@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// Dependencies of the root package that its twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 42] = [
+const PRODUCTION_ONLY: [&str; 41] = [
     "axum",
     "bcrypt",
     "chrono",
@@ -20,7 +20,6 @@ const PRODUCTION_ONLY: [&str; 42] = [
     "hyper",
     "hyper-util",
     "indicatif",
-    "jsonwebtoken",
     "mimalloc",
     "object_store",
     "pkcs8",

@@ -1,7 +1,9 @@
 //! Tests of the keys of JSON web tokens, in all forms that OpenSSL writes.
 
-use std::process::Command;
+use std::{fs, process::Command};
 
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
+use der::{Decode, asn1::UintRef};
 use sisyphus::{
     config::Auth,
     env::Clock,
@@ -20,6 +22,7 @@ openssl ecparam -genkey -name prime256v1 -out ES256.old
 openssl ecparam -genkey -name prime256v1 -out ES256.x
 openssl ecparam -genkey -name secp384r1 -out ES384.old
 openssl ec -in ES256.old -no_public -out ES256.bare
+openssl ec -in ES256.old -param_enc explicit -out ES256.explicit
 for m in ES256 ES384; do openssl pkey -in $m.old -out $m.pkcs8; done
 openssl genpkey -algorithm ED25519 -out EdDSA.pkcs8
 for m in RS256 ES256 ES384 EdDSA; do
@@ -70,6 +73,7 @@ async fn keys_have_the_forms_that_etcd_reads() {
         ("PS512", "RS256.old", "RS256.crt"),
         ("ES256", "ES256.pkcs8", "ES256.pub"),
         ("ES256", "ES256.old", "ES256.crt"),
+        ("ES256", "ES256.explicit", "ES256.pub"),
         ("ES384", "ES384.old", "ES384.pub"),
         ("ES384", "ES384.pkcs8", "ES384.crt"),
         ("EdDSA", "EdDSA.pkcs8", "EdDSA.pub"),
@@ -95,6 +99,67 @@ async fn keys_have_the_forms_that_etcd_reads() {
             tokens.verify(&users, token.as_bytes()).is_some(),
             "{method}"
         );
+    }
+}
+
+/// Returns the signature of a text by OpenSSL, in the form that tokens have.
+fn sign_with_openssl(dir: &TempDir, method: &str, text: &str) -> Vec<u8> {
+    let (family, bits) = method.split_at(2);
+    let pss = "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest";
+    let arguments = match family {
+        "HS" => format!("dgst -sha{bits} -binary -hmac secret\n text"),
+        "RS" => format!("dgst -sha{bits} -sign RS256.pkcs8 text"),
+        "PS" => format!("dgst -sha{bits} -sign RS256.pkcs8 {pss} text"),
+        "ES" => format!("dgst -sha{bits} -sign {method}.pkcs8 text"),
+        _ => "pkeyutl -sign -inkey EdDSA.pkcs8 -rawin -in text".to_owned(),
+    };
+    fs::write(dir.path().join("text"), text).unwrap();
+    let mut openssl = Command::new("openssl");
+    openssl.args(arguments.split(' ')).current_dir(dir.path());
+    let signature = openssl.output().unwrap().stdout;
+    if family != "ES" {
+        return signature;
+    }
+    // A token has the two numbers of ECDSA side by side, in the size of the curve.
+    let size = bits.parse::<usize>().unwrap() / 8;
+    let mut joined = Vec::new();
+    for number in Vec::<UintRef<'_>>::from_der(&signature).unwrap() {
+        joined.extend(vec![0; size - number.as_bytes().len()]);
+        joined.extend(number.as_bytes());
+    }
+    joined
+}
+
+#[tokio::test]
+async fn every_method_signs_and_verifies_as_openssl_does() {
+    let Some(dir) = keys() else { return };
+    let users = AuthStore::default();
+    for (methods, key) in [
+        ("HS256 HS384 HS512", "HS256.a"),
+        ("RS256 RS384 RS512 PS256 PS384 PS512", "RS256.pkcs8"),
+        ("ES256", "ES256.pkcs8"),
+        ("ES384", "ES384.pkcs8"),
+        ("EdDSA", "EdDSA.pkcs8"),
+    ] {
+        for method in methods.split(' ') {
+            let tokens = load(&dir, method, key, "").await.unwrap();
+            let header = BASE64_URL_SAFE_NO_PAD.encode(format!(r#"{{"alg":"{method}"}}"#));
+            let claims = BASE64_URL_SAFE_NO_PAD.encode(r#"{"username":"ann","revision":3}"#);
+            let signed = format!("{header}.{claims}");
+            let verify = |signature: &[u8]| {
+                let token = format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature));
+                tokens.verify(&users, token.as_bytes())
+            };
+            let user = verify(&sign_with_openssl(&dir, method, &signed)).expect(method);
+            let of_other_text = sign_with_openssl(&dir, method, "other");
+            assert_eq!(verify(&of_other_text), None, "{method}");
+            let own = tokens.issue(&users, &user).unwrap();
+            assert_eq!(
+                tokens.verify(&users, own.as_bytes()),
+                Some(user),
+                "{method}"
+            );
+        }
     }
 }
 

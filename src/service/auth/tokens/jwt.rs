@@ -78,16 +78,21 @@ impl JwtTokens {
     }
 
     fn sign(&self, claims: &Value) -> Result<String, String> {
+        let header = json!({ "alg": self.keys.method_name(), "typ": "JWT" });
+        let signed = format!("{}.{}", encode(&header), encode(claims));
         let refusal = "this cluster issues no tokens: get one from their issuer";
-        (self.keys.sign(claims)).unwrap_or_else(|| Err(refusal.to_owned()))
+        let signature = self.keys.sign(&signed).ok_or(refusal)??;
+        let signature = BASE64_URL_SAFE_NO_PAD.encode(signature);
+        Ok(format!("{signed}.{signature}"))
     }
 
-    /// Returns the claims of a token with a valid signature. The library's validation would read the system's clock.
+    /// Returns the claims of a token with a valid signature. The settings choose the method, never the token.
     fn signed_claims(&self, token: &str) -> Option<Value> {
         let (signed, signature) = token.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
-        let method = parse(header)?["alg"].as_str()?.to_owned();
-        (self.keys.verifies(&method, signed, signature)).then(|| parse(claims))?
+        let signature = BASE64_URL_SAFE_NO_PAD.decode(signature).ok()?;
+        let has_method = parse(header)?["alg"] == self.keys.method_name();
+        (has_method && self.keys.verifies(signed, &signature)).then(|| parse(claims))?
     }
 
     fn user_of(&self, claims: &Value) -> Option<Arc<AuthenticatedUser>> {
@@ -111,6 +116,11 @@ impl JwtTokens {
     fn now_s(&self) -> u64 {
         self.clock.wall_ms() / 1_000
     }
+}
+
+/// Encodes the header or the claims of a token.
+fn encode(part: &Value) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(part.to_string())
 }
 
 /// Decodes the header or the claims of a token.
@@ -162,6 +172,22 @@ mod tests {
         assert_eq!(tokens(b"other").verify(&token), None);
         issuer.clock.set_skew(61_000, 0);
         assert_eq!(issuer.verify(&token), None);
+    }
+
+    #[test]
+    fn a_token_needs_the_configured_method_and_a_whole_signature() {
+        let tokens = tokens(b"key");
+        let is_valid = |method: &str, signature_bytes: usize| {
+            let header = encode(&json!({ "alg": method }));
+            let signed = format!("{header}.{}", encode(&tokens.claims(&root())));
+            let signature = tokens.keys.sign(&signed).unwrap().unwrap();
+            let signature = BASE64_URL_SAFE_NO_PAD.encode(&signature[..signature_bytes]);
+            tokens.verify(&format!("{signed}.{signature}")).is_some()
+        };
+        assert!(is_valid("HS256", 32));
+        for (method, bytes) in [("HS512", 32), ("none", 0), ("HS256", 0), ("HS256", 31)] {
+            assert!(!is_valid(method, bytes), "{method}, {bytes} bytes");
+        }
     }
 
     #[test]

@@ -1,12 +1,8 @@
 //! Replaces the key files of JSON web tokens in the simulation. The method is HS256, and the path is the secret.
 
-use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use ring::hmac;
-use serde_json::{Value, json};
 
 use crate::config::{ConfigError, JwtOptions};
-
-const METHOD: &str = "HS256";
 
 /// The shared secret.
 pub(super) struct JwtKeys(hmac::Key);
@@ -23,19 +19,18 @@ impl JwtKeys {
         Ok(JwtKeys::shared(path.as_os_str().as_encoded_bytes()))
     }
 
-    /// Returns a token with these claims.
-    pub fn sign(&self, claims: &Value) -> Option<Result<String, String>> {
-        let part = |part: &Value| BASE64_URL_SAFE_NO_PAD.encode(part.to_string());
-        let signed = format!("{}.{}", part(&json!({ "alg": METHOD })), part(claims));
-        Some(Ok(format!("{signed}.{}", self.signature(&signed))))
+    /// Returns the name of the method, as in the header of a token.
+    pub fn method_name(&self) -> &str {
+        "HS256"
     }
 
-    /// Returns true if `method` is that of the keys, and the signature is valid.
-    pub fn verifies(&self, method: &str, signed: &str, signature: &str) -> bool {
-        method == METHOD && self.signature(signed) == signature
+    /// Returns the signature of a text.
+    pub fn sign(&self, signed: &str) -> Option<Result<Vec<u8>, String>> {
+        Some(Ok(hmac::sign(&self.0, signed.as_bytes()).as_ref().to_vec()))
     }
 
-    fn signature(&self, signed: &str) -> String {
-        BASE64_URL_SAFE_NO_PAD.encode(hmac::sign(&self.0, signed.as_bytes()))
+    /// Returns true if the signature is valid.
+    pub fn verifies(&self, signed: &str, signature: &[u8]) -> bool {
+        hmac::verify(&self.0, signed.as_bytes(), signature).is_ok()
     }
 }

@@ -2,19 +2,19 @@
 //!
 //! * [`simple`]: signed with a secret that is part of the replicated state, so every node accepts them.
 //! * [`jwt`]: JSON web tokens, signed with a configured key. Another issuer with the same key may create them.
-//!   `jwt_keys` and `der` read the key.
+//!   `jwt_keys` reads the key, and `jwt_methods` signs and verifies with it.
 //!
 //! Both name the user and the revision of the users at which it authenticated. Nothing is stored, so that a node that
 //! restarts accepts the tokens of before.
 
-#[cfg(not(feature = "simulated"))]
-mod der;
 mod jwt;
 #[cfg(not(feature = "simulated"))]
 mod jwt_keys;
 #[cfg(feature = "simulated")]
 #[path = "jwt_keys_simulated.rs"]
 mod jwt_keys;
+#[cfg(not(feature = "simulated"))]
+mod jwt_methods;
 mod simple;
 
 use std::sync::Arc;
