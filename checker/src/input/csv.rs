@@ -9,6 +9,8 @@
 
 use std::borrow::Cow;
 
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder, Terminator};
+
 use super::{datum::Datum, fields::Fields, layout::BlockEnd, scanner::SyntaxError};
 
 /// Returns the separator if a line is a header that names the process and the kind of an event.
@@ -32,15 +34,16 @@ pub(super) fn read<'a>(
     separator: char,
     mut each: impl FnMut(&mut Fields<'a>) -> Result<(), String>,
 ) -> Result<BlockEnd, SyntaxError> {
-    let (mut rest, mut names) = (text, Vec::new());
-    while !rest.is_empty() {
-        let at = text.len() - rest.len();
+    let mut rows = Rows::new(text, separator);
+    let mut names = Vec::new();
+    while rows.skip_blank_lines() {
+        let at = text.len() - rows.rest.len();
         let error = |problem| SyntaxError {
             at,
             problem,
             is_incomplete: false,
         };
-        let cells = row(&mut rest, separator).map_err(error)?;
+        let cells = rows.read().map_err(error)?;
         if cells.iter().all(|cell| cell.is_empty()) {
             continue;
         }
@@ -48,7 +51,7 @@ pub(super) fn read<'a>(
             names = cells.iter().map(|cell| column(cell)).collect();
             continue;
         }
-        if cells.len() < names.len() && rest.is_empty() && !text.ends_with('\n') {
+        if cells.len() < names.len() && rows.rest.is_empty() && !text.ends_with('\n') {
             return Ok(BlockEnd {
                 is_truncated: true,
                 other_lines: 0,
@@ -99,44 +102,73 @@ fn value<'a>(cell: Cow<'a, str>, column: &str) -> Datum<'a> {
     }
 }
 
-/// Reads the row with which `rest` begins.
-fn row<'a>(rest: &mut &'a str, separator: char) -> Result<Vec<Cow<'a, str>>, String> {
-    let mut cells = Vec::new();
-    loop {
-        let quoted = match rest.trim_start_matches(' ').strip_prefix('"') {
-            Some(inner) => Some(quoted(inner, rest)?),
-            None => None,
-        };
-        let (plain, after) = rest.split_at(rest.find([separator, '\n']).unwrap_or(rest.len()));
-        let text = match quoted {
-            None => Cow::Borrowed(plain.trim()),
-            Some(text) if plain.trim().is_empty() => Cow::Owned(text),
-            Some(_) => {
-                return Err(
-                    "a cell continues after its closing quote; write a quote within it twice"
-                        .to_owned(),
-                );
+/// The rows of a text. Spaces around a cell do not belong to it.
+struct Rows<'a> {
+    parser: Reader,
+    /// The text that has not been read.
+    rest: &'a str,
+    /// Receives the content of a cell, which is never longer than the text.
+    content: Vec<u8>,
+}
+
+impl<'a> Rows<'a> {
+    fn new(text: &'a str, separator: char) -> Rows<'a> {
+        let parser = ReaderBuilder::new()
+            .delimiter(separator as u8)
+            .terminator(Terminator::Any(b'\n'))
+            .build();
+        Rows {
+            parser,
+            rest: text,
+            content: vec![0; text.len()],
+        }
+    }
+
+    /// Moves to the next row, so that errors name its line. Returns false if there is none.
+    fn skip_blank_lines(&mut self) -> bool {
+        self.rest = self.rest.trim_start_matches([' ', '\n']);
+        !self.rest.is_empty()
+    }
+
+    /// Reads the cells of a row.
+    fn read(&mut self) -> Result<Vec<Cow<'a, str>>, String> {
+        let mut cells = Vec::new();
+        loop {
+            // After a space, the parser would take a quote for text.
+            let input = self.rest.trim_start_matches(' ');
+            let (result, taken, length) =
+                self.parser.read_field(input.as_bytes(), &mut self.content);
+            self.rest = &input[taken..];
+            let written = match result {
+                // It ends with the separator or the line feed, unless the text has ended.
+                ReadFieldResult::Field { .. } => &input[..taken.saturating_sub(1)],
+                _ => &input[..taken],
+            };
+            cells.push(if written.starts_with('"') {
+                Cow::Owned(quoted(written, &self.content[..length])?)
+            } else {
+                Cow::Borrowed(written.trim())
+            });
+            if result != (ReadFieldResult::Field { record_end: false }) {
+                return Ok(cells);
             }
-        };
-        cells.push(text);
-        *rest = after.get(1..).unwrap_or_default();
-        if !after.starts_with(separator) {
-            return Ok(cells);
         }
     }
 }
 
-/// Reads a cell after its opening quote, and moves `rest` behind the closing one.
-fn quoted<'a>(mut inner: &'a str, rest: &mut &'a str) -> Result<String, String> {
-    let mut text = String::new();
-    loop {
-        let (part, after) = inner.split_once('"').ok_or("a quote is never closed")?;
-        text.push_str(part);
-        let Some(next) = after.strip_prefix('"') else {
-            *rest = after;
-            return Ok(text);
-        };
-        text.push('"');
-        inner = next;
+/// Returns the text of a quoted cell, given how it is written and the content that the parser has found.
+///
+/// The parser accepts any quotes, and one that is never closed would swallow the remaining events. So quoting the text
+/// again must give what was written.
+fn quoted(written: &str, content: &[u8]) -> Result<String, String> {
+    let cell = written.trim_end();
+    let spaces = written.len() - cell.len();
+    let text = String::from_utf8_lossy(&content[..content.len() - spaces]);
+    match cell[1..].strip_prefix(&text.replace('"', "\"\"")) {
+        Some("\"") => Ok(text.into_owned()),
+        Some("") => Err("a quote is never closed".to_owned()),
+        _ => Err(
+            "a cell continues after its closing quote; write a quote within it twice".to_owned(),
+        ),
     }
 }

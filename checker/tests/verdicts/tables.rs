@@ -35,6 +35,22 @@ fn a_damaged_row_is_refused() {
 }
 
 #[test]
+fn text_after_a_closing_quote_is_refused_with_its_line() {
+    for cell in ["\"a\"b", "\"a\"b\"", "\"a\" \"b\""] {
+        let rows = format!("process,type,f,value\n\n \n0,invoke,write,{cell}\n");
+        assert_refused("line 4, column 1: a cell continues", &rows, "");
+    }
+}
+
+#[test]
+fn spaces_belong_to_a_cell_only_within_its_quotes() {
+    let rows = "process, type, f, value\n0, invoke, write, \"a, b\" \n0, ok, write,\"a, b\"\n\
+        0, invoke, read,\n0, ok, read, ";
+    assert_code(0, &format!("{rows}\"a, b\""), "");
+    assert_code(1, &format!("{rows}\"a, b \""), "");
+}
+
+#[test]
 fn whole_numbers_may_have_a_point_or_an_exponent() {
     let rows = "process,type,f,value,time\n1.0,invoke,write,4,1E+03\n1,ok,write,4,2000.0\n";
     assert_code(0, rows, "");
