@@ -82,12 +82,6 @@ pub(crate) fn remove(path: &Path) -> Result<(), String> {
     }
 }
 
-/// Removes a directory with its contents.
-#[cfg(test)]
-pub(crate) fn remove_all(dir: &Path) {
-    let _ = fs::remove_dir_all(dir);
-}
-
 /// Returns the files in a directory with this extension, sorted.
 pub(crate) fn with_extension(dir: &Path, extension: &str) -> Result<Vec<PathBuf>, String> {
     let entries = fs::read_dir(dir).map_err(|error| named(dir, &error))?;

@@ -224,7 +224,8 @@ mod tests {
 
     #[test]
     fn a_worker_continues_its_range_and_a_seed_counts_once() {
-        let dir = std::env::temp_dir().join(format!("sim-findings-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("findings");
         let resume = |commit: &str, range| RangeFindings::resume(&dir, commit.to_owned(), &range);
         for (range, end) in [(0..10, 6), (2..8, 8)] {
             let mut findings = resume("abc", range.clone()).unwrap();
@@ -242,6 +243,5 @@ mod tests {
             .iter()
             .map(|range| (range.first..range.end, range.failed.len()));
         assert_eq!(Vec::from_iter(counted), [(0..6, 1), (6..8, 0)]);
-        files::remove_all(&dir);
     }
 }

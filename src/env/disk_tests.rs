@@ -5,23 +5,9 @@ mod needs;
 
 use std::{io::ErrorKind, path::PathBuf};
 
+use tempfile::{tempdir, tempdir_in};
+
 use super::{Disk, DiskResult, MemDisk, OsDisk, task::block_on};
-
-/// A directory of the operating system for one test, removed at its end.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new(test: &str) -> Self {
-        let dir = format!("sisyphus-{test}-{}", std::process::id());
-        Scratch(std::env::temp_dir().join(dir))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 fn kind<T>(result: DiskResult<T>) -> ErrorKind {
     result.err().expect("an error").kind
@@ -30,9 +16,9 @@ fn kind<T>(result: DiskResult<T>) -> ErrorKind {
 #[test]
 fn only_the_owner_can_access_files_and_directories() {
     use std::{fs, os::unix::fs::PermissionsExt};
-    let scratch = Scratch::new("permissions");
+    let scratch = tempdir().unwrap();
     block_on(async {
-        let disk = OsDisk::open(&scratch.0.join("data")).expect("a disk");
+        let disk = OsDisk::open(&scratch.path().join("data")).expect("a disk");
         disk.create_dir("log").await.expect("a directory");
         disk.create("log/1").await.expect("a file");
     });
@@ -42,7 +28,7 @@ fn only_the_owner_can_access_files_and_directories() {
         ("data/log", 0o700),
         ("data/log/1", 0o600),
     ] {
-        let mode = fs::metadata(scratch.0.join(path))
+        let mode = fs::metadata(scratch.path().join(path))
             .expect("a file")
             .permissions()
             .mode();
@@ -171,15 +157,15 @@ fn memory_keeps_the_contract() -> DiskResult<()> {
 
 #[test]
 fn the_operating_system_keeps_the_contract() -> DiskResult<()> {
-    let scratch = Scratch::new("contract");
-    block_on(keeps_the_contract(&OsDisk::open(&scratch.0)?))
+    let scratch = tempdir().unwrap();
+    block_on(keeps_the_contract(&OsDisk::open(scratch.path())?))
 }
 
 #[test]
 fn a_directory_is_locked_for_one_process() -> DiskResult<()> {
-    let scratch = Scratch::new("lock");
-    let disk = OsDisk::open(&scratch.0)?;
-    let error = OsDisk::open(&scratch.0).expect_err("the directory is locked");
+    let scratch = tempdir().unwrap();
+    let disk = OsDisk::open(scratch.path())?;
+    let error = OsDisk::open(scratch.path()).expect_err("the directory is locked");
     assert_eq!(error.kind, ErrorKind::ResourceBusy);
     let text = error.to_string();
     assert!(text.contains("another process") && text.contains("sisyphus-lock"));
@@ -187,7 +173,7 @@ fn a_directory_is_locked_for_one_process() -> DiskResult<()> {
     let taken = block_on(disk.remove("LOCK"));
     assert_eq!(kind(taken), ErrorKind::InvalidInput);
     drop(disk);
-    OsDisk::open(&scratch.0).map(drop)
+    OsDisk::open(scratch.path()).map(drop)
 }
 
 #[test]
@@ -298,8 +284,8 @@ fn a_sync_runs_on_the_calling_thread_only_if_it_is_fast_and_other_threads_exist(
     if !memory.is_dir() {
         return needs::missing("/dev/shm does not exist", "mount a tmpfs there");
     }
-    let scratch = Scratch(memory.join(format!("sisyphus-sync-now-{}", std::process::id())));
-    let open = || OsDisk::open(&scratch.0).unwrap();
+    let scratch = tempdir_in(memory).unwrap();
+    let open = || OsDisk::open(scratch.path()).unwrap();
     let alone = block_on(write_synced_now(open()));
     assert_eq!(alone, [false, false], "it would block other tasks");
     let mut builder = tokio::runtime::Builder::new_multi_thread();

@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn the_memory_limit_is_the_lowest_one_above_the_process() {
-        let root = std::env::temp_dir().join(format!("sisyphus-cgroup-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let root = scratch.path();
         for (file, limit) in [
             ("system.slice/memory.max", "2000\n"),
             ("system.slice/sisyphus.service/memory.max", "max\n"),
@@ -109,19 +110,17 @@ mod tests {
             ("5:cpu:/\n4:memory:/free\n0::/\n", Some(3000)),
             ("4:memory:/docker/unseen\n", Some(3000)),
         ] {
-            assert_eq!(memory_limit_below(&root, groups), limit, "{groups}");
+            assert_eq!(memory_limit_below(root, groups), limit, "{groups}");
         }
-        fs::remove_dir_all(&root).unwrap();
     }
 
     #[test]
     fn syncs_are_measured_without_leaving_a_file() {
-        let dir = std::env::temp_dir().join(format!("sisyphus-probe-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        let times = measure_syncs(&dir, 3).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path();
+        let times = measure_syncs(dir, 3).unwrap();
         assert!(times.len() == 3 && times.is_sorted());
-        assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
-        assert!(free_bytes(&dir).unwrap() > 0);
-        fs::remove_dir(&dir).unwrap();
+        assert_eq!(fs::read_dir(dir).unwrap().count(), 0);
+        assert!(free_bytes(dir).unwrap() > 0);
     }
 }

@@ -1,6 +1,6 @@
 //! The operation records of etcd's robustness tests.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use serde_json::{Value, json};
 
@@ -102,11 +102,11 @@ fn a_revoked_lease_takes_its_keys() {
 
 #[test]
 fn the_directory_of_a_report_joins_its_clients() {
-    let report =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("etcd-report-{}", std::process::id()));
+    let scratch = tempfile::tempdir().unwrap();
+    let report = scratch.path();
     fs::create_dir_all(report.join("client-9")).unwrap();
     assert!(
-        judge_path(&report, "")
+        judge_path(report, "")
             .unwrap_err()
             .contains("operations.json")
     );
@@ -118,7 +118,6 @@ fn the_directory_of_a_report_joins_its_clients() {
         fs::create_dir_all(&directory).unwrap();
         fs::write(directory.join("operations.json"), record).unwrap();
     }
-    let answer = judge_path(&report, "").unwrap();
+    let answer = judge_path(report, "").unwrap();
     assert_eq!((answer.code, &answer.json["operations"]), (0, &json!(4)));
-    fs::remove_dir_all(report).unwrap();
 }

@@ -11,7 +11,7 @@ mod random;
 mod scale;
 mod tables;
 
-use std::{fs, path::Path, thread};
+use std::{fs, path::Path};
 
 use clap::Parser;
 use sisyphus_checker::command::{Answer, CheckArgs, run_with_steps};
@@ -44,16 +44,9 @@ fn judge(text: &str, flags: &str) -> Result<Answer, String> {
 
 /// Does the same with so many steps for the search. With none, only the method of the workload can decide.
 fn judge_within(text: &str, flags: &str, steps: u64) -> Result<Answer, String> {
-    let name = format!(
-        "verdict-{}-{:?}",
-        std::process::id(),
-        thread::current().id()
-    );
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    fs::write(&path, text).unwrap();
-    let answer = judge_path_within(&path, flags, steps);
-    fs::remove_file(path).unwrap();
-    answer
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, text).unwrap();
+    judge_path_within(file.path(), flags, steps)
 }
 
 #[track_caller]

@@ -47,8 +47,9 @@ mod tests {
 
     #[test]
     fn libraries_are_reused_and_own_packages_are_not() {
-        let place = std::env::temp_dir().join(format!("compiled-libraries-{}", std::process::id()));
-        let (from, to) = (place.join("from"), place.join("to"));
+        let place = tempfile::tempdir().unwrap();
+        let from = place.path().join("from");
+        let to = place.path().join("to");
         for name in [
             ".fingerprint/bytes-1/lib-bytes",
             ".fingerprint/sisyphus-2/lib-sisyphus",
@@ -74,6 +75,5 @@ mod tests {
         files::write(&from.join("deps/libnew-4.rlib"), b"x").unwrap();
         reuse(&from, &to).unwrap();
         assert_eq!(files::below(&to).unwrap().len(), names.len());
-        files::remove_all(&place);
     }
 }

@@ -13,7 +13,6 @@ use tokio::process::Command;
 use super::{CommandError, CommandResult, NO, args::bytes, files, output::Output};
 use crate::{
     client::Client,
-    env::machine_rng,
     rpc::proto::{
         etcdserverpb::{
             Compare, PutRequest, RequestOp, TxnRequest,
@@ -39,10 +38,10 @@ pub(super) struct EditArgs {
 pub(super) async fn run(mut client: Client, args: EditArgs, output: &Output) -> CommandResult {
     let key = bytes(args.key);
     let old = client.get(key.clone(), false).await?.kv.unwrap_or_default();
-    let name = format!("sicli-edit-{:016x}", machine_rng().next_u64());
-    let file = std::env::temp_dir().join(name);
+    let file = files::create_temporary("sicli-edit-", &old.value).map_err(|error| {
+        CommandError::usage(format!("no file for the editor: {error}; set TMPDIR"))
+    })?;
     let failed = |error| CommandError::usage(format!("{}: {error}", file.display()));
-    files::create_private(&file, &old.value).map_err(failed)?;
     edit(&file).await?;
     let new = without_added_newline(&old.value, files::read(&file).map_err(failed)?);
     if new == old.value {

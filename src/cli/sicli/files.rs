@@ -11,8 +11,10 @@ use std::{
     fs::{DirBuilder, File, OpenOptions},
     io::{self, BufWriter, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
-    path::Path,
+    path::{Path, PathBuf},
 };
+
+use tempfile::NamedTempFile;
 
 /// Creates a directory, which must not exist.
 pub(super) fn create_dir(path: &Path) -> io::Result<()> {
@@ -27,20 +29,21 @@ pub(super) fn create_parent(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), std::fs::create_dir_all)
 }
 
-/// Creates a file that only this user can read. It must not exist.
-pub(super) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
-    private().create_new(true).open(path)?.write_all(content)
+/// Creates a file that only this user can read in the temporary directory. It stays until it is removed.
+pub(super) fn create_temporary(prefix: &str, content: &[u8]) -> io::Result<PathBuf> {
+    let mut file = NamedTempFile::with_prefix(prefix)?;
+    file.write_all(content)?;
+    Ok(file.into_temp_path().keep()?)
 }
 
 /// Writes a file in one step, and creates its directory. A link is followed.
 pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let path = &path.canonicalize().unwrap_or(path.to_owned());
     create_parent(path)?;
-    let new = path.with_extension(format!("new-{}", std::process::id()));
-    let mut file = private().create(true).truncate(true).open(&new)?;
-    let written = file.write_all(content).and_then(|()| file.sync_all());
-    let replaced = written.and_then(|()| std::fs::rename(&new, path));
-    replaced.inspect_err(|_| drop(remove(&new)))
+    let mut new = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    new.write_all(content)?;
+    new.as_file().sync_all()?;
+    Ok(new.into_temp_path().persist(path)?)
 }
 
 /// Reads a file.

@@ -61,7 +61,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_former_endpoints_are_used_only_if_they_alone_have_a_node() {
-        let dir = std::env::temp_dir().join(format!("sicli-local-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("data");
         let file = format!(
             "node = 1\ndata_dir = {dir:?}\nmembers = [{{ id = 1, peer = '127.0.0.1:0', client = '127.0.0.1:0' }}]"
         );
@@ -84,6 +85,5 @@ mod tests {
             assert_eq!(found, expected, "{local:?} {former:?}");
         }
         server.stop().await;
-        std::fs::remove_dir_all(dir).unwrap();
     }
 }

@@ -10,8 +10,8 @@ use crate::env::{OsDisk, task::block_on};
 #[test]
 fn a_write_that_waits_for_nobody_asks_for_no_memory() {
     block_on(async {
-        let dir = std::env::temp_dir().join(format!("sisyphus-store-{}", std::process::id()));
-        let disk = Arc::new(OsDisk::open(&dir).unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let disk = Arc::new(OsDisk::open(dir.path()).unwrap());
         let options = StoreOptions {
             sync: SyncMode::None,
             ..StoreOptions::default()
@@ -27,7 +27,5 @@ fn a_write_that_waits_for_nobody_asks_for_no_memory() {
         let calls = allocator::calls() - before;
         // What is left are the chunks of the memtable.
         assert!(calls < 16, "{calls} allocations");
-        drop(store);
-        std::fs::remove_dir_all(&dir).unwrap();
     });
 }

@@ -2,21 +2,24 @@
 
 use std::os::unix::net::UnixDatagram;
 
+use tempfile::{Builder, NamedTempFile};
+
 use super::{Place, Site, http};
 use crate::support::{PATIENCE, signal};
 
 /// Returns the socket of a supervisor. Its path is short, because that of a socket has about a hundred bytes.
-fn supervisor(name: &str) -> (UnixDatagram, String) {
-    let path = std::env::temp_dir().join(format!("sisyphus-{name}-{}", std::process::id()));
-    let _ = std::fs::remove_file(&path);
-    let socket = UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    (socket, path.display().to_string())
+fn supervisor() -> (NamedTempFile<UnixDatagram>, String) {
+    let socket = Builder::new()
+        .make(|path| UnixDatagram::bind(path))
+        .unwrap();
+    socket.as_file().set_read_timeout(Some(PATIENCE)).unwrap();
+    let path = socket.path().display().to_string();
+    (socket, path)
 }
 
-fn receive(socket: &UnixDatagram) -> String {
+fn receive(socket: &NamedTempFile<UnixDatagram>) -> String {
     let mut message = [0; 256];
-    let length = socket.recv(&mut message).unwrap();
+    let length = socket.as_file().recv(&mut message).unwrap();
     String::from_utf8_lossy(&message[..length])
         .trim()
         .to_owned()
@@ -25,20 +28,19 @@ fn receive(socket: &UnixDatagram) -> String {
 #[test]
 fn a_node_reports_that_it_is_ready_and_that_it_stops() {
     let (site, a) = (Site::new("notify"), Place::new("a"));
-    let (socket, path) = supervisor("ready");
+    let (socket, path) = supervisor();
     let process = site.start(&format!("NOTIFY_SOCKET={path} etcd {}", a.flags("http")));
     assert_eq!(receive(&socket), "READY=1");
     assert_eq!(http(&a.client, "GET /readyz", "a").0, 200);
     signal(process.child.id(), "-TERM");
     assert_eq!(receive(&socket), "STOPPING=1");
     assert_eq!(process.end().0, Some(0));
-    std::fs::remove_file(path).unwrap();
 }
 
 #[test]
 fn the_first_node_of_a_cluster_starts_without_a_leader() {
     let (site, a, b) = (Site::new("notify-alone"), Place::new("a"), Place::new("b"));
-    let (socket, path) = supervisor("alone");
+    let (socket, path) = supervisor();
     let members = format!(
         "--member 1={},{} --member 2={},{}",
         a.peer, a.client, b.peer, b.client
@@ -48,5 +50,4 @@ fn the_first_node_of_a_cluster_starts_without_a_leader() {
     ));
     assert_eq!(receive(&socket), "READY=1");
     process.logged("without a leader");
-    std::fs::remove_file(path).unwrap();
 }

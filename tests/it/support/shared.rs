@@ -4,7 +4,6 @@ use std::{
     cell::RefCell,
     fs,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU32, Ordering},
 };
 
 use parking_lot::{Condvar, Mutex};
@@ -47,14 +46,19 @@ pub fn empty_dir(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&dir);
     fs::create_dir_all(&dir).unwrap();
-    let free_mib = free_bytes(&dir).unwrap() >> 20;
+    require_free_space(&dir);
+    dir
+}
+
+/// Fails the test if the disk of a directory is too full for servers.
+fn require_free_space(dir: &Path) {
+    let free_mib = free_bytes(dir).unwrap() >> 20;
     let needed_mib = FREE_BYTES_MIN >> 20;
     assert!(
         free_mib >= needed_mib,
         "the disk of {} has {free_mib} MiB free, and the test needs {needed_mib}: free space, for example with `cargo clean`",
         dir.display()
     );
-    dir
 }
 
 /// A directory that is removed when this is dropped.
@@ -62,9 +66,9 @@ pub struct TempDir(PathBuf);
 
 impl TempDir {
     pub fn new() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let count = COUNT.fetch_add(1, Ordering::Relaxed);
-        TempDir(empty_dir(&format!("temp-{}-{count}", std::process::id())))
+        let dir = tempfile::TempDir::with_prefix_in("temp-", env!("CARGO_TARGET_TMPDIR")).unwrap();
+        require_free_space(dir.path());
+        TempDir(dir.keep())
     }
 
     pub fn path(&self) -> &Path {
