@@ -80,9 +80,7 @@ impl Service<Uri> for TlsDialer {
             let address = endpoint.authority();
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
-            Ok(TokioIo::new(
-                tls.secure(endpoint.host(), stream, b"h2").await?,
-            ))
+            Ok(TokioIo::new(tls.secure(endpoint.host(), stream).await?))
         })
     }
 }

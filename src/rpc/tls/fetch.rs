@@ -1,17 +1,23 @@
 //! A single request to an HTTPS server outside the cluster, over HTTP/1.1, which every such server supports.
+//!
+//! The client is that of hyper. It follows no redirect and uses no proxy, so a token reaches the named server only.
+//! reqwest would add its parser of URLs and Unicode tables to the build of every user of the client library.
+
+use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::{
-    Request,
-    client::conn::http1::handshake,
-    header::{AUTHORIZATION, HOST, HeaderValue},
+use hyper::{Request, Uri, header::AUTHORIZATION};
+use hyper_rustls::HttpsConnector;
+use hyper_util::{
+    client::legacy::{Client, ResponseFuture, connect::HttpConnector},
+    rt::TokioExecutor,
 };
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use tokio_rustls::rustls::ClientConfig;
+use tower::{Service, service_fn};
 
-use super::{TlsContext, explain};
-use crate::{env::task::Tasks, types::Endpoint};
+use super::{TlsContext, explain, within};
+use crate::types::Endpoint;
 
 /// Maximum size of a response in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -38,25 +44,37 @@ impl TlsContext {
         server: &Endpoint,
         mut request: Request<Bytes>,
     ) -> Result<(u16, Bytes), String> {
-        let host = HeaderValue::try_from(server.authority()).map_err(|error| explain(&error))?;
-        request.headers_mut().insert(HOST, host);
-        let stream = TcpStream::connect(server.authority()).await;
-        let stream = stream.map_err(|error| explain(&error))?;
-        let secured = self.secure(server.host(), stream, b"http/1.1").await;
-        let stream = TokioIo::new(secured.map_err(|error| explain(&error))?);
-        let (mut requests, connection) =
-            handshake(stream).await.map_err(|error| explain(&error))?;
-        // Ends with this function.
-        let mut tasks = Tasks::default();
-        tasks.spawn(async move {
-            // The request reports the error.
-            let _ = connection.await;
-        });
-        let response = requests.send_request(request.map(Full::new)).await;
+        let path = request
+            .uri()
+            .path_and_query()
+            .map_or("/", |path| path.as_str());
+        let url = Uri::builder()
+            .scheme("https")
+            .authority(server.authority())
+            .path_and_query(path)
+            .build();
+        *request.uri_mut() = url.map_err(|error| explain(&error))?;
+        let settings = self.client_settings(b"http/1.1").await;
+        let response = send(settings, request).await;
         let response = response.map_err(|error| explain(&error))?;
         let status = response.status().as_u16();
         let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
         let body = body.collect().await.map_err(|error| error.to_string())?;
         Ok((status, body.to_bytes()))
     }
+}
+
+/// Sends a request on a connection of its own, which must be established within the timeout of a handshake.
+fn send(settings: Arc<ClientConfig>, request: Request<Bytes>) -> ResponseFuture {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    let mut https = HttpsConnector::from((tcp, settings));
+    let connector = service_fn(move |url: Uri| {
+        let connecting = https.call(url);
+        Box::pin(within(async { connecting.await.map_err(io::Error::other) }))
+    });
+    Client::builder(TokioExecutor::new())
+        .pool_max_idle_per_host(0)
+        .build(connector)
+        .request(request.map(Full::new))
 }

@@ -55,7 +55,9 @@ use std::{io, path::PathBuf, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tokio::{net::TcpStream, time::timeout};
 use tokio_rustls::{
-    TlsAcceptor, TlsConnector, client, rustls::pki_types::ServerName, server::TlsStream,
+    TlsAcceptor, TlsConnector, client,
+    rustls::{ClientConfig, pki_types::ServerName},
+    server::TlsStream,
 };
 
 pub use dial::connect;
@@ -169,21 +171,26 @@ impl TlsContext {
         checked.unwrap_or_else(|_| Err(members::unknown_host(&leaf)))
     }
 
-    /// Performs the handshake of a connection that was opened to `host`, for an application protocol such as `h2`.
+    /// Performs the handshake of an HTTP/2 connection that was opened to `host`.
     async fn secure(
         &self,
         host: &str,
         stream: TcpStream,
-        protocol: &[u8],
     ) -> io::Result<client::TlsStream<TcpStream>> {
+        let settings = self.client_settings(b"h2").await;
+        let host = host.trim_matches(['[', ']']).to_owned();
+        let name = ServerName::try_from(host).map_err(io::Error::other)?;
+        within(TlsConnector::from(settings).connect(name, stream)).await
+    }
+
+    /// Returns the current settings of outgoing connections, for an application protocol such as `h2`.
+    async fn client_settings(&self, protocol: &[u8]) -> Arc<ClientConfig> {
         self.refresh().await;
         let mut settings = self.shared.current.lock().settings.client.clone();
         if settings.alpn_protocols != [protocol] {
             Arc::make_mut(&mut settings).alpn_protocols = vec![protocol.to_vec()];
         }
-        let host = host.trim_matches(['[', ']']).to_owned();
-        let name = ServerName::try_from(host).map_err(io::Error::other)?;
-        within(TlsConnector::from(settings).connect(name, stream)).await
+        settings
     }
 
     /// Reads the files again if the last check was long enough ago.

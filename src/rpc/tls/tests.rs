@@ -2,34 +2,32 @@
 
 #![expect(clippy::disallowed_methods, reason = "the tests write certificates")]
 
-use std::{
-    path::{Path, PathBuf},
-    sync::atomic::{AtomicU32, Ordering},
-};
+use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
-use tokio::net::TcpListener;
+use tempfile::TempDir;
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+    net::TcpListener,
+};
 
 use super::*;
 use crate::env::task::spawn;
 
 /// A directory with the certificates of one authority, removed when dropped.
 struct Authority {
-    dir: PathBuf,
+    dir: TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
 
 impl Authority {
     fn new() -> Authority {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let dir = std::env::temp_dir().join(format!("tls-{}-{number}", std::process::id()));
-        std::fs::create_dir_all(&dir).unwrap();
+        let dir = TempDir::new().unwrap();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
         let certificate = params.self_signed(&key).unwrap();
-        std::fs::write(dir.join("ca.pem"), certificate.pem()).unwrap();
+        std::fs::write(dir.path().join("ca.pem"), certificate.pem()).unwrap();
         let issuer = Issuer::new(params, key);
         Authority { dir, issuer }
     }
@@ -48,17 +46,11 @@ impl Authority {
 
     fn files(&self, host: &str) -> TlsFiles {
         TlsFiles {
-            cert_file: Some(self.dir.join(format!("{host}.pem"))),
-            key_file: Some(self.dir.join(format!("{host}-key.pem"))),
-            trusted_ca_file: Some(self.dir.join("ca.pem")),
+            cert_file: Some(self.dir.path().join(format!("{host}.pem"))),
+            key_file: Some(self.dir.path().join(format!("{host}-key.pem"))),
+            trusted_ca_file: Some(self.dir.path().join("ca.pem")),
             ..TlsFiles::default()
         }
-    }
-}
-
-impl Drop for Authority {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
@@ -81,7 +73,7 @@ async fn handshake(
         server.accept(stream).await.map(drop)
     });
     let stream = TcpStream::connect(address).await.unwrap();
-    let connected = client.secure(host, stream, b"h2").await.map(drop);
+    let connected = client.secure(host, stream).await.map(drop);
     [accepted.await.unwrap(), connected].map(|result| result.map_err(|error| explain(&error)))
 }
 
@@ -167,4 +159,54 @@ async fn an_unusable_file_is_named_with_its_field() {
         text.contains("tls.peer.cert_file") && text.contains("No such file"),
         "{text}"
     );
+}
+
+/// Fetches a path from a server that sends `response`. Returns the result, and the head of the request in lower case.
+async fn fetch_from(
+    server: &TlsContext,
+    client: &TlsContext,
+    response: String,
+) -> (Result<(u16, bytes::Bytes), String>, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = listener.local_addr().unwrap().to_string().parse().unwrap();
+    let serve = async {
+        let (stream, _) = listener.accept().await?;
+        let mut stream = BufReader::new(server.accept(stream).await?);
+        let mut head = String::new();
+        while stream.read_line(&mut head).await? > "\r\n".len() {}
+        stream.write_all(response.as_bytes()).await?;
+        stream.shutdown().await?;
+        io::Result::Ok(head.to_lowercase())
+    };
+    let (fetched, head) = tokio::join!(fetch(client, &endpoint, "/pods?limit=1", "abc"), serve);
+    (fetched, head.unwrap_or_default())
+}
+
+#[tokio::test]
+async fn a_request_has_its_token_and_follows_no_redirect() {
+    let authority = Authority::new();
+    let member = load(&authority.issue("127.0.0.1", 3000)).await;
+    let redirect = "HTTP/1.1 307 Moved\r\nlocation: /other\r\ncontent-length: 5\r\n\r\nmoved";
+    let (fetched, head) = fetch_from(&member, &member, redirect.to_owned()).await;
+    assert_eq!(fetched, Ok((307, "moved".into())));
+    for line in [
+        "get /pods?limit=1 http/1.1",
+        "authorization: bearer abc",
+        "host: 127.0.0.1:",
+    ] {
+        assert!(head.contains(line), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn the_cause_of_a_failed_request_is_named() {
+    let authority = Authority::new();
+    let member = load(&authority.issue("127.0.0.1", 3000)).await;
+    let large = format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat((1 << 20) + 1));
+    let (fetched, _) = fetch_from(&member, &member, large).await;
+    assert_eq!(fetched.unwrap_err(), "length limit exceeded");
+    let other = Authority::new();
+    let stranger = load(&other.issue("127.0.0.1", 3000)).await;
+    let (fetched, _) = fetch_from(&stranger, &member, String::new()).await;
+    assert!(fetched.unwrap_err().contains("not in trusted_ca_file"));
 }
