@@ -1,7 +1,5 @@
 //! The quick way of a write, on the real disk.
 
-#![allow(clippy::disallowed_methods, reason = "a real directory is needed")]
-
 use super::*;
 use sisyphus_fixtures::allocator;
 
