@@ -61,7 +61,7 @@ impl Ports<'_> {
             self.config,
             self.certificates.client.clone(),
         )
-        .with_console_hosts(&self.options.api.console_hosts)
+        .with_settings(self.settings)
     }
 
     /// Returns the handler of all requests of clients.
@@ -82,7 +82,7 @@ impl Ports<'_> {
             self.node,
             limits,
         )
-        .with_progress_interval(self.options.api.watch_progress_interval());
+        .with_progress_interval(self.settings.api.watch_progress_interval());
         let watches = Arc::new(WatchService::new(frontend.clone(), stopping.clone()));
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());

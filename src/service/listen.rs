@@ -4,7 +4,7 @@ use std::{fmt, io, net::SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
-use super::{options::NodeOptions, start_error::StartError};
+use super::{options::Settings, start_error::StartError};
 use crate::config::Config;
 
 /// Maximum number of connections that wait to be accepted. The system may allow fewer.
@@ -91,11 +91,11 @@ impl FurtherListeners {
     /// had: the configured one for HTTP, and those of `optional` that are free.
     pub(super) async fn bind(
         config: &Config,
-        options: &NodeOptions,
+        settings: &Settings,
         optional: Vec<SocketAddr>,
     ) -> Result<FurtherListeners, StartError> {
         let mut further = FurtherListeners::default();
-        let [clients, peers, metrics] = options.startup.addresses();
+        let [clients, peers, metrics] = settings.startup.addresses();
         for (purpose, flag, addresses, listeners) in [
             (
                 "clients",
@@ -115,7 +115,7 @@ impl FurtherListeners {
                 listeners.push(bind(purpose, listen.address, flag).await?);
             }
         }
-        for listen in options.startup.http_addresses() {
+        for listen in settings.startup.http_addresses() {
             let flag = "--listen-client-http-urls";
             further
                 .http
@@ -130,10 +130,10 @@ impl FurtherListeners {
         further
             .clients
             .extend(optional.into_iter().flat_map(listen_on));
-        if let Some(address) = options.resp.listen.clone() {
+        if let Some(address) = settings.resp.listen.clone() {
             let bind = |address| bind("Redis clients", address, "--listen-resp");
             further.resp = Some(match bind(address).await {
-                Err(_) if options.resp.has_fallback => bind("127.0.0.1:0".to_owned()).await?,
+                Err(_) if settings.resp.has_fallback => bind("127.0.0.1:0".to_owned()).await?,
                 bound => bound?,
             });
         }

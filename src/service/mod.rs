@@ -19,7 +19,7 @@
 //! | `offload` | long work of a request that cannot yield, on another thread | `offload` |
 //! | `assembly` | the order in which the parts of a node start and stop | yes |
 //! | `server`, `listen` | a node with its peers and front ends; its sockets | no |
-//! | `options` | settings that `Config` cannot take | no |
+//! | `options` | all settings of a node, and the table of their fields | no |
 //! | `etcd_directory` | the start from a directory that etcd's restore has written | yes |
 //! | `stateful_set` | scaling and rollouts in Kubernetes | yes |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them | yes |

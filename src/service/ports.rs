@@ -22,7 +22,7 @@ use super::{
     http::App,
     listen::{FurtherListeners, Listeners},
     metrics::Metrics,
-    options::NodeOptions,
+    options::Settings,
     resp::SharedServices,
     server::ListenerGroup,
 };
@@ -47,8 +47,10 @@ const SMALL_BUDGET: usize = 4 << 20;
 
 /// Everything that the ports need.
 pub(super) struct Ports<'a> {
+    /// The view with which the node has entered its cluster.
     pub config: &'a Config,
-    pub options: &'a NodeOptions,
+    /// The settings as they were loaded.
+    pub settings: &'a Settings,
     pub node: NodeId,
     pub host: &'a Node,
     pub gateway: &'a Gateway,
@@ -72,7 +74,7 @@ impl Ports<'_> {
         let (close_peers, parting) = watch::channel(false);
         let app = self.app();
         let files = FileShares::of_node();
-        let [client_urls, _, metrics_urls] = self.options.startup.addresses();
+        let [client_urls, _, metrics_urls] = self.settings.startup.addresses();
         // Clones of a port share its limits and certificates.
         let client = self.client_port(app.clone(), files, tasks, stopping.clone());
         let mut clients = Vec::new();
@@ -96,7 +98,7 @@ impl Ports<'_> {
         for (listener, url) in further
             .http
             .into_iter()
-            .zip(self.options.startup.http_addresses())
+            .zip(self.settings.startup.http_addresses())
         {
             let mut port = client.speaking("HTTP", http.clone());
             port.tls = port.tls.filter(|_| url.is_encrypted);
@@ -151,7 +153,7 @@ impl Ports<'_> {
         } = self.config.limits;
         let connections = connections_max.min(files.clients);
         let limits = ConnectionLimits::new(connections, message_bytes_max, &self.clock)
-            .for_memory(self.options.memory_bytes);
+            .for_memory(self.settings.startup.memory_budget);
         self.metrics.collect_connections(limits.clone());
         ServerPort {
             name: "client",
@@ -165,7 +167,7 @@ impl Ports<'_> {
             streams: STREAMING_SERVICES,
             limits,
             handler: ClientFilter {
-                options: Arc::new(self.options.startup.clone()),
+                options: Arc::new(self.settings.startup.clone()),
                 inner: self.client_handler(app, files, tasks, stopping),
             },
         }
@@ -181,7 +183,7 @@ impl Ports<'_> {
             resident_bytes: || Some(ProcessUsage::measure()?.resident_bytes),
         });
         let (gateway, clock) = (self.gateway.clone(), self.clock.clone());
-        let settings = self.options.resp.settings();
+        let settings = self.settings.resp.settings();
         let settings = settings.expect("the options were checked");
         RespPort {
             server: RespServer::new(
@@ -192,7 +194,7 @@ impl Ports<'_> {
                 machine_rng(),
                 settings,
             ),
-            ignores_common_name: self.options.startup.ignores_common_name,
+            ignores_common_name: self.settings.startup.ignores_common_name,
         }
     }
 

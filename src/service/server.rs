@@ -12,7 +12,7 @@ use super::{
     listen::{Addresses, FurtherListeners, Listeners},
     membership_sync::node_config,
     metrics::Metrics,
-    options::{NodeOptions, SecurityOptions},
+    options::{SecurityOptions, Settings},
     ports::{Ports, ask_peer},
     start_error::StartError,
     stateful_set::StatefulSet,
@@ -58,25 +58,59 @@ pub(super) struct ListenerGroup {
     pub serving: Vec<JoinHandle<()>>,
 }
 
+/// The certificates, keys, secrets and places that the settings name.
+struct NamedFiles {
+    /// The place of scheduled backups, and their schedule.
+    backups: Option<(BackupStore, BackupSchedule)>,
+    certificates: Certificates,
+    tokens: Tokens,
+    stateful_set: Option<StatefulSet>,
+}
+
+impl NamedFiles {
+    /// Reads the files, and changes none. Errors: the first one that cannot be used.
+    async fn load(
+        config: &Config,
+        security: &SecurityOptions,
+        clock: &Clock,
+    ) -> Result<NamedFiles, ConfigError> {
+        let backups = match config.backup.clone() {
+            Some(schedule) => Some((open_backups(&schedule)?, schedule)),
+            None => None,
+        };
+        let certificates = Certificates::load(config, security, clock).await?;
+        Ok(NamedFiles {
+            backups,
+            tokens: Tokens::load(&config.auth, clock).await?,
+            stateful_set: StatefulSet::load(config, &certificates, clock).await?,
+            certificates,
+        })
+    }
+}
+
 impl Server {
     /// Binds the configured addresses, recovers the data directory, and starts serving.
     pub async fn start(config: Config) -> Result<Server, StartError> {
-        Server::start_with(config, NodeOptions::default()).await
+        config.check()?;
+        Server::start_with(config.into()).await
     }
 
-    /// Does the same, with further settings.
-    pub(crate) async fn start_with(
-        mut config: Config,
-        options: NodeOptions,
-    ) -> Result<Server, StartError> {
-        config.check()?;
-        options.startup.set_first_addresses(&mut config);
-        let suffix = match options.startup.listen_client_urls.is_empty() {
+    /// Reads the files that valid settings name, as a start does. It neither binds nor connects, and does not open the data
+    /// directory. Errors: the first file that cannot be used.
+    pub(crate) async fn check(settings: &Settings) -> Result<(), ConfigError> {
+        let config = settings.starting_config();
+        let loaded = NamedFiles::load(&config, &settings.security, &Clock::system()).await;
+        loaded.map(drop)
+    }
+
+    /// Does the same as [`Server::start`] with all settings, which must be valid.
+    pub(crate) async fn start_with(settings: Settings) -> Result<Server, StartError> {
+        let suffix = match settings.startup.listen_client_urls.is_empty() {
             true => "",
             false => "-urls",
         };
-        let listeners = Listeners::bind_naming(&config, suffix).await?;
-        sisyphus_env::task::boxed(Server::assemble(config, options, listeners, Vec::new())).await
+        let listeners = Listeners::bind_naming(&settings.starting_config(), suffix).await?;
+        sisyphus_env::task::boxed(Server::assemble(settings, listeners, Vec::new())).await
     }
 
     /// Recovers the data directory and starts serving on `listeners`.
@@ -84,44 +118,43 @@ impl Server {
         config: Config,
         listeners: Listeners,
     ) -> impl Future<Output = Result<Server, StartError>> + Send {
-        Server::start_with_optional(config, NodeOptions::default(), listeners, Vec::new())
+        Server::start_with_optional(config.into(), listeners, Vec::new())
     }
 
     /// Does the same, and also serves clients on those of the `optional` addresses that are free.
     pub(crate) fn start_with_optional(
-        config: Config,
-        options: NodeOptions,
+        settings: Settings,
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> impl Future<Output = Result<Server, StartError>> + Send {
-        sisyphus_env::task::boxed(Server::assemble(config, options, listeners, optional))
+        sisyphus_env::task::boxed(Server::assemble(settings, listeners, optional))
     }
 
     async fn assemble(
-        mut config: Config,
-        options: NodeOptions,
+        settings: Settings,
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> Result<Server, StartError> {
-        let further = FurtherListeners::bind(&config, &options, optional).await?;
+        let mut config = settings.starting_config();
+        let further = FurtherListeners::bind(&config, &settings, optional).await?;
         let clock = Clock::system();
-        let backups = match config.backup.clone() {
-            Some(schedule) => Some((open_backups(&schedule)?, schedule)),
-            None => None,
-        };
-        let certificates = Certificates::load(&config, &options.security, &clock).await?;
-        let tokens = Tokens::load(&config.auth, &clock).await?;
-        let stateful_set = StatefulSet::load(&config, &certificates, &clock).await?;
+        let NamedFiles {
+            backups,
+            certificates,
+            tokens,
+            stateful_set,
+        } = NamedFiles::load(&config, &settings.security, &clock).await?;
         let metrics = Arc::new(Metrics::new(clock.clone()));
-        let disk = metrics.measure_disk(etcd_directory::open(&config, &options).await?);
+        let disk = metrics.measure_disk(etcd_directory::open(&config, &settings).await?);
         let own_disk = disk.clone();
         let dialer = Dialer {
             security: certificates.for_clients(),
             clock: clock.clone(),
             rng: machine_rng(),
         };
-        let (startup, peers) = (&options.startup, &certificates.peer);
-        let (initial, forces) = (startup.initial_cluster.as_ref(), startup.force_new_cluster);
+        let (startup, peers) = (&settings.startup, &certificates.peer);
+        let initial = startup.initial_cluster();
+        let (initial, forces) = (initial.as_ref(), startup.force_new_cluster);
         let ask =
             |peer: &str, is_linearizable| ask_peer(peers.clone(), peer.to_owned(), is_linearizable);
         let local = enter(&mut config, initial, forces, &disk, &dialer, ask).await?;
@@ -163,7 +196,7 @@ impl Server {
         let resp_address = further.resp.as_ref().and_then(|it| it.local_addr().ok());
         let ports = Ports {
             config: &config,
-            options: &options,
+            settings: &settings,
             node,
             host: &running.host,
             gateway: &running.gateway,

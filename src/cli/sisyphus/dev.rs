@@ -13,7 +13,7 @@ use crate::{
     config::{Auth, Config, ConfigError, HistoryLimit, InitialMember, Limits, Listen, Tls},
     service::{
         Listeners, Server, StartError, divide_files_among,
-        options::{NodeOptions, RespOptions},
+        options::{RespOptions, Settings},
     },
     types::NodeId,
 };
@@ -88,16 +88,16 @@ impl Dev {
         for (config, listeners) in bound {
             let dir = config.data_dir.display().to_string();
             let former = self.former_addresses(config.node.0);
-            let mut options = NodeOptions::default();
-            options.startup.shards = Some(self.shards);
             let resp_port = RESP_PORT + self.port_offset + config.node.0 as u16 - 1;
-            options.resp = RespOptions {
+            let mut settings = Settings::from(config);
+            settings.startup.shards = Some(self.shards);
+            settings.resp = RespOptions {
                 listen: Some(format!("127.0.0.1:{resp_port}")),
                 allow_flush: self.resp_allow_flush,
                 has_fallback: true,
                 ..RespOptions::default()
             };
-            let server = Server::start_with_optional(config, options, listeners, former).await?;
+            let server = Server::start_with_optional(settings, listeners, former).await?;
             let (node, addresses) = (server.node().0, server.describe_addresses());
             servers.push((node, server));
             announce(format_args!("node {node}: {addresses} data {dir}"));

@@ -1,217 +1,124 @@
-//! Flags and environment variables of `serve`, converted to settings that override the file.
+//! Flags and environment variables of `serve`, converted to fields that override the file. All come from [`FIELDS`].
 
-use std::{path::PathBuf, str::FromStr, time::Duration};
-
-use clap::Args;
+use clap::{
+    Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueHint,
+    builder::{PathBufValueParser, PossibleValuesParser, TypedValueParser},
+};
 use toml::{Table, Value};
 
-use super::{auth_flags::AuthFlags, backup_flags::BackupFlags, tls_flags::TlsFlags};
-use crate::{cli::GoSwitch, config::ConfigError, service::options::units_of};
+use crate::{
+    cli::GoSwitch,
+    config::ConfigError,
+    service::options::{FIELDS, SettingField, SettingFlag, ValueForm},
+};
 
-/// Configuration flags. Every flag has an environment variable.
-#[derive(Clone, Debug, Default, Args)]
-pub(super) struct Flags {
-    /// Cluster name [default: sisyphus]
-    #[arg(long, env = "SISYPHUS_CLUSTER", value_name = "NAME")]
-    cluster: Option<String>,
-    /// Client addresses of members of an existing cluster to join, if the data directory is empty
-    #[arg(
-        long,
-        env = "SISYPHUS_JOIN",
-        hide_env_values = true,
-        value_name = "HOST:PORT,..",
-        value_delimiter = ','
-    )]
-    join: Vec<String>,
-    /// File with NAME:PASSWORD of a root user, to join a cluster that has users
-    #[arg(
-        long,
-        env = "SISYPHUS_JOIN_USER_FILE",
-        hide_env_values = true,
-        value_name = "FILE"
-    )]
-    join_user_file: Option<PathBuf>,
-    /// Name of this node [default: from its --member entry]
-    #[arg(long, env = "SISYPHUS_NAME", value_name = "NAME")]
-    name: Option<String>,
-    /// Addresses of this node as other nodes and clients reach it [default: from its --member entry]
-    #[arg(long, env = "SISYPHUS_ADVERTISE", value_name = "PEER,CLIENT")]
-    advertise: Option<String>,
-    /// Id of this node among the initial members
-    #[arg(long, alias = "node-id", env = "SISYPHUS_NODE", value_name = "NUMBER", value_parser = integer::<u64>)]
-    node: Option<u64>,
-    /// Derive the node id from the host name: pod NAME-2 is node 3
-    #[arg(
-        long,
-        env = "SISYPHUS_NODE_ID_FROM_HOSTNAME",
-        conflicts_with = "node",
-        switch(),
-        default_value_t
-    )]
-    node_id_from_hostname: bool,
-    /// Data directory; one per node [default: data]
-    #[arg(long, env = "SISYPHUS_DATA_DIR", value_name = "DIR")]
-    data_dir: Option<PathBuf>,
-    /// Log filter: a level, or target=level,… [default: info]
-    #[arg(long, env = "SISYPHUS_LOG", value_name = "FILTER")]
-    log: Option<String>,
-    /// Old revisions to keep: a duration (1h), a number of revisions (10000), or forever [default: 1h]
-    #[arg(long, env = "SISYPHUS_HISTORY", value_name = "HISTORY")]
-    history: Option<String>,
-    /// Listen address for clients [default: the advertised port]
-    #[arg(long, env = "SISYPHUS_LISTEN_CLIENT", value_name = "HOST:PORT")]
-    listen_client: Option<String>,
-    /// Deprecated spelling of --listen-client
-    #[arg(long, env = "SISYPHUS_LISTEN_GRPC", hide = true)]
-    listen_grpc: Option<String>,
-    /// Deprecated second listen address for clients
-    #[arg(long, env = "SISYPHUS_LISTEN_HTTP", hide = true)]
-    listen_http: Option<String>,
-    /// Listen address for peers [default: the advertised port]
-    #[arg(long, env = "SISYPHUS_LISTEN_PEER", value_name = "HOST:PORT")]
-    listen_peer: Option<String>,
-    /// Additional listen address for probes and metrics, without encryption
-    #[arg(long, env = "SISYPHUS_LISTEN_METRICS", value_name = "HOST:PORT")]
-    listen_metrics: Option<String>,
-    /// Listen address for Redis clients, with the encryption and the users of the other clients [default: none]
-    #[arg(long, env = "SISYPHUS_LISTEN_RESP", value_name = "HOST:PORT")]
-    listen_resp: Option<String>,
-    /// Let FLUSHDB and FLUSHALL delete all keys, also those of etcd clients such as Kubernetes
-    #[arg(long, env = "SISYPHUS_RESP_ALLOW_FLUSH", switch())]
-    resp_allow_flush: Option<bool>,
-    /// Prefix of the keys of Redis' database 0, which then reaches no other keys [default: none]
-    #[arg(long, env = "SISYPHUS_RESP_PREFIX", value_name = "PREFIX")]
-    resp_prefix: Option<String>,
-    /// Time that a Redis command has; keep it below the timeout of the clients [default: 4/5 of request_timeout_ms]
-    #[arg(
-        long,
-        env = "SISYPHUS_RESP_TIMEOUT_MS",
-        value_name = "MS",
-        value_parser = |text: &str| units_of(text, Duration::from_millis(1))
-    )]
-    resp_timeout_ms: Option<u32>,
-    /// Secret by which members authenticate each other without certificates
-    #[arg(
-        long,
-        env = "SISYPHUS_CLUSTER_SECRET_FILE",
-        hide_env_values = true,
-        value_name = "FILE"
-    )]
-    cluster_secret_file: Option<PathBuf>,
-    /// Kubernetes StatefulSet of this pod; when it is scaled down, the node leaves the cluster
-    #[arg(long, env = "SISYPHUS_STATEFUL_SET", value_name = "NAME")]
-    stateful_set: Option<String>,
-    /// Number of shards that the keys are divided among, also in a running cluster; more than 1 cannot be undone [default: 1]
-    #[arg(long, env = "SISYPHUS_SHARDS", value_name = "N", value_parser = integer::<u32>)]
-    shards: Option<u32>,
-    /// Size of the store, such as 20GiB, from which on --shards takes effect [default: at once]
-    #[arg(long, env = "SISYPHUS_SPLIT_AT", value_name = "SIZE", value_parser = sisyphus_input::size)]
-    split_at: Option<u64>,
-    /// Zone or rack of this node; the replicas of a shard are placed in different ones
-    #[arg(long, env = "SISYPHUS_ZONE", value_name = "NAME")]
-    zone: Option<String>,
-    /// Initial member as ID=PEER,CLIENT; repeat the flag, or separate members with ';'
-    #[arg(
-        long = "member",
-        env = "SISYPHUS_MEMBERS",
-        value_name = "MEMBER",
-        value_delimiter = ';'
-    )]
-    members: Vec<String>,
-    /// Field of `[limits]` as NAME=VALUE, for example cache_bytes=64MiB; repeat the flag, or separate fields with ';'
-    #[arg(
-        long = "limit",
-        env = "SISYPHUS_LIMITS",
-        value_name = "LIMIT",
-        value_delimiter = ';'
-    )]
-    limits: Vec<String>,
-    #[command(flatten, next_help_heading = "Encryption")]
-    tls: TlsFlags,
-    #[command(flatten, next_help_heading = "Clients")]
-    auth: AuthFlags,
-    #[command(flatten, next_help_heading = "Backups")]
-    backup: BackupFlags,
+/// The fields that flags or variables set, each with its values. Only a list has several.
+#[derive(Clone, Debug)]
+pub(super) struct Flags(Vec<(&'static SettingField, Vec<Value>)>);
+
+impl Args for Flags {
+    fn augment_args(mut command: Command) -> Command {
+        for (at, (heading, fields)) in FIELDS.iter().enumerate() {
+            // The first section continues the options of the command.
+            let heading = (at > 0).then_some(*heading);
+            let args = fields
+                .iter()
+                .filter_map(|field| Some(argument(field, field.flag?)));
+            command = command.args(args.map(|arg| arg.help_heading(heading)));
+        }
+        command.mut_arg("node", |node| node.alias("node-id"))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Flags::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Flags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Flags, clap::Error> {
+        let given = SettingField::all().filter_map(|field| {
+            let values = matches.get_many::<Value>(field.flag?.name)?;
+            Some((field, values.cloned().collect()))
+        });
+        Ok(Flags(given.collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Flags::from_arg_matches(matches)?;
+        Ok(())
+    }
 }
 
 impl Flags {
     /// Converts the flags to pairs of a path in the configuration file and a value.
-    pub(super) fn into_settings(self, hostname: &str) -> Result<Vec<(String, Value)>, ConfigError> {
-        let node = match self.node_id_from_hostname {
-            true => Some(node_of(hostname)?),
-            false => self.node,
-        };
-        let path = |path: PathBuf| path.to_string_lossy().into_owned();
+    pub(super) fn into_paths(self, hostname: &str) -> Result<Vec<(String, Value)>, ConfigError> {
         let mut paths = Vec::new();
-        if let Some(node) = node {
-            paths.push(("node".to_owned(), number("node", &node.to_string())?));
-        }
-        for (path, text) in [
-            ("cluster", self.cluster),
-            ("name", self.name),
-            ("data_dir", self.data_dir.map(path)),
-            ("cluster_secret_file", self.cluster_secret_file.map(path)),
-            ("join_user_file", self.join_user_file.map(path)),
-            ("log", self.log),
-            ("history", self.history),
-            ("listen.client", self.listen_client),
-            ("listen.grpc", self.listen_grpc),
-            ("listen.http", self.listen_http),
-            ("listen.peer", self.listen_peer),
-            ("listen.metrics", self.listen_metrics),
-            ("resp.listen", self.listen_resp),
-            ("resp.prefix", self.resp_prefix),
-            ("stateful_set", self.stateful_set),
-            ("startup.zone", self.zone),
-        ] {
-            paths.extend(text.map(|text| (path.to_owned(), Value::String(text))));
-        }
-        paths.extend((self.shards).map(|it| ("startup.shards".to_owned(), it.into())));
-        paths.extend((self.resp_allow_flush).map(|it| ("resp.allow_flush".to_owned(), it.into())));
-        paths.extend((self.resp_timeout_ms).map(|it| ("resp.timeout_ms".to_owned(), it.into())));
-        let split_at = self
-            .split_at
-            .map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
-        paths.extend(split_at.map(|it| ("startup.split_at_bytes".to_owned(), it.into())));
-        paths.extend(self.tls.into_settings());
-        paths.extend(self.auth.into_settings());
-        paths.extend(self.backup.into_settings());
-        if !self.join.is_empty() {
-            paths.push(("join".to_owned(), self.join.into()));
-        }
-        if let Some(text) = &self.advertise {
-            paths.push(("advertise".to_owned(), advertise(text)?));
-        }
-        if !self.members.is_empty() {
-            let members = self.members.iter().map(|text| member(text));
-            paths.push((
-                "members".to_owned(),
-                members.collect::<Result<Vec<_>, _>>()?.into(),
-            ));
-        }
-        for text in &self.limits {
-            let (name, value) = text.split_once('=').ok_or_else(|| {
-                ConfigError::new(
-                    "--limit",
-                    text,
-                    "is not NAME=VALUE",
-                    "use for example tick_ms=10",
-                )
-            })?;
-            let path = format!("limits.{}", name.trim());
-            paths.push((path, limit(value.trim())));
+        for (field, values) in self.0 {
+            let mut texts = values.iter().filter_map(Value::as_str);
+            let value = match field.form {
+                ValueForm::List => Some(values.into()),
+                ValueForm::Hosts => {
+                    let hosts =
+                        Vec::from_iter(texts.map(str::trim).filter(|host| !host.is_empty()));
+                    (!hosts.is_empty()).then(|| hosts.into())
+                }
+                ValueForm::NodeOfHost if values == [true.into()] => Some(node_of(hostname)?.into()),
+                ValueForm::NodeOfHost => None,
+                ValueForm::Addresses => texts.next().map(advertise).transpose()?,
+                ValueForm::Members => {
+                    Some(Value::Array(texts.map(member).collect::<Result<_, _>>()?))
+                }
+                ValueForm::Limits => {
+                    // Each has its own path, so that the other limits of the file stay.
+                    paths.extend(texts.map(limit).collect::<Result<Vec<_>, _>>()?);
+                    None
+                }
+                _ => values.into_iter().next(),
+            };
+            paths.extend(value.map(|value| (field.path.to_owned(), value)));
         }
         Ok(paths)
     }
 }
 
+/// Returns the definition of a field's flag. Its values have the type [`Value`].
+fn argument(field: &SettingField, flag: SettingFlag) -> Arg {
+    let arg = Arg::new(flag.name)
+        .long(flag.name)
+        .value_name(flag.value_name)
+        .env(flag.variable)
+        // The help is pasted into reports of problems.
+        .hide_env_values(true)
+        .help(field.help)
+        .hide(field.is_deprecated);
+    let form = field.form;
+    let arg = match form {
+        ValueForm::Path => {
+            let parser =
+                PathBufValueParser::new().map(|path| Value::from(&*path.to_string_lossy()));
+            return arg.value_parser(parser).value_hint(ValueHint::AnyPath);
+        }
+        ValueForm::Choice(words) => {
+            return arg.value_parser(PossibleValuesParser::new(words).map(Value::from));
+        }
+        ValueForm::Switch => arg.switch(),
+        ValueForm::NodeOfHost => arg.switch().conflicts_with("node"),
+        ValueForm::List | ValueForm::Hosts => arg.action(ArgAction::Append).value_delimiter(','),
+        ValueForm::Members | ValueForm::Limits => {
+            arg.action(ArgAction::Append).value_delimiter(';')
+        }
+        _ => arg,
+    };
+    arg.value_parser(move |text: &str| form.parse(text))
+}
+
 /// Derives the node id from a host name: one more than the ordinal after the last dash.
-fn node_of(hostname: &str) -> Result<u64, ConfigError> {
+fn node_of(hostname: &str) -> Result<i64, ConfigError> {
     // Of a fully qualified name only the first label counts.
     let name = hostname.split('.').next().unwrap_or_default();
     let ordinal = name
         .rsplit_once('-')
-        .and_then(|(_, ordinal)| ordinal.parse::<u64>().ok());
+        .and_then(|(_, ordinal)| ordinal.parse::<i64>().ok());
     ordinal
         .and_then(|ordinal| ordinal.checked_add(1))
         .ok_or_else(|| {
@@ -225,26 +132,19 @@ fn node_of(hostname: &str) -> Result<u64, ConfigError> {
         })
 }
 
-/// Parses the number of a flag. A variable from a file with other line ends has a space behind it.
-pub(super) fn integer<T: FromStr>(text: &str) -> Result<T, T::Err> {
-    text.trim().parse()
-}
-
-fn number(path: &str, text: &str) -> Result<Value, ConfigError> {
-    let number = text.parse::<i64>();
-    number.map(Value::Integer).map_err(|_| {
+/// Parses a limit: `NAME=VALUE`. A number becomes an integer, so that it can be compared with etcd's settings.
+fn limit(text: &str) -> Result<(String, Value), ConfigError> {
+    let (name, value) = text.split_once('=').ok_or_else(|| {
         ConfigError::new(
-            path,
-            format!("{text:?}"),
-            "is not a number",
-            "use an integer",
+            "--limit",
+            text,
+            "is not NAME=VALUE",
+            "use for example tick_ms=10",
         )
-    })
-}
-
-/// Converts a limit. A number becomes an integer, so that it can be compared with etcd's settings.
-fn limit(text: &str) -> Value {
-    text.parse().map_or_else(|_| text.into(), Value::Integer)
+    })?;
+    let value = value.trim();
+    let value = value.parse().map_or_else(|_| value.into(), Value::Integer);
+    Ok((format!("limits.{}", name.trim()), value))
 }
 
 /// Parses a member: `ID=PEER,CLIENT`.
@@ -260,10 +160,8 @@ fn member(text: &str) -> Result<Value, ConfigError> {
     };
     let (id, addresses) = text.trim().split_once('=').ok_or_else(invalid)?;
     let mut member = address_table(addresses).ok_or_else(invalid)?;
-    member.insert(
-        "id".to_owned(),
-        number("--member", id.trim()).map_err(|_| invalid())?,
-    );
+    let id = ValueForm::Number.parse(id).map_err(|_| invalid())?;
+    member.insert("id".to_owned(), id);
     Ok(Value::Table(member))
 }
 
@@ -297,7 +195,7 @@ fn address_table(text: &str) -> Option<Table> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{config::Config, types::NodeId};
+    use crate::{cli::sisyphus::settings_tests::load, types::NodeId};
 
     #[test]
     fn the_node_id_is_derived_from_the_pod_name() {
@@ -317,13 +215,13 @@ mod tests {
 
     #[test]
     fn a_cluster_can_be_configured_without_a_file() {
-        let flags = Flags {
-            node_id_from_hostname: true,
-            members: vec!["1=a:5,a:9".to_owned(), " 2 = b:5, b:9".to_owned()],
-            limits: vec!["tick_ms=7".to_owned(), "lease_reads=true".to_owned()],
-            ..Flags::default()
-        };
-        let config = Config::load("", flags.into_settings("pod-1").unwrap()).unwrap();
+        let flags = [
+            "--node-id-from-hostname",
+            "--member=1=a:5,a:9; 2 = b:5, b:9",
+            "--limit=tick_ms=7",
+            "--limit=lease_reads=true",
+        ];
+        let config = load("", flags).unwrap().config;
         assert_eq!(config.node, NodeId(2));
         assert_eq!(config.member().client, "b:9");
         assert_eq!(config.limits.tick_ms, 7);
@@ -332,43 +230,28 @@ mod tests {
 
     #[test]
     fn a_joining_node_needs_a_name_and_advertised_addresses() {
-        let joins = |name: Option<&str>, advertise: Option<&str>| {
-            let flags = Flags {
-                join: vec!["a:9".to_owned(), "b:9".to_owned()],
-                name: name.map(str::to_owned),
-                advertise: advertise.map(str::to_owned),
-                ..Flags::default()
-            };
-            Config::load("", flags.into_settings("host").unwrap())
-        };
-        let config = joins(Some("d"), Some("d:5,d:9")).unwrap();
+        let joins = |flags: &str| load("", format!("--join=a:9,b:9 {flags}").split(' '));
+        let config = joins("--name=d --advertise=d:5,d:9").unwrap().config;
         assert_eq!((config.node, config.join.len()), (NodeId(0), 2));
         assert_eq!(config.member().peer, "d:5");
-        let error = joins(None, Some("d:5,d:9")).unwrap_err().to_string();
+        let error = joins("--advertise=d:5,d:9").unwrap_err().to_string();
         assert!(error.contains("--name NAME"), "{error}");
-        let error = joins(Some("d"), None).unwrap_err().to_string();
+        let error = joins("--name=d").unwrap_err().to_string();
         assert!(error.contains("--advertise PEER,CLIENT"), "{error}");
     }
 
     #[test]
     fn an_initial_member_is_found_by_name_and_any_other_node_joins() {
         let file = "members = [{ id = 1, name = \"s-0\", peer = \"a:5\", client = \"a:9\" }]";
-        let named = |name: &str, advertise: Option<&str>| {
-            let flags = Flags {
-                name: Some(name.to_owned()),
-                advertise: advertise.map(str::to_owned),
-                ..Flags::default()
-            };
-            Config::load(file, flags.into_settings("host").unwrap())
-        };
-        let initial = named("s-0", Some("s-0.peers:5,s-0.peers:9")).unwrap();
+        let named = |flags: &str| load(file, flags.split(' ')).map(|settings| settings.config);
+        let initial = named("--name=s-0 --advertise=s-0.peers:5,s-0.peers:9").unwrap();
         assert_eq!((initial.node, initial.join.len()), (NodeId(1), 0));
-        let joining = named("s-1", Some("s-1.peers:5,s-1.peers:9")).unwrap();
+        let joining = named("--name=s-1 --advertise=s-1.peers:5,s-1.peers:9").unwrap();
         assert_eq!(
             (joining.node, joining.join),
             (NodeId(0), vec!["a:9".to_owned()])
         );
-        let error = named("s-1", None).unwrap_err().to_string();
+        let error = named("--name=s-1").unwrap_err().to_string();
         assert!(
             error.contains("\"s-1\" is not the name of an initial member")
                 && error.contains("[\"s-0\"]"),
@@ -378,21 +261,13 @@ mod tests {
 
     #[test]
     fn invalid_flags_are_reported_with_their_value() {
-        let error = |flags: Flags| flags.into_settings("pod-1").unwrap_err().to_string();
-        let members = vec!["1=a:5".to_owned()];
-        let text = error(Flags {
-            members,
-            ..Flags::default()
-        });
+        let error = |flag: &str| load("", [flag]).unwrap_err().to_string();
+        let text = error("--member=1=a:5");
         assert!(
             text.contains("\"1=a:5\"") && text.contains("ID=PEER,CLIENT"),
             "{text}"
         );
-        let limits = vec!["tick_ms".to_owned()];
-        let text = error(Flags {
-            limits,
-            ..Flags::default()
-        });
+        let text = error("--limit=tick_ms");
         assert!(
             text.contains("--limit = tick_ms is not NAME=VALUE"),
             "{text}"

@@ -11,8 +11,6 @@
 //! failure (a disk error) or a panic (a violated invariant) ends the process, so that its supervisor
 //! can restart it: a partly working node does more harm than a missing one.
 
-mod auth_flags;
-mod backup_flags;
 mod dev;
 mod etcd;
 mod flags;
@@ -27,8 +25,9 @@ mod output;
 mod reference_tests;
 mod run;
 mod serve;
+#[cfg(test)]
+mod settings_tests;
 mod systemd;
-mod tls_flags;
 
 use std::process::ExitCode;
 

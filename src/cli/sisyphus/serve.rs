@@ -9,29 +9,26 @@ use clap::{Args, Command, FromArgMatches};
 
 use super::{
     ProgramError,
-    etcd::{self, EtcdFlags, Notices},
+    etcd::{self, EtcdFlags, Notices, WARNINGS_TARGET},
     flags::Flags,
     output::announce,
-    run::{run_until_stopped, start_logging},
+    run::{run_until_stopped, say, start_logging},
 };
 use crate::{
     config::{Config, ConfigError},
     env::memory_limit,
-    service::{Server, options::NodeOptions},
+    service::{Server, options::Settings},
 };
 
 /// The configuration file that is read if it exists and `--config` is not given.
 const DEFAULT_FILE: &str = "/etc/sisyphus/sisyphus.toml";
 
-/// The smallest memory budget that may be set, in bytes.
-const MEMORY_MIN: u64 = 128 << 20;
-
 /// The arguments of `serve`.
 #[derive(Debug, Args)]
 pub(super) struct Serve {
-    /// Memory that the node may use, such as 512MiB; it sizes memtables, cache and buffers [default: the limit of its cgroup]
-    #[arg(long, env = "SISYPHUS_MEMORY", value_name = "SIZE", value_parser = memory_budget)]
-    memory: Option<u64>,
+    /// Validate the settings and read the files that they name, then exit without starting the node
+    #[arg(long)]
+    check: bool,
     #[command(flatten)]
     source: ConfigSource,
 }
@@ -56,16 +53,18 @@ impl ConfigSource {
 
     /// Does the same, and also returns the number of shards that the cluster is to have.
     pub(in crate::cli) fn load_with_shards(self) -> Result<(Config, u32), ProgramError> {
-        let (config, options) = self.load_all()?;
+        let Settings {
+            config, startup, ..
+        } = self.load_all()?;
         // These commands write a data directory for the initial members.
-        match options.startup.initial_fault() {
+        match startup.initial_fault {
             Some(fault) => Err(fault.into()),
-            None => Ok((config, options.startup.shards.unwrap_or(1))),
+            None => Ok((config, startup.shards.unwrap_or(1))),
         }
     }
 
-    /// Does the same, and also returns the settings that only a server needs.
-    pub(in crate::cli) fn load_all(self) -> Result<(Config, NodeOptions), ProgramError> {
+    /// Loads all settings and starts logging with their filter.
+    fn load_all(self) -> Result<Settings, ProgramError> {
         // The default file describes the node of the package's own service.
         let default =
             Some(Path::new(DEFAULT_FILE)).filter(|file| !self.etcd.is_etcd && file.exists());
@@ -73,14 +72,14 @@ impl ConfigSource {
             Some(file) => read_text("--config", file)?,
             None => String::new(),
         };
-        let (own, mut notices) = (self.flags.into_settings(&hostname())?, Notices::default());
-        let (config, options) = etcd::load(&text, own, self.etcd, &mut notices)?;
-        start_logging(&config.log)?;
+        let (own, mut notices) = (self.flags.into_paths(&hostname())?, Notices::default());
+        let settings = etcd::load(&text, own, self.etcd, &mut notices)?;
+        start_logging(&settings.config.log)?;
         notices.log();
         // Before the directory is created.
-        match options.startup.initial_fault() {
-            Some(fault) if !config.data_dir.exists() => Err(fault.into()),
-            _ => Ok((config, options)),
+        match &settings.startup.initial_fault {
+            Some(fault) if !settings.config.data_dir.exists() => Err(fault.clone().into()),
+            _ => Ok(settings),
         }
     }
 }
@@ -98,21 +97,24 @@ impl Serve {
         Ok(serve)
     }
 
-    /// Serves until a signal arrives.
+    /// Serves until a signal arrives, or only checks the settings.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
-        let (mut config, mut options) = self.source.load_all()?;
-        options.memory_bytes = self.memory.or_else(memory_limit);
-        if let Some(bytes) = options.memory_bytes {
-            config.limits = config.limits.for_memory(bytes);
+        let mut settings = self.source.load_all()?;
+        settings.startup.memory_budget = settings.startup.memory_bytes.or_else(memory_limit);
+        if let Some(bytes) = settings.startup.memory_budget {
+            settings.config.limits = settings.config.limits.for_memory(bytes);
             tracing::info!("the memory budget is {} MiB", bytes >> 20);
         }
-        warn_of_two_ports(&config);
+        warn_of_two_ports(&settings.config);
+        if self.check {
+            return check(&settings).await;
+        }
         // A node that starts again within its process must keep the members that were added meanwhile.
-        let forces_new_cluster = Cell::new(options.startup.force_new_cluster);
+        let forces_new_cluster = Cell::new(settings.startup.force_new_cluster);
         run_until_stopped(false, async || {
-            let mut options = options.clone();
-            options.startup.force_new_cluster = forces_new_cluster.take();
-            let server = Server::start_with(config.clone(), options).await?;
+            let mut settings = settings.clone();
+            settings.startup.force_new_cluster = forces_new_cluster.take();
+            let server = Server::start_with(settings).await?;
             let node = server.node().0;
             announce(format_args!("node {node}: {}", server.describe_addresses()));
             if let Some(address) = server.resp_address() {
@@ -124,15 +126,14 @@ impl Serve {
     }
 }
 
-/// Parses a memory budget.
-fn memory_budget(text: &str) -> Result<u64, String> {
-    match sisyphus_input::size(text).map_err(|error| error.to_string())? {
-        bytes @ MEMORY_MIN.. => Ok(bytes),
-        bytes => Err(format!(
-            "{bytes} bytes are too few: use at least {}MiB",
-            MEMORY_MIN >> 20
-        )),
+/// Reads the files that the settings name, and prints the result.
+async fn check(settings: &Settings) -> Result<(), ProgramError> {
+    Server::check(settings).await?;
+    if let Some(fault) = &settings.startup.initial_fault {
+        tracing::warn!(target: WARNINGS_TARGET, "the node starts only if its data directory has data: {fault}");
     }
+    say("the settings and the files that they name are valid");
+    Ok(())
 }
 
 /// Logs the replacement of the spellings of release 0.1, if the configuration has them.

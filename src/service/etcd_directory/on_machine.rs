@@ -9,7 +9,7 @@ use super::{DirectoryAccess, DirectoryOpening};
 use crate::{
     config::Config,
     env::{Disk, DiskError, DiskResult, OsDisk, machine_rng, run_blocking},
-    service::{StartError, options::NodeOptions},
+    service::{StartError, options::Settings},
 };
 
 /// A directory of the operating system.
@@ -18,13 +18,13 @@ struct OsDirectory<'a>(&'a Path);
 /// Opens the configured data directory; see [`DirectoryOpening::open`].
 pub(crate) async fn open(
     config: &Config,
-    options: &NodeOptions,
+    settings: &Settings,
 ) -> Result<Arc<dyn Disk>, StartError> {
     let opening = DirectoryOpening {
         config,
         access: &OsDirectory(&config.data_dir),
-        has_etcd_settings: options.startup.initial_cluster.is_some(),
-        serves_etcd_jobs: options.snapshot.is_for_etcd(),
+        has_etcd_settings: settings.startup.initial_cluster.is_some(),
+        serves_etcd_jobs: settings.snapshot.is_for_etcd(),
         rng: machine_rng(),
     };
     opening.open().await

@@ -9,5 +9,5 @@ use axum::{
 use super::App;
 
 pub(super) async fn show(State(app): State<App>) -> Response {
-    Json(&*app.config).into_response()
+    Json(&*app.settings).into_response()
 }

@@ -69,7 +69,7 @@ use axum::{
 
 pub(super) use self::request::asked_timeout;
 use self::{browser::OwnNames, members::MemberReports};
-use super::{auth::Authenticator, metrics::Metrics};
+use super::{auth::Authenticator, metrics::Metrics, options::Settings};
 use crate::{config::Config, gateway::Gateway, rpc::tls::TlsContext, types::Endpoint};
 
 /// State shared by all handlers.
@@ -80,8 +80,8 @@ pub struct App {
     metrics: Arc<Metrics>,
     timeout: Duration,
     value_bytes_max: usize,
-    /// The configuration with which the node runs.
-    config: Arc<Config>,
+    /// The settings with which the node runs.
+    settings: Arc<Settings>,
     /// The host names under which browsers may reach the node.
     names: Arc<OwnNames>,
     reports: MemberReports,
@@ -104,7 +104,7 @@ impl App {
             metrics,
             timeout: Duration::from_millis(limits.request_timeout_ms),
             value_bytes_max: limits.value_bytes_max,
-            config: Arc::new(config.clone()),
+            settings: Arc::new(config.clone().into()),
             names: Arc::new(OwnNames {
                 advertised: client.map_or_else(|_| String::new(), |client| client.host().into()),
                 proxies: Vec::new(),
@@ -113,9 +113,10 @@ impl App {
         }
     }
 
-    /// Also serves browsers under these host names.
-    pub(super) fn with_console_hosts(mut self, hosts: &[String]) -> Self {
-        Arc::make_mut(&mut self.names).proxies = hosts.to_vec();
+    /// Shows these settings, and also serves browsers under their host names.
+    pub(super) fn with_settings(mut self, settings: &Settings) -> Self {
+        Arc::make_mut(&mut self.names).proxies = settings.api.console_hosts.clone();
+        self.settings = Arc::new(settings.clone());
         self
     }
 

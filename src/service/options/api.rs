@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::config::ConfigError;
 
@@ -10,7 +10,7 @@ use crate::config::ConfigError;
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// Behaviour of the protocols for clients.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ApiOptions {
     /// Further host names under which browsers may reach this node, such as that of an ingress.

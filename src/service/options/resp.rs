@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use sisyphus_resp::{RedisDatabase, RespSettings};
 
 use crate::{config::ConfigError, types::Endpoint};
@@ -12,7 +12,7 @@ const TIMEOUT_MS_MIN: u32 = 100;
 const TIMEOUT_MS_MAX: u32 = 600_000;
 
 /// The settings of the Redis protocol.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct RespOptions {
     /// The address for Redis clients; `None` if they are not served.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     config::{Config, ConfigError},
@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Restrictions on certificates, and changes of the cluster secret.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct SecurityOptions {
     /// A second cluster secret, which is accepted and never sent.

@@ -1,6 +1,6 @@
 //! The section `[snapshot]`.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     migration::ScratchSpace,
@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The file that `Maintenance.Snapshot` sends.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct SnapshotOptions {
     /// The format for clients that ask for none.
@@ -19,7 +19,7 @@ pub(crate) struct SnapshotOptions {
 }
 
 /// The format of a snapshot file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum SnapshotFormat {
     /// The stream that nodes send each other.
@@ -41,7 +41,7 @@ impl Ports<'_> {
     pub(in crate::service) fn maintenance(&self, frontend: Frontend) -> MaintenanceService {
         let service = MaintenanceService::new(frontend);
         let (disk, reserve_bytes) = self.host.scratch_space();
-        match self.options.snapshot.format {
+        match self.settings.snapshot.format {
             SnapshotFormat::Sisyphus => service,
             SnapshotFormat::Etcd => {
                 service.with_etcd_snapshots(ScratchSpace::new(disk, reserve_bytes))

@@ -2,7 +2,7 @@
 
 use std::num::NonZero;
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use crate::{
     config::{Config, ConfigError},
@@ -18,8 +18,11 @@ const URLS_MAX: usize = 16;
 /// it slower without making it noticeably safer.
 const UNSHARDED_MEMBERS_MAX: usize = 7;
 
+/// The smallest memory budget that may be set, in bytes.
+const MEMORY_MIN: u64 = 128 << 20;
+
 /// Further addresses, and the way into a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct StartupOptions {
     /// The URLs to listen on for clients, instead of `listen.client`. Each is encrypted as its scheme says.
@@ -40,17 +43,35 @@ pub(crate) struct StartupOptions {
     pub split_at_bytes: u64,
     /// The zone of the node. The replicas of a shard get different ones.
     pub zone: String,
+    /// The memory that the node may use, in bytes; `None` for the limit of its control group.
+    pub memory_bytes: Option<u64>,
+    /// The memory budget that applies to this process, in bytes; `None` if it has none.
+    #[serde(skip)]
+    pub memory_budget: Option<u64>,
     /// False turns etcd's JSON API off.
     pub json_api: Option<bool>,
     /// True if the common name of a client's certificate does not identify a user.
-    #[serde(skip)]
+    #[serde(rename = "ignore_common_name")]
     pub ignores_common_name: bool,
     /// True if the node removes all other members before it starts. No file can say so: it would apply to every start.
     #[serde(skip)]
     pub force_new_cluster: bool,
     /// The way into the cluster, if etcd's settings describe the members.
+    pub initial_cluster: Option<InitialClusterOptions>,
+    /// The fault of etcd's initial settings. It is an error only for an empty data directory.
     #[serde(skip)]
-    pub initial_cluster: Option<InitialCluster>,
+    pub initial_fault: Option<ConfigError>,
+}
+
+/// The section `[startup.initial_cluster]`, which makes a node follow etcd's rules for members.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct InitialClusterOptions {
+    /// True if an empty data directory takes a prepared place instead of bootstrapping the cluster.
+    existing: bool,
+    /// The URL for clients that the node publishes.
+    #[serde(deserialize_with = "deserialize_url")]
+    client_url: Endpoint,
 }
 
 /// An address to listen on, with the kinds of connections that it accepts.
@@ -100,6 +121,8 @@ impl StartupOptions {
     /// Validates the section.
     pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
         self.check_shards(config)?;
+        self.check_memory()?;
+        self.check_way_in(config)?;
         self.check_http_addresses()?;
         let (listen, tls) = (&config.listen, &config.tls);
         for (purpose, urls, single, files, flag) in [
@@ -166,6 +189,33 @@ impl StartupOptions {
         Ok(())
     }
 
+    /// Errors: the memory budget is too small.
+    fn check_memory(&self) -> Result<(), ConfigError> {
+        let Some(bytes) = self.memory_bytes.filter(|bytes| *bytes < MEMORY_MIN) else {
+            return Ok(());
+        };
+        let remedy = format!("use at least {}MiB for --memory", MEMORY_MIN >> 20);
+        Err(ConfigError::new(
+            "startup.memory_bytes",
+            bytes,
+            "is too small",
+            &remedy,
+        ))
+    }
+
+    /// Errors: the node is to add itself to a cluster, which it never does under etcd's rules.
+    fn check_way_in(&self, config: &Config) -> Result<(), ConfigError> {
+        if self.initial_cluster.is_none() || config.join.is_empty() {
+            return Ok(());
+        }
+        Err(ConfigError::new(
+            "startup.initial_cluster",
+            "(a table)",
+            "is for a node that is among `members` and has no `join`",
+            "remove the table, or list this node and remove `join`",
+        ))
+    }
+
     /// Errors: an address is to serve both all routes and only some.
     fn check_http_addresses(&self) -> Result<(), ConfigError> {
         let clients = ListenAddress::of_urls(&self.listen_client_urls);
@@ -207,27 +257,18 @@ impl StartupOptions {
         lists.map(|urls| ListenAddress::of_urls(urls))
     }
 
-    /// Makes the node follow etcd's rules for members. See [`InitialCluster`] for the arguments.
-    pub fn set_initial_cluster(
-        &mut self,
-        is_existing: bool,
-        client_url: Endpoint,
-        fault: Option<ConfigError>,
-    ) {
-        self.initial_cluster = Some(InitialCluster {
-            is_existing,
-            client_url,
-            fault,
-        });
-    }
-
-    /// Returns the fault of etcd's initial settings, if there is one.
-    pub fn initial_fault(&self) -> Option<ConfigError> {
-        self.initial_cluster.as_ref()?.fault.clone()
+    /// Returns the way into the cluster, if the node follows etcd's rules for members.
+    pub(in crate::service) fn initial_cluster(&self) -> Option<InitialCluster> {
+        let initial = self.initial_cluster.as_ref()?;
+        Some(InitialCluster {
+            is_existing: initial.existing,
+            client_url: initial.client_url.clone(),
+            fault: self.initial_fault.clone(),
+        })
     }
 
     /// Enters the first address of each list into `config`.
-    pub fn set_first_addresses(&self, config: &mut Config) {
+    pub(super) fn set_first_addresses(&self, config: &mut Config) {
         let listen = &mut config.listen;
         for (urls, single) in [
             (&self.listen_client_urls, &mut listen.client),
@@ -274,6 +315,11 @@ fn socket_address(url: &Endpoint) -> String {
         "0.0.0.0" => format!("[::]:{}", url.port),
         _ => url.authority(),
     }
+}
+
+fn deserialize_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Endpoint, D::Error> {
+    let url = String::deserialize(deserializer)?.parse();
+    url.map_err(|_| D::Error::custom("expected http://HOST:PORT or https://HOST:PORT"))
 }
 
 fn is_encrypted(url: &str) -> bool {

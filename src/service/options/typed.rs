@@ -1,44 +1,78 @@
-//! Fields of the file as users type them: booleans as words, and sizes and durations with their units.
+//! Values as users type them: booleans as words, and sizes and durations with their units.
 
 use std::time::Duration;
 
 use toml::{Table, Value};
 
+use super::SettingField;
 use crate::config::ConfigError;
 
-/// The meaning of a field.
-#[derive(Clone, Copy)]
-enum FieldUnit {
+/// The form in which users type the value of a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ValueForm {
+    /// Any text.
+    Text,
+    /// The name of a file or a directory.
+    Path,
+    /// One of these words.
+    Choice(&'static [&'static str]),
+    /// An integer from 0.
+    Number,
+    /// A number of bytes, or a size with a unit.
+    Size,
+    /// A number of seconds, or a duration with a unit.
+    Seconds,
+    /// A number of milliseconds, or a duration with a unit.
+    Milliseconds,
+    /// A boolean whose flag needs a value.
     Boolean,
-    Bytes,
-    /// A number of such durations.
-    Time(Duration),
+    /// A boolean whose flag alone means true.
+    Switch,
+    /// Texts, separated by commas.
+    List,
+    /// Host names, separated by commas. Empty ones are left out.
+    Hosts,
+    /// A switch that sets the field to the node id in the host name.
+    NodeOfHost,
+    /// `PEER,CLIENT`.
+    Addresses,
+    /// Items of `ID=PEER,CLIENT`, separated by semicolons.
+    Members,
+    /// Items of `NAME=VALUE`, separated by semicolons.
+    Limits,
 }
 
-/// The fields, apart from the limits that are numbers.
-const FIELDS: [(&str, FieldUnit); 12] = [
-    (
-        "api.watch_progress_interval_ms",
-        FieldUnit::Time(Duration::from_millis(1)),
-    ),
-    ("auth.token_ttl_s", FieldUnit::Time(Duration::from_secs(1))),
-    ("backup.archive_log", FieldUnit::Boolean),
-    ("limits.lease_reads", FieldUnit::Boolean),
-    ("resp.allow_flush", FieldUnit::Boolean),
-    ("resp.timeout_ms", FieldUnit::Time(Duration::from_millis(1))),
-    ("security.accept_peers_without_secret", FieldUnit::Boolean),
-    (
-        "security.peer_skip_client_san_verification",
-        FieldUnit::Boolean,
-    ),
-    ("startup.json_api", FieldUnit::Boolean),
-    ("startup.split_at_bytes", FieldUnit::Bytes),
-    ("tls.client.allow_plain", FieldUnit::Boolean),
-    ("tls.client.client_cert_auth", FieldUnit::Boolean),
-];
+impl ValueForm {
+    /// Parses a number or a boolean; a value of another form stays a text. Errors: the remedy.
+    pub fn parse(self, text: &str) -> Result<Value, String> {
+        match self {
+            ValueForm::Number => {
+                // A variable from a file with other line ends has a space behind it.
+                let number = text
+                    .trim()
+                    .parse::<i64>()
+                    .ok()
+                    .filter(|number| *number >= 0);
+                let remedy = || format!("use an integer from 0 to {}", i64::MAX);
+                number.map(Value::from).ok_or_else(remedy)
+            }
+            ValueForm::Size => {
+                let bytes = sisyphus_input::size(text).map_err(|error| error.to_string())?;
+                Ok(i64::try_from(bytes).unwrap_or(i64::MAX).into())
+            }
+            ValueForm::Seconds => units_of(text, Duration::from_secs(1)).map(Value::from),
+            ValueForm::Milliseconds => units_of(text, Duration::from_millis(1)).map(Value::from),
+            ValueForm::Boolean | ValueForm::Switch | ValueForm::NodeOfHost => {
+                let is_on = sisyphus_input::boolean(text).map_err(|error| error.to_string())?;
+                Ok(is_on.into())
+            }
+            _ => Ok(text.into()),
+        }
+    }
+}
 
 /// Parses a duration, or a number of units. Returns the number of units, rounded up.
-pub(crate) fn units_of(text: &str, unit: Duration) -> Result<u32, String> {
+fn units_of(text: &str, unit: Duration) -> Result<u32, String> {
     text.trim().parse().or_else(|_| {
         let duration = sisyphus_input::duration(text).map_err(|error| error.to_string())?;
         let units = duration.as_nanos().div_ceil(unit.as_nanos());
@@ -46,45 +80,37 @@ pub(crate) fn units_of(text: &str, unit: Duration) -> Result<u32, String> {
     })
 }
 
-/// Gives these fields their types.
+/// Gives the fields of a file their types.
 pub(super) fn convert(table: &mut Table) -> Result<(), ConfigError> {
-    for (path, unit) in FIELDS {
-        let (section, rest) = path.split_once('.').expect("a field has a section");
-        let section = table.get_mut(section);
-        let found = rest.split('.').fold(section, |it, name| it?.get_mut(name));
-        let Some(value) = found else { continue };
-        let text = match (&*value, unit) {
+    let fields = SettingField::all().filter(|field| field.form != ValueForm::NodeOfHost);
+    let forms = fields.map(|field| (field.path, field.form));
+    // `Config::load` converts the limits, but not a boolean that is given as a number.
+    for (path, form) in forms.chain([("limits.lease_reads", ValueForm::Boolean)]) {
+        let mut names = path.split('.');
+        let top = names.next().and_then(|name| table.get_mut(name));
+        let Some(value) = names.fold(top, |value, name| value?.get_mut(name)) else {
+            continue;
+        };
+        let text = match (&*value, form) {
             (Value::String(text), _) => text.clone(),
-            (Value::Integer(number), FieldUnit::Boolean) => number.to_string(),
+            (Value::Integer(number), ValueForm::Boolean | ValueForm::Switch) => number.to_string(),
             _ => continue,
         };
-        *value = parse(&text, unit)
-            .map_err(|remedy| ConfigError::new(path, &*value, "is invalid", &remedy))?;
+        let invalid = |remedy: String| ConfigError::new(path, &*value, "is invalid", &remedy);
+        *value = form.parse(&text).map_err(invalid)?;
     }
     Ok(())
 }
 
-/// Errors: the remedy.
-fn parse(text: &str, unit: FieldUnit) -> Result<Value, String> {
-    Ok(match unit {
-        FieldUnit::Boolean => (sisyphus_input::boolean(text).map_err(|it| it.to_string())?).into(),
-        FieldUnit::Bytes => {
-            let bytes = sisyphus_input::size(text).map_err(|it| it.to_string())?;
-            i64::try_from(bytes).unwrap_or(i64::MAX).into()
-        }
-        FieldUnit::Time(unit) => units_of(text, unit)?.into(),
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use crate::service::options::NodeOptions;
+    use crate::service::options::Settings;
 
     #[test]
     fn fields_have_the_forms_of_flags() {
         let load = |text: &str| {
             let member = "node = 1\nmembers = [{ id = 1, peer = 'a:1', client = 'a:2' }]";
-            NodeOptions::load(&format!("{member}\n{text}"), Vec::new())
+            Settings::load(&format!("{member}\n{text}"), Vec::new())
         };
         let typed = "auth.token_ttl_s = '5m'\nlimits.lease_reads = 1\nresp = { listen = '127.0.0.1:1', allow_flush = 'on' }
             startup = { shards = 2, split_at_bytes = '20GiB' }";

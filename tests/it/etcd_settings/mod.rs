@@ -8,6 +8,7 @@
 
 mod addresses;
 mod members;
+mod shown;
 mod sources;
 mod systemd;
 

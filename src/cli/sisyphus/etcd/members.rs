@@ -78,17 +78,6 @@ const PEER_TLS: [(&str, &str); 9] = [
 /// The peer URLs of the initial members by name. Both are sorted, so that the order in the flag does not matter.
 type Founders = BTreeMap<String, Vec<Endpoint>>;
 
-/// The part of the settings for members that the configuration has no fields for.
-#[derive(Debug)]
-pub(super) struct InitialSettings {
-    /// True if the node takes a prepared place.
-    pub is_existing: bool,
-    /// The URL for clients that the node publishes.
-    pub client_url: Endpoint,
-    /// The reason why the node cannot start with an empty data directory.
-    pub fault: Option<ConfigError>,
-}
-
 /// Errors: a setting of etcd describes the members, although our own `field` does.
 pub(super) fn refuse_beside(settings: &GivenSettings, field: &str) -> Result<(), ConfigError> {
     let Some(given) = MEMBER_SETTINGS.iter().find_map(|name| settings.get(name)) else {
@@ -113,64 +102,68 @@ pub(super) fn name(table: &Table) -> String {
         .to_owned()
 }
 
-impl InitialSettings {
-    /// Enters the members and the addresses into `table`, which has all other settings.
-    pub fn derive(
-        settings: &GivenSettings,
-        table: &mut Table,
-        is_etcd: bool,
-        notices: &mut Notices,
-    ) -> Result<InitialSettings, ConfigError> {
-        if is_etcd {
-            listen_by_default(table)?;
-        }
-        drop_unused(
-            table,
-            &["client", "client_http", "metrics"],
-            &CLIENT_TLS,
-            notices,
-        );
-        drop_unused(table, &["peer"], &PEER_TLS, notices);
-        let client_url = client_url(settings, table, notices)?;
-        let (name, scheme) = (name(table), scheme(table, "peer"));
-        let is_existing = settings.text("initial-cluster-state") == Some("existing");
-        let advertised = advertised(
-            settings,
-            "initial-advertise-peer-urls",
-            table,
-            "peer",
-            PEER_URL,
-        );
-        let alone = Founders::from([(name.clone(), advertised.clone())]);
-        let (founders, fault) = match founders(settings, &alone, scheme, is_existing) {
-            Ok(founders) => (founders, None),
-            Err(fault) => (alone, Some(fault)),
-        };
-        for (name, urls) in founders.iter().filter(|(_, urls)| urls.len() > 1) {
-            notices.harmless.push(format!(
-                "a member has one peer URL: that of {name} is {}",
-                urls[0]
-            ));
-        }
-        // Without a token, our own name of the cluster distinguishes it.
-        let token = settings
-            .text("initial-cluster-token")
-            .or(table.get("cluster").and_then(Value::as_str));
-        let cluster = Config::cluster_of_id(cluster_id(token.unwrap_or(TOKEN), &founders));
-        let advertise = addresses(&founders[&name][0], client_url.authority());
-        table.insert("cluster".to_owned(), cluster.into());
-        table.insert(
-            "members".to_owned(),
-            members(&founders, &name, &client_url).into(),
-        );
-        table.insert("advertise".to_owned(), advertise.into());
-        set_default(table, "name", name);
-        Ok(InitialSettings {
-            is_existing,
-            client_url,
-            fault,
-        })
+/// Enters the members and the addresses into `table`, which has all other settings. Returns the reason why the node cannot
+/// start with an empty data directory, if there is one.
+pub(super) fn derive(
+    settings: &GivenSettings,
+    table: &mut Table,
+    is_etcd: bool,
+    notices: &mut Notices,
+) -> Result<Option<ConfigError>, ConfigError> {
+    if is_etcd {
+        listen_by_default(table)?;
     }
+    drop_unused(
+        table,
+        &["client", "client_http", "metrics"],
+        &CLIENT_TLS,
+        notices,
+    );
+    drop_unused(table, &["peer"], &PEER_TLS, notices);
+    let client_url = client_url(settings, table, notices)?;
+    let (name, scheme) = (name(table), scheme(table, "peer"));
+    let is_existing = settings.text("initial-cluster-state") == Some("existing");
+    let advertised = advertised(
+        settings,
+        "initial-advertise-peer-urls",
+        table,
+        "peer",
+        PEER_URL,
+    );
+    let alone = Founders::from([(name.clone(), advertised.clone())]);
+    let (founders, fault) = match founders(settings, &alone, scheme, is_existing) {
+        Ok(founders) => (founders, None),
+        Err(fault) => (alone, Some(fault)),
+    };
+    for (name, urls) in founders.iter().filter(|(_, urls)| urls.len() > 1) {
+        notices.harmless.push(format!(
+            "a member has one peer URL: that of {name} is {}",
+            urls[0]
+        ));
+    }
+    // Without a token, our own name of the cluster distinguishes it.
+    let token = settings
+        .text("initial-cluster-token")
+        .or(table.get("cluster").and_then(Value::as_str));
+    let cluster = Config::cluster_of_id(cluster_id(token.unwrap_or(TOKEN), &founders));
+    let advertise = addresses(&founders[&name][0], client_url.authority());
+    table.insert("cluster".to_owned(), cluster.into());
+    table.insert(
+        "members".to_owned(),
+        members(&founders, &name, &client_url).into(),
+    );
+    table.insert("advertise".to_owned(), advertise.into());
+    set_default(table, "name", name);
+    remove(table, "startup.initial_cluster");
+    // With a fault, `members` has this node alone. The shown settings must not bootstrap such a cluster.
+    let existing = is_existing || fault.is_some();
+    set_default(table, "startup.initial_cluster.existing", existing);
+    set_default(
+        table,
+        "startup.initial_cluster.client_url",
+        client_url.to_string(),
+    );
+    Ok(fault)
 }
 
 /// Sets etcd's default listen URLs. Errors: they would leave the certificate for clients unused.

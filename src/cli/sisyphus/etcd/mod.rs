@@ -25,15 +25,15 @@ mod value;
 
 use toml::{Table, Value};
 
+use self::sources::GivenSettings;
 pub(super) use self::{
     arguments::{EtcdFlags, Invocation, is_program_name},
     manual::{help, manual, version},
     sources::{Notices, WARNINGS_TARGET},
 };
-use self::{members::InitialSettings, sources::GivenSettings};
 use crate::{
     config::{Config, ConfigError},
-    service::options::NodeOptions,
+    service::options::Settings,
 };
 
 /// Pairs of a path in the configuration file and a value. A later one overrides an earlier one.
@@ -51,7 +51,7 @@ pub(super) fn load(
     own: Paths,
     flags: EtcdFlags,
     notices: &mut Notices,
-) -> Result<(Config, NodeOptions), ConfigError> {
+) -> Result<Settings, ConfigError> {
     let is_etcd = flags.is_etcd;
     let native = Config::merge(text, own.clone())?;
     notices
@@ -62,7 +62,7 @@ pub(super) fn load(
         .find(|field| native.contains_key(*field));
     let settings = GivenSettings::read(flags, is_etcd || member_field.is_none(), notices)?;
     if settings.is_absent() && !is_etcd {
-        return NodeOptions::load(text, own);
+        return Settings::load(text, own);
     }
     let translated = translate::paths(&settings, notices)?;
     // The flags of the program's own name have the last word.
@@ -84,22 +84,18 @@ pub(super) fn load(
     if is_etcd {
         set_defaults(&mut table);
     }
-    let initial = match member_field {
+    let initial_fault = match member_field {
         Some(field) => members::refuse_beside(&settings, field).map(|()| None)?,
-        None => Some(InitialSettings::derive(
-            &settings, &mut table, is_etcd, notices,
-        )?),
+        None => members::derive(&settings, &mut table, is_etcd, notices)?,
     };
-    let (config, mut options) = NodeOptions::load("", table.into_iter().collect())?;
-    let startup = &mut options.startup;
+    let mut loaded = Settings::load("", table.into_iter().collect())?;
+    let startup = &mut loaded.startup;
     startup.force_new_cluster = settings.is_on("force-new-cluster");
     // Our own --trusted-ca-file implies --client-cert-auth. That of etcd only requires a certificate.
-    startup.ignores_common_name =
-        settings.has("trusted-ca-file") && !config.tls.client.client_cert_auth;
-    if let Some(initial) = initial {
-        startup.set_initial_cluster(initial.is_existing, initial.client_url, initial.fault);
-    }
-    Ok((config, options))
+    startup.ignores_common_name |=
+        settings.has("trusted-ca-file") && !loaded.config.tls.client.client_cert_auth;
+    startup.initial_fault = initial_fault;
+    Ok(loaded)
 }
 
 /// Returns a warning for a number of revisions that may be meant as hours.
