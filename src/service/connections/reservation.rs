@@ -129,6 +129,30 @@ impl RequestMemory {
         reserved.map_err(|_| self.give_up(no_memory_for_events()))
     }
 
+    /// Reserves the memory of a response that takes `bytes`, before its status is sent. False if it is not available now.
+    pub fn try_reserve(&self, bytes: usize) -> bool {
+        if bytes <= UNCOUNTED_BYTES {
+            return true;
+        }
+        let Some(resource) = self.take_available(bytes) else {
+            return false;
+        };
+        let connection = &self.0.connection;
+        let unread = connection.unread.begin(&connection.activity);
+        *self.0.reserved.response.lock() = Some(Reserved { resource, unread });
+        true
+    }
+
+    /// Takes memory if it is available now. Otherwise it makes room for the next attempt.
+    fn take_available(&self, bytes: usize) -> Option<UsedMemory> {
+        let connection = &self.0.connection;
+        let available = connection.budget.try_take(bytes);
+        if available.is_none() {
+            connection.unread.abort_stalled();
+        }
+        available
+    }
+
     /// Returns the memory of a response that takes `bytes`: what was reserved for it, or else what is available now.
     pub fn hold(&self, bytes: usize) -> Option<HeldResponse> {
         let RequestState {
@@ -138,11 +162,7 @@ impl RequestMemory {
         let turn = reserved.turn.lock().take().map(|turn| turn.resource);
         let mut memory = reserved.response.lock().take().map(|it| it.resource);
         if turn.is_none() && memory.is_none() && bytes > UNCOUNTED_BYTES {
-            let Some(available) = connection.budget.try_take(bytes) else {
-                connection.unread.abort_stalled();
-                return None;
-            };
-            memory = Some(available);
+            memory = Some(self.take_available(bytes)?);
         }
         Some(HeldResponse {
             _memory: memory,
@@ -166,7 +186,8 @@ impl RequestMemory {
 
     /// Waits for the memory of a watch's response. Reduces an earlier reservation to `bytes`.
     async fn await_reservation(&self, bytes: usize) {
-        let (connection, reserved) = (&self.0.connection, &self.0.reserved);
+        let connection = &self.0.connection;
+        let reserved = &self.0.reserved;
         let _turn = reserved.reserving.acquire().await;
         if let Some(response) = reserved.response.lock().as_mut() {
             response.resource.shrink(bytes);
@@ -178,7 +199,8 @@ impl RequestMemory {
 
     /// Waits until a response may take `bytes`. Errors: it never may.
     async fn await_turn(&self, bytes: usize) -> Result<(), RequestError> {
-        let (oversized, reserved) = (&self.0.connection.oversized, &self.0.reserved);
+        let oversized = &self.0.connection.oversized;
+        let reserved = &self.0.reserved;
         let needs_turn = oversized.needs_turn(bytes);
         if needs_turn.map_err(|error| self.give_up(error))? && reserved.turn.lock().is_none() {
             // The client is not to blame for this wait.

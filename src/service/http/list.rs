@@ -15,6 +15,7 @@ use super::{
     error::HttpResult,
     kv::{REVISION, add_staleness},
     lines::PageLines,
+    memory::no_memory,
     request::Params,
 };
 use crate::{
@@ -119,9 +120,7 @@ impl KeyListing {
         let Some(memory) = self.memory.as_ref().filter(|_| bytes > UNCOUNTED_BYTES) else {
             return Ok(None);
         };
-        let reason = "no memory for the response: retry, or raise `message_bytes_max`";
-        let refusal = || RequestError::Unavailable(reason.to_owned());
-        memory.hold(bytes).ok_or_else(refusal).map(Some)
+        memory.hold(bytes).ok_or_else(no_memory).map(Some)
     }
 
     /// Sends all pages. Ends at the end of the range, or when the client disconnects.

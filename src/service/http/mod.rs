@@ -54,6 +54,7 @@ mod kv;
 mod lines;
 mod list;
 mod members;
+mod memory;
 mod probes;
 mod request;
 mod simple;
@@ -127,13 +128,14 @@ impl App {
 
     /// Returns all routes, with metrics and those of `others`.
     pub fn router(self, others: Router<App>) -> Router {
-        let key = get(kv::get).put(kv::put).delete(kv::delete);
+        let reserve = middleware::from_fn(memory::reserve_response);
+        let key = get(kv::get.layer(reserve.clone())).put(kv::put).delete(kv::delete);
         let admit = middleware::from_fn_with_state(self.clone(), auth::admit);
         Router::new()
             .route("/v1/kv/{*key}", key)
             .route("/v1/kv", get(list::list))
             .route("/put", writing(simple::put))
-            .route("/get", any(simple::get))
+            .route("/get", any(simple::get.layer(reserve)))
             .route("/delete", writing(simple::delete))
             .route("/v1/config", get(config::show))
             .merge(probe_routes())

@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 use crate::{
     api::{
         call::{RawCall, connect},
-        client::send,
+        client::{begin_head, finish, send},
     },
     support::Cluster,
 };
@@ -34,7 +34,8 @@ async fn filled(name: &str, memory_mib: u64, keys: usize) -> Cluster {
     cluster.leader().await;
     let mut client = cluster.client(0);
     for key in 0..keys {
-        let (key, value) = (format!("a{key}"), vec![7; VALUE_BYTES]);
+        let key = format!("a{key}");
+        let value = vec![7; VALUE_BYTES];
         client.put(key.into(), value.into()).await.unwrap();
     }
     cluster
@@ -102,10 +103,8 @@ async fn large_lists_take_turns_and_exist_only_once() {
     for list in lists.collect::<Vec<_>>() {
         assert_eq!(list.await.unwrap().unwrap(), KEYS);
     }
-    let (to, body) = (
-        address().parse().unwrap(),
-        br#"{"key":"YQ==","range_end":"Yg=="}"#,
-    );
+    let to = address().parse().unwrap();
+    let body = br#"{"key":"YQ==","range_end":"Yg=="}"#;
     let response = send(to, "POST /v3/kv/range", &["grpc-timeout: 30S"], body).await;
     assert!(response.body.len() > KEYS * VALUE_BYTES / 3 * 4);
     assert!(
@@ -141,6 +140,29 @@ async fn a_list_that_is_not_read_loses_its_turn() {
     let listed = list(cluster.address(0).to_owned(), SortOrder::None);
     assert_eq!(listed.await.unwrap(), KEYS);
     assert!(cluster.log(0).contains("does not read its response"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_without_memory_is_refused_before_its_status_is_sent() {
+    let cluster = filled("budget-values", SMALL_BUDGET_MIB, 0).await;
+    let value = vec![7; 8 * VALUE_BYTES];
+    (cluster.client(0).put("a".into(), value.into()).await).unwrap();
+    let to = cluster.address(0).parse().unwrap();
+    let mut unread = Vec::new();
+    for line in ["GET /v1/kv/a", "GET /get?key=a"] {
+        let refused = loop {
+            assert!(unread.len() < 50, "the responses take no memory");
+            let stream = begin_head(to, line, &[], 0).await;
+            let mut status = *b"HTTP/1.1 000";
+            stream.peek(&mut status).await.unwrap();
+            if status != *b"HTTP/1.1 200" {
+                break finish(stream).await;
+            }
+            unread.push(stream);
+        };
+        assert_eq!(refused.status, 503);
+        assert!(refused.text().contains("message_bytes_max"));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
