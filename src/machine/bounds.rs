@@ -1,6 +1,6 @@
 //! The bounds that affect the outcome of a request.
 
-use super::{TEST_VERSION, session_limit::sessions_max, since};
+use super::{TEST_VERSION, since, state::session_limit::sessions_max};
 use crate::env::rare;
 
 /// The size of the largest command in a log entry, in bytes. It has room for the largest request together with the largest reply,

@@ -3,7 +3,7 @@
 use crate::{
     codec::DecodeError,
     lsm::LsmError,
-    machine::{Refusal, txn::Stop},
+    machine::{Refusal, kv::txn::Stop},
     types::{LogPosition, Revision},
 };
 

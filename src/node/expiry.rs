@@ -1,4 +1,4 @@
-//! The deletion of keys whose deadlines have passed (`machine/deadlines`). The leader of each shard looks for them at every tick.
+//! The deletion of keys whose deadlines have passed (`machine/lease/deadlines`). The leader of each shard looks for them at every tick.
 //!
 //! The state machine decides whether a key is overdue, so the time of this node only selects the keys to ask about.
 

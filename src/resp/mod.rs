@@ -5,7 +5,7 @@
 //! 1. The `parser` turns the bytes of a `connection` into commands. The `table` knows their kinds.
 //! 2. A command, a script or the block of a MULTI is a `unit`: a function of the keys that it reads, which runs on a `workspace`.
 //! 3. Units that only read get their keys from one linearizable read.
-//! 4. The `executor` runs the others in batches. It commits the writes of a batch as one sequence (`machine/sequence`), on the condition
+//! 4. The `executor` runs the others in batches. It commits the writes of a batch as one sequence (`machine/kv/sequence`), on the condition
 //!    that the keys which were read are unchanged. If one has changed, the batch runs again.
 //! 5. The replies (`frame`, `output`) follow the commit.
 //!
@@ -29,7 +29,7 @@
 //!
 //! * The executor is not on the leader. Commands that were forwarded to one would have an unknown outcome at each change of leaders,
 //!   unless their replies were replicated. The price is that nodes which write the same key take turns (`node/claims`).
-//! * A deadline is a lease id (`machine/deadlines`), and not a new field of records. Absolute times are converted by the wall clock of the
+//! * A deadline is a lease id (`machine/lease/deadlines`), and not a new field of records. Absolute times are converted by the wall clock of the
 //!   receiving node.
 //! * Scripts are cached on each node, and are not replicated. Clients load them again after `NOSCRIPT`, as after a failover of Redis.
 //! * A `database` is a prefix, and a cursor of SCAN a revision with a count (`listing`). Neither needs a format or a message of its own.

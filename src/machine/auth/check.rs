@@ -14,7 +14,11 @@ use crate::{
     env::rare,
     machine::{
         Command, Expiry, KeyRange, Machine, MachineError, Op, OpResult, Outcome, Refusal, Request,
-        Txn, keyspace::Keyspace, leases::attached_keys, reader::View, since, txn::Stop,
+        Txn,
+        kv::{keyspace::Keyspace, txn::Stop},
+        lease::leases::attached_keys,
+        read::reader::View,
+        since,
     },
 };
 

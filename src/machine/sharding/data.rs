@@ -12,10 +12,12 @@ use crate::{
     command::{list, revisions_of_command},
     encode_outcome,
     env::rare,
-    reader::View,
-    scan_turns::Slices,
-    session::Admission,
-    txn::{Stop, plan},
+    kv::{
+        scan_turns::Slices,
+        txn::{Stop, plan},
+    },
+    read::reader::View,
+    state::session::Admission,
     types::{Index, LogPosition, Revision},
 };
 

@@ -12,9 +12,8 @@ use super::{RemoteShard, ShardPhase, ShardSet, owner_of, slot_of};
 use crate::{
     ChangeEvent, KeyRange, Reader, Snapshot,
     env::task::select,
-    keyspace::ShardEngine,
-    mvcc,
-    reader::View,
+    kv::{keyspace::ShardEngine, mvcc},
+    read::reader::View,
     types::{Revision, ShardId},
 };
 

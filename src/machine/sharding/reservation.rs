@@ -14,12 +14,14 @@ use crate::{
     command::is_txn,
     decision_bytes_max, encode_outcome,
     env::rare,
-    leases::Leases,
-    reader::View,
-    scan_turns::Slices,
+    kv::{
+        scan_turns::Slices,
+        txn::{Stop, TxnPlan, plan},
+    },
+    lease::leases::Leases,
+    read::reader::View,
     state::State,
     tag_of_command,
-    txn::{Stop, TxnPlan, plan},
     types::{Revision, ShardId},
 };
 

@@ -10,8 +10,8 @@ use super::{GatheredShards, ShardAnswer, ShardPhase, ShardQuery, ShardSet, remot
 use crate::{
     Reader,
     env::rare,
-    events::RecentEvents,
     types::{Revision, ShardId},
+    watch::events::RecentEvents,
 };
 
 /// The feeds of a node.

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use super::{ShardOrder, command::shard};
 use crate::{
     codec::{DecodeError, Decoder, put_varint},
-    settings::{members, put_members},
+    state::settings::{members, put_members},
     types::{NodeId, Revision, ShardId},
 };
 

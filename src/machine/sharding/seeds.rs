@@ -11,14 +11,13 @@ use super::{ShardRole, owner_of, session_index, slot_of};
 use crate::{
     Bounds, MachineError, MachineResources, Members, Snapshot,
     config::Limits,
-    engine_options::{options, use_formats},
     env::{Disk, task::yield_now},
+    kv::mvcc,
     lsm::{self, Db},
-    metadata::bad_metadata,
-    mvcc,
     raft::{Base, Membership},
-    state::State,
-    stream::{Item, StreamReader},
+    snapshot::stream::{Item, StreamReader},
+    state::{State, metadata::bad_metadata},
+    storage::engine_options::{options, use_formats},
     types::{LogPosition, Revision, ShardId},
 };
 

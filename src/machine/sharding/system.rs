@@ -14,8 +14,8 @@ use crate::{
     decode_outcome, encode_outcome,
     env::rare,
     raft::Membership,
-    session::Admission,
     since,
+    state::session::Admission,
     types::{LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 

@@ -1,7 +1,7 @@
 //! Compaction of old revisions, and the index by revision.
 
 use super::*;
-use crate::env::task::block_on;
+use crate::{env::task::block_on, kv::mvcc};
 
 fn compact(revision: Revision) -> Bytes {
     Command::anonymous(Request::Compact(revision)).encode()

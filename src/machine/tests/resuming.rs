@@ -1,7 +1,7 @@
 //! Snapshots whose chunks stop coming, and are continued by whoever can.
 
 use super::{snapshots::filled, *};
-use crate::env::task::block_on;
+use crate::{env::task::block_on, snapshot::chunk};
 
 const CHUNK_BYTES: usize = 90;
 

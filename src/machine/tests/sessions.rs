@@ -1,7 +1,7 @@
 //! Sessions: a repeated request is applied once.
 
 use super::*;
-use crate::env::task::block_on;
+use crate::{env::task::block_on, state::session};
 
 #[test]
 fn a_repeated_request_gets_its_first_answer() {

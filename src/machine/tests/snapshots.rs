@@ -3,7 +3,7 @@
 use proptest::{collection::vec, prelude::*};
 
 use super::*;
-use crate::env::task::block_on;
+use crate::{env::task::block_on, snapshot::chunk};
 
 /// Faults in transit.
 #[derive(Clone, Debug)]

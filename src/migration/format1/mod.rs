@@ -18,7 +18,7 @@
 //!
 //! Members have flushed at different entries, so one converts the effect of an entry that another one applies later. Both
 //! must reach the same state. Therefore the entries are marked as carried over, and the state machine applies them by the
-//! rules of 0.1 (`machine/carried_over`). The conversion of an entry depends on that entry alone, and must never change:
+//! rules of 0.1 (`machine/apply/carried_over`). The conversion of an entry depends on that entry alone, and must never change:
 //! Raft takes entries with the same term and index for equal.
 //!
 //! # Invariants

@@ -4,7 +4,7 @@
 //! backup   contents | zeros up to a multiple of 512 bytes | SHA-256 of everything before it (32 bytes)
 //! ```
 //!
-//! The contents are the chunks that nodes send each other (`machine/chunk`), or a database of etcd (`migration/export`).
+//! The contents are the chunks that nodes send each other (`machine/snapshot/chunk`), or a database of etcd (`migration/export`).
 //! Padding and hash are as in etcd's backups: `etcdctl` accepts no file of another size. A backup that fails ends with an error
 //! in place of the hash.
 

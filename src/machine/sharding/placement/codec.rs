@@ -20,8 +20,8 @@ use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::list,
     raft::Membership,
-    settings::{members, put_members},
     sharding::command::{flag, shard},
+    state::settings::{members, put_members},
     types::NodeId,
 };
 

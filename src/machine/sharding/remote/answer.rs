@@ -16,9 +16,9 @@ use crate::{
         rare,
         task::{Semaphore, timeout},
     },
+    kv::scan_turns::Slices,
     lsm::{self, DbSnapshot, LsmError, Seq, VALUE_HEAD_BYTES, ValuePart},
-    reader::View,
-    scan_turns::Slices,
+    read::reader::View,
     types::{Revision, ShardId},
 };
 

@@ -12,10 +12,10 @@ use crate::{
     ChangeEvent, CommandTag,
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::{kv, list, put_kv},
-    events::RevisionEvents,
     lsm::{Seq, ValuePart},
     sharding::command::{flag, shard},
     types::{Index, LogPosition, Revision, ShardId, Term},
+    watch::events::RevisionEvents,
 };
 
 /// A stored key with the number and the value of a version; no value for a tombstone, or for a key that does not exist.
@@ -246,7 +246,7 @@ impl EngineRead {
     }
 
     fn decode(input: &mut Decoder) -> Result<EngineRead, DecodeError> {
-        let part = |input: &mut Decoder| flag(input).map(crate::mvcc::part);
+        let part = |input: &mut Decoder| flag(input).map(crate::kv::mvcc::part);
         let bounds = |input: &mut Decoder| {
             let (start, (end, at)) = (input.bytes("a key")?, key(input)?);
             match start <= end {

@@ -1,0 +1,158 @@
+//! Sequences: many writes in one entry, under common conditions, each at a revision of its own.
+//!
+//! A front end that executes commands by itself replicates their effects in this way. Its commands share a commit even if they write
+//! the same key, and watches still see each of them.
+//!
+//! A sequence has the form of a transaction without a failure branch. Each operation is a *step*: a put with a value, the deletion of
+//! one key, or an unconditional transaction of such writes.
+
+use std::{collections::BTreeMap, slice};
+
+use bytes::Bytes;
+
+use super::{
+    cursor::{Change, TxnOverlay},
+    mvcc,
+    scan_turns::Slices,
+    txn::{Stop, plan},
+    write_batch::{put_change, put_place},
+};
+use crate::{
+    KeyValue, Machine, MachineError, Op, Outcome, RangeEnd, Refusal, Reply, Txn,
+    env::task::yield_now, lsm::ValuePart, read::reader::View, types::Revision,
+};
+
+/// The most writes of a sequence. They are applied without a pause. All replicas must agree on it.
+pub const SEQUENCE_WRITES_MAX: usize = 1_024;
+
+/// A key, and its value and lease unless it is deleted.
+type KeyWrite<'a> = (&'a Bytes, Option<(&'a Bytes, i64)>);
+
+/// Returns the writes of a step.
+fn writes_of(step: &Op) -> &[Op] {
+    match step {
+        Op::Txn(txn) if txn.compares.is_empty() && txn.failure.is_empty() => &txn.success,
+        write => slice::from_ref(write),
+    }
+}
+
+/// Returns the effect of an operation; `None` if a sequence cannot have it.
+fn effect_of(op: &Op) -> Option<KeyWrite<'_>> {
+    match op {
+        Op::Put { key, value, .. } => Some((key, Some((value, 0)))),
+        Op::PutLeased {
+            key, value, lease, ..
+        } => Some((key, Some((value.as_ref()?, (*lease)?)))),
+        Op::Delete { keys, .. } if keys.end == RangeEnd::Single => Some((&keys.start, None)),
+        _ => None,
+    }
+}
+
+impl Txn {
+    /// Returns true if the transaction has the form and the size of a sequence.
+    #[doc(hidden)]
+    pub fn is_sequence(&self) -> bool {
+        let writes = || self.success.iter().flat_map(writes_of);
+        self.failure.is_empty()
+            && (self.compares.iter()).all(|compare| compare.end == RangeEnd::Single)
+            && (1..=writes().count()).contains(&self.success.len())
+            && writes().count() <= SEQUENCE_WRITES_MAX
+            && writes().all(|op| effect_of(op).is_some())
+    }
+
+    /// Returns the keys that a sequence writes or compares, in this order.
+    #[doc(hidden)]
+    pub fn keys_of_sequence(&self) -> impl Iterator<Item = &Bytes> {
+        let writes = self.success.iter().flat_map(writes_of);
+        let written = writes.filter_map(effect_of).map(|(key, _)| key);
+        written.chain(self.compares.iter().map(|compare| &compare.key))
+    }
+}
+
+impl Machine {
+    /// Applies a sequence. The reply has no results.
+    pub(crate) async fn sequence(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
+        if !self.state.settings.alarms.is_empty() && txn.may_put() {
+            return Ok(Err(Refusal::NoSpace));
+        }
+        self.leave_partial_snapshot().await?;
+        let planned = self.plan_steps(&txn.at_time(self.deadline_time())).await;
+        let steps = match planned {
+            Ok(Some(steps)) => steps,
+            Ok(None) => return Ok(Ok(self.conditions_failed())),
+            Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
+            Err(Stop::Failed(error)) => return Err(error),
+        };
+        // Nothing is awaited from the first write on, so the entry is applied wholly or not at all.
+        self.unyielded += txn.success.len();
+        if self.unyielded >= SEQUENCE_WRITES_MAX {
+            self.unyielded = 0;
+            yield_now().await;
+        }
+        for changes in &steps {
+            let revision = self.state.revision + 1;
+            for (key, change) in changes {
+                put_change(&self.db, key, change, revision);
+                put_place(&self.db, key, change, revision);
+            }
+            self.show(changes, revision);
+        }
+        Ok(Ok(self.nothing_done()))
+    }
+
+    /// Returns the reply to a sequence that has had no effect, and may be computed again.
+    pub(crate) fn conditions_failed(&self) -> Reply {
+        Reply {
+            succeeded: false,
+            ..self.nothing_done()
+        }
+    }
+
+    /// Returns the changes of the steps that have some; `None` if a condition fails.
+    async fn plan_steps(&self, txn: &Txn) -> Result<Option<Vec<TxnOverlay>>, Stop> {
+        let conditions = Txn {
+            compares: txn.compares.clone(),
+            ..Txn::default()
+        };
+        let (db, view, leases) = ((&self.db).into(), View::of(&self.state), &self.state.leases);
+        let (latest, slices) = (Some(&self.latest), Slices::default());
+        let checked = plan(db, latest, view, &self.bounds, leases, &conditions, slices).await?;
+        if !checked.reply.succeeded {
+            return Ok(None);
+        }
+        let (mut keys, mut steps) = (BTreeMap::<&Bytes, Option<KeyValue>>::new(), Vec::new());
+        for step in &txn.success {
+            let revision = self.state.revision + 1 + steps.len() as Revision;
+            let mut changes = TxnOverlay::new();
+            for (key, content) in writes_of(step).iter().filter_map(effect_of) {
+                let before = match keys.remove(key).or_else(|| self.latest.get(key).map(Some)) {
+                    Some(known) => known,
+                    None => mvcc::read(db, key, self.state.revision, ValuePart::Head).await?,
+                };
+                if let Some((_, id)) = content.filter(|(_, id)| !leases.can_have_keys(*id)) {
+                    return Err(Refusal::LeaseNotFound(id).into());
+                }
+                let to = content.map(|(value, lease)| KeyValue {
+                    key: key.clone(),
+                    create_revision: before.as_ref().map_or(revision, |kv| kv.create_revision),
+                    mod_revision: revision,
+                    version: before.as_ref().map_or(1, |kv| kv.version + 1),
+                    lease,
+                    value: value.clone(),
+                });
+                keys.insert(key, to.clone());
+                let change = Change {
+                    operation: changes.len() as u32,
+                    lease_before: before.as_ref().map_or(0, |kv| kv.lease),
+                    to,
+                };
+                let has_effect = before.is_some() || change.to.is_some();
+                if has_effect && changes.insert(key.clone(), change).is_some() {
+                    return Err(Refusal::DuplicateKey(key.clone()).into());
+                }
+            }
+            steps.extend(Some(changes).filter(|changes| !changes.is_empty()));
+        }
+        Ok(Some(steps))
+    }
+}

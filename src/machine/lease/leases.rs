@@ -1,0 +1,284 @@
+//! Leases: keys are deleted when the lease that they are attached to ends.
+//!
+//! The state machine knows which leases exist, and for how long they were granted. It does not know when they end:
+//! the leader does, by its clock, and revokes a lease that has expired by an entry of the log (`replica/system/leases`).
+//! So the replicas agree without comparing clocks.
+//!
+//! ```text
+//! leases    granted varint | count varint | lease*
+//! lease     id u64 | seconds varint | remaining seconds varint (0: all of them)      ascending by id
+//! ```
+//!
+//! The keys of a lease are in a keyspace of their own (`mvcc`), whose versions change with those of the keys.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::deadlines::RESERVED_LEASES;
+use crate::{
+    Access, KeyRange, Machine, MachineError, Outcome, QueryError, Refusal,
+    auth::check_lease,
+    codec::{DecodeError, Decoder, put_varint},
+    env::rare,
+    kv::{
+        cursor::{Change, TxnOverlay},
+        keyspace::Keyspace,
+        mvcc,
+        scan_turns::Slices,
+    },
+    lsm::ValuePart,
+    types::Revision,
+};
+
+/// The most leases that exist at a time. All replicas must agree on it.
+const LEASES_MAX: usize = 1 << 18;
+
+/// A lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GrantedLease {
+    /// The time for which it was granted, in seconds.
+    pub ttl_s: u64,
+    /// The time that a new leader must allow, in seconds, if less than all of it; otherwise 0. The leader records it
+    /// from time to time, so that a lease ends even if leaders change often.
+    pub remaining_s: u64,
+}
+
+/// A change of the leases that exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseChange {
+    /// The lease is new, or its remaining time was recorded.
+    Set(i64, GrantedLease),
+    /// The lease has ended.
+    Ended(i64),
+    /// A snapshot has replaced the state; the leases in it follow.
+    Replaced,
+}
+
+/// The leases that exist.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Leases {
+    by_id: BTreeMap<i64, GrantedLease>,
+    /// The number of leases that were ever granted.
+    granted: u64,
+    /// True once keys can have `deadlines`. The format of the metadata records it.
+    pub(crate) has_deadlines: bool,
+}
+
+impl Leases {
+    /// Returns true if a key may ever have had a lease or a deadline.
+    pub fn were_used(&self) -> bool {
+        self.granted > 0 || self.has_deadlines
+    }
+
+    /// Returns true if the lease exists.
+    pub fn contains(&self, id: i64) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
+    /// Returns true once keys can have deadlines.
+    pub fn has_deadlines(&self) -> bool {
+        self.has_deadlines
+    }
+
+    /// Returns true if a key can have this id as its lease: 0, that of a lease, or a deadline.
+    pub fn can_have_keys(&self, id: i64) -> bool {
+        id == 0 || self.contains(id) || self.is_reserved(id)
+    }
+
+    fn is_reserved(&self, id: i64) -> bool {
+        self.has_deadlines && RESERVED_LEASES.contains(&id)
+    }
+
+    /// Returns all leases as changes.
+    pub fn all(&self) -> impl Iterator<Item = LeaseChange> {
+        let leases = self.by_id.iter();
+        leases.map(|(id, lease)| LeaseChange::Set(*id, *lease))
+    }
+
+    /// Returns those of these leases that exist.
+    pub fn select(&self, ids: &[i64]) -> Leases {
+        let existing = ids
+            .iter()
+            .filter_map(|id| Some((*id, *self.by_id.get(id)?)));
+        Leases {
+            by_id: existing.collect(),
+            ..*self
+        }
+    }
+
+    fn grant(&mut self, id: i64, ttl_s: u64) -> Result<GrantedLease, Refusal> {
+        if self.contains(id) || self.is_reserved(id) {
+            return Err(Refusal::LeaseExists(id));
+        }
+        let leases_max = rare::bound("leases", LEASES_MAX, 2);
+        if self.by_id.len() >= leases_max {
+            return Err(Refusal::TooManyLeases {
+                leases_max: leases_max as u64,
+            });
+        }
+        let remaining_s = 0;
+        let lease = GrantedLease { ttl_s, remaining_s };
+        self.by_id.insert(id, lease);
+        self.granted += 1;
+        Ok(lease)
+    }
+
+    /// Adds a lease that another store has granted.
+    pub fn import(&mut self, id: i64, lease: GrantedLease) -> Result<(), Refusal> {
+        self.grant(id, lease.ttl_s)?;
+        self.by_id.insert(id, lease);
+        Ok(())
+    }
+
+    /// Appends the leases to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        put_varint(out, self.granted);
+        put_varint(out, self.by_id.len() as u64);
+        for (id, lease) in &self.by_id {
+            out.extend_from_slice(&id.to_le_bytes());
+            put_varint(out, lease.ttl_s);
+            put_varint(out, lease.remaining_s);
+        }
+    }
+
+    /// Decodes leases. Errors: they are out of order, or more than were granted.
+    pub fn decode(input: &mut Decoder) -> Result<Leases, DecodeError> {
+        let mut leases = Leases {
+            granted: input.varint("a number of granted leases")?,
+            ..Leases::default()
+        };
+        let count = input.varint("a number of leases")?;
+        if count > leases.granted {
+            return Err(input.error("more leases than were granted"));
+        }
+        for _ in 0..count {
+            let id = input.u64("a lease")? as i64;
+            let lease = GrantedLease {
+                ttl_s: input.varint("the duration of a lease")?,
+                remaining_s: input.varint("the rest of a lease")?,
+            };
+            let last = leases.by_id.last_key_value();
+            if last.is_some_and(|(last, _)| *last >= id) {
+                return Err(input.error("leases out of order"));
+            }
+            leases.by_id.insert(id, lease);
+        }
+        Ok(leases)
+    }
+}
+
+impl Machine {
+    /// Takes the changes of leases since the last call. After the start and after a snapshot, these are all leases.
+    pub fn take_lease_changes(&mut self) -> Vec<LeaseChange> {
+        std::mem::take(&mut self.lease_changes)
+    }
+
+    /// Creates a lease.
+    pub(crate) fn grant_lease(&mut self, id: i64, ttl_s: u64) -> Outcome {
+        let lease = self.state.leases.grant(id, ttl_s)?;
+        self.lease_changes.push(LeaseChange::Set(id, lease));
+        Ok(self.nothing_done())
+    }
+
+    /// Lets keys have deadlines. Errors: a lease has one of their ids.
+    pub(crate) fn enable_deadlines(&mut self) -> Outcome {
+        if let Some((id, _)) = self.state.leases.by_id.range(RESERVED_LEASES).next() {
+            return Err(Refusal::LeaseExists(*id));
+        }
+        self.state.leases.has_deadlines = true;
+        self.view.send_modify(|view| view.has_deadlines = true);
+        Ok(self.nothing_done())
+    }
+
+    /// Ends a lease and deletes its keys, all at one revision.
+    pub(crate) async fn revoke_lease(&mut self, id: i64) -> Result<Outcome, MachineError> {
+        if !self.state.leases.contains(id) {
+            return Ok(Err(Refusal::LeaseNotFound(id)));
+        }
+        self.leave_partial_snapshot().await?;
+        let (db, first) = ((&self.db).into(), self.state.role.first_place());
+        let changes = match self.state.role.order() {
+            // The data shards have the keys.
+            Some(_) => TxnOverlay::new(),
+            None => deletions(db, id, self.state.revision, first).await?,
+        };
+        let mut reply = self.nothing_done();
+        reply.revision += u64::from(!changes.is_empty());
+        self.write(changes, reply.revision).await;
+        self.state.leases.by_id.remove(&id);
+        self.lease_changes.push(LeaseChange::Ended(id));
+        Ok(Ok(reply))
+    }
+
+    /// Records the remaining times of leases, in seconds; 0 for all of it. Leases that have ended are left out.
+    pub(crate) fn checkpoint_leases(&mut self, remaining: &[(i64, u64)]) -> Outcome {
+        for (id, remaining_s) in remaining {
+            if let Some(lease) = self.state.leases.by_id.get_mut(id) {
+                lease.remaining_s = (*remaining_s).min(lease.ttl_s);
+                self.lease_changes.push(LeaseChange::Set(*id, *lease));
+            }
+        }
+        Ok(self.nothing_done())
+    }
+}
+
+/// Returns the deletions of all keys of a lease, at the places from `first` on.
+async fn deletions(
+    db: Keyspace<'_>,
+    id: i64,
+    at: Revision,
+    first: u32,
+) -> Result<TxnOverlay, MachineError> {
+    let (mut changes, mut slices) = (TxnOverlay::new(), Slices::default());
+    for key in attached_keys(db, id, at).await? {
+        let operation = first + changes.len() as u32;
+        let (to, lease_before) = (None, id);
+        let change = Change {
+            operation,
+            to,
+            lease_before,
+        };
+        changes.insert(key, change);
+        if slices.ends_with(0) {
+            slices.next().await;
+        }
+    }
+    Ok(changes)
+}
+
+/// Returns the keys of a lease at a revision, ascending.
+pub(crate) async fn attached_keys(
+    db: Keyspace<'_>,
+    id: i64,
+    at: Revision,
+) -> Result<Vec<Bytes>, MachineError> {
+    let (start, end) = mvcc::attached_range(id);
+    let mut range = db.range([&start, &end], at, ValuePart::Whole);
+    let (mut keys, mut slices) = (Vec::new(), Slices::default());
+    while let Some((stored, _)) = range.next().await? {
+        keys.push(stored.slice(start.len()..));
+        if slices.ends_with(0) {
+            slices.next().await;
+        }
+    }
+    Ok(keys)
+}
+
+impl crate::Reader {
+    /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them.
+    pub async fn lease_keys(&self, id: i64, access: Access) -> Result<Vec<Bytes>, QueryError> {
+        loop {
+            let view = self.steady().await;
+            let at = view.revision;
+            let view = self.gather(view, &KeyRange::all(), at).await;
+            let db = view.keyspace(&self.db);
+            let checked = check_lease(db, &view, &self.caller, access, id).await;
+            let keys = attached_keys(db, id, view.revision).await;
+            if self.is_valid(&view, view.revision) {
+                checked?;
+                return Ok(keys?);
+            }
+        }
+    }
+}

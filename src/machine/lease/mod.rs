@@ -1,0 +1,7 @@
+//! Leases and deadlines: keys that are deleted after a time.
+//!
+//! The state has the leases that exist, and a keyspace with the keys of each (`leases`). The leader measures when they
+//! expire, and ends them by entries. A single key can have a deadline instead (`deadlines`).
+
+pub(crate) mod deadlines;
+pub(crate) mod leases;

@@ -1,0 +1,342 @@
+//! Receiving a snapshot, and putting it in the place of what is there.
+//!
+//! A snapshot contains the whole state, or the changes after a revision that the machine knows. The changes are
+//! written into the machine's own data. They are invisible until the last one has arrived, because all reads name a
+//! revision. If the transfer breaks off, they stay, and the next one continues after them. If the log brings the same
+//! changes instead, it writes the same versions again.
+
+use std::cmp::Ordering;
+
+use bytes::Bytes;
+
+use super::{
+    chunk::Chunks,
+    stream::{Item, StreamReader},
+};
+use crate::{
+    Machine, MachineError, ResumePoint,
+    codec::DecodeError,
+    kv::mvcc,
+    lease::leases::LeaseChange,
+    lsm::{self, Batch, Seq, VersionedValue},
+    read::{key_hash::KeyHash, reader::View},
+    state::{FIRST_REVISION, State},
+    storage::engine_options::use_formats,
+    types::{LogPosition, Revision},
+};
+
+/// A snapshot that is being received. What has arrived lies beside the machine's data and changes
+/// nothing of it; dropping this forgets it.
+pub struct Install {
+    destination: Destination,
+    chunks: Chunks,
+    stream: StreamReader,
+    /// The note and the state it says, once it has arrived.
+    state: Option<(Bytes, State)>,
+    /// The last version that arrived.
+    last: Option<(Bytes, Seq)>,
+}
+
+/// The place of the versions that arrive.
+enum Destination {
+    /// Beside the machine's data, which they replace at the end.
+    Restore(Box<lsm::Restore>),
+    /// Nowhere: the snapshot is only checked. The checksum is that of the users' keys.
+    Audit(KeyHash),
+    /// In the machine's data.
+    Changes {
+        /// All versions that arrive are later than this revision.
+        since: Revision,
+        /// The machine's revision. It has applied all changes up to there itself.
+        applied: Revision,
+        /// The machine's count of [`Machine::restarts`] when the transfer began.
+        restarts: u64,
+        /// The versions in the current chunk.
+        batch: Batch,
+    },
+}
+
+impl Machine {
+    /// Returns the revision up to which the engine holds all changes; 0 if nothing was applied.
+    pub fn known_revision(&self) -> Revision {
+        match self.state.applied.index {
+            0 => 0,
+            _ => self.state.revision.max(self.received),
+        }
+    }
+
+    /// Prepares to receive the whole state.
+    pub async fn install(&self) -> Result<Install, MachineError> {
+        Ok(Install::new(Destination::Restore(Box::new(
+            self.db.restore().await,
+        ))))
+    }
+
+    /// Prepares to receive the changes after a revision, which must be known.
+    pub fn install_changes(&self, since: Revision) -> Result<Install, MachineError> {
+        if since == 0 || since > self.known_revision() {
+            let what = "it begins after a revision that is not known here".to_owned();
+            return Err(MachineError::BadSnapshot { chunk: 0, what });
+        }
+        Ok(Install::new(Destination::Changes {
+            since,
+            applied: self.state.revision,
+            restarts: self.restarts,
+            batch: Batch::new(),
+        }))
+    }
+
+    /// Takes the next chunk of a snapshot. One that arrived damaged changes nothing and may come again; after any
+    /// other error the snapshot is of no more use.
+    pub async fn add_chunk(
+        &mut self,
+        install: &mut Install,
+        chunk: Bytes,
+    ) -> Result<(), MachineError> {
+        self.check_restarts(install)?;
+        if let Destination::Changes { applied, .. } = &mut install.destination {
+            *applied = self.state.revision;
+        }
+        if let Some(state) = install.announced() {
+            use_formats(&self.db, state.version);
+        }
+        install.add_chunk(chunk).await?;
+        if let Destination::Changes { batch, .. } = &mut install.destination {
+            self.db.write(batch);
+            batch.clear();
+            if let Some((_, last)) = &install.last {
+                // Further changes of the last revision may follow.
+                self.received = self.received.max(last - 1);
+            }
+            self.settle().await?;
+        }
+        Ok(())
+    }
+
+    /// Prepares for changes from the log after a part of a snapshot has arrived. The versions of a key must be in order
+    /// within a memtable.
+    pub(crate) async fn leave_partial_snapshot(&mut self) -> Result<(), MachineError> {
+        if self.received > self.state.revision {
+            Box::pin(self.freeze()).await?;
+            self.received = 0;
+            self.restarts += 1;
+        }
+        Ok(())
+    }
+
+    /// Errors: the log has written changes behind those of an unfinished snapshot. What arrived before would hide
+    /// them, or the other way round.
+    fn check_restarts(&self, install: &Install) -> Result<(), MachineError> {
+        match install.destination {
+            Destination::Changes { restarts, .. } if restarts != self.restarts => {
+                Err(install.chunks.bad("the log has continued meanwhile"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces the machine's state by the snapshot, durably and in one step, and answers where the
+    /// machine stands then. A snapshot of no later entry than the machine's last one is dropped.
+    /// The future must not be dropped before it is done: readers wait for its end.
+    pub async fn finish_install(&mut self, install: Install) -> Result<LogPosition, MachineError> {
+        self.check_restarts(&install)?;
+        let Install {
+            destination,
+            chunks,
+            stream,
+            state,
+            ..
+        } = install;
+        let complete = stream.has_ended();
+        let Some((note, state)) = state.filter(|_| complete) else {
+            return Err(chunks.bad("the snapshot ends before its end"));
+        };
+        if state.applied.index <= self.state.applied.index {
+            return Ok(self.state.applied);
+        }
+        let restore = match destination {
+            Destination::Restore(restore) => restore,
+            Destination::Changes { .. } => {
+                self.db.freeze(note).await?;
+                self.db.flush().await?;
+                self.become_installed(state);
+                return Ok(self.state.applied);
+            }
+            Destination::Audit(_) => unreachable!("an audit has no machine"),
+        };
+        self.view.send_modify(|view| view.installs += 1);
+        let finished = restore.finish(note).await;
+        if finished.is_ok() {
+            self.become_installed(state);
+        }
+        self.view.send_modify(|view| view.installs += 1);
+        finished?;
+        Ok(self.state.applied)
+    }
+
+    pub(super) fn become_installed(&mut self, state: State) {
+        self.frozen = state.applied;
+        self.frozen_compacted = state.compacted;
+        self.collected = state.compacted;
+        self.bounds = self.first_bounds.at(state.version);
+        use_formats(&self.db, state.version);
+        self.db.compact_history(state.compacted);
+        (self.shards).replace(&state.role, state.applied.index, self.state.revision);
+        if state.role.order().is_none() {
+            self.recent.reset(state.revision);
+        }
+        self.may_have_keys = true;
+        self.latest.clear();
+        self.lease_changes = vec![LeaseChange::Replaced];
+        self.lease_changes.extend(state.leases.all());
+        self.view.send_modify(|view| {
+            *view = View {
+                installs: view.installs,
+                ..View::of(&state)
+            };
+        });
+        self.recent.dispatcher.wake_all();
+        self.caches.deadlines.reset(state.log_time_ms);
+        self.state = state;
+        self.received = 0;
+    }
+}
+
+impl Install {
+    /// Prepares to check a snapshot that is not installed.
+    pub(crate) fn audit() -> Self {
+        Install::new(Destination::Audit(KeyHash::default()))
+    }
+
+    /// Returns the state and the checksum of the users' keys after an audit. Errors: the snapshot is incomplete.
+    pub(super) fn finish_audit(self) -> Result<(State, KeyHash), MachineError> {
+        match (self.destination, self.state) {
+            (Destination::Audit(hash), Some((_, state))) if self.stream.has_ended() => {
+                Ok((state, hash))
+            }
+            _ => Err(self.chunks.bad("the snapshot ends before its end")),
+        }
+    }
+
+    /// Returns the state at the beginning of the stream; `None` until it has arrived.
+    pub(crate) fn announced(&self) -> Option<&State> {
+        self.state.as_ref().map(|(_, state)| state)
+    }
+
+    fn new(destination: Destination) -> Self {
+        Install {
+            destination,
+            chunks: Chunks::default(),
+            stream: StreamReader::default(),
+            state: None,
+            last: None,
+        }
+    }
+
+    pub(crate) async fn add_chunk(&mut self, chunk: Bytes) -> Result<(), MachineError> {
+        let piece = self.chunks.take(&chunk)?;
+        self.add_piece(&piece).await
+    }
+
+    /// Takes the next piece of the stream, which arrived without a chunk around it.
+    pub(crate) async fn add_piece(&mut self, piece: &[u8]) -> Result<(), MachineError> {
+        self.stream.push(piece);
+        while let Some(item) = self.stream.next().map_err(|error| self.chunks.bad(error))? {
+            self.take(item).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the progress; `None` as long as there is nothing to resume. The progress of changes is the machine's
+    /// [known revision](Machine::known_revision).
+    pub fn resume_point(&self) -> Option<ResumePoint> {
+        let is_whole = matches!(self.destination, Destination::Restore(_));
+        let (_, state) = self.state.as_ref().filter(|_| is_whole)?;
+        let (items, checksum) = self.stream.progress();
+        let last = self.last.clone().unwrap_or_default();
+        Some(ResumePoint::of(state, items, checksum, last))
+    }
+
+    /// From here on somebody else sends the rest, or the same one anew: what comes next is the
+    /// first chunk behind [`resume_point`](Install::resume_point), which there must be (panics otherwise).
+    pub fn rewind(&mut self) {
+        let resume_point = self.resume_point().expect("there is something to continue");
+        self.chunks = Chunks::resumed(resume_point.at);
+        self.stream.rewind();
+    }
+
+    async fn take(&mut self, item: Item) -> Result<(), MachineError> {
+        match item {
+            Item::Note(note) => self.take_note(note),
+            Item::Version(key, seq, value) => {
+                self.check(&key, seq, value.as_ref())
+                    .map_err(|what| self.chunks.bad(what))?;
+                match (&mut self.destination, &value) {
+                    (Destination::Restore(restore), _) => {
+                        restore.add(&key, seq, value.as_deref()).await?;
+                    }
+                    (Destination::Audit(hash), Some(value)) => {
+                        let is_latest = self.last.as_ref().is_none_or(|(last, _)| *last != key);
+                        if let Some(user_key) = mvcc::user_key(&key).ok().filter(|_| is_latest) {
+                            let value = value.clone();
+                            let found = VersionedValue { seq, value };
+                            hash.add(&mvcc::decode_record(user_key, found)?);
+                        }
+                    }
+                    (Destination::Audit(_), None) => {}
+                    (Destination::Changes { applied, .. }, _) if seq <= *applied => {}
+                    (Destination::Changes { batch, .. }, Some(value)) => {
+                        batch.put(&key, seq, value)
+                    }
+                    (Destination::Changes { batch, .. }, None) => batch.delete(&key, seq),
+                }
+                self.last = Some((key, seq));
+                Ok(())
+            }
+            Item::Rest(key, seq) => {
+                if (key, seq) != self.last.clone().unwrap_or_default() {
+                    return Err(self.chunks.bad("the rest of something else"));
+                }
+                Ok(())
+            }
+            Item::End => Ok(()),
+        }
+    }
+
+    fn take_note(&mut self, note: Bytes) -> Result<(), MachineError> {
+        if self.state.is_some() {
+            return Err(self.chunks.bad("a second note"));
+        }
+        let state = State::decode(note.clone()).map_err(|error| self.chunks.bad(error))?;
+        if self.chunks.at().is_some_and(|at| at != state.applied) {
+            return Err(self.chunks.bad("the note of another entry"));
+        }
+        self.state = Some((note, state));
+        Ok(())
+    }
+
+    /// Checks the next version: it is in order, of a revision of this state, and decodes.
+    fn check(&self, key: &Bytes, seq: Seq, value: Option<&Bytes>) -> Result<(), DecodeError> {
+        let wrong = |what| Err(DecodeError { what, offset: 0 });
+        let Some((_, state)) = &self.state else {
+            return wrong("a version before the note");
+        };
+        if !(FIRST_REVISION + 1..=state.revision).contains(&seq) {
+            return wrong("a version of a revision that the state does not have");
+        }
+        let in_order = |(last, before): &(Bytes, Seq)| match (&self.destination, last.cmp(key)) {
+            (Destination::Changes { .. }, _) => *before <= seq,
+            (_, Ordering::Less) => true,
+            (_, Ordering::Equal) => *before > seq,
+            (_, Ordering::Greater) => false,
+        };
+        let is_new = match self.destination {
+            Destination::Changes { since, .. } => seq > since,
+            Destination::Restore(_) | Destination::Audit(_) => true,
+        };
+        if !is_new || !self.last.as_ref().is_none_or(in_order) {
+            return wrong("versions out of order");
+        }
+        mvcc::check(key, seq, value)
+    }
+}

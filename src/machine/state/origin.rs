@@ -1,0 +1,89 @@
+//! The origin of a cluster: the data with which it began.
+//!
+//! Founders import or restore separately. If their data differ, equal logs lead to different states. So the state keeps a
+//! digest of its beginning, which members compare before they exchange a message.
+//!
+//! A restored cluster must continue above all revisions that clients have seen, also in earlier restores of the same
+//! backup. Only a clock can tell such a revision, and the founders' clocks differ. So their state is *sealed*: it serves
+//! nothing until the first leader has committed the revision. That is its time in microseconds since 1970, which rises
+//! faster than any cluster writes, and which JavaScript still represents exactly.
+
+use super::State;
+use crate::{
+    Machine, MachineError, Reader, Reply,
+    codec::{DecodeError, Decoder},
+    types::Revision,
+};
+
+/// The number of revisions that are skipped if the clock is behind the restored revision.
+const REVISIONS_AHEAD: Revision = 1_000_000_000;
+
+/// The beginning of a cluster. The default is an empty store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// The digest of the imported or restored state; 0 if there was none.
+    pub digest: u64,
+    /// True until the first leader has chosen the revision.
+    pub is_sealed: bool,
+}
+
+impl Origin {
+    /// Appends the origin to `out`: digest u64 | sealed u8.
+    pub fn encode(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.digest.to_le_bytes());
+        out.push(self.is_sealed.into());
+    }
+
+    /// Decodes an origin.
+    pub fn decode(input: &mut Decoder) -> Result<Origin, DecodeError> {
+        let digest = input.u64("the digest of an origin")?;
+        let is_sealed = match input.u8("a seal")? {
+            0 => false,
+            1 => true,
+            _ => return Err(input.error("a seal that is neither 0 nor 1")),
+        };
+        Ok(Origin { digest, is_sealed })
+    }
+}
+
+impl State {
+    /// Makes this state the beginning of a cluster.
+    pub fn begin_cluster(&mut self, is_sealed: bool) {
+        let digest = (self.hash ^ u64::from(is_sealed)).max(1);
+        self.origin = Origin { digest, is_sealed };
+    }
+}
+
+impl Machine {
+    /// Removes the seal, and continues at `revision`. Without a seal nothing happens.
+    pub(crate) async fn unseal(&mut self, revision: Revision) -> Result<Reply, MachineError> {
+        if self.state.origin.is_sealed {
+            self.leave_partial_snapshot().await?;
+            let state = &mut self.state;
+            state.skip_revisions(match revision > state.revision {
+                true => revision,
+                false => state.revision + REVISIONS_AHEAD,
+            });
+            state.origin.is_sealed = false;
+            self.recent.reset(state.revision);
+            self.view.send_modify(|view| {
+                (view.revision, view.compacted) = (state.revision, state.compacted);
+                view.origin = state.origin;
+            });
+            self.skip_shards();
+        }
+        Ok(self.nothing_done())
+    }
+}
+
+impl Reader {
+    /// Returns the digest of the imported or restored data with which the cluster began; `None` if it began empty.
+    pub fn origin(&self) -> Option<u64> {
+        Some(self.view.borrow().origin.digest).filter(|digest| *digest != 0)
+    }
+
+    /// Returns true while a restored state waits for the first leader to choose its revision.
+    pub fn is_sealed(&self) -> bool {
+        self.view.borrow().origin.is_sealed
+    }
+}

@@ -1,0 +1,309 @@
+//! The dispatcher: tells each watch of a shard when it has events.
+//!
+//! Each change is matched once, in an interval tree of the watched ranges. Watches of the same range form a group. A watch
+//! is *armed* until its first event, and costs nothing more until its stream arms it again. So the applier's work does not
+//! grow with the number of watches that are idle or behind.
+//!
+//! The dispatcher hands out revisions, not events. The events are stored once (`events`), and a response shares their keys
+//! and values.
+//!
+//! # Invariants
+//! * The watches learn of a revision before readers see it.
+//! * A watch is either armed in its group, or noted in the inbox of its stream.
+
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use rb_interval_map::{Interval, IntervalMap};
+
+use crate::{KeyRange, RangeEnd, env::task::Notify, kv::cursor::TxnOverlay, types::Revision};
+
+/// The watched ranges of a shard. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Dispatcher(Arc<Mutex<RangeIndex>>);
+
+#[derive(Default)]
+struct RangeIndex {
+    groups: IntervalMap<KeyBound, Arc<Mutex<WatchGroup>>>,
+    /// The last revision that was dispatched.
+    revision: Revision,
+    /// The number of watches that were ever added.
+    added: u64,
+    /// True if the state machine is gone.
+    is_closed: bool,
+}
+
+/// A place between keys.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum KeyBound {
+    /// In front of a key, or just behind it if true.
+    Key(Bytes, bool),
+    /// Behind all keys.
+    End,
+}
+
+/// The watches of one range.
+#[derive(Default)]
+struct WatchGroup {
+    /// The number of watches, armed or not.
+    members: usize,
+    /// The armed watches by their number, each with its inbox and its id there.
+    armed: BTreeMap<u64, (Arc<WokenWatches>, i64)>,
+    /// The last revision that may have changed the range.
+    last: Revision,
+}
+
+/// The *inbox* of a stream: its watches that were woken.
+#[derive(Default)]
+pub(crate) struct WokenWatches {
+    /// Their ids, each with the first revision that may concern it.
+    woken: Mutex<BTreeMap<i64, Revision>>,
+    signal: Notify,
+}
+
+/// The registration of a watch. It ends when this is dropped.
+pub(crate) struct Subscription {
+    dispatcher: Dispatcher,
+    range: Interval<KeyBound>,
+    group: Arc<Mutex<WatchGroup>>,
+    number: u64,
+    inbox: Arc<WokenWatches>,
+    id: i64,
+}
+
+impl Dispatcher {
+    /// Adds an armed watch. Also returns the revision after which it is woken by each change of its range.
+    pub fn subscribe(
+        &self,
+        keys: &KeyRange,
+        inbox: Arc<WokenWatches>,
+        id: i64,
+    ) -> (Subscription, Revision) {
+        let range = interval(keys);
+        let mut index = self.0.lock();
+        let group = index.groups.get(&range).cloned().unwrap_or_else(|| {
+            let group = Arc::<Mutex<WatchGroup>>::default();
+            index.groups.insert(range.clone(), group.clone());
+            group
+        });
+        group.lock().members += 1;
+        index.added += 1;
+        let subscription = Subscription {
+            dispatcher: self.clone(),
+            number: index.added,
+            range,
+            group,
+            inbox,
+            id,
+        };
+        subscription.arm();
+        (subscription, index.revision)
+    }
+
+    /// Wakes the watches that the changes of the next revision concern.
+    pub fn dispatch(&self, changes: &TxnOverlay, revision: Revision) {
+        let mut index = self.0.lock();
+        index.revision = revision;
+        // The smaller of the two sets is searched in the larger one.
+        if index.groups.len() < changes.len() {
+            let groups = index.groups.unsorted_iter();
+            let changed = groups.filter(|(range, _)| has_key(changes, range));
+            changed.for_each(|(_, group)| group.lock().change(revision, revision));
+            return;
+        }
+        index.change_keys(changes.keys(), revision);
+    }
+
+    /// Does the same for a moderate number of keys.
+    pub fn dispatch_keys<'a>(&self, keys: impl Iterator<Item = &'a Bytes>, revision: Revision) {
+        let mut index = self.0.lock();
+        index.revision = revision;
+        if !index.groups.is_empty() {
+            index.change_keys(keys, revision);
+        }
+    }
+
+    /// Wakes all watches for unknown changes up to a revision.
+    pub fn skip_to(&self, revision: Revision) {
+        let mut index = self.0.lock();
+        let first = std::mem::replace(&mut index.revision, revision) + 1;
+        for (_, group) in index.groups.unsorted_iter() {
+            group.lock().change(first, revision);
+        }
+    }
+
+    /// Wakes all watches without a change, so that they check their permissions.
+    pub fn wake_all(&self) {
+        let index = self.0.lock();
+        for (_, group) in index.groups.unsorted_iter() {
+            group.lock().wake(index.revision + 1);
+        }
+    }
+
+    /// Returns true if there is a watch.
+    pub fn is_in_use(&self) -> bool {
+        !self.0.lock().groups.is_empty()
+    }
+
+    /// Tells the watches that no revision follows.
+    pub fn close(&self) {
+        self.0.lock().is_closed = true;
+        self.wake_all();
+    }
+
+    /// Returns true if no revision follows.
+    pub fn is_closed(&self) -> bool {
+        self.0.lock().is_closed
+    }
+}
+
+impl RangeIndex {
+    fn change_keys<'a>(&self, keys: impl Iterator<Item = &'a Bytes>, revision: Revision) {
+        for key in keys {
+            let point = Interval::new(
+                KeyBound::Key(key.clone(), false),
+                KeyBound::Key(key.clone(), true),
+            );
+            let changed = self.groups.find_all_overlap(&point).into_iter();
+            changed.for_each(|(_, group)| group.lock().change(revision, revision));
+        }
+    }
+}
+
+impl WatchGroup {
+    fn change(&mut self, first: Revision, last: Revision) {
+        self.last = last;
+        self.wake(first);
+    }
+
+    fn wake(&mut self, first: Revision) {
+        while let Some((_, (inbox, id))) = self.armed.pop_first() {
+            let mut woken = inbox.woken.lock();
+            woken.insert(id, first);
+            if woken.len() == 1 {
+                inbox.signal.notify_one();
+            }
+        }
+    }
+}
+
+impl WokenWatches {
+    /// Returns true if no watch was woken.
+    pub fn is_empty(&self) -> bool {
+        self.woken.lock().is_empty()
+    }
+
+    /// Waits until a watch may have been woken.
+    pub async fn signalled(&self) {
+        self.signal.notified().await;
+    }
+
+    /// Takes the watches that were woken, each with the first revision that may concern it.
+    pub fn take(&self) -> BTreeMap<i64, Revision> {
+        std::mem::take(&mut self.woken.lock())
+    }
+}
+
+impl Subscription {
+    /// Has the next change wake the watch. Returns the last revision before it that may have changed the range.
+    pub fn arm(&self) -> Revision {
+        let mut group = self.group.lock();
+        let watch = (self.inbox.clone(), self.id);
+        group.armed.insert(self.number, watch);
+        group.last
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let mut index = self.dispatcher.0.lock();
+        let mut group = self.group.lock();
+        group.armed.remove(&self.number);
+        group.members -= 1;
+        if group.members == 0 {
+            index.groups.remove(&self.range);
+        }
+        // Another watch may get the same id.
+        self.inbox.woken.lock().remove(&self.id);
+    }
+}
+
+/// Returns the interval of a range. An empty range stands for its start, which only wakes the watch in vain.
+fn interval(keys: &KeyRange) -> Interval<KeyBound> {
+    let end = match &keys.end {
+        RangeEnd::Before(end) if *end > keys.start => KeyBound::Key(end.clone(), false),
+        RangeEnd::Single | RangeEnd::Before(_) => KeyBound::Key(keys.start.clone(), true),
+        RangeEnd::Unbounded => KeyBound::End,
+    };
+    Interval::new(KeyBound::Key(keys.start.clone(), false), end)
+}
+
+/// Returns true if a key of an interval has changed.
+fn has_key(changes: &TxnOverlay, range: &Interval<KeyBound>) -> bool {
+    let KeyBound::Key(start, _) = &range.low else {
+        return false;
+    };
+    let end = match &range.high {
+        KeyBound::Key(end, true) => Bound::Included(end),
+        KeyBound::Key(end, false) => Bound::Excluded(end),
+        KeyBound::End => Bound::Unbounded,
+    };
+    let mut within = changes.range::<Bytes, _>((Bound::Included(start), end));
+    within.next().is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, prelude::*};
+
+    use super::*;
+    use crate::kv::cursor::Change;
+
+    fn range((start, end): (u8, u8)) -> KeyRange {
+        KeyRange {
+            start: vec![start].into(),
+            end: match end {
+                0..4 => RangeEnd::Single,
+                4 => RangeEnd::Unbounded,
+                _ => RangeEnd::Before(vec![start + end - 4].into()),
+            },
+        }
+    }
+
+    fn deletions(keys: &[u8]) -> TxnOverlay {
+        let change = || Change {
+            operation: 0,
+            to: None,
+            lease_before: 0,
+        };
+        keys.iter()
+            .map(|key| (vec![*key].into(), change()))
+            .collect()
+    }
+
+    proptest! {
+        #[test]
+        fn changes_wake_exactly_the_watches_of_their_keys(
+            steps in vec((vec((0..60_u8, 0..12_u8), 0..30), vec(0..200_i64, 0..40), vec(0..70_u8, 1..6)), 1..8),
+        ) {
+            let (dispatcher, inbox) = (Dispatcher::default(), Arc::<WokenWatches>::default());
+            let (mut watches, mut ids) = (BTreeMap::new(), 0..);
+            for (revision, (added, removed, changed)) in (2..).zip(steps) {
+                for (keys, id) in added.into_iter().map(range).zip(&mut ids) {
+                    watches.insert(id, (dispatcher.subscribe(&keys, inbox.clone(), id).0, keys));
+                }
+                watches.retain(|id, _| !removed.contains(id));
+                dispatcher.dispatch(&deletions(&changed), revision);
+                let concerned = watches.iter().filter(|(_, (_, keys))| changed.iter().any(|key| keys.contains(&vec![*key].into())));
+                let expected: BTreeMap<_, _> = concerned.map(|(id, _)| (*id, revision)).collect();
+                prop_assert_eq!(&inbox.take(), &expected);
+                for id in expected.keys() {
+                    prop_assert_eq!(watches[id].0.arm(), revision);
+                }
+            }
+            watches.clear();
+            prop_assert!(dispatcher.0.lock().groups.is_empty());
+        }
+    }
+}

@@ -1,0 +1,390 @@
+//! Events: the changes of keys in the order of their revisions, for watches.
+//!
+//! The last changes are in memory, once for all watches (`RecentEvents`). Older ones are read from the store by the
+//! revision index (`catch_up`), so a watch that resumes costs as much as the events that it missed. There is no queue per
+//! watch: it is only told that it has events (`dispatcher`), and whoever falls behind reads older ones.
+
+use std::{cmp::Ordering, collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+
+use super::dispatcher::Dispatcher;
+use crate::{
+    COMMAND_BYTES_MAX, KeyRange, KeyValue,
+    env::rare,
+    kv::{
+        cursor::{Change, TxnOverlay},
+        page::answer_bytes,
+    },
+    types::Revision,
+};
+
+/// The number of changes in memory.
+const RECENT_MAX: usize = 16_384;
+
+/// A change of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangeEvent {
+    /// The revision that changed the key.
+    pub revision: Revision,
+    /// The key.
+    pub key: Bytes,
+    /// The key after the change; `None` if it was deleted.
+    pub kv: Option<KeyValue>,
+}
+
+/// Events of a range.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EventPage {
+    /// The events by revision, and by operation within a revision. Those of one revision are on one page.
+    pub events: Vec<ChangeEvent>,
+    /// There are no further events up to this revision.
+    pub through: Revision,
+}
+
+/// The changes of the last revisions. Clones share them.
+#[derive(Clone)]
+pub(crate) struct RecentEvents {
+    recent: Arc<RwLock<Recent>>,
+    /// The watches, which learn of each revision before readers see it.
+    pub dispatcher: Dispatcher,
+}
+
+#[derive(Default)]
+struct Recent {
+    revisions: VecDeque<RevisionEvents>,
+    /// The number of changes.
+    events: usize,
+    bytes: usize,
+    /// The largest size of the changes in bytes.
+    bytes_max: usize,
+    /// All changes after this revision are there.
+    after: Revision,
+}
+
+/// The changes of one revision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RevisionEvents {
+    pub(crate) revision: Revision,
+    /// The changes by key, each with the number of its operation.
+    pub(crate) events: Arc<[(u32, ChangeEvent)]>,
+    bytes: usize,
+}
+
+impl RecentEvents {
+    /// Creates an empty memory for changes of this size.
+    pub fn new(bytes_max: usize) -> Self {
+        let recent = Recent {
+            bytes_max,
+            ..Recent::default()
+        };
+        RecentEvents {
+            recent: Arc::new(recent.into()),
+            dispatcher: Dispatcher::default(),
+        }
+    }
+
+    /// Forgets all changes. The next ones follow `revision`, up to which any key may have changed.
+    pub fn reset(&self, revision: Revision) {
+        self.forget(revision);
+        self.dispatcher.skip_to(revision);
+    }
+
+    fn forget(&self, after: Revision) {
+        let mut recent = self.recent.write();
+        *recent = Recent {
+            after,
+            bytes_max: recent.bytes_max,
+            ..Recent::default()
+        };
+    }
+
+    /// Changes the size of the memory.
+    pub fn resize(&self, bytes_max: usize) {
+        let mut recent = self.recent.write();
+        recent.bytes_max = bytes_max;
+        recent.trim(RECENT_MAX);
+    }
+
+    /// Adds the changes of the next revision, and wakes the watches that they concern.
+    pub fn add(&self, changes: &TxnOverlay, revision: Revision) {
+        let events_max = rare::bound("recent changes", RECENT_MAX, 1);
+        if changes.len() > events_max {
+            self.forget(revision);
+        } else {
+            let added = RevisionEvents::new(changes, revision);
+            self.recent.write().add(added, events_max);
+        }
+        self.dispatcher.dispatch(changes, revision);
+    }
+
+    /// Adds the changes of data shards, from the revision after `before` up to `through`, and wakes the watches that they
+    /// concern.
+    pub fn merge<'a>(
+        &self,
+        shards: impl Iterator<Item = &'a RecentEvents>,
+        before: Revision,
+        through: Revision,
+    ) {
+        let (mut parts, mut is_complete) = (Vec::new(), true);
+        for shard in shards {
+            let recent = shard.recent.read();
+            is_complete &= recent.after <= before;
+            parts.extend(recent.between(before, through).cloned());
+        }
+        let events_max = rare::bound("recent changes", RECENT_MAX, 1);
+        if !is_complete || parts.iter().map(|it| it.events.len()).sum::<usize>() > events_max {
+            return self.reset(through);
+        }
+        parts.sort_by_key(|part| part.revision);
+        for same in parts.chunk_by(|a, b| a.revision == b.revision) {
+            let joined = RevisionEvents::join(same);
+            let keys = joined.events.iter().map(|(_, event)| &event.key);
+            // No round has this revision yet, so a watch that wakes early waits for it.
+            self.dispatcher.dispatch_keys(keys, joined.revision);
+            self.recent.write().add(joined, events_max);
+        }
+    }
+
+    /// Returns an empty memory for the changes of one of so many shards after a revision.
+    pub fn share(&self, shards: usize, after: Revision) -> RecentEvents {
+        let share = RecentEvents::new(self.recent.read().bytes_max / shards);
+        share.forget(after);
+        share
+    }
+
+    /// Adds the next revisions of a shard on another node.
+    pub fn extend(&self, revisions: Vec<RevisionEvents>) {
+        let (mut recent, most) = (
+            self.recent.write(),
+            rare::bound("recent changes", RECENT_MAX, 1),
+        );
+        revisions.into_iter().for_each(|it| recent.add(it, most));
+    }
+
+    /// Forgets the changes up to a revision.
+    pub fn release(&self, through: Revision) {
+        let mut recent = self.recent.write();
+        while (recent.revisions.front()).is_some_and(|it| it.revision <= through) {
+            recent.pop();
+        }
+    }
+
+    /// Returns the changes after a revision and up to another, as far as they are in memory and have about `bytes_max` bytes. Also
+    /// returns the revisions after which they begin and with which they end. A revision that is too large for a message
+    /// between peers counts as no longer in memory.
+    pub fn after(
+        &self,
+        after: Revision,
+        through: Revision,
+        bytes_max: usize,
+    ) -> ([Revision; 2], Vec<RevisionEvents>) {
+        let recent = self.recent.read();
+        let after = recent.after.clamp(after, through);
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        let revision_bytes_max = rare::bound("the size of a sent revision", COMMAND_BYTES_MAX, 64);
+        for changes in recent.between(after, through) {
+            if changes.bytes > revision_bytes_max {
+                return ([changes.revision; 2], Vec::new());
+            }
+            if bytes >= bytes_max {
+                return ([after, changes.revision - 1], taken);
+            }
+            bytes += changes.bytes;
+            taken.push(changes.clone());
+        }
+        ([after, through], taken)
+    }
+
+    /// True if all changes after a revision are in memory.
+    pub fn reaches(&self, revision: Revision) -> bool {
+        self.recent.read().after <= revision
+    }
+
+    /// Returns the events of a range from revision `from` to `through`, of about `bytes_max` bytes. `None` if some of
+    /// these revisions are not in memory.
+    pub fn read(
+        &self,
+        keys: &KeyRange,
+        from: Revision,
+        through: Revision,
+        bytes_max: usize,
+    ) -> Option<EventPage> {
+        let recent = self.recent.read();
+        if from <= recent.after {
+            return None;
+        }
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for changes in recent.between(from - 1, through) {
+            if !events.is_empty() && bytes >= bytes_max {
+                let through = changes.revision - 1;
+                return Some(EventPage { events, through });
+            }
+            let before = events.len();
+            changes.select(keys, &mut events);
+            bytes += events[before..]
+                .iter()
+                .map(ChangeEvent::bytes)
+                .sum::<usize>();
+        }
+        Some(EventPage { events, through })
+    }
+}
+
+impl Recent {
+    /// Returns the revisions after one and up to another.
+    fn between(&self, after: Revision, through: Revision) -> impl Iterator<Item = &RevisionEvents> {
+        let first = self.revisions.partition_point(|it| it.revision <= after);
+        (self.revisions.range(first..)).take_while(move |it| it.revision <= through)
+    }
+
+    /// Adds a revision, and makes room for it.
+    fn add(&mut self, added: RevisionEvents, events_max: usize) {
+        self.events += added.events.len();
+        self.bytes += added.bytes;
+        self.revisions.push_back(added);
+        self.trim(events_max);
+    }
+
+    /// Removes the oldest revisions until the rest is within the limits.
+    fn trim(&mut self, events_max: usize) {
+        let bytes_max = rare::bound("the size of recent changes", self.bytes_max, 256);
+        while (self.events > events_max || self.bytes > bytes_max) && self.pop().is_some() {}
+    }
+
+    /// Removes the oldest revision.
+    fn pop(&mut self) -> Option<RevisionEvents> {
+        let oldest = self.revisions.pop_front()?;
+        self.events -= oldest.events.len();
+        self.bytes -= oldest.bytes;
+        self.after = oldest.revision;
+        Some(oldest)
+    }
+}
+
+impl RevisionEvents {
+    fn new(changes: &TxnOverlay, revision: Revision) -> Self {
+        let event = |(key, change): (&Bytes, &Change)| {
+            let (key, kv) = (key.clone(), change.to.clone());
+            (change.operation, ChangeEvent { revision, key, kv })
+        };
+        RevisionEvents::of(revision, changes.iter().map(event).collect())
+    }
+
+    /// Takes changes that are ordered by key.
+    pub(crate) fn of(revision: Revision, events: Arc<[(u32, ChangeEvent)]>) -> Self {
+        RevisionEvents {
+            revision,
+            bytes: events.iter().map(|(_, event)| event.bytes()).sum(),
+            events,
+        }
+    }
+
+    /// Joins the changes of several shards at one revision.
+    fn join(parts: &[RevisionEvents]) -> Self {
+        if let [only] = parts {
+            return only.clone();
+        }
+        let mut events = Vec::from_iter(parts.iter().flat_map(|part| part.events.iter().cloned()));
+        events.sort_by(|(_, a), (_, b)| a.key.cmp(&b.key));
+        RevisionEvents::of(parts[0].revision, events.into())
+    }
+
+    /// Appends the events of a range, in the order of their operations.
+    fn select(&self, keys: &KeyRange, out: &mut Vec<ChangeEvent>) {
+        match part_within(&self.events, keys, |(_, event)| &event.key) {
+            [] => {}
+            [(_, event)] => out.push(event.clone()),
+            several => {
+                let mut order: Vec<_> = several.iter().collect();
+                order.sort_by_key(|(operation, _)| *operation);
+                out.extend(order.into_iter().map(|(_, event)| event.clone()));
+            }
+        }
+    }
+}
+
+/// Returns the items whose keys lie in a range. The keys of all items must ascend.
+pub(super) fn part_within<'a, 'k, T>(
+    items: &'a [T],
+    keys: &KeyRange,
+    key: impl Fn(&'a T) -> &'k Bytes,
+) -> &'a [T] {
+    let bisect = |items: &'a [T], is_before: &dyn Fn(&Bytes) -> bool| {
+        items.binary_search_by(|item| match is_before(key(item)) {
+            true => Ordering::Less,
+            false => Ordering::Greater,
+        })
+    };
+    let (Ok(first) | Err(first)) = bisect(items, &|key| *key < keys.start);
+    let rest = &items[first..];
+    let (Ok(count) | Err(count)) = bisect(rest, &|key| keys.contains(key));
+    &rest[..count]
+}
+
+impl ChangeEvent {
+    /// Returns true if the key did not exist before.
+    pub(crate) fn is_creation(&self) -> bool {
+        self.kv.as_ref().is_some_and(|kv| kv.version == 1)
+    }
+
+    /// Returns the approximate size in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.key.len() + self.kv.as_ref().map_or(0, answer_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::RangeEnd;
+
+    fn deletions(keys: &[&'static str]) -> TxnOverlay {
+        let change = |(operation, key): (usize, &&'static str)| {
+            let operation = operation as u32;
+            (
+                Bytes::from_static(key.as_bytes()),
+                Change {
+                    operation,
+                    to: None,
+                    lease_before: 0,
+                },
+            )
+        };
+        keys.iter().enumerate().map(change).collect()
+    }
+
+    #[test]
+    fn a_page_has_whole_revisions_in_the_order_of_their_operations() {
+        let recent = RecentEvents::new(16 << 20);
+        recent.reset(1);
+        recent.add(&deletions(&["b", "a"]), 2);
+        recent.add(&deletions(&["c"]), 3);
+        let page = recent.read(&KeyRange::all(), 2, 3, 1).unwrap();
+        let keys: Vec<&[u8]> = page.events.iter().map(|event| &event.key[..]).collect();
+        assert_eq!((keys, page.through), (vec![&b"b"[..], b"a"], 2));
+        assert_eq!(recent.read(&KeyRange::all(), 3, 3, 1).unwrap().through, 3);
+        assert_eq!(
+            recent.read(&KeyRange::all(), 1, 3, 1),
+            None,
+            "older than the memory"
+        );
+        let only = KeyRange {
+            start: Bytes::from_static(b"c"),
+            end: RangeEnd::Single,
+        };
+        let page = recent.read(&only, 2, 3, 100).unwrap();
+        assert_eq!((page.events.len(), page.through), (1, 3));
+    }
+
+    #[test]
+    fn the_oldest_revisions_make_room() {
+        let recent = RecentEvents::new(16 << 20);
+        for revision in 1..=RECENT_MAX as u64 + 1 {
+            recent.add(&deletions(&["a"]), revision);
+        }
+        assert_eq!(recent.read(&KeyRange::all(), 1, 2, 1), None);
+        assert!(recent.read(&KeyRange::all(), 2, 2, 1).is_some());
+    }
+}
