@@ -19,12 +19,8 @@ use crate::{
     codec::DecodeError,
     command::carried_command,
     encode_outcome,
-    kv::{
-        scan_turns::Slices,
-        txn::{Stop, plan},
-    },
+    kv::txn::Stop,
     raft::{Membership, NewMembership},
-    read::reader::View,
     state::{
         FIRST_REVISION, State, carried_hash, revision_times::RevisionTimes, session::Admission,
     },
@@ -176,18 +172,7 @@ impl Machine {
 
     async fn carried_txn(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
         self.leave_partial_snapshot().await?;
-        let (view, leases) = (View::of(&self.state), &self.state.leases);
-        match plan(
-            (&self.db).into(),
-            Some(&self.latest),
-            view,
-            &BOUNDS,
-            leases,
-            txn,
-            Slices::default(),
-        )
-        .await
-        {
+        match self.plan(&BOUNDS, txn).await {
             Ok(mut plan) => {
                 for (operation, change) in (0..).zip(plan.changes.values_mut()) {
                     change.operation = operation;

@@ -4,83 +4,52 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::rules::VersionRules;
 use crate::{
-    Bounds, Command, MachineError, MachineResources, Members, Outcome, Reader, Refusal, Reply,
-    Request, Txn,
+    Command, MachineError, Members, Outcome, Reader, Refusal, Reply,
+    auth::Authoriser,
     codec::DecodeError,
     command::{is_carried_over, version_of_command},
     encode_outcome,
-    env::{rare, task::watch},
-    kv::{
-        latest_keys::LatestKeys,
-        scan_turns::Slices,
-        txn::{Stop, plan},
-    },
-    lease::leases::LeaseChange,
+    env::rare,
+    kv::{txn::Stop, write_batch::KeyWriter},
+    lease::leases::Lessor,
     lsm::Db,
-    permitted_version,
     raft::{Entry, Membership, NewMembership, Payload},
-    read::reader::{ReadCaches, View},
-    sharding::{EntryOutcome, LocalShards, ShardCommand, ShardPhase},
-    since,
-    state::{State, metadata, session::Admission},
-    storage::engine_options::use_formats,
+    read::publisher::ViewPublisher,
+    sharding::{EntryOutcome, LocalShards, ShardCommand},
+    snapshot::install::SnapshotReceiver,
+    state::{State, session::Admission},
+    storage::{engine::MachineStorage, resources::MemoryShare},
     types::{LogPosition, RequestId, Revision},
-    watch::events::RecentEvents,
 };
 
 /// Applies the log of one shard. There is one for a shard, and it has one owner; any number of
 /// [`Reader`]s read what it has applied.
 pub struct Machine {
-    pub(crate) db: Db,
+    /// The storage engine and its flushes.
+    pub(crate) storage: MachineStorage,
+    /// The replicated state that is not in keys.
     pub(crate) state: State,
-    /// The bounds of the present cluster version.
-    pub(crate) bounds: Bounds,
-    /// The bounds of the first one, from which those of all others follow.
-    pub(crate) first_bounds: Bounds,
-    /// The state that readers see; it changes only when all of it is in the engine.
-    pub(crate) view: watch::Sender<View>,
-    /// The metadata of the newest durable flush.
-    pub(crate) durable: watch::Receiver<Bytes>,
-    /// The newest cluster version that this software supports.
-    pub(crate) supported: u32,
-    /// The last entry of the last flush that was begun.
-    pub(crate) frozen: LogPosition,
-    /// The compacted revision in that flush.
-    pub(crate) frozen_compacted: Revision,
-    /// The number of calls of [`Self::reclaim_space`] since a compaction of the history that is not on disk.
-    pub(crate) awaits_flush: u32,
-    /// The revision up to which the engine may remove versions.
-    pub(crate) collected: Revision,
-    /// The last changes, for watches.
-    pub(crate) recent: RecentEvents,
-    /// The keys that were written last, for the next writes.
-    pub(crate) latest: LatestKeys,
-    /// The revision up to which the changes of an unfinished snapshot have arrived; 0 if there is none.
-    pub(crate) received: Revision,
-    /// The number of times that the log continued before the end of such a snapshot.
-    pub(crate) restarts: u64,
-    /// The changes of leases that were not taken yet.
-    pub(crate) lease_changes: Vec<LeaseChange>,
-    /// The number of changes that were written since the applier has yielded for them.
-    pub(crate) unyielded: usize,
-    /// The caches that all readers share.
-    pub(crate) caches: Arc<ReadCaches>,
-    /// The resources that it shares with the other machines of its node.
-    pub(crate) resources: MachineResources,
-    /// The number of machines for which the caches have their size.
-    pub(crate) machines: usize,
-    /// The memory for recent changes of all those machines, in bytes.
-    pub(crate) all_events_bytes: usize,
+    /// The rules of the cluster version.
+    pub(crate) rules: VersionRules,
+    /// The state and the events that readers see.
+    pub(crate) publisher: ViewPublisher,
+    /// The writer of keys.
+    pub(crate) writer: KeyWriter,
+    /// The progress of a snapshot that is being received.
+    pub(super) receiver: SnapshotReceiver,
+    /// The changes of leases.
+    pub(super) lessor: Lessor,
+    /// This machine's share of the memory of its node.
+    pub(crate) memory: MemoryShare,
     /// The data shards on this node, if this is the machine of the system group.
     pub(crate) shards: Arc<LocalShards>,
-    /// False once the engine is known to hold no keys from before a split.
-    pub(crate) may_have_keys: bool,
 }
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        self.recent.dispatcher.close();
+        self.publisher.recent().close();
     }
 }
 
@@ -90,14 +59,9 @@ impl Machine {
         self.state.applied
     }
 
-    /// Returns the last entry whose effect is on disk. The log is not needed up to there.
-    pub fn durable(&self) -> LogPosition {
-        metadata::position(&self.durable.borrow()).expect("every note is written by a machine")
-    }
-
     /// Makes the machine behave like software that supports no later cluster version than this one.
     pub fn set_supported(&mut self, version: u32) {
-        self.supported = version;
+        self.rules.set_supported(version);
     }
 
     /// Returns the cluster version.
@@ -151,13 +115,11 @@ impl Machine {
 
     /// Returns a reader of this machine's data. It works while entries are applied.
     pub fn reader(&self) -> Reader {
-        Reader::new(
-            self.db.clone(),
-            self.view.subscribe(),
-            self.bounds,
-            self.recent.clone(),
-            self.caches.clone(),
-            self.resources.turns.clone(),
+        let turns = self.memory.resources().turns.clone();
+        self.publisher.reader(
+            self.db().clone(),
+            *self.rules.bounds(),
+            turns,
             self.shards.clone(),
         )
     }
@@ -197,14 +159,14 @@ impl Machine {
         data: &Bytes,
     ) -> Result<Outcome, MachineError> {
         self.state.assert_next(at);
-        self.check_version(self.state.version)?;
+        self.rules.check_version(self.state.version)?;
         if data.is_empty() {
             self.state.advance(at, log_time_ms, data, &[]);
             return Ok(Ok(self.nothing_done()));
         }
         self.begin_entry(log_time_ms);
         let undecodable = |error| MachineError::Command { at, error };
-        let needed = version_of_command(data).filter(|needed| *needed <= self.supported);
+        let needed = version_of_command(data).filter(|needed| self.rules.supports(*needed));
         let needed = needed.ok_or_else(|| {
             undecodable(DecodeError {
                 what: "a command of an unknown kind",
@@ -216,7 +178,7 @@ impl Machine {
         let sessions = &self.state.sessions;
         let admission = id.map(|id| sessions.admit(id, command.session_start, at.index));
         if let Some(Admission::Answered(outcome)) = admission {
-            let outcome = self.known_outcome(outcome, &command).await?;
+            let outcome = self.authoriser().known_outcome(outcome, &command).await?;
             rare::probe(match &outcome {
                 Err(Refusal::SessionExpired(_)) => "a request of an expired session was rejected",
                 _ => "a repeated request was answered from its session",
@@ -229,39 +191,13 @@ impl Machine {
             return Ok(outcome);
         }
         let version = self.state.version;
-        let outcome = match self.authorise(&command).await {
+        let outcome = match self.authoriser().authorise(&command).await {
             _ if needed > version => Err(Refusal::VersionTooLow { needed, version }),
             Ok(()) => self.execute(command.request).await?,
             Err(Stop::Refused(refusal)) => Err(refusal),
             Err(Stop::Failed(error)) => return Err(error),
         };
         self.record(at, log_time_ms, data, id, &outcome);
-        Ok(outcome)
-    }
-
-    pub(crate) async fn execute(&mut self, request: Request) -> Result<Outcome, MachineError> {
-        let directive = self.directive_of(&request);
-        let mut outcome = match request {
-            Request::Txn(txn) => self.txn(&txn).await?,
-            Request::Sequence(txn) => Box::pin(self.sequence(&txn)).await?,
-            Request::EnableDeadlines => self.enable_deadlines(),
-            Request::Members(members) => Ok(self.replace_members(members)),
-            Request::Compact(revision) => self.compact(revision),
-            Request::LeaseGrant { id, ttl_s } => self.grant_lease(id, ttl_s),
-            Request::LeaseRevoke(id) => self.revoke_lease(id).await?,
-            Request::LeaseCheckpoint(remaining) => self.checkpoint_leases(&remaining),
-            Request::ClusterVersion(version) => Ok(self.raise_version(version)?),
-            Request::Auth(change) => self.change_users(&change),
-            Request::Alarm { member, is_active } => self.set_alarm(member, is_active),
-            Request::CorruptionAlarm { member, is_active } => {
-                Ok(self.set_corruption_alarm(member, is_active))
-            }
-            Request::Unseal(revision) => Ok(self.unseal(revision).await?),
-            Request::Test(_) => Ok(self.nothing_done()),
-        };
-        if let (Some(directive), Ok(reply)) = (directive, &mut outcome) {
-            reply.revision = self.direct(directive);
-        }
         Ok(outcome)
     }
 
@@ -274,7 +210,7 @@ impl Machine {
         new: &NewMembership,
     ) -> Result<Reply, MachineError> {
         self.state.assert_next(at);
-        self.check_version(self.state.version)?;
+        self.rules.check_version(self.state.version)?;
         let members = match new.context.is_empty() {
             true => self.state.members.clone(),
             false => Members::decode(new.context.clone())
@@ -287,95 +223,26 @@ impl Machine {
         Ok(self.replace_members(members))
     }
 
-    /// Replaces the list of members, without those that take no part. The list before it is not in the
-    /// hash: a node that joins was not told the founders' own.
-    fn replace_members(&mut self, mut members: Members) -> Reply {
-        if std::mem::take(&mut self.state.are_founders_assumed) {
-            self.state.membership = Membership::of_voters(members.iter().map(|member| member.id));
-        }
-        let membership = &self.state.membership;
-        // Unknown to a node that joins, until the entry that adds it.
-        if !membership.is_empty() {
-            members.retain(|id| membership.contains(id));
-        }
-        self.forget_alarms(&members);
-        self.state.members = members;
-        self.nothing_done()
+    /// Takes the log time of the entry that is about to be applied.
+    pub(crate) fn begin_entry(&self, log_time_ms: u64) {
+        let now_ms = self.state.log_time_ms.max(log_time_ms);
+        self.publisher.deadlines().set_now_ms(now_ms);
     }
 
-    /// Raises the cluster version, if every member supports it; otherwise nothing happens. Errors: this
-    /// software does not support it, and cannot apply what follows.
-    fn raise_version(&mut self, version: u32) -> Result<Reply, MachineError> {
-        let members = &self.state.members;
-        // Entries about earlier versions keep the outcome that they had.
-        let is_supported = version <= members.supported_version()
-            || version == since::MAJORITY_SUFFICES && version <= permitted_version(members)
-            || self.state.role.phase() == ShardPhase::Part;
-        if version > self.state.version && is_supported {
-            self.check_version(version)?;
-            self.state.version = version;
-            self.bounds = self.first_bounds.at(version);
-            use_formats(&self.db, version);
-            self.view.send_modify(|view| view.version = version);
-        }
-        Ok(self.nothing_done())
+    /// Returns the log time of that entry; `None` if keys cannot have deadlines.
+    pub(crate) fn deadline_time(&self) -> Option<u64> {
+        let has_deadlines = self.state.leases.has_deadlines();
+        has_deadlines.then(|| self.publisher.deadlines().now_ms())
     }
 
-    pub(crate) fn check_version(&self, cluster: u32) -> Result<(), MachineError> {
-        let supported = self.supported;
-        match cluster <= supported {
-            true => Ok(()),
-            false => Err(MachineError::VersionTooOld { cluster, supported }),
-        }
+    /// Returns the storage engine.
+    pub(crate) fn db(&self) -> &Db {
+        self.storage.db()
     }
 
-    /// Begins a flush if the memtable is full. To be called between entries. Waits while too many flushes
-    /// are under way, and briefly while flushes and compactions fall behind.
-    pub async fn settle(&mut self) -> Result<(), MachineError> {
-        self.db.delay_writes().await;
-        self.collect_garbage();
-        if self.db.wants_freeze() {
-            Box::pin(self.freeze()).await?;
-        }
-        Ok(())
-    }
-
-    /// The time that the state machine has waited for flushes and compactions so far, in microseconds.
-    pub fn stalled_us(&self) -> u64 {
-        self.db.stalled_us()
-    }
-
-    /// Begins a flush now, so that the log can be cut. Waits while too many are under way.
-    pub async fn checkpoint(&mut self) -> Result<(), MachineError> {
-        if self.frozen != self.state.applied {
-            Box::pin(self.freeze()).await?;
-        }
-        Ok(())
-    }
-
-    pub(crate) async fn freeze(&mut self) -> Result<(), MachineError> {
-        self.db.freeze(self.state.encode()).await?;
-        self.frozen = self.state.applied;
-        self.frozen_compacted = self.state.compacted;
-        Ok(())
-    }
-
-    pub(crate) async fn txn(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
-        if !self.state.settings.alarms.is_empty() && txn.may_put() {
-            return Ok(Err(Refusal::NoSpace));
-        }
-        self.leave_partial_snapshot().await?;
-        let (view, leases) = (View::of(&self.state), &self.state.leases);
-        let (latest, slices) = (Some(&self.latest), Slices::default());
-        let (db, txn) = ((&self.db).into(), txn.at_time(self.deadline_time()));
-        match plan(db, latest, view, &self.bounds, leases, &txn, slices).await {
-            Ok(plan) => {
-                self.write(plan.changes, plan.reply.revision).await;
-                Ok(Ok(plan.reply))
-            }
-            Err(Stop::Refused(refusal)) => Ok(Err(refusal)),
-            Err(Stop::Failed(error)) => Err(error),
-        }
+    /// Returns the authoriser for the next entry.
+    pub(crate) fn authoriser(&self) -> Authoriser<'_> {
+        Authoriser::new(self.db(), &self.state)
     }
 
     /// Advances the state past an entry that was applied for the first time, and keeps its outcome for a
@@ -396,7 +263,7 @@ impl Machine {
             // A refusal is kept as well: the client was told that nothing was done, so the same
             // request must not be done later, when the reason may be gone.
             let sessions = &mut self.state.sessions;
-            sessions.record(&self.bounds, id, at.index, &encoded, revision);
+            sessions.record(self.rules.bounds(), id, at.index, &encoded, revision);
         }
     }
 

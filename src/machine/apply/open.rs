@@ -2,17 +2,23 @@
 
 use std::sync::Arc;
 
+use super::rules::VersionRules;
 use crate::{
-    Bounds, Machine, MachineError, MachineResources, VERSION,
+    Bounds, Machine, MachineError, MachineResources,
     config::Limits,
-    env::{Disk, task::watch},
-    kv::latest_keys::LatestKeys,
+    env::Disk,
+    kv::write_batch::KeyWriter,
+    lease::leases::Lessor,
     lsm::Db,
-    read::reader::{ReadCaches, View},
+    read::publisher::ViewPublisher,
     sharding::LocalShards,
+    snapshot::install::SnapshotReceiver,
     state::{FIRST_REVISION, State, metadata},
-    storage::engine_options::{options, use_formats},
-    watch::events::RecentEvents,
+    storage::{
+        engine::MachineStorage,
+        engine_options::{options, use_formats},
+        resources::MemoryShare,
+    },
 };
 
 /// The memory for watches is this part of that for messages: for recent changes, and as much for those that catch up.
@@ -51,14 +57,9 @@ impl Machine {
         let db = Db::open_sharing(disk, dir, options(limits), resources.engine.clone()).await?;
         let state = State::decode(db.metadata()).map_err(metadata::bad_metadata)?;
         db.compact_history(state.compacted);
-        let (view, _) = watch::channel(View::of(&state));
         use_formats(&db, state.version);
-        let (all_events_bytes, machines) = (
-            limits.message_bytes_max / MESSAGES_PER_EVENTS,
-            resources.machines(),
-        );
-        let events_bytes = all_events_bytes / machines;
-        let recent = RecentEvents::new(events_bytes);
+        let memory = MemoryShare::new(resources, limits.message_bytes_max / MESSAGES_PER_EVENTS);
+        let publisher = ViewPublisher::new(&state, memory.events_bytes());
         let shards = Arc::<LocalShards>::default();
         // The events of data shards are merged from the beginning, which skips to where they are.
         let whole_until = state
@@ -66,33 +67,18 @@ impl Machine {
             .order()
             .map_or(state.revision, |_| FIRST_REVISION);
         shards.replace(&state.role, state.applied.index, whole_until);
-        recent.reset(whole_until);
-        let caches = Arc::new(ReadCaches::new(events_bytes));
-        caches.deadlines.reset(state.log_time_ms);
+        publisher.recent().reset(whole_until);
+        publisher.deadlines().reset(state.log_time_ms);
         Ok(Machine {
-            durable: db.durable_metadata(),
-            supported: VERSION,
-            frozen: state.applied,
-            frozen_compacted: state.compacted,
-            awaits_flush: 0,
-            collected: state.compacted,
-            bounds: bounds.at(state.version),
-            first_bounds: bounds,
-            recent,
-            latest: LatestKeys::new(),
-            received: 0,
-            restarts: 0,
-            lease_changes: state.leases.all().collect(),
-            unyielded: 0,
-            caches,
-            resources,
-            machines,
-            all_events_bytes,
+            storage: MachineStorage::new(db, &state),
+            rules: VersionRules::new(bounds, state.version),
+            writer: KeyWriter::new(),
+            receiver: SnapshotReceiver::default(),
+            lessor: Lessor::new(&state.leases),
+            publisher,
+            memory,
             shards,
-            may_have_keys: true,
-            db,
             state,
-            view,
         })
     }
 }

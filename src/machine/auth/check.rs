@@ -12,19 +12,33 @@
 use super::{Access, AuthStore, Caller, User};
 use crate::{
     env::rare,
+    lsm::Db,
     machine::{
-        Command, Expiry, KeyRange, Machine, MachineError, Op, OpResult, Outcome, Refusal, Request,
-        Txn,
+        Command, Expiry, KeyRange, MachineError, Op, OpResult, Outcome, Refusal, Request, Txn,
         kv::{keyspace::Keyspace, txn::Stop},
         lease::leases::attached_keys,
         read::reader::View,
         since,
     },
+    state::State,
 };
 
-impl Machine {
+/// Checks commands with the users and the keys of a state.
+pub(crate) struct Authoriser<'a> {
+    /// The engine, which has the keys of leases.
+    db: &'a Db,
+    /// The state before the command.
+    state: &'a State,
+}
+
+impl<'a> Authoriser<'a> {
+    /// Returns the authoriser for the entry that follows a state.
+    pub fn new(db: &'a Db, state: &'a State) -> Self {
+        Authoriser { db, state }
+    }
+
     /// Errors: the caller of a command may not do this, by the users and roles as of this place in the log.
-    pub(crate) async fn authorise(&self, command: &Command) -> Result<(), Stop> {
+    pub async fn authorise(&self, command: &Command) -> Result<(), Stop> {
         if !self.state.settings.auth.is_enabled() {
             return Ok(());
         }
@@ -39,15 +53,15 @@ impl Machine {
         let (auth, caller) = (&self.state.settings.auth, &command.caller);
         match &command.request {
             Request::Txn(txn) | Request::Sequence(txn) => {
-                check_txn((&self.db).into(), &View::of(&self.state), caller, txn).await?;
+                check_txn(self.db.into(), &View::of(self.state), caller, txn).await?;
             }
             // The data shards have its keys, which the gateway has checked.
             Request::LeaseRevoke(_) if self.state.role.order().is_some() => {
                 auth.check_user(caller)?;
             }
             Request::LeaseRevoke(id) => {
-                let view = View::of(&self.state);
-                check_lease((&self.db).into(), &view, caller, Access::Write, *id).await?;
+                let view = View::of(self.state);
+                check_lease(self.db.into(), &view, caller, Access::Write, *id).await?;
             }
             Request::LeaseGrant { .. } => auth.check_user(caller)?,
             Request::Compact(_)
@@ -69,7 +83,7 @@ impl Machine {
 
     /// Returns the outcome of a request that was applied before. A caller that may not do it any more, or never might, does
     /// not see the keys in it.
-    pub(crate) async fn known_outcome(
+    pub async fn known_outcome(
         &self,
         outcome: Outcome,
         command: &Command,

@@ -32,7 +32,7 @@ use std::{
 use bytes::Bytes;
 
 pub use change::{Access, AuthChange, Permission};
-pub(super) use check::{check_lease, check_txn};
+pub(super) use check::{Authoriser, check_lease, check_txn};
 pub(super) use codec::{auth_change, put_auth_change, text};
 pub use error::AuthError;
 pub use imported::ImportedUsers;

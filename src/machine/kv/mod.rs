@@ -1,5 +1,7 @@
 //! Keys and their versions: the layout in the storage engine, and the transactions that read and write them.
 //!
+//! `KeyWriter` plans and writes all changes that entries make (`write_batch`).
+//!
 //! # Data model
 //!
 //! The data model is that of etcd v3. An empty store is at revision 1. Every transaction that changes
@@ -11,7 +13,7 @@
 //! A transaction evaluates its comparisons, then executes one of two lists of operations in order. Later
 //! operations see the writes of earlier ones, which are collected in an overlay (`txn`, `cursor`). The
 //! changes are written at one revision, once the whole reply is known, and become visible to
-//! readers when all are in the memtable (`apply`). A refused transaction leaves no trace. A key has one
+//! readers when all are in the memtable (`write_batch`). A refused transaction leaves no trace. A key has one
 //! version per revision, so two writes of a key in one transaction are refused. Deleting a range twice is
 //! allowed. A range in a transaction is complete, or the transaction is refused; so it is also sorted and filtered
 //! here (`selection`). A `sequence` has many writes with a revision each.
@@ -39,7 +41,7 @@ pub(crate) mod keyspace;
 pub(crate) mod latest_keys;
 pub(crate) mod mvcc;
 pub(crate) mod page;
-mod prefetch;
+pub(crate) mod prefetch;
 pub(crate) mod scan_turns;
 pub(crate) mod selection;
 pub(crate) mod sequence;

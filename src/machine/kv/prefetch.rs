@@ -6,28 +6,24 @@
 use bytes::Bytes;
 
 use super::mvcc;
-use crate::{
-    Command, Machine, Op, Reader, Request, ShardCommand, lsm::Db, sharding::inner_command,
-};
+use crate::{Command, Op, Reader, Request, ShardCommand, lsm::Db, sharding::inner_command};
 
-impl Machine {
-    /// Prefetches the keys of entries that are about to be applied: the first of each range, and none of nested
-    /// transactions.
-    pub fn prefetch<'a>(&self, entries: impl Iterator<Item = &'a Bytes>) {
-        for data in entries.take_while(|_| self.db.wants_prefetch()) {
-            let inner = ShardCommand::is_one(data).then(|| inner_command(data));
-            let data = inner.flatten().unwrap_or_else(|| data.clone());
-            let request = Command::decode(data).map(|command| command.request);
-            let Ok(Request::Txn(txn) | Request::Sequence(txn)) = request else {
-                continue;
-            };
-            let compared = txn.compares.iter().map(|compare| &compare.key);
-            let mut last = None;
-            for key in compared.chain(txn.success.iter().filter_map(first_key)) {
-                // Most transactions write the key that they have compared.
-                if last.replace(key) != Some(key) {
-                    prefetch(&self.db, key);
-                }
+/// Prefetches the keys of entries that are about to be applied: the first of each range, and none of nested
+/// transactions.
+pub(crate) fn prefetch_entries<'a>(db: &Db, entries: impl Iterator<Item = &'a Bytes>) {
+    for data in entries.take_while(|_| db.wants_prefetch()) {
+        let inner = ShardCommand::is_one(data).then(|| inner_command(data));
+        let data = inner.flatten().unwrap_or_else(|| data.clone());
+        let request = Command::decode(data).map(|command| command.request);
+        let Ok(Request::Txn(txn) | Request::Sequence(txn)) = request else {
+            continue;
+        };
+        let compared = txn.compares.iter().map(|compare| &compare.key);
+        let mut last = None;
+        for key in compared.chain(txn.success.iter().filter_map(first_key)) {
+            // Most transactions write the key that they have compared.
+            if last.replace(key) != Some(key) {
+                prefetch(db, key);
             }
         }
     }

@@ -13,13 +13,14 @@ use bytes::Bytes;
 use super::{
     cursor::{Change, TxnOverlay},
     mvcc,
-    scan_turns::Slices,
-    txn::{Stop, plan},
-    write_batch::{put_change, put_place},
+    txn::Stop,
+    write_batch::KeyWriter,
 };
 use crate::{
-    KeyValue, Machine, MachineError, Op, Outcome, RangeEnd, Refusal, Reply, Txn,
-    env::task::yield_now, lsm::ValuePart, read::reader::View, types::Revision,
+    Bounds, KeyValue, Op, RangeEnd, Refusal, Txn,
+    lsm::{Db, ValuePart},
+    state::State,
+    types::Revision,
 };
 
 /// The most writes of a sequence. They are applied without a pause. All replicas must agree on it.
@@ -69,67 +70,33 @@ impl Txn {
     }
 }
 
-impl Machine {
-    /// Applies a sequence. The reply has no results.
-    pub(crate) async fn sequence(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
-        if !self.state.settings.alarms.is_empty() && txn.may_put() {
-            return Ok(Err(Refusal::NoSpace));
-        }
-        self.leave_partial_snapshot().await?;
-        let planned = self.plan_steps(&txn.at_time(self.deadline_time())).await;
-        let steps = match planned {
-            Ok(Some(steps)) => steps,
-            Ok(None) => return Ok(Ok(self.conditions_failed())),
-            Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
-            Err(Stop::Failed(error)) => return Err(error),
-        };
-        // Nothing is awaited from the first write on, so the entry is applied wholly or not at all.
-        self.unyielded += txn.success.len();
-        if self.unyielded >= SEQUENCE_WRITES_MAX {
-            self.unyielded = 0;
-            yield_now().await;
-        }
-        for changes in &steps {
-            let revision = self.state.revision + 1;
-            for (key, change) in changes {
-                put_change(&self.db, key, change, revision);
-                put_place(&self.db, key, change, revision);
-            }
-            self.show(changes, revision);
-        }
-        Ok(Ok(self.nothing_done()))
-    }
-
-    /// Returns the reply to a sequence that has had no effect, and may be computed again.
-    pub(crate) fn conditions_failed(&self) -> Reply {
-        Reply {
-            succeeded: false,
-            ..self.nothing_done()
-        }
-    }
-
+impl KeyWriter {
     /// Returns the changes of the steps that have some; `None` if a condition fails.
-    async fn plan_steps(&self, txn: &Txn) -> Result<Option<Vec<TxnOverlay>>, Stop> {
+    pub async fn plan_steps(
+        &self,
+        db: &Db,
+        state: &State,
+        bounds: &Bounds,
+        txn: &Txn,
+    ) -> Result<Option<Vec<TxnOverlay>>, Stop> {
         let conditions = Txn {
             compares: txn.compares.clone(),
             ..Txn::default()
         };
-        let (db, view, leases) = ((&self.db).into(), View::of(&self.state), &self.state.leases);
-        let (latest, slices) = (Some(&self.latest), Slices::default());
-        let checked = plan(db, latest, view, &self.bounds, leases, &conditions, slices).await?;
+        let checked = self.plan(db, state, bounds, &conditions).await?;
         if !checked.reply.succeeded {
             return Ok(None);
         }
         let (mut keys, mut steps) = (BTreeMap::<&Bytes, Option<KeyValue>>::new(), Vec::new());
         for step in &txn.success {
-            let revision = self.state.revision + 1 + steps.len() as Revision;
+            let revision = state.revision + 1 + steps.len() as Revision;
             let mut changes = TxnOverlay::new();
             for (key, content) in writes_of(step).iter().filter_map(effect_of) {
-                let before = match keys.remove(key).or_else(|| self.latest.get(key).map(Some)) {
+                let before = match keys.remove(key).or_else(|| self.latest(key).map(Some)) {
                     Some(known) => known,
-                    None => mvcc::read(db, key, self.state.revision, ValuePart::Head).await?,
+                    None => mvcc::read(db.into(), key, state.revision, ValuePart::Head).await?,
                 };
-                if let Some((_, id)) = content.filter(|(_, id)| !leases.can_have_keys(*id)) {
+                if let Some((_, id)) = content.filter(|(_, id)| !state.leases.can_have_keys(*id)) {
                     return Err(Refusal::LeaseNotFound(id).into());
                 }
                 let to = content.map(|(value, lease)| KeyValue {

@@ -1,26 +1,90 @@
 //! The versions that a transaction writes into the storage engine.
 
+use bytes::Bytes;
+
 use super::{
     cursor::{Change, TxnOverlay},
+    latest_keys::LatestKeys,
     mvcc,
+    scan_turns::Slices,
+    sequence::SEQUENCE_WRITES_MAX,
+    txn::{Stop, TxnPlan, plan},
 };
 use crate::{
-    Machine,
+    Bounds, KeyValue, Txn,
     env::{
         rare,
         task::{spawn, yield_now},
     },
     lsm::Db,
+    read::{publisher::ViewPublisher, reader::View},
+    state::State,
+    storage::engine::MachineStorage,
     types::Revision,
 };
 
 /// The number of changes after which the applier yields.
 const SLICE_CHANGES: usize = 1_024;
 
-impl Machine {
+/// Plans and writes the changes of keys. It knows the keys that it wrote last, and yields between slices of its work.
+pub(crate) struct KeyWriter {
+    /// The keys that were written last, for the next writes.
+    latest: LatestKeys,
+    /// The number of changes that were written since the applier has yielded for them.
+    unyielded: usize,
+}
+
+impl KeyWriter {
+    /// Creates a writer that knows no keys.
+    pub fn new() -> Self {
+        KeyWriter {
+            latest: LatestKeys::new(),
+            unyielded: 0,
+        }
+    }
+
+    /// Returns a key that was written recently, with an empty value; `None` if it must be read from the engine.
+    pub(super) fn latest(&self, key: &Bytes) -> Option<KeyValue> {
+        self.latest.get(key)
+    }
+
+    /// Forgets the keys that were written last. To be called when the engine has other contents.
+    pub fn forget_keys(&mut self) {
+        self.latest.clear();
+    }
+
+    /// Evaluates a transaction at the revision of the state. Nothing is written.
+    pub async fn plan(
+        &self,
+        db: &Db,
+        state: &State,
+        bounds: &Bounds,
+        txn: &Txn,
+    ) -> Result<TxnPlan, Stop> {
+        let view = View::of(state);
+        let latest = Some(&self.latest);
+        plan(
+            db.into(),
+            latest,
+            view,
+            bounds,
+            &state.leases,
+            txn,
+            Slices::default(),
+        )
+        .await
+    }
+
     /// Writes the changes as versions at `revision`, their leases, and their order into the revision index. Then lets readers
     /// see them: all or none. Many changes are written in slices, which stay invisible because every read names a revision.
-    pub(crate) async fn write(&mut self, changes: TxnOverlay, revision: Revision) {
+    pub async fn write(
+        &mut self,
+        storage: &MachineStorage,
+        state: &mut State,
+        publisher: &ViewPublisher,
+        changes: TxnOverlay,
+        revision: Revision,
+    ) {
         if changes.is_empty() {
             return;
         }
@@ -33,25 +97,57 @@ impl Machine {
             if number > 0 && number.is_multiple_of(slice) {
                 yield_now().await;
             }
-            put_change(&self.db, key, change, revision);
-            put_place(&self.db, key, change, revision);
+            put_change(storage.db(), key, change, revision);
+            put_place(storage.db(), key, change, revision);
         }
         self.unyielded += changes.len();
-        self.show(&changes, revision);
+        self.show(state, publisher, &changes, revision);
         if changes.len() > slice {
             spawn(drop_in_slices(changes));
         }
     }
 
+    /// Writes the steps of a sequence, each at the next revision, and lets readers see them. `count` is the number of steps
+    /// in the request, with those that change nothing.
+    pub async fn write_steps(
+        &mut self,
+        db: &Db,
+        state: &mut State,
+        publisher: &ViewPublisher,
+        steps: &[TxnOverlay],
+        count: usize,
+    ) {
+        // Nothing is awaited from the first write on, so the entry is applied wholly or not at all.
+        self.unyielded += count;
+        if self.unyielded >= SEQUENCE_WRITES_MAX {
+            self.unyielded = 0;
+            yield_now().await;
+        }
+        for changes in steps {
+            let revision = state.revision + 1;
+            for (key, change) in changes {
+                put_change(db, key, change, revision);
+                put_place(db, key, change, revision);
+            }
+            self.show(state, publisher, changes, revision);
+        }
+    }
+
     /// Lets readers and watches see a revision whose changes are in the engine.
-    pub(super) fn show(&mut self, changes: &TxnOverlay, revision: Revision) {
-        self.recent.add(changes, revision);
+    fn show(
+        &mut self,
+        state: &mut State,
+        publisher: &ViewPublisher,
+        changes: &TxnOverlay,
+        revision: Revision,
+    ) {
+        publisher.recent().add(changes, revision);
         self.latest.update(changes);
-        self.state.revision = revision;
-        self.view.send_modify(|view| view.revision = revision);
-        if self.state.leases.has_deadlines() {
+        state.revision = revision;
+        publisher.update(|view| view.revision = revision);
+        if state.leases.has_deadlines() {
             let stored = changes.values().flat_map(|change| &change.to);
-            stored.for_each(|kv| self.caches.deadlines.record(kv.lease));
+            stored.for_each(|kv| publisher.deadlines().record(kv.lease));
         }
     }
 }

@@ -32,8 +32,7 @@ use std::{
 use bytes::Bytes;
 
 use crate::{
-    Compare, GrantedLease, KeyRange, Machine, MachineError, Op, QueryError, Reader, Relation,
-    Target, Txn,
+    Compare, GrantedLease, KeyRange, MachineError, Op, QueryError, Reader, Relation, Target, Txn,
     kv::{keyspace::Keyspace, mvcc, scan_turns::Slices},
     lsm::ValuePart,
     types::Revision,
@@ -220,25 +219,21 @@ impl DeadlineBoard {
         self.earliest_ms.store(0, SeqCst);
     }
 
+    /// Sets the log time of the entry that is about to be applied.
+    pub fn set_now_ms(&self, now_ms: u64) {
+        self.now_ms.store(now_ms, SeqCst);
+    }
+
+    /// Returns the log time of the entry that is being applied, or of the last one.
+    pub fn now_ms(&self) -> u64 {
+        self.now_ms.load(SeqCst)
+    }
+
     /// Records the lease of a key that readers can see.
     pub fn record(&self, lease: i64) {
         if let Some(Expiry::At(ms)) = Expiry::of(lease) {
             self.earliest_ms.fetch_min(ms, SeqCst);
         }
-    }
-}
-
-impl Machine {
-    /// Takes the log time of the entry that is about to be applied.
-    pub(crate) fn begin_entry(&self, log_time_ms: u64) {
-        let now_ms = self.state.log_time_ms.max(log_time_ms);
-        self.caches.deadlines.now_ms.store(now_ms, SeqCst);
-    }
-
-    /// Returns the log time of that entry; `None` if keys cannot have deadlines.
-    pub(crate) fn deadline_time(&self) -> Option<u64> {
-        let has_deadlines = self.state.leases.has_deadlines();
-        has_deadlines.then(|| self.caches.deadlines.now_ms.load(SeqCst))
     }
 }
 
@@ -251,7 +246,7 @@ impl Reader {
 
     /// Returns the log time of a committed entry that is at least as late as all that this reader sees.
     pub fn log_time_ms(&self) -> u64 {
-        self.caches.deadlines.now_ms.load(SeqCst)
+        self.caches.deadlines.now_ms()
     }
 
     /// Returns true unless it is known that no key of this machine has a deadline.

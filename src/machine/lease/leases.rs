@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use super::deadlines::RESERVED_LEASES;
 use crate::{
-    Access, KeyRange, Machine, MachineError, Outcome, QueryError, Refusal,
+    Access, KeyRange, MachineError, QueryError, Refusal,
     auth::check_lease,
     codec::{DecodeError, Decoder, put_varint},
     env::rare,
@@ -124,6 +124,15 @@ impl Leases {
         Ok(lease)
     }
 
+    /// Lets keys have deadlines. Errors: a lease has one of their ids.
+    pub fn enable_deadlines(&mut self) -> Result<(), Refusal> {
+        if let Some((id, _)) = self.by_id.range(RESERVED_LEASES).next() {
+            return Err(Refusal::LeaseExists(*id));
+        }
+        self.has_deadlines = true;
+        Ok(())
+    }
+
     /// Adds a lease that another store has granted.
     pub fn import(&mut self, id: i64, lease: GrantedLease) -> Result<(), Refusal> {
         self.grant(id, lease.ttl_s)?;
@@ -168,63 +177,57 @@ impl Leases {
     }
 }
 
-impl Machine {
-    /// Takes the changes of leases since the last call. After the start and after a snapshot, these are all leases.
-    pub fn take_lease_changes(&mut self) -> Vec<LeaseChange> {
-        std::mem::take(&mut self.lease_changes)
-    }
+/// Grants, records and ends the leases of a state, and keeps these changes for the timers of its node.
+pub(crate) struct Lessor {
+    /// The changes of leases that were not taken yet.
+    changes: Vec<LeaseChange>,
+}
 
-    /// Creates a lease.
-    pub(crate) fn grant_lease(&mut self, id: i64, ttl_s: u64) -> Outcome {
-        let lease = self.state.leases.grant(id, ttl_s)?;
-        self.lease_changes.push(LeaseChange::Set(id, lease));
-        Ok(self.nothing_done())
-    }
-
-    /// Lets keys have deadlines. Errors: a lease has one of their ids.
-    pub(crate) fn enable_deadlines(&mut self) -> Outcome {
-        if let Some((id, _)) = self.state.leases.by_id.range(RESERVED_LEASES).next() {
-            return Err(Refusal::LeaseExists(*id));
+impl Lessor {
+    /// Begins with the leases of a state that was opened. They are the first changes.
+    pub fn new(leases: &Leases) -> Self {
+        Lessor {
+            changes: leases.all().collect(),
         }
-        self.state.leases.has_deadlines = true;
-        self.view.send_modify(|view| view.has_deadlines = true);
-        Ok(self.nothing_done())
     }
 
-    /// Ends a lease and deletes its keys, all at one revision.
-    pub(crate) async fn revoke_lease(&mut self, id: i64) -> Result<Outcome, MachineError> {
-        if !self.state.leases.contains(id) {
-            return Ok(Err(Refusal::LeaseNotFound(id)));
-        }
-        self.leave_partial_snapshot().await?;
-        let (db, first) = ((&self.db).into(), self.state.role.first_place());
-        let changes = match self.state.role.order() {
-            // The data shards have the keys.
-            Some(_) => TxnOverlay::new(),
-            None => deletions(db, id, self.state.revision, first).await?,
-        };
-        let mut reply = self.nothing_done();
-        reply.revision += u64::from(!changes.is_empty());
-        self.write(changes, reply.revision).await;
-        self.state.leases.by_id.remove(&id);
-        self.lease_changes.push(LeaseChange::Ended(id));
-        Ok(Ok(reply))
+    /// Continues with the leases of a snapshot.
+    pub fn replace(&mut self, leases: &Leases) {
+        self.changes = vec![LeaseChange::Replaced];
+        self.changes.extend(leases.all());
+    }
+
+    /// Takes the changes since the last call.
+    pub fn take_changes(&mut self) -> Vec<LeaseChange> {
+        std::mem::take(&mut self.changes)
+    }
+
+    /// Creates a lease. Errors: the id is taken, or there are too many leases.
+    pub fn grant(&mut self, leases: &mut Leases, id: i64, ttl_s: u64) -> Result<(), Refusal> {
+        let lease = leases.grant(id, ttl_s)?;
+        self.changes.push(LeaseChange::Set(id, lease));
+        Ok(())
+    }
+
+    /// Ends a lease whose keys were deleted.
+    pub fn end(&mut self, leases: &mut Leases, id: i64) {
+        leases.by_id.remove(&id);
+        self.changes.push(LeaseChange::Ended(id));
     }
 
     /// Records the remaining times of leases, in seconds; 0 for all of it. Leases that have ended are left out.
-    pub(crate) fn checkpoint_leases(&mut self, remaining: &[(i64, u64)]) -> Outcome {
+    pub fn checkpoint(&mut self, leases: &mut Leases, remaining: &[(i64, u64)]) {
         for (id, remaining_s) in remaining {
-            if let Some(lease) = self.state.leases.by_id.get_mut(id) {
+            if let Some(lease) = leases.by_id.get_mut(id) {
                 lease.remaining_s = (*remaining_s).min(lease.ttl_s);
-                self.lease_changes.push(LeaseChange::Set(*id, *lease));
+                self.changes.push(LeaseChange::Set(*id, *lease));
             }
         }
-        Ok(self.nothing_done())
     }
 }
 
 /// Returns the deletions of all keys of a lease, at the places from `first` on.
-async fn deletions(
+pub(crate) async fn deletions(
     db: Keyspace<'_>,
     id: i64,
     at: Revision,

@@ -4,6 +4,8 @@
 //! that revision. It reads again if a snapshot or a compaction has overtaken it (`reader`). Lists use the results of earlier
 //! ones (`listing`). `key_reads` reads several single keys, and `key_hash` computes a checksum of all.
 //!
+//! The machine changes the view through its `ViewPublisher`, which also creates the readers (`publisher`).
+//!
 //! # Left out
 //!
 //! * An index with counts. A response contains the number of keys in the range, as in etcd, so the first page
@@ -15,5 +17,6 @@ pub(crate) mod hot_ranges;
 pub(crate) mod key_hash;
 pub(crate) mod key_reads;
 mod listing;
+pub(crate) mod publisher;
 mod range_summaries;
 pub(crate) mod reader;

@@ -4,8 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{count_cache::CountCache, hot_ranges::HotRanges, range_summaries::RangeSummaries};
 use crate::{
-    Bounds, Caller, ChangeEvent, ClusterSettings, EventPage, KeyRange, KeyValue, MachineError,
-    Page, Query, QueryError, Reply, Txn,
+    Bounds, Caller, ClusterSettings, Page, Query, QueryError, Reply, Txn,
     auth::check_txn,
     env::{rare, task::watch},
     kv::{
@@ -38,9 +37,9 @@ pub struct Reader {
 
 /// The results of earlier reads, which all readers of a shard share.
 pub(crate) struct ReadCaches {
-    pub counts: CountCache,
-    pub summaries: RangeSummaries,
-    pub hot: HotRanges,
+    pub(super) counts: CountCache,
+    pub(super) summaries: RangeSummaries,
+    pub(super) hot: HotRanges,
     pub history: HistoryCache,
     pub deadlines: DeadlineBoard,
 }
@@ -119,7 +118,7 @@ impl View {
 }
 
 impl Reader {
-    pub(crate) fn new(
+    pub(super) fn new(
         db: Db,
         view: watch::Receiver<View>,
         bounds: Bounds,
@@ -265,87 +264,6 @@ impl Reader {
             let planned = plan(db, None, view.clone(), &self.bounds, &none, txn, slices).await;
             if self.is_valid(&view, view.compacted) {
                 return Ok(planned?.reply);
-            }
-        }
-    }
-
-    /// Returns the events of a range from revision `from` on, of about `bytes_max` bytes. Errors: the revision is
-    /// compacted.
-    pub async fn events(
-        &self,
-        keys: &KeyRange,
-        from: Revision,
-        bytes_max: usize,
-    ) -> Result<EventPage, QueryError> {
-        self.events_through(keys, from, Revision::MAX, bytes_max)
-            .await
-    }
-
-    /// Does the same up to revision `last` at most.
-    pub(crate) async fn events_through(
-        &self,
-        keys: &KeyRange,
-        from: Revision,
-        last: Revision,
-        bytes_max: usize,
-    ) -> Result<EventPage, QueryError> {
-        loop {
-            let mut view = self.steady().await;
-            let latest = view.revision;
-            if let ShardPhase::Sharded(_) = view.phase {
-                view.revision = self.resolved();
-            }
-            let through = view.revision.min(last);
-            if let Some(page) = self.recent_events(keys, from, through, bytes_max)? {
-                return Ok(page);
-            }
-            let from = from.max(1);
-            let resolved = view.revision;
-            readable(from, view.compacted, latest.max(resolved)).map_err(QueryError::Refused)?;
-            let view = self.gather(view, &KeyRange::all(), resolved).await;
-            let page = self.history(&view, keys, [from, through], bytes_max).await;
-            if self.is_valid(&view, from) {
-                return Ok(page?);
-            }
-        }
-    }
-
-    /// Returns the events of a range up to a revision that readers see. `None` if they are not in memory.
-    pub(crate) fn recent_events(
-        &self,
-        keys: &KeyRange,
-        from: Revision,
-        through: Revision,
-        bytes_max: usize,
-    ) -> Result<Option<EventPage>, QueryError> {
-        self.check_watch(keys)?;
-        let events = Vec::new();
-        Ok(match from > through {
-            true => Some(EventPage { events, through }),
-            false => self.recent.read(keys, from, through, bytes_max),
-        })
-    }
-
-    /// Errors: the caller may not read this range now.
-    pub(crate) fn check_watch(&self, keys: &KeyRange) -> Result<(), QueryError> {
-        let view = self.view.borrow();
-        let auth = &view.settings.auth;
-        auth.check_read(&self.caller, keys).map_err(Stop::from)?;
-        Ok(())
-    }
-
-    /// Returns a key as it was before an event; `None` if it did not exist, or if that revision is compacted.
-    pub async fn before(&self, event: &ChangeEvent) -> Result<Option<KeyValue>, MachineError> {
-        loop {
-            let view = self.steady().await;
-            if event.is_creation() || event.revision <= view.compacted {
-                return Ok(None);
-            }
-            let key = KeyRange::single(event.key.clone());
-            let view = self.gather(view, &key, event.revision - 1).await;
-            let before = self.version(&view, &event.key, event.revision - 1).await;
-            if self.is_valid(&view, event.revision - 1) {
-                return before;
             }
         }
     }

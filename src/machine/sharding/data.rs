@@ -12,11 +12,7 @@ use crate::{
     command::{list, revisions_of_command},
     encode_outcome,
     env::rare,
-    kv::{
-        scan_turns::Slices,
-        txn::{Stop, plan},
-    },
-    read::reader::View,
+    kv::txn::Stop,
     state::session::Admission,
     types::{Index, LogPosition, Revision},
 };
@@ -80,7 +76,7 @@ impl Machine {
             *directive = revision;
         }
         if std::mem::replace(&mut self.state.revision, last) < last {
-            self.view.send_modify(|view| view.revision = last);
+            self.publisher.update(|view| view.revision = last);
         }
         outcome
     }
@@ -111,11 +107,11 @@ impl Machine {
         let admit = |id| (id, sessions.admit(id, start, used));
         if let Some((id, Admission::Answered(known))) = command.id.map(admit) {
             rare::probe("a shard answered a request from its session");
-            let known = self.known_outcome(known, &command).await?;
+            let known = self.authoriser().known_outcome(known, &command).await?;
             self.state.sessions.touch(id.client, used);
             return Ok(Ok(known));
         }
-        let mut outcome: Outcome = match self.authorise(&command).await {
+        let mut outcome: Outcome = match self.authoriser().authorise(&command).await {
             Ok(()) if !is_sequence => self.txn(txn).await?,
             // It was formed before the split. The session has told that it was not applied then.
             Ok(()) if txn.keys_of_sequence().any(|key| is_foreign(slot_of(key))) => {
@@ -129,7 +125,10 @@ impl Machine {
             reply.revision = revision;
         }
         if let Some(id) = command.id {
-            let (bounds, encoded) = (self.bounds.of_shard(shards), encode_outcome(&outcome));
+            let (bounds, encoded) = (
+                self.rules.bounds().of_shard(shards),
+                encode_outcome(&outcome),
+            );
             (self.state.sessions).record(&bounds, id, used, &encoded, revision);
         }
         Ok(Ok(outcome))
@@ -175,10 +174,7 @@ impl Machine {
             return Ok(());
         };
         self.leave_partial_snapshot().await?;
-        let (view, leases) = (View::of(&self.state), &self.state.leases);
-        let (latest, slices) = (Some(&self.latest), Slices::default());
-        let keys = (&self.db).into();
-        let mut planned = plan(keys, latest, view, &self.bounds, leases, &txn, slices).await?;
+        let mut planned = self.plan(self.rules.bounds(), &txn).await?;
         // The place of each operation's first change here, and in the whole transaction.
         let (mut firsts, mut count) = (Vec::new(), 0);
         for (result, place) in planned.reply.results.iter().zip(places) {

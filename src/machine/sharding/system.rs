@@ -45,7 +45,8 @@ impl Machine {
         data: &Bytes,
     ) -> Result<EntryOutcome, MachineError> {
         self.state.assert_next(at);
-        self.check_version(self.state.version.max(since::SHARDS))?;
+        self.rules
+            .check_version(self.state.version.max(since::SHARDS))?;
         self.begin_entry(log_time_ms);
         let command = ShardCommand::decode(data.clone());
         let outcome = match command.map_err(|error| MachineError::Command { at, error })? {
@@ -157,7 +158,8 @@ impl Machine {
         // The shards have no changes before the split.
         self.shards.replace(&self.state.role, 0, whole_until);
         let (phase, revision) = (self.state.role.phase(), self.state.revision);
-        (self.view).send_modify(|view| (view.phase, view.revision) = (phase, revision));
+        self.publisher
+            .update(|view| (view.phase, view.revision) = (phase, revision));
     }
 
     /// Changes the order in the state and in the copy that other tasks read, and shows its revision to readers.
@@ -171,7 +173,7 @@ impl Machine {
         // The entry that is being applied. Only a change of members has advanced the state before, and it assigns no revision.
         (self.shards.marks.lock()).record(self.state.applied.index + 1, revision);
         self.state.revision = revision;
-        self.view.send_modify(|view| view.revision = revision);
+        self.publisher.update(|view| view.revision = revision);
     }
 
     /// Does the same for a change that the leaders of shards act on.
@@ -243,7 +245,12 @@ impl Machine {
         if self.state.role.order().is_some_and(ShardOrder::is_full) {
             return Err(QUEUE_IS_FULL);
         }
-        let batch = ReservedBatch::new(&self.state, self.bounds, leases, self.deadline_time());
+        let batch = ReservedBatch::new(
+            &self.state,
+            *self.rules.bounds(),
+            leases,
+            self.deadline_time(),
+        );
         self.shards.offer_reserved(batch);
         self.change_directives(|order| written.iter().for_each(|shards| order.reserve(*shards)));
         Ok(())
@@ -268,31 +275,31 @@ impl Machine {
         let admit = |id| (id, sessions.admit(id, command.session_start, at.index));
         if let Some((id, Admission::Answered(known))) = command.id.map(admit) {
             rare::probe("a repeated transaction over several slots was answered from its session");
-            let known = self.known_outcome(known, &command).await?;
+            let known = self.authoriser().known_outcome(known, &command).await?;
             self.change_directives(|order| order.decide(revision, &[]));
             self.state.sessions.touch(id.client, at.index);
             return Ok(Ok(withheld(known, &outcome, id)));
         }
         self.change_directives(|order| order.decide(revision, parts));
         if let Some(id) = command.id {
-            (self.state.sessions).record(&self.bounds, id, at.index, &encoded, revision);
+            (self.state.sessions).record(self.rules.bounds(), id, at.index, &encoded, revision);
         }
         Ok(Ok(outcome))
     }
 
     /// Removes the keys from before the split, once the shards have them.
     pub(crate) async fn drop_handed_over(&mut self) -> Result<(), MachineError> {
-        let stats = self.db.stats();
+        let stats = self.db().stats();
         if stats.num_sstables + stats.frozen + stats.memtable_bytes > 0 {
-            let restore = self.db.restore().await;
-            self.view.send_modify(|view| view.installs += 1);
+            let restore = self.db().restore().await;
+            self.publisher.update(|view| view.installs += 1);
             let finished = restore.finish(self.state.encode()).await;
-            self.view.send_modify(|view| view.installs += 1);
+            self.publisher.update(|view| view.installs += 1);
             finished?;
-            (self.frozen, self.frozen_compacted) = (self.state.applied, self.state.compacted);
-            self.latest.clear();
+            self.storage.record_frozen(&self.state);
+            self.writer.forget_keys();
         }
-        self.may_have_keys = false;
+        self.storage.record_empty();
         Ok(())
     }
 }

@@ -114,7 +114,11 @@ fn a_shard_refuses_what_is_out_of_order_or_foreign() {
 fn sessions_pass_the_split_and_are_evicted_by_the_index_of_the_system_group() {
     block_on(async {
         let (_, mut part) = split().await;
-        part.bounds.sessions_max = 1;
+        let bounds = crate::Bounds {
+            sessions_max: 1,
+            ..*part.rules.bounds()
+        };
+        part.rules = crate::apply::rules::VersionRules::new(bounds, part.version());
         let put_own = |client, start| put(KEYS[0], client, start);
         assert_eq!(
             revision(apply(&mut part, request(5, 10, &put_own(1, 0))).await),

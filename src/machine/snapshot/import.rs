@@ -56,7 +56,7 @@ impl StateImport {
         let machine = Machine::open(disk, dir, limits).await?;
         assert_eq!(machine.applied().index, 0, "the state machine is empty");
         // Superseded versions before it are not written to disk at all.
-        machine.db.set_gc_watermark(compacted);
+        machine.db().set_gc_watermark(compacted);
         Ok(StateImport {
             machine,
             compacted,
@@ -86,9 +86,9 @@ impl StateImport {
             to: kv,
             lease_before: lease_before.unwrap_or(0),
         };
-        self.unsettled_bytes += put_change(&self.machine.db, &key, &change, revision);
+        self.unsettled_bytes += put_change(self.machine.db(), &key, &change, revision);
         if revision >= self.compacted {
-            self.unsettled_bytes += put_place(&self.machine.db, &key, &change, revision);
+            self.unsettled_bytes += put_place(self.machine.db(), &key, &change, revision);
         }
         match self.unsettled_bytes >= rare::bound("a batch of an import", BATCH_BYTES, 64) {
             true => self.settle().await,
@@ -133,9 +133,9 @@ impl StateImport {
         machine.found(&membership, founders);
         machine.state.begin_cluster(false);
         let revision = machine.state.revision;
-        let keys = machine.count_keys().await?;
-        machine.freeze().await?;
-        machine.db.flush().await?;
+        let keys = count_keys(machine).await?;
+        machine.storage.freeze(&machine.state).await?;
+        machine.db().flush().await?;
         let base = Base {
             at: IMPORTED_AT,
             membership,
@@ -176,15 +176,15 @@ impl StateImport {
         self.settle().await?;
         let machine = &mut self.machine;
         machine.state = state.to_state();
-        machine.freeze().await?;
-        machine.db.flush().await?;
-        machine.count_keys().await
+        machine.storage.freeze(&machine.state).await?;
+        machine.db().flush().await?;
+        count_keys(machine).await
     }
 
     /// Returns the storage engine, so that its background work can be observed.
     #[doc(hidden)]
     pub fn engine(&self) -> Db {
-        self.machine.db.clone()
+        self.machine.db().clone()
     }
 
     async fn settle(&mut self) -> Result<(), MachineError> {
@@ -193,18 +193,16 @@ impl StateImport {
     }
 }
 
-impl Machine {
-    /// Counts the keys at the last revision.
-    async fn count_keys(&self) -> Result<u64, MachineError> {
-        let (nothing, all) = (TxnOverlay::new(), KeyRange::all());
-        let mut cursor = Cursor::new(
-            (&self.db).into(),
-            &nothing,
-            &all,
-            self.state.revision,
-            ValuePart::Head,
-        );
-        while cursor.next().await?.is_some() {}
-        Ok(cursor.reads())
-    }
+/// Counts the keys at the last revision.
+async fn count_keys(machine: &Machine) -> Result<u64, MachineError> {
+    let (nothing, all) = (TxnOverlay::new(), KeyRange::all());
+    let mut cursor = Cursor::new(
+        machine.db().into(),
+        &nothing,
+        &all,
+        machine.state.revision,
+        ValuePart::Head,
+    );
+    while cursor.next().await?.is_some() {}
+    Ok(cursor.reads())
 }

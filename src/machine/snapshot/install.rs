@@ -14,15 +14,14 @@ use super::{
     stream::{Item, StreamReader},
 };
 use crate::{
-    Machine, MachineError, ResumePoint,
+    MachineError, ResumePoint,
     codec::DecodeError,
     kv::mvcc,
-    lease::leases::LeaseChange,
-    lsm::{self, Batch, Seq, VersionedValue},
-    read::{key_hash::KeyHash, reader::View},
+    lsm::{self, Batch, Db, Seq, VersionedValue},
+    read::key_hash::KeyHash,
     state::{FIRST_REVISION, State},
-    storage::engine_options::use_formats,
-    types::{LogPosition, Revision},
+    storage::{engine::MachineStorage, engine_options::use_formats},
+    types::Revision,
 };
 
 /// A snapshot that is being received. What has arrived lies beside the machine's data and changes
@@ -49,38 +48,50 @@ enum Destination {
         since: Revision,
         /// The machine's revision. It has applied all changes up to there itself.
         applied: Revision,
-        /// The machine's count of [`Machine::restarts`] when the transfer began.
+        /// The machine's count of [`SnapshotReceiver::restarts`] when the transfer began.
         restarts: u64,
         /// The versions in the current chunk.
         batch: Batch,
     },
 }
 
-impl Machine {
+/// A snapshot that has arrived whole.
+pub(crate) struct ReceivedSnapshot {
+    /// The encoded state.
+    pub note: Bytes,
+    /// The state at the snapshot's entry.
+    pub state: State,
+    /// The tables that are to replace the machine's own; `None` if the changes are in the machine's data.
+    pub restore: Option<Box<lsm::Restore>>,
+}
+
+/// The progress of the snapshots whose changes are written into a machine's own data. It outlasts a transfer that breaks off.
+#[derive(Default)]
+pub(crate) struct SnapshotReceiver {
+    /// The revision up to which the changes of an unfinished snapshot have arrived; 0 if there is none.
+    received: Revision,
+    /// The number of times that the log continued before the end of such a snapshot.
+    restarts: u64,
+}
+
+impl SnapshotReceiver {
     /// Returns the revision up to which the engine holds all changes; 0 if nothing was applied.
-    pub fn known_revision(&self) -> Revision {
-        match self.state.applied.index {
+    pub fn known_revision(&self, state: &State) -> Revision {
+        match state.applied.index {
             0 => 0,
-            _ => self.state.revision.max(self.received),
+            _ => state.revision.max(self.received),
         }
     }
 
-    /// Prepares to receive the whole state.
-    pub async fn install(&self) -> Result<Install, MachineError> {
-        Ok(Install::new(Destination::Restore(Box::new(
-            self.db.restore().await,
-        ))))
-    }
-
     /// Prepares to receive the changes after a revision, which must be known.
-    pub fn install_changes(&self, since: Revision) -> Result<Install, MachineError> {
-        if since == 0 || since > self.known_revision() {
+    pub fn begin_changes(&self, state: &State, since: Revision) -> Result<Install, MachineError> {
+        if since == 0 || since > self.known_revision(state) {
             let what = "it begins after a revision that is not known here".to_owned();
             return Err(MachineError::BadSnapshot { chunk: 0, what });
         }
         Ok(Install::new(Destination::Changes {
             since,
-            applied: self.state.revision,
+            applied: state.revision,
             restarts: self.restarts,
             batch: Batch::new(),
         }))
@@ -90,34 +101,40 @@ impl Machine {
     /// other error the snapshot is of no more use.
     pub async fn add_chunk(
         &mut self,
+        storage: &mut MachineStorage,
+        state: &State,
         install: &mut Install,
         chunk: Bytes,
     ) -> Result<(), MachineError> {
         self.check_restarts(install)?;
         if let Destination::Changes { applied, .. } = &mut install.destination {
-            *applied = self.state.revision;
+            *applied = state.revision;
         }
-        if let Some(state) = install.announced() {
-            use_formats(&self.db, state.version);
+        if let Some(announced) = install.announced() {
+            use_formats(storage.db(), announced.version);
         }
         install.add_chunk(chunk).await?;
         if let Destination::Changes { batch, .. } = &mut install.destination {
-            self.db.write(batch);
+            storage.db().write(batch);
             batch.clear();
             if let Some((_, last)) = &install.last {
                 // Further changes of the last revision may follow.
                 self.received = self.received.max(last - 1);
             }
-            self.settle().await?;
+            storage.settle(state).await?;
         }
         Ok(())
     }
 
     /// Prepares for changes from the log after a part of a snapshot has arrived. The versions of a key must be in order
     /// within a memtable.
-    pub(crate) async fn leave_partial_snapshot(&mut self) -> Result<(), MachineError> {
-        if self.received > self.state.revision {
-            Box::pin(self.freeze()).await?;
+    pub async fn leave_partial(
+        &mut self,
+        storage: &mut MachineStorage,
+        state: &State,
+    ) -> Result<(), MachineError> {
+        if self.received > state.revision {
+            Box::pin(storage.freeze(state)).await?;
             self.received = 0;
             self.restarts += 1;
         }
@@ -135,10 +152,8 @@ impl Machine {
         }
     }
 
-    /// Replaces the machine's state by the snapshot, durably and in one step, and answers where the
-    /// machine stands then. A snapshot of no later entry than the machine's last one is dropped.
-    /// The future must not be dropped before it is done: readers wait for its end.
-    pub async fn finish_install(&mut self, install: Install) -> Result<LogPosition, MachineError> {
+    /// Ends a transfer. Errors: the snapshot is incomplete, or the log has continued meanwhile.
+    pub fn finish(&self, install: Install) -> Result<ReceivedSnapshot, MachineError> {
         self.check_restarts(&install)?;
         let Install {
             destination,
@@ -151,58 +166,30 @@ impl Machine {
         let Some((note, state)) = state.filter(|_| complete) else {
             return Err(chunks.bad("the snapshot ends before its end"));
         };
-        if state.applied.index <= self.state.applied.index {
-            return Ok(self.state.applied);
-        }
         let restore = match destination {
-            Destination::Restore(restore) => restore,
-            Destination::Changes { .. } => {
-                self.db.freeze(note).await?;
-                self.db.flush().await?;
-                self.become_installed(state);
-                return Ok(self.state.applied);
-            }
+            Destination::Restore(restore) => Some(restore),
+            Destination::Changes { .. } => None,
             Destination::Audit(_) => unreachable!("an audit has no machine"),
         };
-        self.view.send_modify(|view| view.installs += 1);
-        let finished = restore.finish(note).await;
-        if finished.is_ok() {
-            self.become_installed(state);
-        }
-        self.view.send_modify(|view| view.installs += 1);
-        finished?;
-        Ok(self.state.applied)
+        Ok(ReceivedSnapshot {
+            note,
+            state,
+            restore,
+        })
     }
 
-    pub(super) fn become_installed(&mut self, state: State) {
-        self.frozen = state.applied;
-        self.frozen_compacted = state.compacted;
-        self.collected = state.compacted;
-        self.bounds = self.first_bounds.at(state.version);
-        use_formats(&self.db, state.version);
-        self.db.compact_history(state.compacted);
-        (self.shards).replace(&state.role, state.applied.index, self.state.revision);
-        if state.role.order().is_none() {
-            self.recent.reset(state.revision);
-        }
-        self.may_have_keys = true;
-        self.latest.clear();
-        self.lease_changes = vec![LeaseChange::Replaced];
-        self.lease_changes.extend(state.leases.all());
-        self.view.send_modify(|view| {
-            *view = View {
-                installs: view.installs,
-                ..View::of(&state)
-            };
-        });
-        self.recent.dispatcher.wake_all();
-        self.caches.deadlines.reset(state.log_time_ms);
-        self.state = state;
+    /// Forgets the unfinished snapshot, because one was installed.
+    pub fn reset(&mut self) {
         self.received = 0;
     }
 }
 
 impl Install {
+    /// Prepares to receive the whole state beside the data of an engine.
+    pub(crate) async fn whole(db: &Db) -> Self {
+        Install::new(Destination::Restore(Box::new(db.restore().await)))
+    }
+
     /// Prepares to check a snapshot that is not installed.
     pub(crate) fn audit() -> Self {
         Install::new(Destination::Audit(KeyHash::default()))
@@ -248,7 +235,7 @@ impl Install {
     }
 
     /// Returns the progress; `None` as long as there is nothing to resume. The progress of changes is the machine's
-    /// [known revision](Machine::known_revision).
+    /// [known revision](crate::Machine::known_revision).
     pub fn resume_point(&self) -> Option<ResumePoint> {
         let is_whole = matches!(self.destination, Destination::Restore(_));
         let (_, state) = self.state.as_ref().filter(|_| is_whole)?;

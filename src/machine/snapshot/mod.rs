@@ -6,6 +6,9 @@
 //! verifies everything on arrival, builds tables beside the machine's own, and replaces them in one atomic
 //! step. If the transfer breaks off, any replica that applied the snapshot's entry can send the rest.
 //!
+//! A replica that is only behind receives the changes that it lacks, into its own data. `SnapshotReceiver` knows how far they
+//! have arrived (`install`).
+//!
 //! `audit` verifies a backup, and `restore` begins a cluster with one. `import` and `history` exchange the history with a store of
 //! another kind.
 //!

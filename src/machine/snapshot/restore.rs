@@ -102,7 +102,9 @@ impl StateRestore {
         for (shard, placed) in ShardPlacement::founding(shards, 0, voters(founders)).shards() {
             if placed.is_served_by(node) {
                 let place = (disk.clone(), &dir_of(shard)[..]);
-                seeds.open(shard, place, limits, &machine.resources).await?;
+                seeds
+                    .open(shard, place, limits, machine.memory.resources())
+                    .await?;
             }
         }
         let round = seeds.begin_round(true, since::SHARDS).await;
@@ -138,7 +140,7 @@ impl StateRestore {
             }
             None => machine.finish_install(install).await.map(|_| None)?,
         };
-        machine.check_version(machine.state.version)?;
+        machine.rules.check_version(machine.state.version)?;
         Ok(RestoredState {
             shards,
             ..RestoredState::of(machine)
@@ -186,7 +188,7 @@ impl RestoredState {
         Box::pin(
             machine
                 .reader()
-                .hash_at((&machine.db).into(), machine.revision()),
+                .hash_at(machine.db().into(), machine.revision()),
         )
         .await
     }
@@ -221,7 +223,7 @@ impl RestoredState {
         let ChangeEvent { revision, key, kv } = event;
         let db = match &self.shards {
             Some((seeds, _)) => seeds.engine_of(key),
-            None => Some(&self.machine.db),
+            None => Some(self.machine.db()),
         };
         if let Some(db) = db {
             let before = mvcc::read(db.into(), key, revision - 1, ValuePart::Head).await?;
@@ -297,8 +299,8 @@ impl RestoredState {
             state.take_role();
         }
         state.begin_cluster(revisions_ahead.is_none());
-        machine.freeze().await?;
-        machine.db.flush().await?;
+        machine.storage.freeze(&machine.state).await?;
+        machine.db().flush().await?;
         Ok(FoundedLogs {
             base: Base { at, membership },
             shards,

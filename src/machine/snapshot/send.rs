@@ -9,7 +9,7 @@ use super::{
     stream::StreamWriter,
 };
 use crate::{
-    ClusterSettings, Machine, MachineError, ResumePoint, StoredHistory,
+    ClusterSettings, MachineError, ResumePoint, StoredHistory,
     kv::{keyspace::AllVersions, mvcc},
     lease::leases::Leases,
     lsm,
@@ -57,14 +57,6 @@ enum Versions {
 /// The smallest chunk that carries more than its own head.
 pub const SNAPSHOT_CHUNK_BYTES_MIN: usize = 2 * HEAD_BYTES;
 
-impl Machine {
-    /// Pins the state as it is, to be sent elsewhere. Nobody waits for it: what is applied from now
-    /// on has higher revisions, by which it is told apart.
-    pub fn snapshot(&self) -> Snapshot {
-        Snapshot::new(&self.state, self.collected, vec![self.db.pin()], Vec::new())
-    }
-}
-
 impl fmt::Debug for Snapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Snapshot({})", self.at)
@@ -72,7 +64,8 @@ impl fmt::Debug for Snapshot {
 }
 
 impl Snapshot {
-    fn new(
+    /// Returns the snapshot of a state whose versions are in these engines, which may have removed those up to `collected`.
+    pub(crate) fn new(
         state: &State,
         collected: Revision,
         pinned: Vec<lsm::DbSnapshot>,

@@ -10,7 +10,7 @@
 
 use super::State;
 use crate::{
-    Machine, MachineError, Reader, Reply,
+    Reader,
     codec::{DecodeError, Decoder},
     types::Revision,
 };
@@ -52,27 +52,14 @@ impl State {
         let digest = (self.hash ^ u64::from(is_sealed)).max(1);
         self.origin = Origin { digest, is_sealed };
     }
-}
 
-impl Machine {
-    /// Removes the seal, and continues at `revision`. Without a seal nothing happens.
-    pub(crate) async fn unseal(&mut self, revision: Revision) -> Result<Reply, MachineError> {
-        if self.state.origin.is_sealed {
-            self.leave_partial_snapshot().await?;
-            let state = &mut self.state;
-            state.skip_revisions(match revision > state.revision {
-                true => revision,
-                false => state.revision + REVISIONS_AHEAD,
-            });
-            state.origin.is_sealed = false;
-            self.recent.reset(state.revision);
-            self.view.send_modify(|view| {
-                (view.revision, view.compacted) = (state.revision, state.compacted);
-                view.origin = state.origin;
-            });
-            self.skip_shards();
-        }
-        Ok(self.nothing_done())
+    /// Removes the seal, and continues at `revision`, or far ahead if the state is there already.
+    pub fn unseal(&mut self, revision: Revision) {
+        self.skip_revisions(match revision > self.revision {
+            true => revision,
+            false => self.revision + REVISIONS_AHEAD,
+        });
+        self.origin.is_sealed = false;
     }
 }
 

@@ -1,11 +1,10 @@
 //! What operators have set for the whole cluster: users, roles and alarms.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 use crate::{
-    AuthChange, AuthStore, Machine, Members, Outcome, Reader, Refusal, Reply, Request,
+    AuthStore, Reader,
     codec::{DecodeError, Decoder, put_varint},
-    since,
     types::NodeId,
 };
 
@@ -62,73 +61,5 @@ impl Reader {
     /// Returns the members with an alarm for corruption.
     pub fn corruption_alarms(&self) -> BTreeSet<NodeId> {
         self.view.borrow().corrupt.clone()
-    }
-}
-
-impl Machine {
-    /// Changes users and roles.
-    pub(crate) fn change_users(&mut self, change: &AuthChange) -> Outcome {
-        let changed = self.change_settings(|settings| settings.auth.apply(change));
-        changed.map_err(Refusal::Auth)?;
-        Ok(self.nothing_done())
-    }
-
-    /// Ends the alarms of members that have been removed.
-    pub(crate) fn forget_alarms(&mut self, members: &Members) {
-        let keeps_unnamed = self.state.version >= since::LASTING_ALARMS;
-        let is_gone = |id: &NodeId| members.was_removed(*id) || id.0 == 0 && !keeps_unnamed;
-        let gone: Vec<NodeId> = (self.state.settings.alarms.iter().copied())
-            .filter(is_gone)
-            .collect();
-        for member in gone {
-            self.change_settings(|settings| settings.alarms.remove(&member));
-            let is_active = false;
-            self.direct(Request::Alarm { member, is_active });
-        }
-        self.change_corruption_alarms(|corrupt| corrupt.retain(|id| !is_gone(id)));
-    }
-
-    /// Raises or ends the alarm that the state of a member was wrong. The reply tells whether the alarm has changed.
-    pub(crate) fn set_corruption_alarm(&mut self, member: NodeId, is_active: bool) -> Reply {
-        let succeeded = self.change_corruption_alarms(|corrupt| match is_active {
-            true => corrupt.insert(member),
-            false => corrupt.remove(&member),
-        });
-        Reply {
-            succeeded,
-            ..self.nothing_done()
-        }
-    }
-
-    fn change_corruption_alarms<T>(
-        &mut self,
-        change: impl FnOnce(&mut BTreeSet<NodeId>) -> T,
-    ) -> T {
-        let corrupt = &mut self.state.corrupt;
-        let changed = change(corrupt);
-        self.view.send_modify(|view| view.corrupt = corrupt.clone());
-        changed
-    }
-
-    /// Raises or ends the alarm of a member. The reply tells whether the alarm has changed.
-    pub(crate) fn set_alarm(&mut self, member: NodeId, is_active: bool) -> Outcome {
-        let changed = self.change_settings(|settings| match is_active {
-            true => settings.alarms.insert(member),
-            false => settings.alarms.remove(&member),
-        });
-        Ok(Reply {
-            succeeded: changed,
-            ..self.nothing_done()
-        })
-    }
-
-    /// Changes the settings, and shows them to readers.
-    fn change_settings<T>(&mut self, change: impl FnOnce(&mut ClusterSettings) -> T) -> T {
-        let settings = Arc::make_mut(&mut self.state.settings);
-        let changed = change(settings);
-        let settings = self.state.settings.clone();
-        self.view.send_modify(|view| view.settings = settings);
-        self.recent.dispatcher.wake_all();
-        changed
     }
 }

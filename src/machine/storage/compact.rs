@@ -1,25 +1,19 @@
-//! Compaction of the history: when it is due, and its effects.
+//! Compaction of the history: when it is due, and its effect on the state.
 
-use crate::{
-    Machine, Outcome, Refusal,
-    config::HistoryLimit,
-    state::{State, metadata},
-    types::Revision,
-};
+use crate::{Refusal, config::HistoryLimit, state::State, types::Revision};
 
 /// A history that is limited to a number of revisions exceeds it by this part at most before it is
 /// compacted.
 const REVISIONS_PER_STEP: u64 = 16;
 
-impl Machine {
-    /// Discards the history before `revision`. Readers are refused at once; the engine follows when the
-    /// compaction is on disk (`collect_garbage`).
-    pub(crate) fn compact(&mut self, revision: Revision) -> Outcome {
+impl State {
+    /// Discards the history before `revision`. The engine follows when the compaction is on disk (`collect_garbage`).
+    pub fn compact(&mut self, revision: Revision) -> Result<(), Refusal> {
         let State {
             compacted,
             revision: latest,
             ..
-        } = self.state;
+        } = *self;
         if revision <= compacted || revision > latest {
             return Err(Refusal::BadRevision {
                 asked: revision,
@@ -27,10 +21,9 @@ impl Machine {
                 latest,
             });
         }
-        self.state.compacted = revision;
-        self.state.revision_times.compact(revision);
-        self.view.send_modify(|view| view.compacted = revision);
-        Ok(self.nothing_done())
+        self.compacted = revision;
+        self.revision_times.compact(revision);
+        Ok(())
     }
 
     /// Returns the revision to compact now, under this policy and at this log time; `None` if there is
@@ -40,30 +33,15 @@ impl Machine {
             HistoryLimit::Forever => None,
             // In steps, so that a busy store is not compacted all the time.
             HistoryLimit::Revisions(count) => {
-                let keep_from = self.state.revision.checked_sub(count)?;
+                let keep_from = self.revision.checked_sub(count)?;
                 let step = count / REVISIONS_PER_STEP;
-                Some(keep_from).filter(|from| *from > self.state.compacted + step)
+                Some(keep_from).filter(|from| *from > self.compacted + step)
             }
             HistoryLimit::Duration { ms } => {
                 let since_ms = log_time_ms.checked_sub(ms)?;
-                self.state.revision_times.revision_at(since_ms)
+                self.revision_times.revision_at(since_ms)
             }
         };
-        keep_from.filter(|revision| *revision > self.state.compacted)
-    }
-
-    /// Lets the engine remove the versions that only compacted revisions show. It must not do so before
-    /// the compaction is on disk: after a crash the log is applied again from there, and transactions that
-    /// read at a revision that is compacted later must find what they found the first time.
-    pub fn collect_garbage(&mut self) {
-        if self.collected == self.frozen_compacted || self.state.role.is_being_copied() {
-            return;
-        }
-        let durable = metadata::compacted(&self.durable.borrow());
-        let durable = durable.expect("every note is written by a machine");
-        if durable > self.collected {
-            self.collected = durable;
-            self.db.compact_history(durable);
-        }
+        keep_from.filter(|revision| *revision > self.compacted)
     }
 }

@@ -1,5 +1,8 @@
 //! The storage engine below a machine: its options, its flushes, and the reclaiming of space.
 //!
+//! `MachineStorage` owns the engine and knows which entries are on disk (`engine`). `MemoryShare` divides the memory of a node
+//! among its machines (`resources`).
+//!
 //! # State on disk
 //!
 //! Beside the data there is the *metadata*: position, revisions, hash, version, log time, membership and
@@ -21,6 +24,6 @@
 //! * The engine's GC watermark is never above the compacted revision of the last durable flush.
 
 mod compact;
+pub(crate) mod engine;
 pub(crate) mod engine_options;
-mod reclaim;
 pub(crate) mod resources;

@@ -1,6 +1,6 @@
 //! The resources that the state machines of a node share.
 
-use crate::{Machine, MachineError, Reader, kv::scan_turns::ScanTurns, lsm::SharedResources};
+use crate::{Reader, kv::scan_turns::ScanTurns, lsm::SharedResources, sharding::ShardRole};
 
 /// The memory, the background work and the turns of scans of any number of state machines. Their limits hold for all
 /// together. Clones share them.
@@ -10,10 +10,51 @@ pub struct MachineResources {
     pub(crate) turns: ScanTurns,
 }
 
+/// The part of the shared memory that one machine has for its recent changes and its caches.
+pub(crate) struct MemoryShare {
+    /// The resources that it shares with the other machines of its node.
+    resources: MachineResources,
+    /// The number of machines for which the caches have their size.
+    machines: usize,
+    /// The memory for recent changes of all those machines, in bytes.
+    all_events_bytes: usize,
+}
+
 impl MachineResources {
     /// Returns the number of open state machines, or 1 if there is none.
     pub fn machines(&self) -> usize {
         self.engine.databases()
+    }
+}
+
+impl MemoryShare {
+    /// Takes a share of `all_events_bytes`, the memory for recent changes of all machines with these resources.
+    pub fn new(resources: MachineResources, all_events_bytes: usize) -> Self {
+        MemoryShare {
+            machines: resources.machines(),
+            resources,
+            all_events_bytes,
+        }
+    }
+
+    /// Returns the resources of all machines.
+    pub fn resources(&self) -> &MachineResources {
+        &self.resources
+    }
+
+    /// Returns the memory for the recent changes of this machine, in bytes.
+    pub fn events_bytes(&self) -> usize {
+        self.all_events_bytes / self.machines
+    }
+
+    /// Adapts the share to the number of machines. Returns true if it has changed.
+    pub fn adapt(&mut self, role: &ShardRole) -> bool {
+        // With data shards, it has the events and the caches for all of them.
+        let machines = match role.order() {
+            Some(_) => 1,
+            None => self.resources.machines(),
+        };
+        std::mem::replace(&mut self.machines, machines) != machines
     }
 }
 
@@ -23,37 +64,5 @@ impl Reader {
     #[doc(hidden)]
     pub async fn close_machine(&self) {
         self.db.close().await;
-    }
-}
-
-impl Machine {
-    /// Returns true once a reader has [closed](Reader::close_machine) the machine.
-    #[doc(hidden)]
-    pub fn is_closed(&self) -> bool {
-        self.db.is_closed()
-    }
-
-    /// Returns the size at which this machine's memtable is full, in bytes.
-    #[doc(hidden)]
-    pub fn memtable_bytes(&self) -> usize {
-        self.db.memtable_bytes()
-    }
-
-    /// Adapts the memory of this machine to the number of machines. An idle one would keep what it has.
-    pub(super) async fn keep_to_share(&mut self) -> Result<(), MachineError> {
-        // With data shards, it has the events and the caches for all of them.
-        let machines = match self.state.role.order() {
-            Some(_) => 1,
-            None => self.resources.machines(),
-        };
-        if std::mem::replace(&mut self.machines, machines) != machines {
-            let events_bytes = self.all_events_bytes / machines;
-            self.recent.resize(events_bytes);
-            self.caches.resize(events_bytes);
-        }
-        if self.db.is_memtable_full() {
-            self.checkpoint_if_room().await?;
-        }
-        Ok(())
     }
 }

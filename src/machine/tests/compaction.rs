@@ -49,13 +49,13 @@ fn the_engine_keeps_what_a_crash_brings_back_until_the_compaction_is_on_disk() {
         bench.ops(vec![past]).await;
         bench.apply(compact(3)).await.expect("revisions exist");
         bench.machine.collect_garbage();
-        assert_eq!(bench.machine.collected, 1, "not durable yet");
+        assert_eq!(bench.machine.storage.collected(), 1, "not durable yet");
         // The log is applied again and must come to the same.
         bench.crash().await;
         bench.machine.checkpoint().await.expect("begun");
-        bench.machine.db.flush().await.expect("flushed");
+        bench.machine.db().flush().await.expect("flushed");
         bench.machine.collect_garbage();
-        assert_eq!(bench.machine.collected, 3);
+        assert_eq!(bench.machine.storage.collected(), 3);
     });
 }
 
@@ -97,7 +97,7 @@ fn the_revision_index_lists_every_change_in_its_order() {
             .await;
         bench.move_by_snapshot(SNAPSHOT_CHUNK_BYTES_MIN).await;
         let latest = bench.machine.revision();
-        let mut range = bench.machine.db.prefix(&[mvcc::REVISION_INDEX], latest);
+        let mut range = bench.machine.db().prefix(&[mvcc::REVISION_INDEX], latest);
         let mut changes = Vec::new();
         while let Some((stored, found)) = range.next().await.expect("readable") {
             let (revision, operation) = mvcc::index_place(&stored).expect("an index key");

@@ -102,7 +102,7 @@ fn leases_survive_crashes_and_snapshots() {
         let remaining = Request::LeaseCheckpoint(vec![(7, 4), (8, 1)]);
         bench.request(remaining).await.unwrap();
         bench.machine.checkpoint().await.unwrap();
-        bench.machine.db.flush().await.unwrap();
+        bench.machine.db().flush().await.unwrap();
         bench.crash().await;
         bench.move_by_snapshot(200).await;
         assert_eq!(bench.keys_of(7).await, ["a"]);

@@ -42,7 +42,7 @@ impl LargeMachine {
         self.apply(Request::Compact(self.0.revision())).await;
         for _ in 0..30 {
             self.0.reclaim_space(false).await.expect("no error");
-            self.0.db.settle().await.expect("no error");
+            self.0.db().settle().await.expect("no error");
             yield_now().await;
         }
     }
@@ -130,12 +130,12 @@ fn the_space_of_hot_keys_returns_after_a_compaction() {
             machine.put(0..100).await;
         }
         machine.0.checkpoint().await.expect("a flush");
-        machine.0.db.flush().await.expect("a table");
-        let before = machine.0.db.stats().bytes();
+        machine.0.db().flush().await.expect("a table");
+        let before = machine.0.db().stats().bytes();
         machine.compact().await;
-        let after = machine.0.db.stats().bytes();
+        let after = machine.0.db().stats().bytes();
         // The revision index keeps its table until a later revision is compacted.
-        let tables = machine.0.db.stats().tables;
+        let tables = machine.0.db().stats().tables;
         assert!(
             tables[0] == 0 && after < before * 2 / 3,
             "{before} {after} {tables:?}"
@@ -150,13 +150,13 @@ fn the_space_of_keys_that_later_tables_overwrite_returns_after_a_compaction() {
         for _ in 0..3 {
             machine.put(0..1_000).await;
             machine.0.checkpoint().await.expect("a flush");
-            machine.0.db.flush().await.expect("a table");
+            machine.0.db().flush().await.expect("a table");
         }
-        machine.0.db.settle().await.expect("no error");
-        let before = machine.0.db.stats().bytes();
-        assert_eq!(machine.0.db.stats().tables[0], 3);
+        machine.0.db().settle().await.expect("no error");
+        let before = machine.0.db().stats().bytes();
+        assert_eq!(machine.0.db().stats().tables[0], 3);
         machine.compact().await;
-        let after = machine.0.db.stats().bytes();
+        let after = machine.0.db().stats().bytes();
         assert!(after < before / 2, "{before} {after}");
     });
 }
@@ -203,7 +203,7 @@ fn lists_of_overwritten_keys_agree_with_the_store_and_then_read_no_block() {
             machine.put(0..300).await;
         }
         machine.0.checkpoint().await.expect("a flush");
-        machine.0.db.flush().await.expect("a table");
+        machine.0.db().flush().await.expect("a table");
         let (reader, mut rng) = (machine.0.reader(), sisyphus_base::rng::Rng::new(1));
         let blocks = || reader.stats().cache_hits + reader.stats().cache_misses;
         let mut without_blocks = 0;
@@ -247,7 +247,7 @@ fn a_list_of_the_past_does_not_displace_that_of_the_present() {
             machine.put(0..300).await;
         }
         machine.0.checkpoint().await.expect("a flush");
-        machine.0.db.flush().await.expect("a table");
+        machine.0.db().flush().await.expect("a table");
         let reader = machine.0.reader();
         let blocks = || reader.stats().cache_hits + reader.stats().cache_misses;
         let list = async |revision| {

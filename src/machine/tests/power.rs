@@ -128,7 +128,7 @@ fn installing_survives_every_loss_of_power() {
             let mut target = Bench::new(tiny()).await;
             target.ops(vec![put("mine", "")]).await;
             target.machine.checkpoint().await.expect("begun");
-            target.machine.db.flush().await.expect("durable");
+            target.machine.db().flush().await.expect("durable");
             let hash = target.machine.hash();
             let begun = target.disk.operations();
             target.disk.stop_after(begun + operations);

@@ -23,7 +23,7 @@ fn keys_are_prefetched_if_they_are_on_disk_and_reads_miss_the_cache() {
         let keys = ["cached", "cold", "colder", "rewritten"];
         bench.ops(keys.map(|key| put(key, value)).into()).await;
         bench.machine.checkpoint().await.unwrap();
-        bench.machine.db.flush().await.unwrap();
+        bench.machine.db().flush().await.unwrap();
         bench.ops(vec![put("rewritten", "")]).await;
 
         let prefetches = |key| {

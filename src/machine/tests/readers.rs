@@ -80,7 +80,7 @@ fn reads_wait_while_a_snapshot_takes_its_place() {
         let mut bench = Bench::new(tiny()).await;
         bench.ops(vec![put("a", "x")]).await;
         let reader = bench.machine.reader();
-        bench.machine.view.send_modify(|view| view.installs += 1);
+        bench.machine.publisher.update(|view| view.installs += 1);
         let query = Query::of(everything());
         let mut read = Box::pin(reader.query(&query));
         task::select! {
@@ -88,7 +88,7 @@ fn reads_wait_while_a_snapshot_takes_its_place() {
             _ = &mut read => panic!("it did not wait"),
             () = std::future::ready(()) => {}
         }
-        bench.machine.view.send_modify(|view| view.installs += 1);
+        bench.machine.publisher.update(|view| view.installs += 1);
         assert_eq!(read.await.expect("readable").0, 2);
     });
 }

@@ -288,7 +288,7 @@ fn changes_that_were_compacted_are_not_sent_without_the_rest() {
         let mut source = filled().await;
         let known = source.machine.known_revision();
         source.ops(vec![delete(single("a"))]).await;
-        source.machine.collected = known + 1;
+        source.machine.storage.set_collected(known + 1);
         assert!(!source.machine.snapshot().skip_known(known));
         assert!(source.machine.snapshot().skip_known(known + 1));
         assert!(

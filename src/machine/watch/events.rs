@@ -48,7 +48,7 @@ pub struct EventPage {
 pub(crate) struct RecentEvents {
     recent: Arc<RwLock<Recent>>,
     /// The watches, which learn of each revision before readers see it.
-    pub dispatcher: Dispatcher,
+    pub(super) dispatcher: Dispatcher,
 }
 
 #[derive(Default)]
@@ -98,6 +98,21 @@ impl RecentEvents {
             bytes_max: recent.bytes_max,
             ..Recent::default()
         };
+    }
+
+    /// Returns true if there is a watch.
+    pub fn has_watches(&self) -> bool {
+        self.dispatcher.is_in_use()
+    }
+
+    /// Wakes all watches, whatever their ranges.
+    pub fn wake_watches(&self) {
+        self.dispatcher.wake_all();
+    }
+
+    /// Tells all watches that no further events will come.
+    pub fn close(&self) {
+        self.dispatcher.close();
     }
 
     /// Changes the size of the memory.
