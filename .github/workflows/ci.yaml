@@ -18,6 +18,8 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      # .ci/api reads rustdoc's JSON, whose format changes between releases of Rust.
+      - run: rustup default 1.95
       - run: .ci/run
 
   macos:
