@@ -3,6 +3,7 @@
 
 mod buffers;
 pub mod fields;
+pub mod framing;
 pub mod generated;
 pub mod metadata;
 

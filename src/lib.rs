@@ -29,17 +29,9 @@
 //! * *Oracle*: the check of one property during or after a simulated run.
 //! * *Planted bug*: a deliberate error, by which the simulator itself is tested.
 
-pub mod backup;
-#[cfg(not(feature = "simulated"))]
-pub mod cli;
 mod facade;
-pub mod migration;
-pub mod rpc;
-pub mod service;
 
-#[cfg(not(feature = "simulated"))]
-pub use facade::{check, history};
-pub use facade::{client, config, env, gateway, lsm, machine, node, raft, wal};
-pub use sisyphus_base::{codec, rng, types};
-pub use sisyphus_cluster as cluster;
-pub use sisyphus_store as store;
+pub use facade::{
+    backup, check, cli, client, cluster, codec, config, env, gateway, history, lsm, machine,
+    migration, node, raft, rng, rpc, service, store, types, wal,
+};

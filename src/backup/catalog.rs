@@ -28,7 +28,7 @@ pub(crate) type Series = Vec<Arc<CompleteBackup>>;
 
 /// The manifests that were read before. They never change, and an object store charges for each request.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ManifestCache(Arc<Mutex<Series>>);
+pub struct ManifestCache(Arc<Mutex<Series>>);
 
 /// All backups at a place.
 pub struct BackupCatalog {
@@ -68,7 +68,7 @@ impl BackupCatalog {
     }
 
     /// Does the same for those that are not in the cache.
-    pub(crate) async fn read_cached(
+    pub async fn read_cached(
         store: &BackupStore,
         cache: &ManifestCache,
     ) -> Result<BackupCatalog, BackupError> {

@@ -24,7 +24,7 @@ pub fn is_panic_contained() -> bool {
 }
 
 /// Runs a future. Errors: its own, or its panic.
-pub(crate) fn contained<T>(
+pub fn contained<T>(
     future: impl Future<Output = Result<T, BackupError>>,
 ) -> impl Future<Output = Result<T, BackupError>> {
     let mut future = Box::pin(future);

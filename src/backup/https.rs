@@ -26,7 +26,7 @@ use tokio_rustls::rustls::{
 };
 
 use super::bucket::Variables;
-use crate::{env::task::sleep, rpc::tls::explain_with};
+use crate::{env::task::sleep, tls::explain_with};
 
 /// The variable with the path of a PEM file of all authorities, as for Amazon's own programs.
 const AUTHORITIES: &str = "AWS_CA_BUNDLE";

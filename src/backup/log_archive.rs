@@ -39,7 +39,8 @@ impl BackupStore {
     }
 
     /// Does the same, and returns the mark that the log deserves.
-    pub(crate) async fn resume_log(
+    #[doc(hidden)]
+    pub async fn resume_log(
         &self,
         backup: &str,
         at: LogPosition,
@@ -93,7 +94,8 @@ impl BackupStore {
 
     /// Deletes the log of a backup if the backup is gone. Whoever has added to a log calls this afterwards: a node that deleted
     /// the backup meanwhile may have missed the new files.
-    pub(crate) async fn remove_orphaned_log(&self, backup: &str) -> Result<(), BackupError> {
+    #[doc(hidden)]
+    pub async fn remove_orphaned_log(&self, backup: &str) -> Result<(), BackupError> {
         match self.manifest(backup).await {
             Err(BackupError::Incomplete(_)) => {}
             manifest => return manifest.map(drop),

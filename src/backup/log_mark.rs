@@ -16,7 +16,7 @@ use crate::{
 
 /// The extent of an archived log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LogMark {
+pub struct LogMark {
     /// The last archived entry.
     pub at: LogPosition,
     /// No write that was acknowledged before this time is after `at`. In milliseconds since 1970; 0 if no such time is known.
@@ -27,7 +27,7 @@ pub(crate) struct LogMark {
 
 /// The wall time and the log time of a leader at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LeaderClocks {
+pub struct LeaderClocks {
     /// The leader's term.
     pub term: Term,
     /// The wall time in milliseconds since 1970.
@@ -102,11 +102,8 @@ impl BackupStore {
     }
 
     /// Writes the mark of a backup's log, unless the stored one is further.
-    pub(crate) async fn advance_mark(
-        &self,
-        backup: &str,
-        mut mark: LogMark,
-    ) -> Result<(), BackupError> {
+    #[doc(hidden)]
+    pub async fn advance_mark(&self, backup: &str, mut mark: LogMark) -> Result<(), BackupError> {
         if let Some(stored) = self.valid_mark(backup).await? {
             mark.absorb(stored);
             if stored.at > mark.at || stored == mark {

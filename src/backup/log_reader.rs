@@ -126,7 +126,8 @@ impl ArchivedLog<'_> {
     }
 
     /// Returns the time until which marks prove the log complete, in milliseconds since 1970.
-    pub(crate) fn proven_ms(&self) -> Option<u64> {
+    #[doc(hidden)]
+    pub fn proven_ms(&self) -> Option<u64> {
         let end = self.end();
         let is_reached = |mark: &&LogMark| mark.at <= end && mark.at.index <= end.index;
         let times = self.proofs.iter().filter(is_reached).map(|it| it.time_ms);

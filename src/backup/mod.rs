@@ -46,7 +46,7 @@
 //!
 //! # The log after a backup
 //!
-//! The leader adds what the cluster applies to the latest backup, every few seconds (`service/log_archiver`). A restore
+//! The leader adds what the cluster applies to the latest backup, every few seconds (`lifecycle/log_archiver`). A restore
 //! applies these entries to the snapshot, as a replica does, up to the wanted moment. Since replicas are deterministic, this
 //! leads to the state that the cluster had; hashes in the segments prove it. When a later backup appears, the entries after it
 //! are copied to it. Until then a restore reads them from the earlier backup. A node that stops archives what it has applied.
@@ -80,18 +80,14 @@
 //! * Panics in the tasks that the HTTP client starts for its connections. They see no settings, and abort as any other.
 //! * Encryption: object stores encrypt, and so do file systems.
 
-#[cfg(not(feature = "simulated"))]
 mod bucket;
 mod catalog;
 mod claim;
 mod contain;
 mod cut;
-#[cfg(not(feature = "simulated"))]
 mod directory;
 mod error;
-#[cfg(not(feature = "simulated"))]
 mod explain;
-#[cfg(not(feature = "simulated"))]
 mod https;
 mod log_archive;
 mod log_mark;
@@ -100,61 +96,55 @@ mod log_segment;
 mod manifest;
 mod medium;
 mod names;
-#[cfg(not(feature = "simulated"))]
 mod place;
 mod prune;
 mod reader;
 mod restore;
 mod sent_snapshot;
 mod store;
-#[cfg(feature = "simulated")]
-mod store_error_simulated;
 mod survivor;
-#[cfg(all(test, not(feature = "simulated")))]
+#[cfg(test)]
 mod tests;
-#[cfg(all(test, not(feature = "simulated")))]
+#[cfg(test)]
 mod tests_of_log;
-#[cfg(all(test, not(feature = "simulated")))]
+#[cfg(test)]
 mod tests_of_places;
 mod writer;
 
-pub(crate) use catalog::ManifestCache;
-pub(crate) use contain::contained;
+// The names by which the files of this crate import other layers.
+use sisyphus_base::{codec, rng, types};
+use sisyphus_cluster as cluster;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_machine as machine;
+use sisyphus_node as node;
+use sisyphus_raft as raft;
+use sisyphus_tls as tls;
+use sisyphus_wire as rpc;
+
+pub use catalog::ManifestCache;
+pub use contain::contained;
 pub use error::BackupError;
-pub(crate) use log_mark::{LeaderClocks, LogMark};
+pub use log_mark::{LeaderClocks, LogMark};
 pub use log_reader::{ArchivedLog, RestorePoint};
 pub use log_segment::LogSegment;
 pub use manifest::BackupManifest;
-pub use reader::BackupReader;
-pub(crate) use reader::piece_bytes;
+pub use reader::{BackupReader, piece_bytes};
 pub use restore::{RestoreOptions, RestoreResult, restore};
 pub use sent_snapshot::SentSnapshot;
 pub use store::{BackupStore, StoredBackup};
 pub use writer::{BackupWriter, UnconfirmedBackup};
 
-#[cfg(not(feature = "simulated"))]
+pub use object_store::Error as StoreError;
+
 use self::explain::explain;
-#[cfg(feature = "simulated")]
-use self::store_error_simulated::explain;
-#[cfg(feature = "simulated")]
 pub use self::{
     catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
     contain::is_panic_contained,
     medium::{BackupFile, BackupMedium, MediumError},
-    restore::{RestoreTarget, accept, restore_with},
-    sent_snapshot::OWN_FORMAT,
-    store::store_on,
-    store_error_simulated::StoreError,
-    survivor::save_survivor,
-};
-#[cfg(not(feature = "simulated"))]
-pub(crate) use self::{
-    catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
-    contain::is_panic_contained,
     names::time_text,
     restore::{RestoreTarget, accept, restore_with},
     sent_snapshot::OWN_FORMAT,
+    store::store_on,
     survivor::save_survivor,
 };
-#[cfg(not(feature = "simulated"))]
-use object_store::Error as StoreError;

@@ -26,7 +26,7 @@ pub(super) const SURVIVOR: &str = "-survivor";
 const TIME_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Returns a time, in milliseconds since 1970, as text in UTC.
-pub(crate) fn time_text(time_ms: u64) -> String {
+pub fn time_text(time_ms: u64) -> String {
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time_ms.min(TIME_MS_MAX));
     humantime::format_rfc3339_millis(time).to_string()
 }

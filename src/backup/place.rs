@@ -72,7 +72,8 @@ impl BackupError {
     }
 
     /// Returns true if a variable of the environment must be corrected.
-    pub(crate) fn is_setting(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_setting(&self) -> bool {
         matches!(
             self,
             BackupError::Store {

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Returns the number of bytes of a snapshot that are read or checked at a time.
-pub(crate) fn piece_bytes() -> usize {
+pub fn piece_bytes() -> usize {
     rare::bound("backup piece", 256 << 10, 512)
 }
 
@@ -75,10 +75,8 @@ impl<'a> BackupReader<'a> {
 
     /// Returns the archived log after the backup. Errors: there is none, the backup is later than `until`, or the log does not
     /// reach it.
-    pub(crate) async fn log_until(
-        &self,
-        until: RestorePoint,
-    ) -> Result<ArchivedLog<'a>, BackupError> {
+    #[doc(hidden)]
+    pub async fn log_until(&self, until: RestorePoint) -> Result<ArchivedLog<'a>, BackupError> {
         let (store, name, manifest) = match &self.source {
             BackupSource::Store {
                 store,

@@ -1,4 +1,4 @@
-//! A snapshot as nodes send it to clients: chunks, padding, and a SHA-256 (`service/grpc/backup`). `etcdctl snapshot save`
+//! A snapshot as nodes send it to clients: chunks, padding, and a SHA-256 (`api/grpc/backup`). `etcdctl snapshot save`
 //! writes the same bytes into a file.
 
 use bytes::{Bytes, BytesMut};

@@ -1,31 +1,41 @@
 //! The only access to the environment: time, randomness, disk, network and tasks. [`sisyphus_env`] documents its design.
 
 pub use sisyphus_env::{
-    Clock, Disk, DiskError, DiskResult, DiskSpace, File, Inbound, Lane, LogLimit, MemDisk, Overlay,
-    RateLimiter, Suppressed, Timer, TokenBucket, Transport, machine_rng, rare, run_blocking, watch,
-};
-#[cfg(not(feature = "simulated"))]
-pub use sisyphus_env::{
-    OsDisk, ProcessUsage, dropped_log_lines, end_log_output, free_bytes, log_output, measure_syncs,
-    memory_limit, open_file, open_files_max, raise_open_files, read_file, start_background_threads,
+    Clock, Disk, DiskError, DiskResult, DiskSpace, File, Inbound, Lane, LogLimit, MemDisk, OsDisk,
+    Overlay, ProcessUsage, RateLimiter, Suppressed, Timer, TokenBucket, Transport,
+    dropped_log_lines, end_log_output, free_bytes, log_output, machine_rng, measure_syncs,
+    memory_limit, open_file, open_files_max, raise_open_files, read_file, run_blocking,
+    start_background_threads, watch,
 };
 
 // The names of release 0.1.
 pub use sisyphus_env::{RateLimiter as Rate, TokenBucket as Debt};
 
-/// Tasks, channels and timers. Handles, timers and instants are tokio's own types, which the twin package replaces with
-/// madsim's; the crates below have types that serve both.
+/// Hooks for system tests, which do nothing in production. Those of [`sisyphus_env::rare`] ask the simulator at run time,
+/// and so cannot be `const`.
+pub mod rare {
+    pub use sisyphus_env::rare::{bound, interval, probe};
+
+    /// Returns whether to take the unlikely path of this name: never in production.
+    pub const fn buggify(_name: &'static str) -> bool {
+        false
+    }
+
+    /// Returns the internal limit of this name: in production always `usual`.
+    pub const fn limit(_name: &'static str, usual: usize, _least: usize) -> usize {
+        usual
+    }
+}
+
+/// Tasks, channels and timers. Handles, timers and instants are tokio's own types.
+/// The crates below have types that also serve the simulation.
 pub mod task {
-    #[cfg(test)]
-    pub use sisyphus_env::task::block_on;
     pub use sisyphus_env::task::{
         Notify, OwnedSemaphorePermit, Receiver, Semaphore, Sender, Tasks, TrySendError, channel,
         oneshot, select, watch, yield_now,
     };
-    #[cfg(not(feature = "simulated"))]
-    pub use tokio::task::JoinSet;
     pub use tokio::{
-        task::JoinHandle,
+        task::{JoinHandle, JoinSet},
         time::{Instant, Sleep, sleep, sleep_until, timeout},
     };
 

@@ -66,13 +66,13 @@ use sisyphus_env as env;
 use sisyphus_lsm as lsm;
 use sisyphus_raft as raft;
 
+#[doc(hidden)]
 pub use apply::carried_over::{CarriedSession, CarriedState};
 pub use apply::machine::Machine;
 pub use auth::{
     Access, AuthChange, AuthError, AuthStore, AuthenticatedUser, Caller, ImportedUsers, Permission,
     ROOT, User,
 };
-#[doc(hidden)]
 #[doc(hidden)]
 pub use bounds::{COMMAND_BYTES_MAX, decision_bytes_max};
 pub use command::{

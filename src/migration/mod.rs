@@ -50,28 +50,28 @@ mod snapshot_file;
 mod tests;
 mod users;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_base::{codec, rng, types};
+use sisyphus_cluster as cluster;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_lsm as lsm;
+use sisyphus_machine as machine;
+use sisyphus_node as node;
+use sisyphus_proto::generated as proto;
+use sisyphus_raft as raft;
+#[cfg(test)]
+use sisyphus_store as store;
+use sisyphus_wal as wal;
+
 pub use bbolt::BboltError;
 pub use error::ImportError;
-#[cfg(feature = "simulated")]
-pub use format1::OldDirectory;
-#[cfg(not(feature = "simulated"))]
-pub use format1::migrate;
-#[cfg(not(feature = "simulated"))]
-pub(crate) use format1::migrate_with_progress;
-pub use format1::{MigrateError, Migrated};
+pub use format1::{MigrateError, Migrated, OldDirectory, migrate, migrate_with_progress};
 pub use import::{ImportSource, ImportSummary, import};
 
-#[cfg(feature = "simulated")]
 pub use self::{
     bbolt::has_magic as is_etcd_database,
     export::{ExportError, ExportedPages, ScratchSpace, SortedExport, SortingExport},
-    import::{import_backup, verify},
-    restored::{RestoredDirectory, RestoredError},
-};
-#[cfg(not(feature = "simulated"))]
-pub(crate) use self::{
-    bbolt::has_magic as is_etcd_database,
-    export::{ExportError, ScratchSpace, SortingExport},
     import::{import_backup, verify},
     restored::{RestoredDirectory, RestoredError},
 };

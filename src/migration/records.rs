@@ -17,9 +17,11 @@
 use bytes::Bytes;
 use prost::Message;
 
+use sisyphus_proto::fields::signed;
+
 use crate::{
     machine::{ChangeEvent, GrantedLease, HistoryItem, KeyValue},
-    rpc::{etcd::signed, proto::mvccpb},
+    proto::mvccpb,
     types::Revision,
 };
 

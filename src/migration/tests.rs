@@ -12,8 +12,9 @@ use crate::{
     config::{HistoryLimit, Limits},
     env::{Disk, MemDisk, task::block_on},
     machine::{Access, KeyRange, Machine, Query, Reader, VERSION},
-    node::{self, NodeConfig, StartError},
-    rpc::proto::{authpb, mvccpb::KeyValue},
+    node,
+    node::{NodeConfig, StartError},
+    proto::{authpb, mvccpb::KeyValue},
     types::NodeId,
 };
 

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     machine::{Access, AuthStore, ImportedUsers, Permission},
-    rpc::proto::authpb::{self, permission::Type},
+    proto::{authpb, authpb::permission::Type},
 };
 
 /// Reads all users and roles.

@@ -2,19 +2,17 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use crate::{code, code_spans, none, overview, root, sources, workspace::shipped};
+use crate::{code, code_spans, manifests::manifest, none, overview, sources, workspace::shipped};
 
-/// The layer of every crate of the server, and of every module in `src/`. A module imports modules of lower layers, and itself.
-const LAYERS: [(&str, u32); 27] = [
+/// The layer of every crate of the server. It depends on crates of lower layers.
+const LAYERS: [(&str, u32); 26] = [
     ("base", 0),
-    ("codec", 0),
     ("config", 0),
     ("input", 0),
-    ("rng", 0),
-    ("types", 0),
     ("env", 1),
     ("proto", 1),
     ("raft", 1),
+    ("cli", 2),
     ("tls", 2),
     ("wal", 2),
     ("cluster", 3),
@@ -22,17 +20,18 @@ const LAYERS: [(&str, u32); 27] = [
     ("machine", 4),
     ("store", 4),
     ("wire", 5),
-    ("rpc", 6),
+    ("peers", 6),
     ("node", 7),
     ("backup", 8),
     ("client", 8),
     ("gateway", 8),
     ("migration", 8),
     ("resp", 9),
-    ("service", 10),
-    ("cli", 11),
-    ("bin", 12),
-    ("facade", 12),
+    ("api", 10),
+    ("lifecycle", 10),
+    ("server", 11),
+    ("server-cli", 12),
+    ("sicli", 13),
 ];
 
 /// Imports within layer 0: a configuration consists of basic types, has a seed, and is typed by users.
@@ -75,7 +74,7 @@ const SIM_LAYERS: [(&str, u32); 16] = [
     ("scenario", 9),
 ];
 
-/// Returns the modules that `code` imports: the names that follow `crate::` (`sisyphus::` in a program).
+/// Returns the modules that `code` imports: the names that follow `crate::` (the library's name in a program).
 fn imports(code: &str, from: &str) -> BTreeSet<String> {
     let mut modules = BTreeSet::new();
     for (at, _) in code.match_indices(from) {
@@ -143,13 +142,12 @@ fn breaches(folder: &str, may_import: impl Fn(&str, &str) -> bool) -> Vec<String
     let mut breaches = Vec::new();
     for (file, text) in sources(&[folder]) {
         let module = module(file[folder.len()..].trim_start_matches('/'));
-        // The compiler confines a crate to its dependencies.
-        if module == "lib" || root().join(folder).join(module).join("Cargo.toml").exists() {
+        if module == "lib" {
             continue;
         }
-        // A program imports its library by name; `cli::sisyphus` is a module inside a module.
+        // A program imports its library by name.
         let from = if module == "bin" {
-            " sisyphus::"
+            " sisyphus_checker::"
         } else {
             "crate::"
         };
@@ -164,10 +162,6 @@ fn breaches(folder: &str, may_import: impl Fn(&str, &str) -> bool) -> Vec<String
 
 #[test]
 fn a_module_imports_lower_layers_only() {
-    none(
-        &breaches("src", may_import),
-        "a module imports lower layers only (LAYERS, RESTRICTED in tests/tidy/layers.rs)",
-    );
     none(
         &breaches("checker/src", |module, other| {
             is_above(&CHECKER_LAYERS, module, other)
@@ -210,37 +204,39 @@ fn imports_are_found_in_every_form() {
     assert!(may_import("wal", "env") && may_import("wal", "wal"));
     assert!(!may_import("wal", "lsm") && !may_import("env", "raft") && !may_import("raft", "env"));
     assert!(
-        !may_import("codec", "types"),
+        !may_import("input", "base"),
         "modules of layer 0 import each other only as listed"
     );
 }
 
 #[test]
-fn every_module_has_a_layer() {
-    let library = std::fs::read_to_string(root().join("src/lib.rs")).unwrap();
-    let modules = library
-        .lines()
-        .filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'));
-    let missing: Vec<String> = modules
-        .filter(|module| layer(&LAYERS, module).is_none())
-        .map(str::to_owned)
-        .collect();
-    none(&missing, "add the module to LAYERS in tests/tidy/layers.rs");
+fn every_crate_has_a_layer() {
+    let names = shipped().into_keys();
+    let missing = names.filter(|name| {
+        let name = name.strip_prefix("sisyphus-");
+        name.is_some_and(|name| name != "checker" && layer(&LAYERS, name).is_none())
+    });
+    none(
+        &missing.collect::<Vec<_>>(),
+        "add the crate to LAYERS in tests/tidy/layers.rs",
+    );
 }
 
 #[test]
-fn the_overview_lists_every_module_in_its_layer() {
+fn the_overview_lists_every_crate_in_its_layer() {
     let overview = overview();
-    let is_listed = |module: &str, layer: u32| {
+    let crates = &manifest("Cargo.toml")["workspace"]["dependencies"];
+    let is_listed = |name: &str, layer: u32| {
+        let folder = crates[format!("sisyphus-{name}")]["path"].as_str().unwrap();
         let start = format!("| {layer} |");
         let rows = overview.lines().filter(|line| line.starts_with(&start));
         rows.flat_map(code_spans)
-            .any(|path| Path::new(path).ends_with(module))
+            .any(|path| Path::new(path) == Path::new(folder))
     };
     let missing: Vec<String> = LAYERS
         .iter()
-        .filter(|(module, layer)| !is_listed(module, *layer))
-        .map(|(module, layer)| format!("{module} in layer {layer}"))
+        .filter(|(name, layer)| !is_listed(name, *layer))
+        .map(|(name, layer)| format!("{name} in layer {layer}"))
         .collect();
     none(&missing, "docs/architecture.md has the table LAYERS");
 }

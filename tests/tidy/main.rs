@@ -21,9 +21,9 @@ const TOKIO: [&str; 8] = [
     "src/facade/env.rs",
     "src/rpc/peers/",
     "src/rpc/tls/",
-    "src/service/connections/",
-    "src/service/listen.rs",
-    "src/service/server.rs",
+    "src/server/connections/",
+    "src/server/listen.rs",
+    "src/server/server.rs",
     "src/cli/",
 ];
 

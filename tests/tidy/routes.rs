@@ -12,7 +12,7 @@ fn every_http_route_is_described() {
     // The methods of etcd's JSON API share one route; the description has some of them.
     let described = described.filter(|path| !path.starts_with("/v3/"));
     let mut routes = BTreeSet::new();
-    for text in sources(&["src/service"]).values() {
+    for text in sources(&["src/server"]).values() {
         for rest in text.split(".route(").skip(1) {
             let path = rest.split('"').nth(1).expect("a path follows");
             routes.insert(path.trim_end_matches('/').replace("{*", "{"));

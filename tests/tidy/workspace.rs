@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml::{Table, Value};
 
-use crate::{code, manifests::manifest, none, root, sources};
+use crate::{code, manifests::manifest, none, sources};
 
 /// The items of `env` that reach the real machine. The compiler would let a simulated crate use them.
 const PRODUCTION_ONLY: [&str; 13] = [
@@ -21,6 +21,24 @@ const PRODUCTION_ONLY: [&str; 13] = [
     "run_blocking",
     "start_background_threads",
     "start_on_new_thread",
+];
+
+/// The places that may use some of them: they are not simulated, or the simulation replaces their threads.
+const ON_MACHINE: [&str; 14] = [
+    "src/api/auth/hashing_simulated.rs",
+    "src/api/auth/passwords.rs",
+    "src/api/auth/tokens/jwt_keys.rs",
+    "src/api/offload.rs",
+    "src/api/resp.rs",
+    "src/backup/claim.rs",
+    "src/backup/contain.rs",
+    "src/backup/directory.rs",
+    "src/cli/",
+    "src/env/",
+    "src/facade/",
+    "src/migration/format1/on_machine.rs",
+    "src/rpc/",
+    "src/server/",
 ];
 
 /// Returns the folders in a list of the workspace.
@@ -100,9 +118,8 @@ fn no_shipped_package_depends_on_madsim() {
 fn a_simulated_crate_does_not_reach_the_machine() {
     let mut breaches = Vec::new();
     for (file, text) in sources(&["src"]) {
-        let folder = file.split('/').nth(1).unwrap();
-        let is_crate = root().join("src").join(folder).join("Cargo.toml").exists();
-        if is_crate && folder != "env" && !file.contains("/tests") {
+        let is_on_machine = ON_MACHINE.iter().any(|place| file.starts_with(place));
+        if !is_on_machine && !file.contains("/tests") {
             // The method of Lua's interpreter is no item of `env`.
             let code = code(&text).replace(".set_memory_limit(", "");
             let used = PRODUCTION_ONLY.iter().filter(|item| code.contains(**item));

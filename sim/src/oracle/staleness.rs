@@ -1,5 +1,5 @@
 //! STALE, staleness: a read that may be stale is no older than the node reports (thesis §6.4; the product's
-//! promises are in `service/grpc` and `node/status`).
+//! promises are in `api/grpc` and `node/status`).
 //!
 //! * A read with a minimum revision shows that revision or a later one.
 //! * It shows the node's own state at some time during the request, and nothing older than the node has shown to any client

@@ -380,7 +380,7 @@ mod tests {
     #[test]
     fn the_help_prints_no_secret() {
         let command = ClientArguments::command();
-        let printed = crate::cli::sisyphus::help_tests::printed_secrets(&command);
+        let printed = crate::cli::help::printed_secrets(&command);
         assert!(printed.is_empty(), "set hide_env_values for {printed:?}");
     }
 

@@ -20,7 +20,8 @@ use super::{
     restore::{self, RestoreArgs},
 };
 use crate::{
-    backup::{
+    api::etcd::signed,
+    backups::{
         BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter,
         CompleteBackup, DefaultBackup, OWN_FORMAT, RestorePoint, SentSnapshot, UnconfirmedBackup,
         save_survivor, time_text,
@@ -29,11 +30,8 @@ use crate::{
     client::Connections,
     env::{Clock, task::timeout},
     migration::ImportError,
-    rpc::{
-        etcd::signed,
-        proto::etcdserverpb::{
-            HashKvRequest, SnapshotRequest, SnapshotResponse, maintenance_client::MaintenanceClient,
-        },
+    proto::etcdserverpb::{
+        HashKvRequest, SnapshotRequest, SnapshotResponse, maintenance_client::MaintenanceClient,
     },
     types::Revision,
 };

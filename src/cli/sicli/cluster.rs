@@ -10,7 +10,7 @@ use super::{
     identify::identify,
     output::{Output, table},
 };
-use crate::{client::Connections, rpc::proto::etcdserverpb::StatusResponse};
+use crate::{client::Connections, proto::etcdserverpb::StatusResponse};
 
 const HEAD: [&str; 8] = [
     "endpoint", "id", "role", "term", "commit", "applied", "revision", "version",
@@ -130,7 +130,7 @@ fn role(status: &StatusResponse) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rpc::proto::etcdserverpb::ResponseHeader;
+    use crate::proto::etcdserverpb::ResponseHeader;
 
     #[test]
     fn the_role_follows_from_the_leader() {

@@ -16,8 +16,8 @@ use crate::{
     client::Connections,
     config::Limits,
     env::{Clock, free_bytes, measure_syncs, memory_limit, open_files_max, read_file, task},
-    rpc::tls::{Examined, examine_file, examine_server},
-    service::RESERVED_FILES,
+    server::RESERVED_FILES,
+    tls::{Examined, examine_file, examine_server},
 };
 
 /// An election timeout should be this number of times as long as a round trip or a sync.

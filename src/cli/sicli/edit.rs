@@ -13,7 +13,7 @@ use tokio::process::Command;
 use super::{CommandError, CommandResult, NO, args::bytes, files, output::Output};
 use crate::{
     client::Client,
-    rpc::proto::{
+    proto::{
         etcdserverpb::{
             Compare, PutRequest, RequestOp, TxnRequest,
             compare::{CompareResult, CompareTarget, TargetUnion},

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     client::{Client, Connections},
-    rpc::proto::v3electionpb::{
+    proto::v3electionpb::{
         CampaignRequest, LeaderRequest, LeaderResponse, election_client::ElectionClient,
     },
 };

@@ -17,7 +17,7 @@ use super::{CommandError, CommandResult, NO, args::login, output::Output};
 use crate::{
     client::{Client, Login, ScanRequest},
     machine::{Expiry, exported_lease_id},
-    rpc::proto::{
+    proto::{
         etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op},
         mvccpb::KeyValue,
     },

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     client::{Client, ScanRequest},
-    rpc::proto::{
+    proto::{
         etcdserverpb::{
             DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request, response_op::Response,
         },

@@ -57,7 +57,7 @@ mod tests {
     use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
-    use crate::{config::Config, service::Server};
+    use crate::{config::Config, server::Server};
 
     #[tokio::test]
     async fn the_former_endpoints_are_used_only_if_they_alone_have_a_node() {

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     client::{Client, Connections},
-    rpc::proto::v3lockpb::{LockRequest, lock_client::LockClient},
+    proto::v3lockpb::{LockRequest, lock_client::LockClient},
 };
 
 /// The environment variable with the key of the lock. Transactions of the command can compare it.

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     client::{Client, ClientError},
-    rpc::proto::etcdserverpb::{Member, MemberAddRequest},
+    proto::etcdserverpb::{Member, MemberAddRequest},
     types::NodeId,
 };
 

@@ -60,6 +60,23 @@ mod watch;
 mod words;
 mod workload;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_api as api;
+use sisyphus_backup as backups;
+use sisyphus_base::{rng, types};
+use sisyphus_cli as cli;
+use sisyphus_client as client;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_lifecycle as lifecycle;
+use sisyphus_machine as machine;
+use sisyphus_migration as migration;
+use sisyphus_node as node;
+use sisyphus_proto::{framing, generated as proto};
+use sisyphus_server as server;
+use sisyphus_server_cli as server_cli;
+use sisyphus_tls as tls;
+
 use std::{path::PathBuf, pin::Pin, process::ExitCode, time::Duration};
 
 use clap::{CommandFactory, FromArgMatches};
@@ -71,12 +88,12 @@ use self::{
     contexts::ConfigCommand,
     output::Output,
 };
-use super::runtime;
 use crate::{
+    cli::runtime,
     client::{Client, ClientError, ClientSecurity, Connections, Login},
     config::{ConfigError, TlsFiles},
     env::{Clock, machine_rng},
-    rpc::tls::{TlsContext, with_ca_name},
+    tls::{TlsContext, with_ca_name},
 };
 
 /// Exit code of a negative result.

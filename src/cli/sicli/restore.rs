@@ -12,16 +12,18 @@ use super::{
     timestamp::{TypedPoint, restore_point},
 };
 use crate::{
-    backup::{
+    backups::{
         BackupError, BackupManifest, BackupReader, BackupStore, RestoreOptions, RestorePoint,
         RestoreResult, RestoreTarget, accept, restore_with, time_text,
     },
-    cli::sisyphus::ConfigSource,
     config::Config,
     env::{Disk, File, OsDisk, machine_rng, open_file},
+    lifecycle::{founding_member, node_config},
     migration::{import_backup, is_etcd_database},
-    node::{self, NodeConfig},
-    service::{founding_member, has_started, node_config},
+    node,
+    node::NodeConfig,
+    server::has_started,
+    server_cli::ConfigSource,
 };
 
 #[derive(Debug, ClapArgs)]

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     client::Client,
-    rpc::proto::{
+    proto::{
         authpb::{Permission, permission::Type},
         etcdserverpb::{
             AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGetRequest,

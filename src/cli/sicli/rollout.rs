@@ -6,7 +6,8 @@ use serde_json::json;
 use super::{CommandError, CommandResult, NO, output::Output};
 use crate::{
     env::Clock,
-    service::stateful_set::{PeerSecrets, PlannedRollout, PrepareError},
+    lifecycle::stateful_set::{PeerSecrets, PlannedRollout, PrepareError},
+    server::prepare_rollout,
 };
 
 #[derive(Debug, ClapArgs)]
@@ -31,7 +32,7 @@ pub(super) async fn run(args: RolloutArgs, output: &Output) -> CommandResult {
         secrets: args.secrets.as_deref().map(PeerSecrets::from),
         releases_replicas: args.release_replicas,
     };
-    let prepared = rollout.prepare(&Clock::system()).await;
+    let prepared = prepare_rollout(&rollout, &Clock::system()).await;
     let mut done = prepared.map_err(|error| match error {
         PrepareError::Refused(message) => CommandError { code: NO, message },
         PrepareError::Account(_) => CommandError::usage(format!("run this in a pod: {error}")),

@@ -15,7 +15,7 @@ use crate::{
     cli::progress::ForegroundBar,
     client::Client,
     env::task::sleep,
-    rpc::proto::shards::{Move, Node, Shard, ShardMap, place_request::Command},
+    proto::shards::{Move, Node, Shard, ShardMap, place_request::Command},
 };
 
 const HEAD: [&str; 7] = [

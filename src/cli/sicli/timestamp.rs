@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Local, NaiveDateTime};
 
-use crate::backup::RestorePoint;
+use crate::backups::RestorePoint;
 
 /// The forms of a timestamp without its zone, which is then UTC.
 const FORMS: [&str; 2] = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M"];

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{CommandError, CommandResult, input, output::Output};
 use crate::{
     client::Client,
-    rpc::proto::{
+    proto::{
         authpb::UserAddOptions,
         etcdserverpb::{
             AuthDisableRequest, AuthEnableRequest, AuthStatusRequest, AuthUserAddRequest,

@@ -14,17 +14,15 @@ use super::{
     output::{Output, format_bytes, json_bytes},
 };
 use crate::{
+    api::etcd::signed,
     client::Connections,
     env::task::{Sender, channel},
-    rpc::{
-        etcd::signed,
-        proto::{
-            etcdserverpb::{
-                WatchCreateRequest, WatchRequest, WatchResponse, watch_client::WatchClient,
-                watch_request::RequestUnion,
-            },
-            mvccpb::{Event, event::EventType},
+    proto::{
+        etcdserverpb::{
+            WatchCreateRequest, WatchRequest, WatchResponse, watch_client::WatchClient,
+            watch_request::RequestUnion,
         },
+        mvccpb::{Event, event::EventType},
     },
 };
 

@@ -11,8 +11,9 @@ use super::{
 };
 use crate::{
     config::{Auth, Config, ConfigError, HistoryLimit, InitialMember, Limits, Listen, Tls},
-    service::{
-        Listeners, Server, StartError, divide_files_among,
+    lifecycle::StartError,
+    server::{
+        Listeners, Server, divide_files_among,
         options::{RespOptions, Settings},
     },
     types::NodeId,

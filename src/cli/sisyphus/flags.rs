@@ -9,7 +9,7 @@ use toml::{Table, Value};
 use crate::{
     cli::GoSwitch,
     config::ConfigError,
-    service::options::{FIELDS, SettingField, SettingFlag, ValueForm},
+    server::options::{FIELDS, SettingField, SettingFlag, ValueForm},
 };
 
 /// The fields that flags or variables set, each with its values. Only a list has several.
@@ -195,7 +195,7 @@ fn address_table(text: &str) -> Option<Table> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{cli::sisyphus::settings_tests::load, types::NodeId};
+    use crate::{settings_tests::load, types::NodeId};
 
     #[test]
     fn the_node_id_is_derived_from_the_pod_name() {

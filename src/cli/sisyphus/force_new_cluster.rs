@@ -7,8 +7,8 @@ use clap::Args;
 use super::{ProgramError, run::say, serve::ConfigSource};
 use crate::{
     env::{Clock, OsDisk},
+    lifecycle::StartError,
     node::{ForceOptions, Recovery, force_with},
-    service::StartError,
     types::Index,
 };
 

@@ -1,32 +1,9 @@
-//! Tests that `--help`, which is pasted into reports of problems, prints no secret from the environment.
+//! Tests of `--help`.
 
-use clap::{Arg, Command, CommandFactory};
+use clap::CommandFactory;
 
 use super::ServerArguments;
-
-/// Words in the name of a variable whose value may be a secret, or an address with a password.
-const SECRET_WORDS: [&str; 10] = [
-    "BACKUP_TO",
-    "CREDENTIAL",
-    "ENDPOINT",
-    "JOIN",
-    "KEY",
-    "PASS",
-    "SECRET",
-    "TOKEN",
-    "URL",
-    "USER",
-];
-
-/// Returns the variables of a command and its subcommands whose values `--help` prints although they may be secret.
-pub(in crate::cli) fn printed_secrets(command: &Command) -> Vec<String> {
-    let is_printed = |arg: &&Arg| !arg.is_hide_env_values_set();
-    let variables = command.get_arguments().filter(is_printed);
-    let variables = variables.filter_map(|arg| arg.get_env()?.to_str());
-    let secrets = variables.filter(|name| SECRET_WORDS.iter().any(|word| name.contains(word)));
-    let below = command.get_subcommands().flat_map(printed_secrets);
-    secrets.map(str::to_owned).chain(below).collect()
-}
+use crate::cli::help::printed_secrets;
 
 #[test]
 fn the_help_of_the_server_prints_no_secret() {

@@ -9,9 +9,9 @@ use crate::{
     cli::progress::ForegroundBar,
     config::Config,
     env::{Clock, OsDisk, machine_rng, open_file},
+    lifecycle::{founding_member, node_config},
     migration::{ImportError, ImportSource, ImportSummary, import},
     node,
-    service::{founding_member, node_config},
 };
 
 /// The arguments of `import`.

@@ -28,6 +28,33 @@ const CRATES: [&str; 10] = [
     "tower",
 ];
 
+/// The modules of earlier releases, each with the crates that have its parts. Any other `sisyphus::NAME` is `sisyphus_NAME`.
+const MOVED_MODULES: [(&str, &[&str]); 5] = [
+    (
+        "sisyphus::service",
+        &[
+            "sisyphus_api::api",
+            "sisyphus_lifecycle::lifecycle",
+            "sisyphus_server",
+        ],
+    ),
+    ("sisyphus::cli::sisyphus", &["sisyphus_server_cli"]),
+    ("sisyphus::cli", &["sisyphus_server_cli"]),
+    ("sisyphus::rpc::", &["sisyphus_"]),
+    ("sisyphus::rpc", &["sisyphus_peers", "sisyphus_tls"]),
+];
+
+/// Returns the directives for the crates that a directive means.
+fn for_crates(directive: &str) -> Vec<String> {
+    let any_other: (&str, &[&str]) = ("sisyphus::", &["sisyphus_"]);
+    for (module, crates) in MOVED_MODULES.into_iter().chain([any_other]) {
+        if let Some(rest) = directive.strip_prefix(module) {
+            return crates.iter().map(|name| format!("{name}{rest}")).collect();
+        }
+    }
+    vec![directive.to_owned()]
+}
+
 /// Parses a filter. Also returns its usual spelling, if it has the level of another program.
 pub(super) fn parse(filter: &str) -> Result<(EnvFilter, Option<String>), ConfigError> {
     let invalid = |problem: String| {
@@ -52,7 +79,8 @@ pub(super) fn parse(filter: &str) -> Result<(EnvFilter, Option<String>), ConfigE
         directives.push(format!("{target}{word}"));
     }
     let usual = directives.join(",");
-    let parsed = EnvFilter::try_new(&usual)
+    let present = Vec::from_iter(directives.iter().flat_map(|it| for_crates(it)));
+    let parsed = EnvFilter::try_new(present.join(","))
         .map_err(|error| invalid(format!("is not a log filter: {error}")))?;
     Ok((parsed, has_synonym.then_some(usual)))
 }
@@ -66,7 +94,12 @@ mod tests {
         for (typed, meant) in [
             ("WARNING", "warn"),
             ("info, h2=Warning", "h2=warn,info"),
-            ("sisyphus::node", "sisyphus::node=trace"),
+            ("sisyphus::node", "sisyphus_node=trace"),
+            ("sisyphus::rpc::peers=debug", "sisyphus_peers=debug"),
+            (
+                "sisyphus::service::auth=off",
+                "sisyphus_lifecycle::lifecycle::auth=off,sisyphus_api::api::auth=off,sisyphus_server::auth=off",
+            ),
             ("hyper", "hyper=trace"),
         ] {
             assert_eq!(parse(typed).unwrap().0.to_string(), meant);

@@ -16,7 +16,7 @@ mod etcd;
 mod flags;
 mod force_new_cluster;
 #[cfg(test)]
-pub(in crate::cli) mod help_tests;
+mod help_tests;
 mod import;
 mod log_filter;
 mod migrate;
@@ -29,19 +29,32 @@ mod serve;
 mod settings_tests;
 mod systemd;
 
+// The names by which the files of this crate import other layers.
+use sisyphus_api as api;
+use sisyphus_backup as backup;
+use sisyphus_base::{rng, types};
+use sisyphus_cli as cli;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_gateway as gateway;
+use sisyphus_lifecycle as lifecycle;
+use sisyphus_migration as migration;
+use sisyphus_node as node;
+use sisyphus_server as server;
+
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand, error::ErrorKind};
 
-pub(in crate::cli) use self::serve::ConfigSource;
+pub use self::serve::ConfigSource;
 use self::{
     etcd::Invocation,
     output::{abort_on_panic, end_output, print_last_words, report_error},
 };
 use crate::{
     config::ConfigError,
+    lifecycle::StartError,
     migration::{ImportError, MigrateError},
-    service::StartError,
 };
 
 /// A distributed, strongly consistent key-value store
@@ -78,18 +91,30 @@ enum ServerCommand {
 
 /// An error that ends the program.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::cli) enum ProgramError {
+pub enum ProgramError {
+    /// A node cannot start.
     #[error(transparent)]
     Start(#[from] StartError),
+    /// The data of an etcd cannot be imported.
     #[error(transparent)]
     Import(#[from] ImportError),
+    /// A directory of release 0.1 cannot be converted.
     #[error(transparent)]
     Migrate(#[from] MigrateError),
+    /// A node has stopped by itself.
     #[error("node {node} has failed: {reason}")]
-    Failed { node: u64, reason: String },
+    Failed {
+        /// Its id.
+        node: u64,
+        /// The cause.
+        reason: String,
+    },
+    /// The operating system has refused something.
     #[error("cannot {what}: {error}")]
     System {
+        /// The action.
         what: &'static str,
+        /// The cause.
         error: std::io::Error,
     },
 }

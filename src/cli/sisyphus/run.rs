@@ -20,7 +20,7 @@ use crate::{
         log_output,
         task::{channel, select, spawn, timeout},
     },
-    service::Server,
+    server::Server,
 };
 
 /// A server with its node's id.

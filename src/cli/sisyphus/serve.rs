@@ -17,7 +17,7 @@ use super::{
 use crate::{
     config::{Config, ConfigError},
     env::memory_limit,
-    service::{Server, options::Settings},
+    server::{Server, options::Settings},
 };
 
 /// The configuration file that is read if it exists and `--config` is not given.
@@ -35,7 +35,7 @@ pub(super) struct Serve {
 
 /// The sources of a node's configuration.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ConfigSource {
+pub struct ConfigSource {
     /// Configuration file [default: /etc/sisyphus/sisyphus.toml, if it exists]
     #[arg(long, env = "SISYPHUS_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
@@ -47,12 +47,12 @@ pub(in crate::cli) struct ConfigSource {
 
 impl ConfigSource {
     /// Loads the configuration and starts logging with its filter.
-    pub(in crate::cli) fn load(self) -> Result<Config, ProgramError> {
+    pub(crate) fn load(self) -> Result<Config, ProgramError> {
         Ok(self.load_with_shards()?.0)
     }
 
     /// Does the same, and also returns the number of shards that the cluster is to have.
-    pub(in crate::cli) fn load_with_shards(self) -> Result<(Config, u32), ProgramError> {
+    pub fn load_with_shards(self) -> Result<(Config, u32), ProgramError> {
         let Settings {
             config, startup, ..
         } = self.load_all()?;

@@ -10,7 +10,7 @@ const PAGE_BYTES: usize = 1_024;
 type BucketContents = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Returns a database with these buckets. Its pages have few elements, so that small buckets have several.
-pub(in crate::migration) fn database(buckets: &[(&'static str, BucketContents)]) -> Vec<u8> {
+pub(crate) fn database(buckets: &[(&'static str, BucketContents)]) -> Vec<u8> {
     let mut writer = BboltWriter::new(BboltShape {
         page_bytes: PAGE_BYTES,
         node_bytes: 216,

@@ -18,8 +18,8 @@ use super::scratch::ScratchFile;
 use crate::{
     codec::{checksum, checksum_append},
     env::{DiskError, DiskResult, rare},
-    migration::records::RecordKey,
     node::SCRATCH_FILE,
+    records::RecordKey,
 };
 
 /// The size of a run in bytes.

@@ -1,6 +1,6 @@
 //! The migration of a directory: its kind, and the checks before anything is written.
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
 use super::{
     error::{MigrateError, Result},
@@ -36,6 +36,34 @@ pub enum Migrated {
         /// The number of log records with writes that are in no table yet.
         log_records: u64,
     },
+}
+
+impl Migrated {
+    /// Returns the text for the operator, with the next steps.
+    #[doc(hidden)]
+    pub fn describe(&self, from: &Path, to: &Path) -> String {
+        let (from, to) = (from.display(), to.display());
+        match self {
+            Migrated::Node {
+                name,
+                keys,
+                revision,
+                unapplied_entries,
+            } => format!(
+                "migrated {name}: {keys} keys with their history up to revision {revision}, and {unapplied_entries} later log entries\n\
+                 Migrate every other member. Then start each with its old flags and --data-dir {to}.\n\
+                 Once this node has started there, never start it on {from} or migrate that again.\n\
+                 To keep all revisions as 0.1 did, give every member --history forever, also those that join later: the leader's setting decides."
+            ),
+            Migrated::Store {
+                tables,
+                log_records,
+            } => format!(
+                "migrated an embedded store: {tables} tables and {log_records} log records\n\
+                 Open {to} instead of {from}."
+            ),
+        }
+    }
 }
 
 /// A source of which everything but the tables was read.

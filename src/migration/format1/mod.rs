@@ -44,22 +44,16 @@ mod identity;
 mod manifest;
 mod metadata;
 mod node;
-#[cfg(not(feature = "simulated"))]
 mod on_machine;
 mod raft_log;
 mod source;
 mod store;
 mod table;
 mod target;
-#[cfg(all(test, not(feature = "simulated")))]
+#[cfg(test)]
 mod tests;
 mod wal;
 
-pub use directory::Migrated;
-#[cfg(feature = "simulated")]
-pub use directory::OldDirectory;
+pub use directory::{Migrated, OldDirectory};
 pub use error::MigrateError;
-#[cfg(not(feature = "simulated"))]
-pub use on_machine::migrate;
-#[cfg(not(feature = "simulated"))]
-pub(crate) use on_machine::migrate_with_progress;
+pub use on_machine::{migrate, migrate_with_progress};

@@ -39,7 +39,7 @@ pub async fn migrate(from: &Path, to: &Path) -> std::result::Result<Migrated, Mi
 }
 
 /// Does the same as [`migrate`], and reports its progress. The future is boxed, so that it is compiled once.
-pub(crate) fn migrate_with_progress<'a>(
+pub fn migrate_with_progress<'a>(
     from: &'a Path,
     to: &'a Path,
     report: ReportProgress<'a>,

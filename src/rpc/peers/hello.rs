@@ -5,7 +5,7 @@ use tonic::{Request, metadata::MetadataMap};
 use super::secret::{Signer, hello_text};
 use crate::{
     cluster::{Hello, NotStartedClaim, StatedOrigin},
-    rpc::proto::peer,
+    proto::peer,
     types::{InvalidEndpoint, NodeId},
 };
 

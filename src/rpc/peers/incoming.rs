@@ -14,13 +14,11 @@ use crate::{
         Inbound,
         task::{select, watch},
     },
-    rpc::{
-        proto::peer::{
-            Batch, DeliverEnd, Rejection,
-            peer_server::{Peer, PeerServer},
-        },
-        tls::Security,
+    proto::peer::{
+        Batch, DeliverEnd, Rejection,
+        peer_server::{Peer, PeerServer},
     },
+    tls::Security,
 };
 
 /// Accepts streams from peers after verifying their identity, and delivers their frames.

@@ -29,7 +29,7 @@
 //!   is tried at one after the other, beginning with the one that it has announced.
 //! * A connection without a response to keep-alive pings is closed after twice [`KEEP_ALIVE`].
 //!
-//! Authentication: members identify themselves by certificates (see [`tls`](super::tls)) or by a shared secret
+//! Authentication: members identify themselves by certificates (see [`tls`](crate::tls)) or by a shared secret
 //! (`secret`). A node with certificates accepts a plain stream only from a member that has started, and has published
 //! a plain URL. So a rolling restart introduces TLS, and completes it. Without either, anyone who reaches the port can act as a
 //! member.
@@ -41,11 +41,19 @@ mod hello;
 mod incoming;
 mod outgoing;
 mod queue;
-pub(crate) mod secret;
+pub mod secret;
 #[cfg(test)]
 mod tests;
 mod traffic;
 mod url_rotation;
+
+// The names by which the files of this crate import other layers.
+use sisyphus_base::{codec, types};
+use sisyphus_cluster as cluster;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_proto::generated as proto;
+use sisyphus_tls as tls;
 
 use std::time::Duration;
 
@@ -54,11 +62,7 @@ pub use outgoing::PeerTransport;
 pub use secret::ClusterSecret;
 pub use traffic::{PeerTraffic, TrafficTotals};
 
-// The names of release 0.1.
-pub use self::{PeerService as Incoming, PeerTransport as Outgoing};
-
-use super::tls::TlsContext;
-use crate::env::Lane;
+use crate::{env::Lane, tls::TlsContext};
 
 /// The means by which members authenticate each other. Without any, everyone is trusted.
 #[derive(Clone, Debug, Default)]

@@ -22,10 +22,9 @@ use crate::{
         Clock, Lane, Transport,
         task::{Tasks, select, timeout, watch},
     },
-    rpc::{
-        proto::peer::{Rejection, peer_client::PeerClient},
-        tls::{self, Security},
-    },
+    proto::peer::{Rejection, peer_client::PeerClient},
+    tls,
+    tls::Security,
     types::{Endpoint, NodeId, Scheme},
 };
 

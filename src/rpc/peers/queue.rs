@@ -15,7 +15,7 @@ use tokio_stream::Stream;
 use super::{BATCH_BYTES, QueueLimits};
 use crate::{
     env::task::{Receiver, Sender, channel},
-    rpc::proto::peer::{Batch, Hello},
+    proto::peer::{Batch, Hello},
 };
 
 /// The input of the queue.

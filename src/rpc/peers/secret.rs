@@ -29,7 +29,7 @@ use crate::{
 const SECRET_BYTES_MIN: usize = 16;
 
 /// The remedy for nodes without the same secret.
-pub(crate) const REMEDY: &str = "start all members with the same --cluster-secret-file; to set or change it, restart \
+pub const REMEDY: &str = "start all members with the same --cluster-secret-file; to set or change it, restart \
     each member with (1) --accept-cluster-secret-file NEW, (2) NEW as the secret and OLD accepted, (3) NEW alone; \
     --accept-peers-without-secret stands for no OLD";
 
@@ -46,7 +46,7 @@ pub struct ClusterSecret {
 
 /// The secret with which a message was or will be signed, or the lack of one.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Signer<'a>(Option<&'a hmac::Key>);
+pub struct Signer<'a>(Option<&'a hmac::Key>);
 
 impl ClusterSecret {
     /// Reads the secret from a file. White space around it is ignored, because editors append a line end. Errors: the
@@ -65,7 +65,8 @@ impl ClusterSecret {
     }
 
     /// Reads the secrets of one step of a change. `None` without any file. Errors: as for [`ClusterSecret::load`].
-    pub(crate) async fn load_step(
+    #[doc(hidden)]
+    pub async fn load_step(
         sent: Option<&Path>,
         accepted: Option<&Path>,
         is_optional: bool,
@@ -90,13 +91,15 @@ impl ClusterSecret {
 
 impl PeerSecurity {
     /// Returns the signer of this node's requests. Each kind of text begins with a purpose of its own.
-    pub(crate) fn signer(&self) -> Signer<'_> {
+    #[doc(hidden)]
+    pub fn signer(&self) -> Signer<'_> {
         Signer(self.secret.as_ref().and_then(|secret| secret.sent.as_ref()))
     }
 
     /// Verifies the code of a text that arrived without TLS. Returns the signer of the reply; `None` if the sender is
     /// not accepted.
-    pub(crate) fn verify(&self, text: &[u8], mac: &[u8]) -> Option<Signer<'_>> {
+    #[doc(hidden)]
+    pub fn verify(&self, text: &[u8], mac: &[u8]) -> Option<Signer<'_>> {
         let Some(secret) = &self.secret else {
             return Some(Signer(None));
         };

@@ -14,7 +14,7 @@ use crate::{
         Clock, Inbound, Lane, Transport,
         task::{JoinHandle, Receiver, Sender, channel, sleep, spawn, timeout, watch},
     },
-    rpc::proto::peer::{
+    proto::peer::{
         Batch, DeliverEnd, Rejection,
         peer_server::{Peer, PeerServer},
     },

@@ -1,5 +1,7 @@
 //! Tests of the keys of JSON web tokens, in all forms that OpenSSL writes.
 
+#![expect(clippy::disallowed_methods, reason = "OpenSSL reads and writes files")]
+
 use std::{fs, process::Command};
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};

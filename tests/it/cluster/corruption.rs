@@ -7,9 +7,10 @@ use sisyphus::{
     env::{Clock, Disk, MemDisk},
     gateway::SHARD,
     machine::{Command, Request, VERSION},
-    node::{ForceOptions, force_new_cluster, force_with},
+    node::force_new_cluster,
     types::NodeId,
 };
+use sisyphus_node::{ForceOptions, force_with};
 
 use crate::cluster::harness::*;
 

@@ -5,10 +5,11 @@ use std::time::Duration;
 use sisyphus::{
     config::Limits,
     gateway::{Consistency, Gateway, SHARD, WriteReply},
-    machine::{COMMAND_BYTES_MAX, Command, Request},
+    machine::{Command, Request},
     node::{RequestError, WriteResult},
     types::{NodeId, RequestId, WriteIdentity},
 };
+use sisyphus_machine::COMMAND_BYTES_MAX;
 use tokio::task::JoinSet;
 
 use crate::cluster::harness::*;

@@ -1,6 +1,10 @@
 //! The gRPC services of a node, and the dispatch of a request to its handler.
 
 use sisyphus::{
+    api::grpc::{
+        AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
+        MaintenanceService, WatchService,
+    },
     cluster::Directory,
     gateway::Gateway,
     rpc::proto::{
@@ -10,10 +14,6 @@ use sisyphus::{
         },
         v3electionpb::election_server::Election,
         v3lockpb::lock_server::Lock,
-    },
-    service::grpc::{
-        AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
-        MaintenanceService, WatchService,
     },
 };
 use tokio::sync::mpsc::Receiver;

@@ -3,13 +3,13 @@
 use std::{fmt, time::Duration};
 
 use sisyphus::{
+    api::auth::CommonName,
     machine::{Op, OpResult, ROOT, Reply, Txn},
     rng::Rng,
     rpc::{
         etcd::{BEHIND_ENTRIES, LEADER_HEARD_MS, MIN_REVISION, is_not_done},
         proto::etcdserverpb::RangeRequest,
     },
-    service::auth::CommonName,
     types::{NodeId, WriteIdentity},
 };
 use tonic::{Code, Request, Status, metadata::MetadataMap};

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use sisyphus::{gateway::SHARD, rng::Rng, service::auth::CommonName, types::NodeId};
+use sisyphus::{api::auth::CommonName, gateway::SHARD, rng::Rng, types::NodeId};
 use tokio::{
     sync::mpsc,
     time::{sleep, timeout},

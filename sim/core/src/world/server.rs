@@ -9,23 +9,25 @@ use std::{
 
 use parking_lot::Mutex;
 use sisyphus::{
+    api::{
+        auth::{Authenticator, Passwords, Tokens},
+        grpc::Frontend,
+    },
     cluster::Directory,
     config::Config,
     env::{Clock, task::watch},
     gateway::{Gateway, SHARD},
-    machine::{self, Command, Request, TEST_VERSION},
+    lifecycle::{
+        AssembledNode, Dialer, LocalMember, NodeAssembly, StartError, bootstrap, cluster_view,
+        is_stranded, node_config,
+    },
+    machine,
+    machine::{Command, Request, TEST_VERSION},
     node::{Environment, Node, NodeConfig, look},
     rng::Rng,
     rpc::proto::etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
         maintenance_server::MaintenanceServer,
-    },
-    service::{
-        AssembledNode, Dialer, LocalMember, NodeAssembly, StartError,
-        auth::{Authenticator, Passwords, Tokens},
-        bootstrap, cluster_view,
-        grpc::Frontend,
-        is_stranded, node_config,
     },
     types::NodeId,
 };

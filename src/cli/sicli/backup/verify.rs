@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{BackupArgs, CommandResult, Output, caveat, check, find};
 use crate::{
-    backup::{BackupError, BackupReader, BackupStore, time_text},
+    backups::{BackupError, BackupReader, BackupStore, time_text},
     env::{File, open_file},
     migration::{self, is_etcd_database},
 };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use sisyphus_checker::history::{Call, Outcome, Revision, Seen};
 
-use crate::rpc::{
+use crate::{
     framing::decode,
     proto::etcdserverpb::{
         Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
@@ -145,7 +145,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::rpc::framing::encode;
+    use crate::framing::encode;
 
     fn frame(message: &impl Message) -> Bytes {
         encode(message).unwrap()

@@ -1,7 +1,7 @@
 //! The conditions of a transaction, such as `mod("key") > "0"`.
 
 use super::super::words::first_word;
-use crate::rpc::proto::etcdserverpb::{
+use crate::proto::etcdserverpb::{
     Compare,
     compare::{CompareResult, CompareTarget, TargetUnion},
 };

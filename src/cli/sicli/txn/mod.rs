@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     client::Client,
-    rpc::proto::{
+    proto::{
         etcdserverpb::{RequestOp, TxnRequest, request_op::Request, response_op::Response},
         mvccpb::KeyValue,
     },
@@ -125,7 +125,7 @@ fn parse(text: &str) -> Result<TxnRequest, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rpc::proto::etcdserverpb::compare::{CompareResult, TargetUnion};
+    use crate::proto::etcdserverpb::compare::{CompareResult, TargetUnion};
 
     #[test]
     fn a_transaction_has_the_format_of_etcdctl() {

@@ -6,11 +6,13 @@ use bytes::Bytes;
 use clap::{Args, Parser, ValueEnum};
 
 use super::super::{args::bytes, kv::prefix_range, words::words};
-use crate::cli::GoSwitch;
-use crate::rpc::proto::etcdserverpb::{
-    DeleteRangeRequest, PutRequest, RangeRequest, RequestOp,
-    range_request::{SortOrder, SortTarget},
-    request_op::Request,
+use crate::{
+    cli::GoSwitch,
+    proto::etcdserverpb::{
+        DeleteRangeRequest, PutRequest, RangeRequest, RequestOp,
+        range_request::{SortOrder, SortTarget},
+        request_op::Request,
+    },
 };
 
 #[derive(Debug, Parser)]

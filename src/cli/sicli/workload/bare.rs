@@ -19,12 +19,8 @@ use super::client::seen;
 use crate::{
     client::ClientError,
     env::task::{sleep, spawn, timeout},
-    rpc::{
-        framing,
-        proto::etcdserverpb::{
-            PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader,
-        },
-    },
+    framing,
+    proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader},
 };
 
 /// The flow-control window of the connection and of each stream, in bytes.

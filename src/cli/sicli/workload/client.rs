@@ -10,8 +10,8 @@ use bytes::Bytes;
 use super::{Load, bare::BareClient, redis::RedisClient};
 use crate::{
     client::{Client, ClientError},
+    proto::mvccpb::KeyValue,
     rng::Rng,
-    rpc::proto::mvccpb::KeyValue,
 };
 use sisyphus_checker::history::{Call, OpId, Outcome, Recorder, Seen};
 

@@ -4,13 +4,9 @@ use std::time::Duration;
 
 use super::client::{key, pad};
 use crate::{
-    cli::{
-        progress::ForegroundBar,
-        sicli::{
-            CommandError,
-            args::{Api, WorkloadArgs},
-        },
-    },
+    CommandError,
+    args::{Api, WorkloadArgs},
+    cli::progress::ForegroundBar,
     client::{Client, Connections},
     env::{Clock, machine_rng},
 };

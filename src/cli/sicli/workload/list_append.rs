@@ -14,13 +14,13 @@ use super::{
 };
 use crate::{
     client::{Client, ClientError},
-    rng::Rng,
-    rpc::proto::etcdserverpb::{
+    proto::etcdserverpb::{
         Compare, PutRequest, RangeRequest, RequestOp, TxnRequest,
         compare::{CompareResult, CompareTarget, TargetUnion},
         request_op::Request,
         response_op::Response,
     },
+    rng::Rng,
 };
 
 /// The greatest number of steps in a transaction.

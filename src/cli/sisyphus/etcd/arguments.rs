@@ -24,7 +24,7 @@ static IDS: LazyLock<Vec<(String, &EtcdSetting)>> = LazyLock::new(|| {
 
 /// The flags of etcd that were given.
 #[derive(Clone, Debug, Default)]
-pub(in crate::cli::sisyphus) struct EtcdFlags {
+pub(crate) struct EtcdFlags {
     /// True if the program was started under the name `etcd`.
     pub is_etcd: bool,
     /// The last value of each flag, by its name.
@@ -35,7 +35,7 @@ pub(in crate::cli::sisyphus) struct EtcdFlags {
 
 /// The request in the arguments of `etcd`.
 #[derive(Debug)]
-pub(in crate::cli::sisyphus) enum Invocation {
+pub(crate) enum Invocation {
     /// Print the flags.
     Help,
     /// Print the version.
@@ -45,7 +45,7 @@ pub(in crate::cli::sisyphus) enum Invocation {
 }
 
 /// Returns true if the first argument of the process names the program `etcd`.
-pub(in crate::cli::sisyphus) fn is_program_name(first: &OsString) -> bool {
+pub(crate) fn is_program_name(first: &OsString) -> bool {
     Path::new(first)
         .file_name()
         .is_some_and(|name| name == "etcd")

@@ -12,7 +12,7 @@ use super::{
     table::EtcdSetting,
     value::ValueKind,
 };
-use crate::{cli::sisyphus::serve::read_text, config::ConfigError};
+use crate::{config::ConfigError, serve::read_text};
 
 /// The sections, each with the beginning of the flags that its keys stand for.
 const SECTIONS: [(&str, &str); 4] = [

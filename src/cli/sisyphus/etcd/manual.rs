@@ -1,7 +1,7 @@
 //! The texts that are generated from the table: the help of `etcd`, and the reference in the manual.
 
 use super::table::{EtcdSetting, OBSOLETE_FLAGS, SECTIONS, Treatment};
-use crate::rpc::etcd::ETCD_VERSION;
+use crate::api::etcd::ETCD_VERSION;
 
 const USAGE: &str = "\
 SisyphusDB as a replacement for etcd
@@ -16,7 +16,7 @@ The flags of `sisyphus serve` are accepted too. docs/etcd-settings.md has the de
 ";
 
 /// Returns the output of `etcd --version`. Scripts read the first line.
-pub(in crate::cli::sisyphus) fn version() -> String {
+pub(crate) fn version() -> String {
     format!(
         "etcd Version: {ETCD_VERSION}\nSisyphusDB Version: {}",
         env!("CARGO_PKG_VERSION")
@@ -24,7 +24,7 @@ pub(in crate::cli::sisyphus) fn version() -> String {
 }
 
 /// Returns the output of `etcd --help`.
-pub(in crate::cli::sisyphus) fn help() -> String {
+pub(crate) fn help() -> String {
     let mut lines = vec![USAGE.trim_end().to_owned()];
     for (heading, settings) in SECTIONS {
         lines.push(format!("\n{heading}:"));
@@ -37,7 +37,7 @@ pub(in crate::cli::sisyphus) fn help() -> String {
 }
 
 /// Returns the tables of docs/etcd-settings.md.
-pub(in crate::cli::sisyphus) fn manual() -> String {
+pub(crate) fn manual() -> String {
     let flags = |names: Vec<String>| {
         Vec::from_iter(names.iter().map(|name| format!("`--{name}`"))).join(", ")
     };

@@ -33,7 +33,7 @@ pub(super) use self::{
 };
 use crate::{
     config::{Config, ConfigError},
-    service::options::Settings,
+    server::options::Settings,
 };
 
 /// Pairs of a path in the configuration file and a value. A later one overrides an earlier one.

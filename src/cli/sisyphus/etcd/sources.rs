@@ -8,7 +8,7 @@ use super::{EtcdFlags, file, table::EtcdSetting, value::url};
 use crate::{config::ConfigError, types::Endpoint};
 
 /// The target of the warnings about settings. The log shows them whatever its filter is.
-pub(in crate::cli::sisyphus) const WARNINGS_TARGET: &str = "settings";
+pub(crate) const WARNINGS_TARGET: &str = "settings";
 
 const VARIABLE_PREFIX: &str = "ETCD_";
 
@@ -16,7 +16,7 @@ const CONFIG_FILE: &str = "config-file";
 
 /// Messages about settings. They wait for the log, which the settings configure.
 #[derive(Debug, Default)]
-pub(in crate::cli::sisyphus) struct Notices {
+pub(crate) struct Notices {
     /// Those about harmless settings.
     pub(super) harmless: Vec<String>,
     /// Those that an operator should act on.

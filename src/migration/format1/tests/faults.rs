@@ -4,11 +4,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{migrate, open_node, sample, snapshot, store_contents, text};
 use crate::{
+    MigrateError,
     env::{Disk, MemDisk},
-    migration::{
-        MigrateError,
-        format1::{manifest::OldCatalog, table::OldTable},
-    },
+    format1::{manifest::OldCatalog, table::OldTable},
     node::{StartError, look},
     store::{Store, StoreOptions},
 };

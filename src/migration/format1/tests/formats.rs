@@ -4,8 +4,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use crate::{
+    format1::{command, metadata, table},
     machine::{KeyValue, OpResult, Page, Refusal, members_of_command},
-    migration::format1::{command, metadata, table},
     types::{NodeId, RequestId},
 };
 

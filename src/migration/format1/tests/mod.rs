@@ -20,7 +20,7 @@ use crate::{
 /// Runs `tar` on a sample and returns its output.
 fn tar(archive: &str, mode: &str, member: &str) -> Vec<u8> {
     let archive = format!(
-        "{}/tests/data/0.1.0/{archive}.tar.gz",
+        "{}/../../tests/data/0.1.0/{archive}.tar.gz",
         env!("CARGO_MANIFEST_DIR")
     );
     let output = Command::new("tar").args([mode, &archive, member]).output();

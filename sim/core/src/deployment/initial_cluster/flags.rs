@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sisyphus::{config::Config, service::InitialCluster};
+use sisyphus::{config::Config, lifecycle::InitialCluster};
 
 use crate::{
     deployment::site::{ServerLaunch, WayIn, address_of, limits},

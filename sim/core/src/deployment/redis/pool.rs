@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use sisyphus::{
     env::task::{OwnedSemaphorePermit, Semaphore},
+    resp::{MemoryGrant, SharedBudget},
     rng::Rng,
-    service::resp::{MemoryGrant, SharedBudget},
 };
 
 /// The sizes of a budget, in bytes.

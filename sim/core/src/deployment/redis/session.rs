@@ -4,8 +4,8 @@ use std::{collections::VecDeque, sync::Arc};
 
 use sisyphus::{
     machine::Caller,
+    resp::{ConnectionNeed, RespConnection, RespOutput, RespServer},
     rng::Rng,
-    service::resp::{ConnectionNeed, RespConnection, RespOutput, RespServer},
 };
 
 /// The size of an output that cannot do without a reservation, in bytes.

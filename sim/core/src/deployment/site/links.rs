@@ -10,10 +10,10 @@ use bytes::Bytes;
 use sisyphus::{
     cluster::Directory,
     env::{Inbound, Lane, Transport},
+    lifecycle::PeerPorts,
     rpc::proto::etcdserverpb::{
         MemberListRequest, MemberListResponse, cluster_client::ClusterClient,
     },
-    service::PeerPorts,
     types::{Endpoint, NodeId},
 };
 

@@ -11,6 +11,11 @@ use std::{
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sisyphus::{
+    api::{
+        auth::{Authenticator, Passwords, Tokens},
+        grpc::{ClusterService, Frontend},
+        resp::SharedServices,
+    },
     client::ClientSecurity,
     cluster::{AcceptedStream, Directory, Roster},
     config::Config,
@@ -19,17 +24,13 @@ use sisyphus::{
         task::{Tasks, watch},
     },
     gateway::{Gateway, SHARD},
-    node::{Environment, Node},
-    rpc::proto::etcdserverpb::cluster_server::ClusterServer,
-    service::{
+    lifecycle::{
         AssembledNode, Dialer, DirectoryAccess, DirectoryOpening, InitialCluster, KubernetesServer,
-        LocalMember, NodeAssembly, StartError, StatefulSet,
-        auth::{Authenticator, Passwords, Tokens},
-        enter,
-        grpc::{ClusterService, Frontend},
-        node_config,
-        resp::{RespServer, RespSettings, SharedServices},
+        LocalMember, NodeAssembly, StartError, StatefulSet, enter, node_config,
     },
+    node::{Environment, Node},
+    resp::{RespServer, RespSettings},
+    rpc::proto::etcdserverpb::cluster_server::ClusterServer,
     types::{Endpoint, NodeId},
 };
 use tokio::sync::Notify;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use sisyphus::service::KubernetesServer;
+use sisyphus::lifecycle::KubernetesServer;
 
 use super::{
     objects::{FOUNDED, KubernetesObjects, SET, ordinal_in, pod_name},

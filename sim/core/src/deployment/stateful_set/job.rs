@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sisyphus::service::{PlannedRollout, PrepareError};
+use sisyphus::lifecycle::{PlannedRollout, PrepareError};
 use tokio::sync::oneshot;
 
 use super::{

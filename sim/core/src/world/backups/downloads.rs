@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
+    api::auth::CommonName,
     backup::{BackupError, BackupManifest, BackupWriter, OWN_FORMAT, SentSnapshot},
     env::{Clock, task::Receiver},
     machine::ROOT,
@@ -12,7 +13,6 @@ use sisyphus::{
     rpc::proto::etcdserverpb::{
         SnapshotRequest, SnapshotResponse, maintenance_server::Maintenance,
     },
-    service::auth::CommonName,
     types::{Index, NodeId},
 };
 use tokio::time::{sleep, timeout};

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use parking_lot::Mutex;
-use sisyphus::{gateway::SHARD, service::AssembledNode, types::NodeId};
+use sisyphus::{gateway::SHARD, lifecycle::AssembledNode, types::NodeId};
 use tokio::sync::oneshot;
 
 use crate::{oracle::backups::BackupEvent, world::World};

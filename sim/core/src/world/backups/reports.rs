@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use serde_json::json;
 use sisyphus::{
     backup::{BackupError, BackupManifest},
-    service::{BackupObserver, BackupTarget},
+    lifecycle::{BackupObserver, BackupTarget},
     types::NodeId,
 };
 

@@ -10,11 +10,12 @@ use sisyphus::{
     },
     config::Limits,
     env::{Disk, File, MemDisk},
+    lifecycle::{founding_member, node_config},
     machine::{KeyRange, KeyValue, Machine, Query, Reader},
-    migration::{self, ImportError, ImportSource},
+    migration,
+    migration::{ImportError, ImportSource},
     node::{NodeConfig, StartError, look},
     rng::Rng,
-    service::{founding_member, node_config},
     types::{Index, NodeId, Revision},
 };
 

@@ -6,9 +6,9 @@ use sisyphus::{
     config::Config,
     env::Clock,
     gateway::SHARD,
+    lifecycle::remove_other_members,
     node::{StartError, force_new_cluster, look},
     rng::Rng,
-    service::remove_other_members,
     types::{NodeId, Revision},
 };
 

@@ -1,0 +1,446 @@
+//! The watches of one stream.
+//!
+//! A single task sends everything on the stream, so progress never overtakes an event. It sleeps until a change concerns
+//! one of its watches ([`WatchSet`]), sends whole revisions at a time, and has only a short queue: while the client does
+//! not read, it waits, and continues where it was.
+//!
+//! # Invariants
+//! * After a report of progress at revision R, no event up to R follows: for its watch, or for any if it names none.
+//! * `created` comes first, in the order of the requests. Events of a watch follow.
+//! * A watch ends as soon as its caller may not read its range any more, without further events.
+//! * Events of a watch are complete and ordered from its start. All of one revision are in one response, or in several
+//!   that are marked as fragments.
+
+use std::{collections::BTreeMap, pin::pin, sync::Arc};
+
+use tonic::Status;
+
+use super::{
+    Frontend, ResponseMemory, errors,
+    watch_events::{PagePart, PageParts, fitting, fragment_len, page_bytes},
+    watch_pace::WatchStreams,
+};
+use crate::{
+    api::{auth::Credentials, etcd, etcd::WatchRange},
+    env::{
+        rare,
+        task::{Receiver, Sender, select, sleep, watch},
+    },
+    machine::{AuthError, Caller, EventPage, KeyRange, QueryError, Reader, Refusal, WatchSet},
+    node::RequestError,
+    proto::{
+        etcdserverpb::{
+            WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
+        },
+        mvccpb::Event,
+    },
+    types::Revision,
+};
+
+/// The id in responses that concern no single watch.
+const NO_WATCH: i64 = -1;
+
+/// The size up to which a response is small, in bytes. A larger one waits until all others are sent.
+const SMALL_BYTES: usize = 4 << 10;
+
+/// The memory from which a response may be too large for the smallest budget, in bytes.
+const LARGE_BYTES: usize = 4 << 20;
+
+/// The watches of one stream.
+pub struct WatchSession {
+    frontend: Frontend,
+    reader: Reader,
+    caller: Caller,
+    /// The proof of the caller's identity, which must still be valid for each new watch.
+    credentials: Option<Credentials>,
+    watches: BTreeMap<i64, Watch>,
+    next_id: i64,
+    /// The places of the watches in the history.
+    cursors: WatchSet,
+    streams: WatchStreams,
+    requires_leader: bool,
+    responses: Sender<Result<WatchResponse, Status>>,
+    memory: Option<Arc<dyn ResponseMemory>>,
+    stopping: watch::Receiver<bool>,
+}
+
+/// A watch of a stream.
+struct Watch {
+    range: WatchRange,
+    has_previous: bool,
+    has_fragments: bool,
+    has_progress: bool,
+    /// True if events were sent since the last progress.
+    is_active: bool,
+}
+
+/// The end of a stream: the client has gone, or was told the reason.
+struct StreamEnded;
+
+type Step = Result<(), StreamEnded>;
+
+impl WatchSession {
+    /// Creates a stream without watches. Errors: this node cannot serve it.
+    pub fn new(
+        frontend: Frontend,
+        caller: Caller,
+        requires_leader: bool,
+        responses: Sender<Result<WatchResponse, Status>>,
+        streams: WatchStreams,
+        stopping: watch::Receiver<bool>,
+    ) -> Result<WatchSession, Status> {
+        if requires_leader && frontend.gateway.is_leader_absent() {
+            return Err(errors::no_leader());
+        }
+        let reader = frontend.gateway.event_reader(&caller);
+        let reader = reader.map_err(errors::of_request)?;
+        Ok(WatchSession {
+            cursors: WatchSet::new(reader.clone(), page_bytes()),
+            frontend,
+            reader,
+            caller,
+            credentials: None,
+            watches: BTreeMap::new(),
+            next_id: 0,
+            streams,
+            requires_leader,
+            responses,
+            memory: None,
+            stopping,
+        })
+    }
+
+    /// Has the caller identified again for each new watch.
+    pub fn with_credentials(self, credentials: Credentials) -> WatchSession {
+        WatchSession {
+            credentials: Some(credentials),
+            ..self
+        }
+    }
+
+    /// Has oversized responses wait for their memory.
+    pub(super) fn with_memory(self, memory: Option<Arc<dyn ResponseMemory>>) -> WatchSession {
+        WatchSession { memory, ..self }
+    }
+
+    /// Serves the stream until its client has gone. One that sends no more requests still receives events.
+    pub async fn run(mut self, mut requests: Receiver<WatchRequest>) {
+        let mut has_requests = true;
+        let interval = self.frontend.progress_interval;
+        let (mut stopping, gateway) = (self.stopping.clone(), self.frontend.gateway.clone());
+        let mut progress_due = pin!(sleep(interval));
+        let mut has_machine = true;
+        loop {
+            let step = select! {
+                biased;
+                () = stopped(&mut stopping) => self.end(errors::stopping()).await,
+                request = requests.recv(), if has_requests => match request {
+                    Some(request) => self.request(request).await,
+                    None => {
+                        has_requests = false;
+                        Ok(())
+                    }
+                },
+                () = self.responses.closed() => return,
+                () = gateway.leader_absent(), if self.requires_leader => self.end(errors::no_leader()).await,
+                () = &mut progress_due => {
+                    progress_due.set(sleep(interval));
+                    self.notify().await
+                }
+                is_ready = self.cursors.ready(), if has_machine => {
+                    has_machine = is_ready;
+                    self.streams.next_turn().await;
+                    self.cursors.begin_round();
+                    self.deliver().await
+                }
+            };
+            if step.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn request(&mut self, request: WatchRequest) -> Step {
+        match request.request_union {
+            Some(RequestUnion::CreateRequest(create)) => self.create(&create).await,
+            Some(RequestUnion::CancelRequest(cancel)) => {
+                let id = cancel.watch_id;
+                self.cursors.remove(id);
+                match self.watches.remove(&id) {
+                    Some(_) => self.cancelled(id, 0, "").await,
+                    None => Ok(()),
+                }
+            }
+            Some(RequestUnion::ProgressRequest(_)) => self.progress().await,
+            None => Ok(()),
+        }
+    }
+
+    async fn create(&mut self, create: &WatchCreateRequest) -> Step {
+        let range = match etcd::watch(create) {
+            Ok(range) => range,
+            Err(error) => return self.refuse(&error.to_string()).await,
+        };
+        if let Err(error) = self.check_caller(&range.keys).await {
+            let reason = errors::watch_denial(error);
+            return self.refuse(&reason).await;
+        }
+        let id = match create.watch_id {
+            0 => self.free_id(),
+            id if self.watches.contains_key(&id) => {
+                let reason = "mvcc: duplicate watch ID provided on the WatchStream";
+                return self.refuse(reason).await;
+            }
+            id => id,
+        };
+        let revision = self.frontend.gateway.watch_revision(&self.reader);
+        let next = match range.start {
+            0 => revision + 1,
+            start => start,
+        };
+        let watch = Watch {
+            range,
+            has_previous: create.prev_kv,
+            has_fragments: create.fragment,
+            has_progress: create.progress_notify,
+            is_active: false,
+        };
+        self.send(WatchResponse {
+            watch_id: id,
+            created: true,
+            ..self.response(revision)
+        })
+        .await?;
+        let compacted = self.reader.compacted();
+        if next < compacted {
+            return self.cancelled(id, compacted, "").await;
+        }
+        self.cursors.add(id, watch.range.keys.clone(), next);
+        self.watches.insert(id, watch);
+        Ok(())
+    }
+
+    /// Errors: the caller may not begin to watch these keys.
+    async fn check_caller(&self, keys: &KeyRange) -> Result<(), AuthError> {
+        if let Some(credentials) = &self.credentials {
+            self.frontend.message_context(credentials).await?;
+        }
+        self.reader.settings().auth.check_read(&self.caller, keys)
+    }
+
+    fn free_id(&mut self) -> i64 {
+        while self.watches.contains_key(&self.next_id) {
+            self.next_id += 1;
+        }
+        self.next_id += 1;
+        self.next_id - 1
+    }
+
+    /// Sends the pages of a round.
+    async fn deliver(&mut self) -> Step {
+        while let Some((id, page)) = self.cursors.next_page() {
+            match page {
+                Ok(page) => self.send_page(id, page).await?,
+                Err(QueryError::Refused(Refusal::BadRevision { compacted, .. })) => {
+                    self.watches.remove(&id);
+                    self.cancelled(id, compacted, "").await?;
+                }
+                Err(QueryError::Refused(Refusal::Auth(error))) => {
+                    self.watches.remove(&id);
+                    self.cancelled(id, 0, &errors::watch_denial(error)).await?;
+                }
+                Err(error) => return self.fail(error).await,
+            }
+        }
+        Ok(())
+    }
+
+    async fn send_page(&mut self, id: i64, page: EventPage) -> Step {
+        let watch = self.watches.get_mut(&id).expect("a page has a watch");
+        let has_fragments = watch.has_fragments;
+        let mut parts = PageParts::new(page, &watch.range, watch.has_previous, has_fragments);
+        watch.is_active |= !parts.is_empty();
+        let mut part = PagePart::default();
+        while !parts.is_empty() {
+            if let Err(error) = self.fill(&mut parts, &mut part, has_fragments).await? {
+                drop(part);
+                return self.end_watch(id, &format!("etcdserver: {error}")).await;
+            }
+            self.send_part(id, &mut part, has_fragments).await?;
+            if !parts.is_empty() && !part.is_fragment {
+                rare::probe("previous values divided a page of events");
+                let keys = &self.watches[&id].range.keys;
+                if let Err(error) = self.reader.settings().auth.check_read(&self.caller, keys) {
+                    return self.end_watch(id, &errors::watch_denial(error)).await;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn end_watch(&mut self, id: i64, reason: &str) -> Step {
+        self.cursors.remove(id);
+        self.watches.remove(&id);
+        self.cancelled(id, 0, reason).await
+    }
+
+    /// Reads the next part of a page. An oversized one has all the memory that it can get, until its size is known. The
+    /// inner error: the node cannot hold the part.
+    async fn fill(
+        &self,
+        parts: &mut PageParts,
+        part: &mut PagePart,
+        has_fragments: bool,
+    ) -> Result<Result<(), RequestError>, StreamEnded> {
+        loop {
+            let is_complete = match parts.fill(&self.reader, part).await {
+                Ok(is_complete) => is_complete,
+                Err(error) => return self.fail(error.into()).await.map(Ok),
+            };
+            let is_large = !has_fragments && part.memory_bytes > LARGE_BYTES;
+            if !is_complete || is_large {
+                self.drain().await?;
+            }
+            if let Some(memory) = self.memory.as_ref().filter(|_| !is_complete || is_large) {
+                match memory.grow_events(part.memory_bytes).await {
+                    Ok(()) => {}
+                    Err(error @ RequestError::TooLarge(_)) => return Ok(Err(error)),
+                    Err(error) => return self.end_because(error).await.map(Ok),
+                }
+            }
+            if is_complete {
+                return Ok(Ok(()));
+            }
+        }
+    }
+
+    async fn send_part(&mut self, id: i64, part: &mut PagePart, has_fragments: bool) -> Step {
+        let mut rest = part.take().into_iter();
+        while rest.len() > 0 {
+            let events: Vec<Event> = match has_fragments {
+                true => {
+                    let count = fragment_len(rest.as_slice());
+                    rest.by_ref().take(count).collect()
+                }
+                false => std::mem::take(&mut rest).collect(),
+            };
+            if fitting(&events, rare::bound("a small response", SMALL_BYTES, 64)) < events.len() {
+                self.drain().await?;
+            }
+            self.send(WatchResponse {
+                watch_id: id,
+                fragment: rest.len() > 0 || part.is_fragment,
+                events,
+                ..self.response(part.revision)
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the connection has taken all responses.
+    async fn drain(&self) -> Step {
+        let taken = self.responses.reserve_many(self.responses.max_capacity());
+        taken.await.map(drop).map_err(|_| StreamEnded)
+    }
+
+    /// Answers a request for progress. It remains unanswered while a watch begins in the future, as far as this node
+    /// knows.
+    async fn progress(&mut self) -> Step {
+        self.frontend.gateway.await_resolved(&self.reader).await;
+        let revision = self.cursors.begin_round();
+        self.deliver().await?;
+        while self.cursors.repeat_round().await {
+            self.streams.next_turn().await;
+            self.deliver().await?;
+        }
+        if !self.watches.keys().all(|id| self.cursors.is_synced(*id)) {
+            return Ok(());
+        }
+        self.send(WatchResponse {
+            watch_id: NO_WATCH,
+            ..self.response(revision)
+        })
+        .await
+    }
+
+    /// Sends the progress of the watches that request it and had no events.
+    async fn notify(&mut self) -> Step {
+        let revision = self.cursors.begin_round();
+        self.deliver().await?;
+        let mut idle = Vec::new();
+        for (id, watch) in &mut self.watches {
+            let was_active = std::mem::take(&mut watch.is_active);
+            if watch.has_progress && !was_active && self.cursors.is_synced(*id) {
+                idle.push(*id);
+            }
+        }
+        for watch_id in idle {
+            self.send(WatchResponse {
+                watch_id,
+                ..self.response(revision)
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Rejects a request for a watch. The response has no id: the client would end another watch that has it.
+    async fn refuse(&self, reason: &str) -> Step {
+        self.send(WatchResponse {
+            watch_id: NO_WATCH,
+            created: true,
+            canceled: true,
+            cancel_reason: reason.to_owned(),
+            ..self.response(self.reader.revision())
+        })
+        .await
+    }
+
+    /// Reports the end of a watch; `compacted` is not 0 if its next revision was compacted.
+    async fn cancelled(&self, watch_id: i64, compacted: Revision, reason: &str) -> Step {
+        self.send(WatchResponse {
+            watch_id,
+            canceled: true,
+            cancel_reason: reason.to_owned(),
+            compact_revision: etcd::signed(compacted),
+            ..self.response(self.reader.revision())
+        })
+        .await
+    }
+
+    /// Ends the stream because of a failed read. The client continues on another node.
+    async fn fail(&self, error: QueryError) -> Step {
+        let gateway = &self.frontend.gateway;
+        let error = gateway.read_error(error, &self.caller).await;
+        self.end_because(error).await
+    }
+
+    async fn end_because(&self, error: RequestError) -> Step {
+        let status = Status::unavailable(format!("etcdserver: {error}"));
+        self.end(status).await
+    }
+
+    async fn end(&self, status: Status) -> Step {
+        let _ = self.responses.send(Err(status)).await;
+        Err(StreamEnded)
+    }
+
+    fn response(&self, revision: Revision) -> WatchResponse {
+        let term = self.frontend.gateway.term();
+        WatchResponse {
+            header: self.frontend.header(revision, term).encode(),
+            ..WatchResponse::default()
+        }
+    }
+
+    async fn send(&self, response: WatchResponse) -> Step {
+        let sent = self.responses.send(Ok(response)).await;
+        sent.map_err(|_| StreamEnded)
+    }
+}
+
+/// Waits until the server stops.
+pub(super) async fn stopped(stopping: &mut watch::Receiver<bool>) {
+    let _ = stopping.wait_for(|stopping| *stopping).await;
+}

@@ -1,0 +1,3 @@
+//! Seeded random numbers. [`sisyphus_base::rng`] documents the design.
+
+pub use sisyphus_base::rng::Rng;

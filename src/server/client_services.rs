@@ -1,0 +1,140 @@
+//! The services and routes of the port for clients.
+
+mod reflection;
+
+use std::sync::Arc;
+
+use axum::{http::Uri, response::Response};
+use tonic::{Status, service::Routes};
+
+use super::{
+    connections::FileShares,
+    console,
+    dispatch::{ClientHandler, GrpcServices, LongRequests, ServiceHandler},
+    health,
+    http::App,
+    json,
+    messages::MessageRules,
+    ports::Ports,
+    shards::ShardsService,
+};
+use crate::{
+    api::{
+        auth::{Authenticator, Passwords},
+        grpc::{
+            AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
+            WatchService,
+        },
+    },
+    env::task::{Semaphore, Tasks, watch},
+    proto::{
+        etcdserverpb::{
+            auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
+            lease_server::LeaseServer, maintenance_server::MaintenanceServer,
+            watch_server::WatchServer,
+        },
+        shards::shards_server::ShardsServer,
+        v3electionpb::election_server::ElectionServer,
+        v3lockpb::lock_server::LockServer,
+    },
+};
+
+/// Maximum size of a gRPC message in addition to two of the largest values: keys and small operations. The
+/// transport rejects larger messages; up to this size, validation names the field that is too large.
+const MESSAGE_OVERHEAD: usize = 2 << 20;
+
+/// The paths of client calls whose messages may begin at any time.
+pub(super) const STREAMING_SERVICES: &[&str] = &[
+    "/etcdserverpb.Watch/",
+    "/etcdserverpb.Lease/LeaseKeepAlive",
+    "/grpc.health.v1.Health/Watch",
+    "/grpc.reflection.",
+];
+
+impl Ports<'_> {
+    /// Returns the state of the HTTP routes.
+    pub(super) fn app(&self) -> App {
+        let passwords = Passwords::new(self.config.auth.bcrypt_cost);
+        let auth = Authenticator::new(self.gateway.clone(), self.tokens.clone(), passwords);
+        App::new(
+            self.gateway.clone(),
+            auth,
+            self.metrics.clone(),
+            self.config,
+            self.certificates.client.clone(),
+        )
+        .with_settings(self.settings)
+    }
+
+    /// Returns the handler of all requests of clients.
+    pub(super) fn client_handler(
+        &self,
+        app: App,
+        files: FileShares,
+        tasks: &mut Tasks,
+        stopping: watch::Receiver<bool>,
+    ) -> ClientHandler {
+        let limits = &self.config.limits;
+        let cluster = self.config.cluster_id();
+        let auth = app.authenticator().clone();
+        let frontend = Frontend::new(
+            self.gateway.clone(),
+            auth.clone(),
+            cluster,
+            self.node,
+            limits,
+        )
+        .with_progress_interval(self.settings.api.watch_progress_interval());
+        let watches = Arc::new(WatchService::new(frontend.clone(), stopping.clone()));
+        let leases = LeaseService::new(frontend.clone(), stopping.clone());
+        let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
+        let long_requests = LongRequests::new(self.gateway.clone(), stopping.clone());
+        let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
+        let rules = Arc::new(MessageRules {
+            gateway: self.gateway.clone(),
+            auth,
+            bytes_max: 2 * limits.value_bytes_max + MESSAGE_OVERHEAD,
+        });
+        let offload = frontend.offload.clone();
+        let kv = KvService::new(frontend.clone());
+        let others = Routes::new(ClusterServer::new(ClusterService::new(
+            frontend.clone(),
+            self.directory.clone(),
+        )))
+        .add_service(KvServer::new(kv.clone()))
+        .add_service(MaintenanceServer::new(self.maintenance(frontend.clone())))
+        .add_service(ShardsServer::new(ShardsService {
+            frontend: frontend.clone(),
+            gateway: self.gateway.clone(),
+        }))
+        .add_service(AuthServer::new(AuthService::new(frontend)))
+        .add_service(WatchServer::from_arc(watches.clone()))
+        .add_service(LeaseServer::new(leases))
+        .add_service(LockServer::new(queues.clone()))
+        .add_service(ElectionServer::new(queues))
+        .add_service(health);
+        let others = reflection::add_to(others);
+        let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
+        let grpc = Arc::new(GrpcServices {
+            kv,
+            watches,
+            others: others.prepare(),
+            rules,
+            offload,
+            metrics: self.metrics.clone(),
+            long_requests,
+        });
+        let others = json::routes(grpc.clone()).merge(console::routes());
+        ClientHandler {
+            http: ServiceHandler(app.router(others)),
+            grpc,
+            reports: Arc::new(Semaphore::new(files.reports)),
+        }
+    }
+}
+
+/// Handles methods of etcd that are not supported.
+async fn unsupported_method(uri: Uri) -> Response {
+    let method = uri.path();
+    Status::unimplemented(format!("etcdserver: {method} is not supported")).into_http()
+}

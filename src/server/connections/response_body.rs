@@ -1,0 +1,167 @@
+//! The body of a response, within the memory budget.
+//!
+//! A large response is handed to the connection in slices, as fast as the client reads. The rest of it counts against
+//! the budget until then.
+
+use std::{
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
+};
+
+use bytes::Bytes;
+use hyper::body::{Body, Frame, SizeHint};
+use tonic::{Status, codegen::http::HeaderMap};
+
+use super::{HeldResponse, RequestMemory, RequestState, budget::UNCOUNTED_BYTES};
+use crate::env::task::oneshot;
+
+/// The body of a response. The request is in progress as long as it exists.
+pub(crate) struct ResponseBody {
+    inner: tonic::body::Body,
+    is_grpc: bool,
+    /// True if the request cannot have had an effect.
+    is_read: bool,
+    /// The error in the requests of a stream, if one can still occur.
+    failure: Option<oneshot::Receiver<Status>>,
+    /// The part of the last large frame that the connection has not taken yet.
+    rest: Option<UnsentData>,
+    /// True after the response was cut short by an error.
+    is_refused: bool,
+    memory: RequestMemory,
+}
+
+/// Data that waits until the client reads, with its memory.
+struct UnsentData {
+    bytes: Bytes,
+    memory: HeldResponse,
+}
+
+/// Returns true if the gRPC method at `path` reads keys or leases once, and never has an effect.
+pub(crate) fn is_plain_read(path: &str) -> bool {
+    matches!(
+        path,
+        "/etcdserverpb.KV/Range"
+            | "/etcdserverpb.KV/RangeStream"
+            | "/etcdserverpb.Lease/LeaseTimeToLive"
+            | "/etcdserverpb.Lease/LeaseLeases"
+    )
+}
+
+/// Returns the status of a call that was executed, and whose response has no memory.
+pub(crate) fn no_memory_for_response(is_read: bool) -> Status {
+    if is_read {
+        return Status::resource_exhausted("etcdserver: too many requests");
+    }
+    // RESOURCE_EXHAUSTED always means "no effect".
+    Status::unavailable(
+        "etcdserver: no memory for the response, so the outcome is unknown: read before writing again",
+    )
+}
+
+impl ResponseBody {
+    pub(super) fn new(
+        inner: tonic::body::Body,
+        is_grpc: bool,
+        is_read: bool,
+        failure: Option<oneshot::Receiver<Status>>,
+        request: Arc<RequestState>,
+    ) -> ResponseBody {
+        ResponseBody {
+            inner,
+            is_grpc,
+            is_read,
+            failure,
+            rest: None,
+            is_refused: false,
+            memory: RequestMemory(request),
+        }
+    }
+
+    /// Returns the next slice of the large frame.
+    fn next_slice(&mut self) -> Option<Frame<Bytes>> {
+        let mut rest = self.rest.take()?;
+        let slice = rest.bytes.split_to(UNCOUNTED_BYTES.min(rest.bytes.len()));
+        if !rest.bytes.is_empty() {
+            rest.memory.sent(slice.len());
+            self.rest = Some(rest);
+        }
+        Some(Frame::data(slice))
+    }
+
+    /// Cuts the response short.
+    fn end_with(&mut self, status: Status) -> Option<Result<Frame<Bytes>, Status>> {
+        self.is_refused = true;
+        if !self.is_grpc {
+            return Some(Err(status));
+        }
+        let mut trailers = HeaderMap::new();
+        match status.add_header(&mut trailers) {
+            Ok(()) => Some(Ok(Frame::trailers(trailers))),
+            Err(error) => Some(Err(error)),
+        }
+    }
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
+        if let Some(slice) = this.next_slice() {
+            return Poll::Ready(Some(Ok(slice)));
+        }
+        if this.is_refused {
+            return Poll::Ready(None);
+        }
+        if let Some(failure) = &mut this.failure
+            && let Poll::Ready(failure) = Pin::new(failure).poll(cx)
+        {
+            this.failure = None;
+            if let Ok(status) = failure {
+                return Poll::Ready(this.end_with(status));
+            }
+        }
+        let next = ready!(Pin::new(&mut this.inner).poll_frame(cx));
+        if this.is_grpc
+            && let Some(Ok(frame)) = &next
+            && let Some(data) = frame.data_ref()
+        {
+            this.memory.0.connection.traffic.sent(data.len());
+        }
+        let is_large = |frame: &Frame<Bytes>| {
+            frame
+                .data_ref()
+                .is_some_and(|data| data.len() > UNCOUNTED_BYTES)
+        };
+        let data = match next {
+            Some(Ok(frame)) if is_large(&frame) => frame.into_data().unwrap_or_default(),
+            other => return Poll::Ready(other),
+        };
+        match this.memory.hold(data.len()) {
+            Some(memory) => {
+                this.rest = Some(UnsentData {
+                    bytes: data,
+                    memory,
+                });
+                Poll::Ready(this.next_slice().map(Ok))
+            }
+            None => Poll::Ready(this.end_with(no_memory_for_response(this.is_read))),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_none() && (self.is_refused || self.inner.is_end_stream())
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self.rest {
+            None => self.inner.size_hint(),
+            Some(_) => SizeHint::default(),
+        }
+    }
+}

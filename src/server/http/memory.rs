@@ -1,0 +1,24 @@
+//! The memory of responses to reads.
+
+use axum::{extract::Request, middleware::Next};
+use hyper::body::Body as _;
+
+use super::error::HttpResult;
+use crate::{connections::RequestMemory, node::RequestError};
+
+/// Reserves the memory of a value before the status of its response is sent. Later, a lack could only close the connection.
+pub(super) async fn reserve_response(request: Request, next: Next) -> HttpResult {
+    let memory = request.extensions().get::<RequestMemory>().cloned();
+    let response = next.run(request).await;
+    let bytes = response.body().size_hint().lower() as usize;
+    if memory.is_some_and(|memory| !memory.try_reserve(bytes)) {
+        return Err(no_memory().into());
+    }
+    Ok(response)
+}
+
+/// Returns the error of a read whose response has no memory.
+pub(super) fn no_memory() -> RequestError {
+    let reason = "no memory for the response: retry, or raise `message_bytes_max`";
+    RequestError::Unavailable(reason.to_owned())
+}

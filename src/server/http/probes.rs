@@ -1,0 +1,57 @@
+//! Health, version, status and metrics.
+//!
+//! `startupz` always succeeds, because the server listens only after recovery is complete.
+
+use axum::{
+    Json,
+    extract::State,
+    http::{HeaderMap, StatusCode, Uri},
+    response::IntoResponse,
+};
+use serde_json::json;
+
+use super::{App, error::HttpResult, exposition, request::Params};
+use crate::{api::etcd::ETCD_VERSION, gateway::Consistency};
+
+/// Reports in etcd's format whether the cluster accepts requests. `serializable=true` concerns this node alone;
+/// `exclude=NOSPACE` ignores disks that are nearly full.
+pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
+    let params = Params::parse(uri.query())?;
+    let status = app.gateway.status();
+    let problem = if !app.gateway.space_alarms().is_empty() && !params.has("exclude", "NOSPACE") {
+        Some("ALARM NOSPACE".to_owned())
+    } else if params.has("serializable", "true") {
+        status.failure
+    } else if !app.gateway.has_leader() {
+        Some("RAFT NO LEADER".to_owned())
+    } else {
+        let ready = app
+            .probe_read(Consistency::Linearizable, &app.probe_context())
+            .await;
+        ready.err().map(|error| format!("QGET ERROR:{error}"))
+    };
+    let (code, health) = match problem {
+        None => (StatusCode::OK, "true"),
+        Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "false"),
+    };
+    let body = json!({ "health": health, "reason": problem.unwrap_or_default() });
+    Ok((code, Json(body)).into_response())
+}
+
+/// Reports the version of etcd whose API this server has.
+pub(super) async fn version() -> impl IntoResponse {
+    Json(json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION }))
+}
+
+pub(super) async fn startupz() -> &'static str {
+    "ok\n"
+}
+
+pub(super) async fn status(State(app): State<App>) -> impl IntoResponse {
+    let version = env!("CARGO_PKG_VERSION");
+    Json(json!({ "version": version, "status": app.gateway.status() }))
+}
+
+pub(super) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {
+    exposition::respond(&headers, app.metrics.render())
+}

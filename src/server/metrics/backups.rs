@@ -1,0 +1,63 @@
+//! Metrics of the backups that the servers take by themselves.
+
+use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
+
+use super::Metrics;
+use crate::{backup::BackupError, config::BackupSchedule, lifecycle::BackupObserver};
+
+/// The metrics of scheduled backups. They exist only if there is a schedule, so that an alert does not fire without one.
+#[derive(Clone, Debug, Default)]
+pub struct BackupMetrics {
+    /// The time of the latest complete backup in seconds since 1970; 0 if there is none.
+    pub latest: Gauge,
+    /// The time up to which this node has archived all changes, as the leader, in seconds since 1970; 0 if it has not led.
+    pub log: Gauge,
+    /// The backups, and the attempts to archive the log, that have failed on this node.
+    pub failures: Counter,
+}
+
+impl BackupObserver for BackupMetrics {
+    fn found_latest(&self, time_ms: u64) {
+        self.latest.set((time_ms / 1_000).cast_signed());
+    }
+
+    fn archived_until(&self, time_ms: u64) {
+        self.log.set((time_ms / 1_000).cast_signed());
+    }
+
+    fn failed(&self, _: &BackupError) {
+        self.failures.inc();
+    }
+}
+
+impl Metrics {
+    /// Adds the metrics of scheduled backups.
+    pub fn measure_backups(&self, schedule: &BackupSchedule) -> BackupMetrics {
+        let (metrics, interval) = (BackupMetrics::default(), Gauge::<i64>::default());
+        interval.set((schedule.every_ms / 1_000).cast_signed());
+        let mut registry = self.registry.write();
+        registry.register(
+            "sisyphus_backup_interval_seconds",
+            "Time between two scheduled backups",
+            interval,
+        );
+        if schedule.archive_log {
+            registry.register(
+                "sisyphus_backup_log_timestamp_seconds",
+                "Time up to which this node has archived all changes as the leader, in seconds since 1970",
+                metrics.log.clone(),
+            );
+        }
+        registry.register(
+            "sisyphus_backup_latest_timestamp_seconds",
+            "Time of the latest complete backup in seconds since 1970, 0 if there is none",
+            metrics.latest.clone(),
+        );
+        registry.register(
+            "sisyphus_backup_failures",
+            "Backups, and attempts to archive the log, that have failed on this node",
+            metrics.failures.clone(),
+        );
+        metrics
+    }
+}

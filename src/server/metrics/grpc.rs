@@ -1,0 +1,294 @@
+//! Metrics of gRPC calls under the names that etcd's servers use, so that its dashboards and alerts apply.
+//!
+//! The counters of a method are looked up once, when it is first called. Later calls take no lock for them.
+
+use std::{
+    pin::Pin,
+    sync::{Arc, OnceLock},
+    task::{Context, Poll, ready},
+};
+
+use bytes::Bytes;
+use hyper::{
+    Response,
+    body::{Frame, SizeHint},
+};
+use prometheus_client::{
+    encoding::EncodeLabelSet,
+    metrics::{counter::Counter, family::Family, histogram::Histogram},
+    registry::Registry,
+};
+use tonic::{Code, Status, body::Body, codegen::http::HeaderMap};
+
+use super::{Metrics, latencies, requests::RequestMetrics};
+use crate::json::{METHODS, grpc_method};
+
+/// The number of gRPC codes.
+const CODES: usize = 17;
+
+/// Labels of a method.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct MethodLabels {
+    grpc_type: &'static str,
+    grpc_service: &'static str,
+    grpc_method: &'static str,
+}
+
+/// Labels of a call's result.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct CodeLabels {
+    grpc_type: &'static str,
+    grpc_service: &'static str,
+    grpc_method: &'static str,
+    grpc_code: &'static str,
+}
+
+/// The metrics of all methods.
+#[derive(Debug)]
+pub(super) struct GrpcMetrics {
+    started: Family<MethodLabels, Counter>,
+    handled: Family<CodeLabels, Counter>,
+    durations: Family<MethodLabels, Histogram, fn() -> Histogram>,
+    /// The metrics of the methods that were called, in the order of [`METHODS`].
+    methods: Vec<OnceLock<MethodMetrics>>,
+}
+
+/// The metrics of a method.
+#[derive(Debug)]
+struct MethodMetrics {
+    started: Counter,
+    duration: Histogram,
+    /// The handled calls by code.
+    handled: [OnceLock<Counter>; CODES],
+    /// The metrics of successful calls under the names that all protocols share.
+    succeeded: OnceLock<RequestMetrics>,
+}
+
+/// A call in progress. It counts as handled when it is dropped.
+#[derive(Debug)]
+pub struct GrpcCall {
+    metrics: Arc<Metrics>,
+    began_us: u64,
+    /// The position in [`METHODS`]; `None` if etcd has no such method.
+    method: Option<usize>,
+    /// The result so far. A call that is dropped without a result was cancelled by its client.
+    code: Code,
+}
+
+/// The body of a stream, with the call that ends with it.
+struct StreamBody {
+    inner: Body,
+    call: GrpcCall,
+}
+
+impl GrpcMetrics {
+    pub(super) fn new(registry: &mut Registry) -> GrpcMetrics {
+        let metrics = GrpcMetrics {
+            started: Family::default(),
+            handled: Family::default(),
+            durations: Family::new_with_constructor(latencies),
+            methods: METHODS.iter().map(|_| OnceLock::new()).collect(),
+        };
+        registry.register(
+            "grpc_server_started",
+            "gRPC calls that have begun",
+            metrics.started.clone(),
+        );
+        registry.register(
+            "grpc_server_handled",
+            "gRPC calls that have ended, by code",
+            metrics.handled.clone(),
+        );
+        registry.register(
+            "grpc_server_handling_seconds",
+            "Duration of gRPC calls",
+            metrics.durations.clone(),
+        );
+        metrics
+    }
+
+    fn method(&self, at: usize) -> &MethodMetrics {
+        self.methods[at].get_or_init(|| {
+            let labels = method_labels(at);
+            MethodMetrics {
+                started: self.started.get_or_create(&labels).clone(),
+                duration: self.durations.get_or_create(&labels).clone(),
+                handled: [const { OnceLock::new() }; CODES],
+                succeeded: OnceLock::new(),
+            }
+        })
+    }
+
+    fn handled(&self, at: usize, code: Code, seconds: f64) {
+        let method = self.method(at);
+        method.duration.observe(seconds);
+        let counter = method.handled[code as usize].get_or_init(|| {
+            let MethodLabels {
+                grpc_type,
+                grpc_service,
+                grpc_method,
+            } = method_labels(at);
+            let labels = CodeLabels {
+                grpc_type,
+                grpc_service,
+                grpc_method,
+                grpc_code: code_name(code),
+            };
+            self.handled.get_or_create(&labels).clone()
+        });
+        counter.inc();
+    }
+}
+
+impl GrpcCall {
+    /// Begins a call of the method with this path.
+    pub fn begin(metrics: &Arc<Metrics>, path: &str) -> GrpcCall {
+        let method = grpc_method(path);
+        if let Some(method) = method {
+            metrics.grpc.method(method).started.inc();
+        }
+        GrpcCall {
+            metrics: metrics.clone(),
+            began_us: metrics.now_us(),
+            method,
+            code: Code::Cancelled,
+        }
+    }
+
+    /// Records the response. If it is a stream, the call ends with the stream.
+    pub fn answered(mut self, response: Response<Body>) -> Response<Body> {
+        let seconds = self.metrics.seconds_since(self.began_us);
+        let status = grpc_status(response.headers());
+        let code = status.unwrap_or(Code::Ok);
+        let metrics = &self.metrics;
+        let look_up = || metrics.of_requests("grpc", self.operation(), grpc_result(code));
+        match self.method.filter(|_| code == Code::Ok) {
+            Some(at) => {
+                let succeeded = &metrics.grpc.method(at).succeeded;
+                succeeded.get_or_init(look_up).record(seconds);
+            }
+            None => look_up().record(seconds),
+        }
+        let is_stream = self.method.is_some_and(|at| grpc_type(at) != UNARY);
+        if status.is_none() && is_stream {
+            return response.map(|inner| Body::new(StreamBody { inner, call: self }));
+        }
+        if let Some(method) = self.method.take() {
+            self.metrics.grpc.handled(method, code, seconds);
+        }
+        response
+    }
+
+    /// The label `operation` of the method.
+    fn operation(&self) -> &'static str {
+        match self.method.map(|at| (METHODS[at].1, METHODS[at].2)) {
+            Some(("etcdserverpb.KV", "Range")) => "range",
+            Some(("etcdserverpb.KV", "Put")) => "put",
+            Some(("etcdserverpb.KV", "DeleteRange")) => "delete",
+            Some(("etcdserverpb.KV", "Txn")) => "txn",
+            _ => "other",
+        }
+    }
+}
+
+impl Drop for GrpcCall {
+    fn drop(&mut self) {
+        if let Some(method) = self.method {
+            let seconds = self.metrics.seconds_since(self.began_us);
+            self.metrics.grpc.handled(method, self.code, seconds);
+        }
+    }
+}
+
+impl hyper::body::Body for StreamBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
+        let next = ready!(hyper::body::Body::poll_frame(Pin::new(&mut this.inner), cx));
+        if let Some(Ok(frame)) = &next
+            && let Some(trailers) = frame.trailers_ref()
+        {
+            this.call.code = grpc_status(trailers).unwrap_or(Code::Ok);
+        }
+        Poll::Ready(next)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        hyper::body::Body::is_end_stream(&self.inner)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        hyper::body::Body::size_hint(&self.inner)
+    }
+}
+
+/// The type of calls with one request and one response.
+const UNARY: &str = "unary";
+
+/// Returns the label `grpc_type` of a method.
+fn grpc_type(method: usize) -> &'static str {
+    match METHODS[method].2 {
+        "Watch" | "LeaseKeepAlive" => "bidi_stream",
+        "Snapshot" | "Observe" => "server_stream",
+        _ => UNARY,
+    }
+}
+
+fn method_labels(method: usize) -> MethodLabels {
+    let (_, grpc_service, name) = METHODS[method];
+    MethodLabels {
+        grpc_type: grpc_type(method),
+        grpc_service,
+        grpc_method: name,
+    }
+}
+
+/// Returns the code in headers or trailers. A unary call has it in the headers if it failed, else in the trailers.
+fn grpc_status(headers: &HeaderMap) -> Option<Code> {
+    let status = headers.get("grpc-status");
+    status.map(|code| Code::from_bytes(code.as_bytes()))
+}
+
+/// Returns the `result` label of a code.
+fn grpc_result(code: Code) -> &'static str {
+    match code {
+        Code::Ok => "ok",
+        Code::InvalidArgument
+        | Code::NotFound
+        | Code::PermissionDenied
+        | Code::ResourceExhausted
+        | Code::FailedPrecondition
+        | Code::OutOfRange
+        | Code::Unimplemented
+        | Code::Unauthenticated => "refused",
+        _ => "failed",
+    }
+}
+
+/// Returns the name of a code in etcd's metrics.
+fn code_name(code: Code) -> &'static str {
+    match code {
+        Code::Ok => "OK",
+        Code::Cancelled => "Canceled",
+        Code::Unknown => "Unknown",
+        Code::InvalidArgument => "InvalidArgument",
+        Code::DeadlineExceeded => "DeadlineExceeded",
+        Code::NotFound => "NotFound",
+        Code::AlreadyExists => "AlreadyExists",
+        Code::PermissionDenied => "PermissionDenied",
+        Code::ResourceExhausted => "ResourceExhausted",
+        Code::FailedPrecondition => "FailedPrecondition",
+        Code::Aborted => "Aborted",
+        Code::OutOfRange => "OutOfRange",
+        Code::Unimplemented => "Unimplemented",
+        Code::Internal => "Internal",
+        Code::Unavailable => "Unavailable",
+        Code::DataLoss => "DataLoss",
+        Code::Unauthenticated => "Unauthenticated",
+    }
+}

@@ -1,0 +1,66 @@
+//! The server in production: its listeners, and the protocols that only it speaks.
+//!
+//! It joins the handlers of [`sisyphus_api`] and the node of [`sisyphus_lifecycle`] to sockets, files and certificates. The simulation
+//! has its own, and compiles nothing of this crate.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `server`, `listen`, `ports` | a node with its peers and front ends; its sockets |
+//! | [`options`] | all settings of a node, and the table of their fields |
+//! | `certificates`, `data_directory`, `pod_account` | the files of the machine that a node reads |
+//! | `connections` | limits, timeouts and encryption of connections |
+//! | `messages` | the checks of a message before it is decoded: size, caller, fields, memory |
+//! | `dispatch`, `unary`, `health`, `shards` | dispatch of gRPC calls to their service; gRPC's health service; the administration of shards |
+//! | `list_message`, `pieces` | large responses, encoded as fast as their client reads |
+//! | [`http`] | HTTP API, probes |
+//! | `json` | etcd's protocol as JSON over HTTP |
+//! | [`metrics`] | Prometheus metrics |
+//! | `console` | a page for operators |
+
+mod certificates;
+mod client_services;
+mod connections;
+mod console;
+mod data_directory;
+mod dispatch;
+#[cfg(test)]
+mod error_table;
+mod health;
+pub mod http;
+mod json;
+mod list_message;
+mod listen;
+mod messages;
+pub mod metrics;
+pub mod options;
+mod pieces;
+mod pod_account;
+mod ports;
+mod server;
+mod shards;
+mod unary;
+
+// The names by which the files of this crate import other layers.
+use sisyphus_api as api;
+use sisyphus_backup as backup;
+use sisyphus_base::{codec, types};
+use sisyphus_client as client;
+use sisyphus_cluster as cluster;
+use sisyphus_config as config;
+use sisyphus_env as env;
+use sisyphus_gateway as gateway;
+use sisyphus_lifecycle as lifecycle;
+use sisyphus_machine as machine;
+use sisyphus_migration as migration;
+use sisyphus_node as node;
+use sisyphus_peers as peers;
+use sisyphus_proto::{framing, generated as proto};
+use sisyphus_raft as raft;
+use sisyphus_tls as tls;
+
+pub use self::{
+    connections::{RESERVED_FILES, divide_files_among},
+    listen::{Addresses, Listeners},
+    pod_account::prepare_rollout,
+    server::{Server, has_started},
+};

@@ -1,0 +1,106 @@
+//! The settings of a node: one type, [`Settings`], and one table of its fields, [`FIELDS`].
+//!
+//! A new setting is a field of a section and a row of the table. Its flag, its variable, its line in `docs/settings.md`
+//! and its place in `sicli config show` follow from these two.
+//!
+//! Programs build a [`Config`] and its parts from literals, so these types cannot get further fields. [`Settings`]
+//! converts from a [`Config`], and keeps it as the view that the layers below take. [`Config::load`] refuses the other
+//! sections, so that a program which cannot apply a setting does not ignore it.
+//!
+//! Invariants:
+//! * Settings that [`Settings::load`] returns are valid, and loading their serialized form returns them again.
+//! * No field holds a secret, only the name of its file.
+
+mod api;
+mod fields;
+mod resp;
+mod security;
+mod snapshot;
+mod startup;
+mod typed;
+
+use std::collections::BTreeMap;
+
+use serde::{Serialize, de::DeserializeOwned};
+use toml::{Table, Value};
+
+use self::{api::ApiOptions, snapshot::SnapshotOptions};
+pub use self::{
+    fields::{FIELDS, SettingField, SettingFlag},
+    resp::RespOptions,
+    security::SecurityOptions,
+    startup::StartupOptions,
+    typed::ValueForm,
+};
+use crate::config::{Config, ConfigError};
+
+/// All settings of a node. It is serialized with the structure of the configuration file.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Settings {
+    /// The fields and sections that the released type has.
+    #[serde(flatten)]
+    pub config: Config,
+    /// Behaviour of the protocols for clients.
+    pub api: ApiOptions,
+    /// The Redis protocol.
+    pub resp: RespOptions,
+    /// Restrictions on certificates, and changes of the cluster secret.
+    pub security: SecurityOptions,
+    /// The file that `Maintenance.Snapshot` sends.
+    pub snapshot: SnapshotOptions,
+    /// Further addresses, and the way into a cluster.
+    pub startup: StartupOptions,
+}
+
+impl Settings {
+    /// Parses `text` (TOML), overrides it with `paths`, and validates the result. Each of `paths` is a dotted path and a
+    /// value.
+    pub fn load(text: &str, paths: Vec<(String, Value)>) -> Result<Settings, ConfigError> {
+        let mut table = Config::merge(text, paths)?;
+        typed::convert(&mut table)?;
+        let settings = Settings {
+            api: take_section(&mut table, "api")?,
+            resp: take_section(&mut table, "resp")?,
+            security: take_section(&mut table, "security")?,
+            snapshot: take_section(&mut table, "snapshot")?,
+            startup: take_section(&mut table, "startup")?,
+            config: Config::load("", table.into_iter().collect())?,
+        };
+        settings.api.check()?;
+        settings.resp.check()?;
+        settings.security.check(&settings.config)?;
+        settings.startup.check(&settings.config)?;
+        Ok(settings)
+    }
+
+    /// Returns the view with which a node starts. It listens on the first address of each list of listen URLs.
+    pub fn starting_config(&self) -> Config {
+        let mut config = self.config.clone();
+        self.startup.set_first_addresses(&mut config);
+        config
+    }
+}
+
+impl From<Config> for Settings {
+    fn from(config: Config) -> Settings {
+        Settings {
+            config,
+            api: ApiOptions::default(),
+            resp: RespOptions::default(),
+            security: SecurityOptions::default(),
+            snapshot: SnapshotOptions::default(),
+            startup: StartupOptions::default(),
+        }
+    }
+}
+
+/// Removes a section from a file, and converts it to its type. An absent section has its defaults.
+fn take_section<T: DeserializeOwned + Default>(
+    table: &mut Table,
+    name: &str,
+) -> Result<T, ConfigError> {
+    // It is parsed under its name, so that an error has the whole path of its field.
+    let alone = Table::from_iter(table.remove_entry(name));
+    let mut parsed: BTreeMap<String, T> = Config::parse_section(alone)?;
+    Ok(parsed.remove(name).unwrap_or_default())
+}

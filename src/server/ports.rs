@@ -1,0 +1,256 @@
+//! The ports of a node and what each of them serves.
+
+mod client_filter;
+mod http_only;
+mod member_list;
+
+use std::{iter::once, sync::Arc, time::Duration};
+
+use sisyphus_resp::RespServer;
+
+pub(super) use self::member_list::ask_peer;
+use self::{client_filter::ClientFilter, http_only::HttpOnlyHandler, member_list::PeerHandler};
+use super::{
+    certificates::Certificates,
+    client_services::STREAMING_SERVICES,
+    connections::{
+        BodyRules, ConnectionLimits, FileShares, Handler, Http2Settings, RespPort, ServerPort,
+    },
+    dispatch::{ClientHandler, ServiceHandler},
+    http::App,
+    listen::{FurtherListeners, Listeners},
+    metrics::Metrics,
+    options::Settings,
+    server::ListenerGroup,
+};
+use crate::{
+    api::{
+        auth::Tokens,
+        grpc::{ClusterService, Frontend},
+        resp::SharedServices,
+    },
+    cluster::Directory,
+    config::{Config, Limits},
+    env::{
+        Clock, ProcessUsage, machine_rng,
+        task::{Tasks, spawn, watch},
+    },
+    gateway::Gateway,
+    node::Node,
+    peers::{PeerService, PeerTraffic},
+    types::NodeId,
+};
+
+/// Maximum size in bytes of the first message of a peer, which identifies it.
+const HELLO_BYTES_MAX: usize = 4 << 10;
+
+/// Memory for large requests to ports that expect none.
+const SMALL_BUDGET: usize = 4 << 20;
+
+/// Everything that the ports need.
+pub(super) struct Ports<'a> {
+    /// The view with which the node has entered its cluster.
+    pub config: &'a Config,
+    /// The settings as they were loaded.
+    pub settings: &'a Settings,
+    pub node: NodeId,
+    pub host: &'a Node,
+    pub gateway: &'a Gateway,
+    pub directory: Directory,
+    pub metrics: Arc<Metrics>,
+    pub traffic: PeerTraffic,
+    pub certificates: Certificates,
+    pub tokens: Tokens,
+    pub clock: Clock,
+}
+
+impl Ports<'_> {
+    /// Starts to serve. Returns the listeners for clients and those for peers.
+    pub fn serve(
+        self,
+        listeners: Listeners,
+        further: FurtherListeners,
+        tasks: &mut Tasks,
+    ) -> (ListenerGroup, ListenerGroup) {
+        let (close_clients, stopping) = watch::channel(false);
+        let (close_peers, parting) = watch::channel(false);
+        let app = self.app();
+        let files = FileShares::of_node();
+        let [client_urls, _, metrics_urls] = self.settings.startup.addresses();
+        // Clones of a port share its limits and certificates.
+        let client = self.client_port(app.clone(), files, tasks, stopping.clone());
+        let mut clients = Vec::new();
+        for (at, listener) in once(listeners.client).chain(further.clients).enumerate() {
+            let mut port = client.clone();
+            if let Some(url) = client_urls.get(at) {
+                port.tls = port.tls.filter(|_| url.is_encrypted);
+                port.allow_plain |= url.is_plain;
+            }
+            clients.push(spawn(port.serve(listener, stopping.clone())));
+        }
+        let needs_tls = !client.allow_plain && client_urls.iter().all(|url| !url.is_plain);
+        let http = ClientFilter {
+            options: client.handler.options.clone(),
+            inner: HttpOnlyHandler {
+                json: client.handler.inner.clone(),
+                probes: ServiceHandler(app.clone().probes()),
+                client_tls: client.tls.clone().filter(|_| needs_tls),
+            },
+        };
+        for (listener, url) in further
+            .http
+            .into_iter()
+            .zip(self.settings.startup.http_addresses())
+        {
+            let mut port = client.speaking("HTTP", http.clone());
+            port.tls = port.tls.filter(|_| url.is_encrypted);
+            port.allow_plain = url.is_plain;
+            clients.push(spawn(port.serve(listener, stopping.clone())));
+        }
+        if let Some(listener) = further.resp {
+            let port = client.speaking("Redis", self.resp_port(&app, client.limits.clone()));
+            clients.push(spawn(port.serve(listener, stopping.clone())));
+        }
+        let peer = self.peer_port(&app, files.peers, parting.clone());
+        let metrics = self.small_port("metrics", files.metrics, ServiceHandler(app.probes()));
+        for (at, listener) in listeners
+            .metrics
+            .into_iter()
+            .chain(further.metrics)
+            .enumerate()
+        {
+            let mut port = metrics.clone();
+            if let Some(url) = metrics_urls.get(at) {
+                port.tls = client.tls.clone().filter(|_| url.is_encrypted);
+                port.allow_plain = url.is_plain;
+            }
+            clients.push(spawn(port.serve(listener, stopping.clone())));
+        }
+        let peers = once(listeners.peer).chain(further.peers);
+        let peers = peers.map(|listener| spawn(peer.clone().serve(listener, parting.clone())));
+        (
+            ListenerGroup {
+                close: close_clients,
+                serving: clients,
+            },
+            ListenerGroup {
+                close: close_peers,
+                serving: peers.collect(),
+            },
+        )
+    }
+
+    fn client_port(
+        &self,
+        app: App,
+        files: FileShares,
+        tasks: &mut Tasks,
+        stopping: watch::Receiver<bool>,
+    ) -> ServerPort<ClientFilter<ClientHandler>> {
+        let Limits {
+            value_bytes_max,
+            connections_max,
+            message_bytes_max,
+            ..
+        } = self.config.limits;
+        let connections = connections_max.min(files.clients);
+        let limits = ConnectionLimits::new(connections, message_bytes_max, &self.clock)
+            .for_memory(self.settings.startup.memory_budget);
+        self.metrics.collect_connections(limits.clone());
+        ServerPort {
+            name: "client",
+            tls: self.certificates.client.clone(),
+            allow_plain: self.config.tls.client.allow_plain,
+            http2: Http2Settings::CLIENTS,
+            bodies: BodyRules::Single {
+                timeout: self.body_timeout(),
+                assumed_bytes: value_bytes_max,
+            },
+            streams: STREAMING_SERVICES,
+            limits,
+            handler: ClientFilter {
+                options: Arc::new(self.settings.startup.clone()),
+                inner: self.client_handler(app, files, tasks, stopping),
+            },
+        }
+    }
+
+    fn resp_port(&self, app: &App, limits: ConnectionLimits) -> RespPort {
+        let metrics = self.metrics.clone();
+        let host = Box::new(SharedServices {
+            auth: app.authenticator().clone(),
+            count: move |operation, result, us| {
+                metrics.count("resp", operation, result, us as f64 / 1e6);
+            },
+            resident_bytes: || Some(ProcessUsage::measure()?.resident_bytes),
+        });
+        let (gateway, clock) = (self.gateway.clone(), self.clock.clone());
+        let settings = self.settings.resp.settings();
+        let settings = settings.expect("the options were checked");
+        RespPort {
+            server: RespServer::new(
+                gateway,
+                host,
+                Box::new(limits),
+                clock,
+                machine_rng(),
+                settings,
+            ),
+            ignores_common_name: self.settings.startup.ignores_common_name,
+        }
+    }
+
+    fn peer_port(
+        &self,
+        app: &App,
+        connections: usize,
+        stopping: watch::Receiver<bool>,
+    ) -> ServerPort<PeerHandler<impl Handler + use<>>> {
+        let inbound = Arc::new(self.host.clone());
+        let security = self.certificates.peer.clone();
+        let tls = security.tls.clone();
+        let (directory, traffic) = (self.directory.clone(), self.traffic.clone());
+        let service = PeerService::service(directory, inbound, security, traffic, stopping);
+        let (gateway, auth) = (self.gateway.clone(), app.authenticator().clone());
+        let (cluster, limits) = (self.config.cluster_id(), &self.config.limits);
+        let frontend = Frontend::new(gateway.clone(), auth, cluster, self.node, limits);
+        let handler = PeerHandler {
+            streams: ServiceHandler(service),
+            members: ClusterService::new(frontend, self.directory.clone()),
+            gateway,
+            security: self.certificates.peer.clone(),
+        };
+        ServerPort {
+            tls,
+            // The service decides it for each member.
+            allow_plain: true,
+            http2: Http2Settings::PEERS,
+            bodies: BodyRules::Stream {
+                timeout: self.body_timeout(),
+                first_bytes_max: HELLO_BYTES_MAX,
+            },
+            ..self.small_port("peer", connections, handler)
+        }
+    }
+
+    /// Returns a port for few connections and small requests, without encryption.
+    fn small_port<H>(&self, name: &'static str, connections: usize, handler: H) -> ServerPort<H> {
+        ServerPort {
+            name,
+            tls: None,
+            allow_plain: true,
+            http2: Http2Settings::CLIENTS,
+            bodies: BodyRules::Single {
+                timeout: self.body_timeout(),
+                assumed_bytes: SMALL_BUDGET,
+            },
+            streams: &[],
+            limits: ConnectionLimits::new(connections, SMALL_BUDGET, &self.clock),
+            handler,
+        }
+    }
+
+    fn body_timeout(&self) -> Duration {
+        Duration::from_millis(self.config.limits.request_timeout_ms)
+    }
+}
