@@ -1,7 +1,10 @@
-//! The server as the simulation uses it: its crates, and the folders that use tonic, which are compiled again against madsim's.
+//! The server as the simulation uses it: its crates, and the folders that are compiled again, against madsim's tonic and without object
+//! stores.
 
 #[path = "../../src/api/mod.rs"]
 pub mod api;
+#[path = "../../src/backup/mod.rs"]
+pub mod backup;
 #[path = "../../client/src/client/mod.rs"]
 pub mod client;
 #[path = "../../src/lifecycle/mod.rs"]
@@ -16,7 +19,6 @@ pub mod rpc {
     pub use crate::{api::etcd, proto};
 }
 
-pub use sisyphus_backup as backup;
 pub use sisyphus_base::{codec, rng, types};
 pub use sisyphus_cluster as cluster;
 pub use sisyphus_config as config;

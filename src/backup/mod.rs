@@ -15,7 +15,7 @@
 //!
 //! # Saving
 //!
-//! A [`BackupWriter`] receives the stream from a node's gRPC service, or from the node itself (`service/backups`). It
+//! A [`BackupWriter`] receives the stream from a node's gRPC service, or from the node itself (`lifecycle/scheduled_backups`). It
 //! checks every version on the way ([`SnapshotAudit`](crate::machine::SnapshotAudit)). At the end it compares the checksum
 //! of all keys with the one that the cluster computes for the same revision by reading its store.
 //!
@@ -79,15 +79,24 @@
 //!
 //! * Panics in the tasks that the HTTP client starts for its connections. They see no settings, and abort as any other.
 //! * Encryption: object stores encrypt, and so do file systems.
+//!
+//! # Simulation
+//!
+//! The simulator compiles this folder again, without the object stores. Their libraries are not optimised in tests, and a crate that
+//! links them reuses their generic code, which makes seeds a fifth slower.
 
+#[cfg(not(feature = "simulated"))]
 mod bucket;
 mod catalog;
 mod claim;
 mod contain;
 mod cut;
+#[cfg(not(feature = "simulated"))]
 mod directory;
 mod error;
+#[cfg(not(feature = "simulated"))]
 mod explain;
+#[cfg(not(feature = "simulated"))]
 mod https;
 mod log_archive;
 mod log_mark;
@@ -96,31 +105,23 @@ mod log_segment;
 mod manifest;
 mod medium;
 mod names;
+#[cfg(not(feature = "simulated"))]
 mod place;
 mod prune;
 mod reader;
 mod restore;
 mod sent_snapshot;
 mod store;
+#[cfg(feature = "simulated")]
+mod store_error_simulated;
 mod survivor;
-#[cfg(test)]
+#[cfg(all(test, not(feature = "simulated")))]
 mod tests;
-#[cfg(test)]
+#[cfg(all(test, not(feature = "simulated")))]
 mod tests_of_log;
-#[cfg(test)]
+#[cfg(all(test, not(feature = "simulated")))]
 mod tests_of_places;
 mod writer;
-
-// The names by which the files of this crate import other layers.
-use sisyphus_base::{codec, rng, types};
-use sisyphus_cluster as cluster;
-use sisyphus_config as config;
-use sisyphus_env as env;
-use sisyphus_machine as machine;
-use sisyphus_node as node;
-use sisyphus_raft as raft;
-use sisyphus_tls as tls;
-use sisyphus_wire as rpc;
 
 pub use catalog::ManifestCache;
 pub use contain::contained;
@@ -135,9 +136,15 @@ pub use sent_snapshot::SentSnapshot;
 pub use store::{BackupStore, StoredBackup};
 pub use writer::{BackupWriter, UnconfirmedBackup};
 
-pub use object_store::Error as StoreError;
+#[cfg(not(feature = "simulated"))]
+use object_store::Error as StoreError;
 
+#[cfg(not(feature = "simulated"))]
 use self::explain::explain;
+#[cfg(feature = "simulated")]
+pub use self::store_error_simulated::StoreError;
+#[cfg(feature = "simulated")]
+use self::store_error_simulated::explain;
 pub use self::{
     catalog::{BackupCatalog, CompleteBackup, DefaultBackup},
     contain::is_panic_contained,

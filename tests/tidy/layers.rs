@@ -5,10 +5,11 @@ use std::{collections::BTreeSet, path::Path};
 use crate::{code, code_spans, manifests::manifest, none, overview, sources, workspace::shipped};
 
 /// The layer of every crate of the server. It depends on crates of lower layers.
-const LAYERS: [(&str, u32); 26] = [
+const LAYERS: [(&str, u32); 27] = [
     ("base", 0),
     ("config", 0),
     ("input", 0),
+    ("checker", 1),
     ("env", 1),
     ("proto", 1),
     ("raft", 1),
@@ -214,7 +215,7 @@ fn every_crate_has_a_layer() {
     let names = shipped().into_keys();
     let missing = names.filter(|name| {
         let name = name.strip_prefix("sisyphus-");
-        name.is_some_and(|name| name != "checker" && layer(&LAYERS, name).is_none())
+        name.is_some_and(|name| layer(&LAYERS, name).is_none())
     });
     none(
         &missing.collect::<Vec<_>>(),

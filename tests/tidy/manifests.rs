@@ -5,18 +5,22 @@ use toml::{Table, Value};
 use crate::{none, root};
 
 /// The packages that the twin compiles again.
-const COMPILED_TWICE: [&str; 3] = ["client", "src/api", "src/lifecycle"];
+const COMPILED_TWICE: [&str; 4] = ["client", "src/api", "src/backup", "src/lifecycle"];
 
 /// Dependencies of those that the twin must not have, because only production uses them.
-const PRODUCTION_ONLY: [&str; 9] = [
+const PRODUCTION_ONLY: [&str; 13] = [
     "bcrypt",
     "der",
     "h2",
     "http-body-util",
     "hyper",
+    "object_store",
     "pkcs8",
     "rand",
+    "reqwest",
+    "tokio-rustls",
     "tokio-stream",
+    "webpki-root-certs",
     "x509-parser",
 ];
 

@@ -126,7 +126,9 @@ fn the_table_has_exactly_the_fields_that_are_shown() {
         Some((table @ ("advertise" | "limits"), _)) => table.to_owned(),
         _ => path,
     };
-    let shown: BTreeSet<String> = tables.flat_map(|table| paths(&table)).map(row).collect();
+    let mut shown: BTreeSet<String> = tables.flat_map(|table| paths(&table)).map(row).collect();
+    // Both ports have one type of section, but only clients may be plain.
+    assert!(shown.remove("tls.peer.allow_plain"));
     let listed = SettingField::all().filter(|field| !field.is_deprecated);
     assert_eq!(shown, listed.map(|field| field.path.to_owned()).collect());
 }

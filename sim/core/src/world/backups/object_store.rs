@@ -72,10 +72,7 @@ fn failure(what: &str) -> MediumError {
 }
 
 fn read(place: &PlaceContents, file: BackupFile<'_>) -> Result<Bytes, MediumError> {
-    let file = place.get(file).ok_or_else(|| StoreError::NotFound {
-        path: String::new(),
-        source: "it does not exist".into(),
-    })?;
+    let file = place.get(file).ok_or(StoreError::NotFound {})?;
     Ok(file.bytes.clone())
 }
 
