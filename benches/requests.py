@@ -7,7 +7,7 @@
 Each build runs three nodes with one thread each, and the leader receives the requests. `largest` sends the costliest ones of each
 protocol. Its figures are the most CPU time that the leader's thread has used while a liveness probe waited, and its peak memory.
 `usual` runs small requests, in rounds that alternate between the builds. Its figures are the medians of the rate and of the CPU
-time of all nodes for each request.
+time of all nodes for each request. Both clusters get their load from the `sicli` of the second build.
 """
 
 import argparse
@@ -35,7 +35,7 @@ PROBE_INTERVAL_SECONDS = 0.002
 
 
 class Node(NamedTuple):
-    programs: Path
+    sicli: Path
     pid: int
     client_port: int
     redis_port: int
@@ -47,7 +47,7 @@ def free_ports(count: int) -> list[int]:
 
 
 def sicli(node: Node, arguments: str) -> bytes:
-    command = [str(node.programs / "sicli"), f"--endpoints=127.0.0.1:{node.client_port}", "--output=json", *arguments.split()]
+    command = [str(node.sicli), f"--endpoints=127.0.0.1:{node.client_port}", "--output=json", *arguments.split()]
     return subprocess.run(command, capture_output=True, check=True).stdout
 
 
@@ -57,7 +57,7 @@ def await_ready(node: Node) -> None:
 
 
 @contextmanager
-def cluster(programs: Path) -> Iterator[list[Node]]:
+def cluster(programs: Path, client_programs: Path) -> Iterator[list[Node]]:
     ports = free_ports(3 * NODES)
     peers, clients, redis = (ports[kind::3] for kind in range(3))
     members = [f"--member={at + 1}=127.0.0.1:{peers[at]},127.0.0.1:{clients[at]}" for at in range(NODES)]
@@ -70,7 +70,7 @@ def cluster(programs: Path) -> Iterator[list[Node]]:
             environment = os.environ | {"SISYPHUS_THREADS": "1"}
             process = stack.enter_context(subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
             stack.callback(process.kill)
-            nodes.append(Node(programs, process.pid, clients[at], redis[at]))
+            nodes.append(Node(client_programs / "sicli", process.pid, clients[at], redis[at]))
         for node in nodes:
             await_ready(node)
         yield nodes
@@ -181,7 +181,7 @@ def measure_largest(builds: list[Path]) -> None:
     requests = largest_requests()
     for shards in [1, 4]:
         print(f"{f'{shards} shard(s)':<24} {'probe delay, ms':>26} {'peak memory, MiB':>26}  outcomes")
-        with cluster(builds[0]) as our_nodes, cluster(builds[1]) as their_nodes:
+        with cluster(builds[0], builds[1]) as our_nodes, cluster(builds[1], builds[1]) as their_nodes:
             ours = leader(our_nodes)
             theirs = leader(their_nodes)
             if shards > 1:
@@ -206,9 +206,9 @@ def redis_load(count: int, pipeline: int, command: str, node: Node) -> tuple[flo
     return count, float(output.splitlines()[-1].split('","')[1])
 
 
-def grpc_load(clients: int, reads_percent: int, node: Node) -> tuple[float, float]:
+def grpc_load(clients: int, reads_share: float, node: Node) -> tuple[float, float]:
     seconds = 2
-    flags = f"--clients={clients} --reads={reads_percent} --duration={seconds}s --keys=10000 --value-bytes=100"
+    flags = f"--clients={clients} --reads={reads_share} --duration={seconds}s --keys=10000 --value-bytes=100"
     rate = float(json.loads(sicli(node, f"workload --api=etcd {flags}"))["ops_per_s"])
     return rate * seconds, rate
 
@@ -216,7 +216,7 @@ def grpc_load(clients: int, reads_percent: int, node: Node) -> tuple[float, floa
 LOADS: dict[str, Load] = {
     "gRPC put": partial(grpc_load, 64, 0),
     "gRPC put, one client": partial(grpc_load, 1, 0),
-    "gRPC get": partial(grpc_load, 64, 100),
+    "gRPC get": partial(grpc_load, 64, 1),
     "SET": partial(redis_load, 50_000, 1, f"set k:__rand_int__ {'v' * 100}"),
     "SET, pipelined": partial(redis_load, 200_000, 16, f"set k:__rand_int__ {'v' * 100}"),
     "GET": partial(redis_load, 100_000, 1, "get k:__rand_int__"),
@@ -234,7 +234,7 @@ def run_load(nodes: list[Node], load: Load) -> tuple[float, float]:
 
 def measure_usual(builds: list[Path], rounds: int) -> None:
     print(f"{'':<24} {'requests per second':>26} {'CPU time of each, us':>26}")
-    with cluster(builds[0]) as ours, cluster(builds[1]) as theirs:
+    with cluster(builds[0], builds[1]) as ours, cluster(builds[1], builds[1]) as theirs:
         for name, load in LOADS.items():
             our_runs: list[tuple[float, float]] = []
             their_runs: list[tuple[float, float]] = []
