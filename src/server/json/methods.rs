@@ -2,13 +2,16 @@
 
 use bytes::Bytes;
 use prost::Message;
-use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor};
-use serde_json::Deserializer;
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
+use serde_json::{Deserializer, Value};
 
 use crate::{framing, messages::DESCRIPTORS};
 
 /// The most characters of a parser's error, which may quote a whole value.
 const PROBLEM_CHARS_MAX: usize = 300;
+
+/// The beginning of the parser's error for a field that a message does not have.
+const UNKNOWN_FIELD: &str = "unrecognized field name";
 
 /// The paths below `/v3/`, as etcd has them, with service and method.
 pub const METHODS: &[(&str, &str, &str)] = &[
@@ -169,19 +172,59 @@ impl JsonMethod {
         Ok(body.into())
     }
 
+    /// Parses messages. Unknown fields are ignored, as in etcd. The library's option for that would also take an unknown name in an
+    /// enumeration for its first value, and turn a misspelt `NOT_EQUAL` into `EQUAL`.
     fn parse_messages(&self, json: &[u8]) -> Result<Vec<DynamicMessage>, String> {
-        let options = DeserializeOptions::new().deny_unknown_fields(false);
+        let parsed = match self.parse_strictly(json) {
+            Err(error) if error.to_string().starts_with(UNKNOWN_FIELD) => {
+                self.parse_known_fields(json)
+            }
+            parsed => parsed,
+        };
+        parsed.map_err(|error| format!("invalid JSON: {:.PROBLEM_CHARS_MAX$}", error.to_string()))
+    }
+
+    fn parse_strictly(&self, json: &[u8]) -> serde_json::Result<Vec<DynamicMessage>> {
         let mut input = Deserializer::from_slice(json);
         let mut messages = Vec::new();
         while input.end().is_err() {
-            let input_type = self.0.input();
-            let message =
-                DynamicMessage::deserialize_with_options(input_type, &mut input, &options);
-            messages.push(message.map_err(|error| {
-                format!("invalid JSON: {:.PROBLEM_CHARS_MAX$}", error.to_string())
-            })?);
+            messages.push(DynamicMessage::deserialize(self.0.input(), &mut input)?);
         }
         Ok(messages)
+    }
+
+    fn parse_known_fields(&self, json: &[u8]) -> serde_json::Result<Vec<DynamicMessage>> {
+        let parse = |value: serde_json::Result<Value>| {
+            let mut value = value?;
+            remove_unknown_fields(&mut value, &self.0.input());
+            DynamicMessage::deserialize(self.0.input(), value)
+        };
+        Deserializer::from_slice(json)
+            .into_iter()
+            .map(parse)
+            .collect()
+    }
+}
+
+/// Removes the fields that a message of this type, or each of a list of them, does not have.
+fn remove_unknown_fields(value: &mut Value, message: &MessageDescriptor) {
+    match value {
+        Value::Array(items) => {
+            for item in items {
+                remove_unknown_fields(item, message);
+            }
+        }
+        Value::Object(fields) => fields.retain(|name, value| {
+            let field = message.get_field_by_json_name(name);
+            let Some(field) = field.or_else(|| message.get_field_by_name(name)) else {
+                return false;
+            };
+            if let Kind::Message(nested) = field.kind() {
+                remove_unknown_fields(value, &nested);
+            }
+            true
+        }),
+        _ => {}
     }
 }
 
@@ -230,6 +273,21 @@ mod tests {
         assert!(range.parse("{} {}".into()).is_err());
         let stream = method("/v3/watch").parse("{}\n{}".into());
         assert_eq!(stream.unwrap(), empty.repeat(2));
+    }
+
+    #[test]
+    fn an_unknown_name_in_an_enumeration_is_refused_beside_any_unknown_fields() {
+        let txn = method("/v3/kv/txn");
+        let known = txn.parse(r#"{"compare":[{"result":"NOT_EQUAL"}]}"#.into());
+        for json in [
+            r#"{"compare":[{"result":"NOT_EQUAL"}]}"#,
+            r#"{"x":[{"result":"y"}],"compare":[{"x":1,"result":"NOT_EQUAL"}]}"#,
+            r#"{"compare":[{"result":"NOT_EQUAL"}],"x":null}"#,
+        ] {
+            assert_eq!(txn.parse(json.into()), Ok(known.clone().unwrap()));
+            let misspelt = txn.parse(json.replace("NOT_EQUAL", "NOTEQUAL").into());
+            assert!(misspelt.unwrap_err().contains("NOTEQUAL"), "{json}");
+        }
     }
 
     #[test]
