@@ -54,8 +54,10 @@ impl RedisDatabase {
         if prefix.contains(['{', '}']) {
             return Err("has a brace, which would change the slots of keys".to_owned());
         }
-        if prefix.starts_with(NUMBERED) {
-            return Err(format!("begins with {NUMBERED}, as the other databases do"));
+        if prefix.starts_with(NUMBERED) || NUMBERED.starts_with(prefix) {
+            return Err(format!(
+                "overlaps {NUMBERED}, which has the other databases"
+            ));
         }
         Ok(RedisDatabase {
             number: 0,
@@ -147,7 +149,7 @@ mod tests {
     fn ranges_have_exactly_the_listed_keys_with_a_beginning() {
         let texts = "a _ __ __redis_db __redis_db/ __redis_db/1/ __redis_db/1/a __redis_db/10/a __redis_db0 app/ app/_ app0 z";
         let texts = Vec::from_iter(texts.split(' ').map(Bytes::from));
-        let confined = ["_", "app/"].map(|it| RedisDatabase::confined_to(it).unwrap());
+        let confined = ["a", "app/"].map(|it| RedisDatabase::confined_to(it).unwrap());
         let others = [0, 1, 10].map(|number| RedisDatabase::default().with_number(number));
         for database in confined.iter().chain(&others) {
             for beginning in texts.iter().chain([&Bytes::new()]) {
@@ -165,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_prefix_keeps_slots_and_the_other_databases() {
-        for prefix in ["", "{app}/", "__redis_db/1/", &"a".repeat(257)] {
+        for prefix in ["", "{app}/", "_", "__redis_db/1/", &"a".repeat(257)] {
             assert!(RedisDatabase::confined_to(prefix).is_err(), "{prefix}");
         }
     }
