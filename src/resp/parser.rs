@@ -59,7 +59,7 @@ pub(crate) fn memory_of_words(words: &[Bytes]) -> usize {
 
 fn too_long(kind: &str, bytes_max: usize) -> ProtocolError {
     format!(
-        "invalid {kind} length: a command has at most {bytes_max} bytes here (`limits.value_bytes_max`, or less before AUTH)"
+        "invalid {kind} length: a command has at most {bytes_max} bytes here, and each word counts {WORD_BYTES} more (`limits.value_bytes_max`, or less before AUTH)"
     )
 }
 
