@@ -78,6 +78,8 @@ impl RespServer {
             let mut census = server.census.lock();
             census.next_us = match now_us - began_us {
                 ..=QUICK_US => now_us,
+                // It has waited for the cluster, which keeps nobody busy.
+                _ if matches!(counted, Ok(Err(_))) => now_us,
                 took_us => now_us + REST_FACTOR * took_us,
             };
             if let Ok(Ok(databases)) = counted {
