@@ -168,7 +168,8 @@ fn a_directory_is_locked_for_one_process() -> DiskResult<()> {
     let error = OsDisk::open(scratch.path()).expect_err("the directory is locked");
     assert_eq!(error.kind, ErrorKind::ResourceBusy);
     let text = error.to_string();
-    assert!(text.contains("another process") && text.contains("sisyphus-lock"));
+    let dir = scratch.path().to_str().unwrap();
+    assert!(text.contains("another process") && text.contains(dir));
     assert!(block_on(disk.list(""))?.is_empty(), "LOCK is hidden");
     let taken = block_on(disk.remove("LOCK"));
     assert_eq!(kind(taken), ErrorKind::InvalidInput);
