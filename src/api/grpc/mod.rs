@@ -2,7 +2,7 @@
 //! etcd's client libraries work unchanged.
 //!
 //! There is one struct per service. All of them share a [`Frontend`], which parses request metadata and
-//! creates response headers. Messages are converted in [`rpc::etcd`](crate::api::etcd), errors in
+//! creates response headers. Messages are converted in [`etcd`](crate::api::etcd), errors in
 //! `errors`. The same code runs in the simulation, where clients call it through madsim's gRPC.
 //!
 //! There are two extensions to etcd's protocol:

@@ -19,7 +19,7 @@ const MEMTABLE_BYTES: usize = 16 << 20;
 
 /// Converts the directory `from`, which release 0.1 wrote, into the empty or new directory `to`.
 ///
-/// `from` is the data directory of a node, or the directory of an embedded [`Store`](crate::store::Store), which contains
+/// `from` is the data directory of a node, or the directory of an embedded `Store`, which contains
 /// `tables` and `log`. It is only read, and must not be in use. After an error or an interruption nothing opens the
 /// files in `to`, and the call can be repeated.
 ///

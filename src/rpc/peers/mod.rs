@@ -29,7 +29,7 @@
 //!   is tried at one after the other, beginning with the one that it has announced.
 //! * A connection without a response to keep-alive pings is closed after twice [`KEEP_ALIVE`].
 //!
-//! Authentication: members identify themselves by certificates (see [`tls`](crate::tls)) or by a shared secret
+//! Authentication: members identify themselves by certificates (see [`tls`]) or by a shared secret
 //! (`secret`). A node with certificates accepts a plain stream only from a member that has started, and has published
 //! a plain URL. So a rolling restart introduces TLS, and completes it. Without either, anyone who reaches the port can act as a
 //! member.
