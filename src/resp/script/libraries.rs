@@ -8,9 +8,7 @@
 //!   which is one pass over the interpreter's memory, goes without a charge of its own.
 //! * The only memory outside the interpreter is the arguments of one call and one [`buffer::OutputBuffer`].
 //! * The end of the instructions or of the memory cannot be caught.
-//!
-//! Left out: the work within one instruction cannot be interrupted. It is quadratic when a table grows whose numeric keys were chosen
-//! to collide at its new size. Only a change of the interpreter's hash function would prevent that.
+//! * An instruction cannot be interrupted, so none costs more than that pass. `table_hashes.h` ensures it for the rehash of a table.
 
 mod bits;
 mod buffer;

@@ -226,13 +226,27 @@ fn slow_instructions_end_at_the_deadline() {
         format!("{long} while true do local _ = s .. 'a' end"),
         format!("{emptied} while true do next(t) end"),
         format!("{emptied} local all = {{}} for i = 1, 1e5 do all[i] = t end cjson.encode(all)"),
-        "local t = {} for i = 1, 2e5 do t[2 ^ 52 + i * (2 ^ 32 - 1)] = 1 end".to_owned(),
         format!("{long} xpcall(error, function() while true do if s < s then end end end)"),
     ] {
         let reply = redis.call(&format!("EVAL|{body}|0"));
         assert!(reply.starts_with('-'), "{body}: {reply:.200}");
         // A script that ran on would keep its thread, and later ones would find none.
         assert_eq!(redis.number("EVAL|return 1|0"), 1);
+    }
+}
+
+#[test]
+fn keys_that_were_chosen_to_collide_take_no_longer_than_others() {
+    let (_cluster, mut redis) = start("resp-colliding-keys", 1, &[PATIENT]);
+    // Lua's own hash is the sum of a number's halves, modulo the slots less one. With it, each of these takes minutes.
+    let at_every_size = "2 ^ 52 + i * (2 ^ 32 - 1)";
+    let at_the_last_size =
+        "2 ^ 52 + (i % 8192) * (2 ^ 19 - 1) + (i - i % 8192) / 8192 * (2 ^ 32 - 1)";
+    for key in [at_every_size, at_the_last_size, "'key' .. i"] {
+        let fill = format!("local t = {{[true] = 1}} for i = 1, 2 ^ 18 do t[{key}] = 1 end");
+        let count = "local found = 0 for key in pairs(t) do found = found + t[key] end";
+        let found = redis.number(&format!("EVAL|{fill} {count} return found|0"));
+        assert_eq!(found, (1 << 18) + 1, "{key}");
     }
 }
 
