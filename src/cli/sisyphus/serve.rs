@@ -104,6 +104,7 @@ impl Serve {
         if let Some(bytes) = settings.startup.memory_budget {
             settings.config.limits = settings.config.limits.for_memory(bytes);
             tracing::info!("the memory budget is {} MiB", bytes >> 20);
+            limit_freed_memory(bytes);
         }
         warn_of_two_ports(&settings.config);
         if self.check {
@@ -123,6 +124,15 @@ impl Serve {
             Ok(vec![(node, server)])
         })
         .await
+    }
+}
+
+/// Makes the allocator return freed memory to the system at once, if the budget is small. Otherwise it keeps it for a second, which
+/// saves page faults, but adds up to 100 MiB after a few large requests.
+fn limit_freed_memory(budget_bytes: u64) {
+    const ROOMY_BYTES: u64 = 512 << 20;
+    if budget_bytes < ROOMY_BYTES {
+        mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     }
 }
 
