@@ -39,9 +39,11 @@ const LOCK: &str = "LOCK";
 /// The largest read that allocates its buffer without asking for the file's length first.
 const READ_UNCHECKED_BYTES_MAX: usize = 1 << 20;
 
-/// The number of reads on blocking threads at a time. A large one counts once for each mebibyte. Further ones wait, so that their
-/// memory is bounded and syncs find a thread.
+/// The number of reads on blocking threads at a time. Further ones wait, so that syncs find a thread.
 const COLD_READS_MAX: usize = 64;
+
+/// A large read counts once for each so many bytes. That bounds the memory of values that no request has been charged for yet.
+const COLD_READ_BYTES: usize = 256 << 10;
 
 static COLD_READS: Semaphore = Semaphore::const_new(COLD_READS_MAX);
 
@@ -298,9 +300,7 @@ impl File for OsFile {
                 None => return self.named("read", self.file.read(offset, length)),
             }
         }
-        let share = length
-            .div_ceil(READ_UNCHECKED_BYTES_MAX)
-            .clamp(1, COLD_READS_MAX);
+        let share = length.div_ceil(COLD_READ_BYTES).clamp(1, COLD_READS_MAX);
         let share = COLD_READS.acquire_many(share as u32).await;
         let file = self.file.clone();
         // The share lasts until this task has the bytes, or until a read that was cancelled has ended.
