@@ -81,6 +81,12 @@ impl Footprint {
         footprint
     }
 
+    /// Returns the memory of its transaction and itself beside their keys and values, in bytes.
+    pub(super) fn element_bytes(&self) -> usize {
+        // Lists grow by doubling.
+        2 * self.ranges.len() * (size_of::<Op>() + size_of::<(KeyRange, bool)>())
+    }
+
     /// Returns the leases that keys may be attached to.
     pub fn leases(&self) -> &[i64] {
         &self.leases

@@ -66,6 +66,11 @@ impl ClientTxn {
         })
     }
 
+    /// Returns the memory that it takes, in bytes. Small operations take many times their size in the command.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes + self.footprint.element_bytes()
+    }
+
     /// Returns true if its data shard executes it alone.
     pub fn has_one_slot(&self) -> bool {
         single_slot(&self.txn).is_some()
@@ -296,5 +301,23 @@ fn content_bytes(op: &Op) -> usize {
             RangeEnd::Single | RangeEnd::Unbounded => keys.start.len(),
         },
         Op::Txn(_) | Op::Range(_) | Op::Select(..) => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_operations_count_with_their_decoded_size() {
+        let put = |number: u16| Op::put(number.to_be_bytes().to_vec().into(), Bytes::new());
+        let txn = Txn {
+            success: (0..1_000).map(put).collect(),
+            ..Txn::default()
+        };
+        let txn = ClientTxn::decode(&Command::anonymous(Request::Txn(txn)).encode()).unwrap();
+        let decoded_bytes = txn.txn.success.capacity() * size_of::<Op>();
+        assert!(decoded_bytes > 5 * txn.bytes);
+        assert!(txn.memory_bytes() > txn.bytes + decoded_bytes);
     }
 }

@@ -52,7 +52,7 @@ pub(in crate::replica) struct Coordinator {
     /// The term in which this replica leads; `None` if it does not.
     term: Option<Term>,
     waiting: VecDeque<(ClientTxn, Waiter)>,
-    /// The size of their commands in bytes.
+    /// Their memory in bytes.
     waiting_bytes: usize,
     batch: Option<BatchInProgress>,
     /// The last entry that was proposed here; `None` once no reservation is known to lack a decision.
@@ -113,7 +113,7 @@ impl Coordinator {
         if is_full {
             return group.refuse(waiter, "too many requests");
         }
-        self.waiting_bytes += txn.bytes;
+        self.waiting_bytes += txn.memory_bytes();
         self.waiting.push_back((txn, waiter));
     }
 
@@ -189,7 +189,7 @@ impl Coordinator {
                 passed.push((txn, waiter));
                 continue;
             }
-            self.waiting_bytes -= txn.bytes;
+            self.waiting_bytes -= txn.memory_bytes();
             match stuck {
                 Some(shard) => group.refuse(waiter, &unavailable(*shard)),
                 None if waiter.is_gone() => {}
