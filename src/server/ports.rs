@@ -14,7 +14,8 @@ use super::{
     certificates::Certificates,
     client_services::STREAMING_SERVICES,
     connections::{
-        BodyRules, ConnectionLimits, FileShares, Handler, Http2Settings, RespPort, ServerPort,
+        BodyRules, ConnectionLimits, FileShares, Handler, Http2Settings, NodeMemory, RespPort,
+        ServerPort,
     },
     dispatch::{ClientHandler, ServiceHandler},
     http::App,
@@ -154,8 +155,13 @@ impl Ports<'_> {
             ..
         } = self.config.limits;
         let connections = connections_max.min(files.clients);
-        let limits = ConnectionLimits::new(connections, message_bytes_max, &self.clock)
-            .for_memory(self.settings.startup.memory_budget);
+        let budget = self.settings.startup.memory_budget;
+        let memory = budget.map(|budget_bytes| NodeMemory {
+            budget_bytes,
+            gateway: self.gateway.clone(),
+        });
+        let limits =
+            ConnectionLimits::new(connections, message_bytes_max, &self.clock).for_memory(memory);
         self.metrics.collect_connections(limits.clone());
         ServerPort {
             name: "client",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    ConnectionSlots, GrpcTraffic, MemoryBudget, oversized::OversizedResponses,
+    ConnectionSlots, GrpcTraffic, MemoryBudget, NodeMemory, oversized::OversizedResponses,
     unread::UnreadResponses,
 };
 use crate::env::{Clock, LogLimit};
@@ -35,9 +35,9 @@ impl ConnectionLimits {
     }
 
     /// Limits single responses by the memory budget of the node, if it has one.
-    pub(crate) fn for_memory(self, budget_bytes: Option<u64>) -> ConnectionLimits {
+    pub(crate) fn for_memory(self, node: Option<NodeMemory>) -> ConnectionLimits {
         ConnectionLimits {
-            oversized: OversizedResponses::new(&self.budget, budget_bytes),
+            oversized: OversizedResponses::new(&self.budget, node),
             ..self
         }
     }

@@ -69,6 +69,7 @@ pub(super) use self::{
     budget::UNCOUNTED_BYTES,
     files::FileShares,
     http2::Http2Settings,
+    oversized::NodeMemory,
     request_body::{BodyRules, RequestBody},
     reservation::{HeldResponse, RequestMemory},
     resp::RespPort,

@@ -4,47 +4,90 @@
 //! after they were read. One that outgrows that share waits for the node's single turn, and keeps it until its client has
 //! read it. The turn stands for its memory. One that the node cannot hold fails.
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
 use super::MemoryBudget;
 use crate::{
     env::task::{OwnedSemaphorePermit, Semaphore},
+    gateway::Gateway,
     node::RequestError,
 };
 
-/// The fraction of the node's memory, as a divisor, that remains for its other parts beside the largest response.
-const OTHERS_SHARE: usize = 3;
+/// The memory of a process beside the parts that are counted, with the pages that a list is reading, in bytes.
+const PROCESS_BYTES: u64 = 32 << 20;
+
+/// The fraction of `message_bytes_max`, as a divisor, that covers the events and the lists that the state machines keep.
+const EVENTS_SHARE: u64 = 4;
 
 /// The limit on the oversized responses of a node. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct OversizedResponses {
     /// The size up to which a response needs no turn, in bytes.
     pub usual_bytes: usize,
-    bytes_max: usize,
+    messages: MemoryBudget,
+    node: Option<Arc<NodeMemory>>,
     turn: Arc<Semaphore>,
 }
 
+/// The memory of a node that has a budget.
+pub(crate) struct NodeMemory {
+    pub budget_bytes: u64,
+    pub gateway: Gateway,
+}
+
+impl NodeMemory {
+    /// Returns the part of the budget that the process and its replicas leave now, in bytes.
+    fn free_bytes(&self) -> u64 {
+        let shards = self.gateway.status().shards;
+        let engines = || shards.iter().map(|shard| &shard.lsm);
+        let memtable_bytes: u64 = engines().map(|lsm| lsm.memtable_bytes).sum();
+        // Each engine reports the cache that all of them share.
+        let cache_bytes = engines().map(|lsm| lsm.cache_bytes).max().unwrap_or(0);
+        // The log and the recent events count as full. The log grows by half before it is truncated.
+        let limits = self.gateway.limits();
+        let log_bytes = limits.log_bytes_kept + limits.log_bytes_kept / 2;
+        let events_bytes = limits.message_bytes_max as u64 / EVENTS_SHARE;
+        let held_bytes = PROCESS_BYTES + memtable_bytes + cache_bytes + log_bytes + events_bytes;
+        self.budget_bytes.saturating_sub(held_bytes)
+    }
+}
+
+impl fmt::Debug for NodeMemory {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "a budget of {} bytes", self.budget_bytes)
+    }
+}
+
 impl OversizedResponses {
-    /// Creates the limit of a node that may use `memory_bytes`, if that is known.
-    pub fn new(messages: &MemoryBudget, memory_bytes: Option<u64>) -> OversizedResponses {
-        let memory_bytes = memory_bytes.and_then(|bytes| usize::try_from(bytes).ok());
+    /// Creates the limit of a node. Without a budget it refuses no response.
+    pub fn new(messages: &MemoryBudget, node: Option<NodeMemory>) -> OversizedResponses {
         OversizedResponses {
             usual_bytes: messages.share_bytes(),
-            bytes_max: memory_bytes.map_or(usize::MAX, |bytes| bytes - bytes / OTHERS_SHARE),
+            messages: messages.clone(),
+            node: node.map(Arc::new),
             turn: Arc::new(Semaphore::new(1)),
         }
     }
 
-    /// Returns true if a response that takes so much memory needs the turn. Errors: the node cannot hold it.
+    /// Returns true if a response that takes so much memory needs the turn. Errors: the node cannot hold it beside its other parts.
     pub fn needs_turn(&self, bytes: usize) -> Result<bool, RequestError> {
-        if bytes > self.bytes_max {
+        if bytes <= self.usual_bytes {
+            return Ok(false);
+        }
+        let Some(node) = &self.node else {
+            return Ok(true);
+        };
+        let room_bytes = node
+            .free_bytes()
+            .saturating_sub(self.messages.used() as u64);
+        if bytes as u64 > room_bytes {
             return Err(RequestError::TooLarge(format!(
                 "the response needs more than the {} MiB that the node's memory budget has room for: read \
                  with a smaller `limit`, watch with `fragment`, or raise `--memory`",
-                self.bytes_max >> 20
+                room_bytes >> 20
             )));
         }
-        Ok(bytes > self.usual_bytes)
+        Ok(true)
     }
 
     /// Waits for the turn, after those that came earlier.

@@ -1,6 +1,8 @@
 //! Single responses that are large beside `--memory`.
 
+use bytes::Bytes;
 use prost::Message;
+use ring::rand::{SecureRandom, SystemRandom};
 use sisyphus::{
     env::task::spawn,
     rpc::{
@@ -30,7 +32,11 @@ const TOO_MANY_KEYS: usize = 100;
 
 /// Starts a node with so much memory, and with so many keys.
 async fn filled(name: &str, memory_mib: u64, keys: usize) -> Cluster {
-    let cluster = Cluster::start_with(name, 1, &["--memory", &format!("{memory_mib}MiB")]);
+    filled_with(name, &[&format!("--memory={memory_mib}MiB")], keys).await
+}
+
+async fn filled_with(name: &str, flags: &[&str], keys: usize) -> Cluster {
+    let cluster = Cluster::start_with(name, 1, flags);
     cluster.leader().await;
     let mut client = cluster.client(0);
     for key in 0..keys {
@@ -112,6 +118,56 @@ async fn large_lists_take_turns_and_exist_only_once() {
             .text()
             .ends_with(&format!(r#"}}],"count":"{KEYS}"}}"#))
     );
+    cluster.assert_peak_below(0, BUDGET_MIB);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_gets_the_memory_that_the_other_parts_leave() {
+    let budget_mib = 176;
+    let keys = 120;
+    let memory = format!("--memory={budget_mib}MiB");
+    let engine = [
+        &memory,
+        "--limit=memtable_bytes=1MiB",
+        "--limit=cache_bytes=1MiB",
+    ];
+    for (log, fits) in [("1MiB", true), ("16MiB", false)] {
+        let log = format!("--limit=log_bytes_kept={log}");
+        let flags = [&engine[..], &[&log]].concat();
+        let cluster = filled_with(&format!("budget-left-{fits}"), &flags, keys).await;
+        let listed = list(cluster.address(0).to_owned(), SortOrder::None).await;
+        let expected = fits.then_some(keys).ok_or(Code::ResourceExhausted);
+        assert_eq!(listed.map_err(|error| error.code()), expected);
+        if fits {
+            cluster.assert_peak_below(0, budget_mib);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn few_large_values_are_read_from_the_disk_at_a_time() {
+    let cluster = filled("budget-cold", BUDGET_MIB, 0).await;
+    // It is stored without compression.
+    let mut value = vec![0; 8 * VALUE_BYTES];
+    SystemRandom::new().fill(&mut value).unwrap();
+    let value = Bytes::from(value);
+    let key = |number: usize| Bytes::from(format!("a{}", number % 8));
+    let mut client = cluster.client(0);
+    for number in 0..8 {
+        client.put(key(number), value.clone()).await.unwrap();
+    }
+    let mut calls = Vec::new();
+    for key in (0..64).map(key) {
+        let request = RangeRequest {
+            key,
+            ..RangeRequest::default()
+        };
+        calls.push(begin(cluster.address(0), "KV/Range", request, true).await);
+    }
+    for call in &mut calls {
+        // Most are refused, because the responses before them are not read.
+        let _ = call.accepted().await;
+    }
     cluster.assert_peak_below(0, BUDGET_MIB);
 }
 
