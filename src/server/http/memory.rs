@@ -6,7 +6,8 @@ use hyper::body::Body as _;
 use super::error::HttpResult;
 use crate::{connections::RequestMemory, node::RequestError};
 
-/// Reserves the memory of a value before the status of its response is sent. Later, a lack could only close the connection.
+/// Reserves the memory of a response of known size before its status is sent. Later, a lack could only close the connection. The
+/// response to a write is too small to be refused.
 pub(super) async fn reserve_response(request: Request, next: Next) -> HttpResult {
     let memory = request.extensions().get::<RequestMemory>().cloned();
     let response = next.run(request).await;

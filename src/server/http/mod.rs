@@ -130,21 +130,19 @@ impl App {
 
     /// Returns all routes, with metrics and those of `others`.
     pub fn router(self, others: Router<App>) -> Router {
-        let reserve = middleware::from_fn(memory::reserve_response);
-        let key = get(kv::get.layer(reserve.clone()))
-            .put(kv::put)
-            .delete(kv::delete);
+        let key = get(kv::get).put(kv::put).delete(kv::delete);
         let admit = middleware::from_fn_with_state(self.clone(), auth::admit);
         Router::new()
             .route("/v1/kv/{*key}", key)
             .route("/v1/kv", get(list::list))
             .route("/put", writing(simple::put))
-            .route("/get", any(simple::get.layer(reserve)))
+            .route("/get", any(simple::get))
             .route("/delete", writing(simple::delete))
             .route("/v1/config", get(config::show))
             .merge(probe_routes())
             .route("/v1/members/{id}/status", get(members::status))
             .route("/v1/members/{id}/metrics", get(members::metrics))
+            .route_layer(middleware::from_fn(memory::reserve_response))
             .merge(others)
             .route_layer(admit)
             .fallback(error::unknown_path)
