@@ -1,11 +1,14 @@
 //! Listening sockets of a node.
 
-use std::{fmt, io, net::SocketAddr};
+use std::{collections::BTreeSet, fmt, io, net::SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
 use super::options::Settings;
-use crate::{config::Config, lifecycle::StartError};
+use crate::{
+    config::{Config, ConfigError},
+    lifecycle::StartError,
+};
 
 /// Maximum number of connections that wait to be accepted. The system may allow fewer.
 const BACKLOG: u32 = 4_096;
@@ -150,6 +153,28 @@ impl FurtherListeners {
             .chain(&self.metrics);
         all.flat_map(TcpListener::local_addr).collect()
     }
+}
+
+/// Checks that no two sockets of a node have the same address.
+pub(super) fn check_addresses(settings: &Settings) -> Result<(), ConfigError> {
+    let config = settings.starting_config();
+    let urls = settings.startup.addresses().into_iter();
+    let further = urls.flat_map(|urls| urls.into_iter().skip(1));
+    let further = further.chain(settings.startup.http_addresses());
+    let mut addresses = vec![config.listen_peer(), config.listen_client()];
+    addresses.extend(further.map(|listen| listen.address));
+    addresses.extend(Some(config.listen_http()).filter(|http| *http != config.listen_client()));
+    addresses.extend(config.listen.metrics);
+    addresses.extend((settings.resp.listen.clone()).filter(|_| !settings.resp.has_fallback));
+    let mut taken = BTreeSet::new();
+    for address in addresses.iter().filter(|address| !address.ends_with(":0")) {
+        if !taken.insert(address) {
+            let problem = "is the address of two listeners";
+            let remedy = "give peers, clients, metrics and Redis clients a port each";
+            return Err(ConfigError::new("listen", address, problem, remedy));
+        }
+    }
+    Ok(())
 }
 
 async fn bind(

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
     certificates::Certificates,
-    listen::{Addresses, FurtherListeners, Listeners},
+    listen::{Addresses, FurtherListeners, Listeners, check_addresses},
     metrics::Metrics,
     options::{SecurityOptions, Settings},
     ports::{Ports, ask_peer},
@@ -95,9 +95,10 @@ impl Server {
     }
 
     /// Reads the files that valid settings name, as a start does. It neither binds nor connects, and does not open the data
-    /// directory. Errors: the first file that cannot be used.
+    /// directory. Errors: an address that is used twice, or the first file that cannot be used.
     #[doc(hidden)]
     pub async fn check(settings: &Settings) -> Result<(), ConfigError> {
+        check_addresses(settings)?;
         let config = settings.starting_config();
         let loaded = NamedFiles::load(&config, &settings.security, &Clock::system()).await;
         loaded.map(drop)
@@ -106,6 +107,7 @@ impl Server {
     /// Does the same as [`Server::start`] with all settings, which must be valid.
     #[doc(hidden)]
     pub async fn start_with(settings: Settings) -> Result<Server, StartError> {
+        check_addresses(&settings)?;
         let suffix = match settings.startup.listen_client_urls.is_empty() {
             true => "",
             false => "-urls",

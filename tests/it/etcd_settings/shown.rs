@@ -184,6 +184,10 @@ fn a_check_fails_with_the_error_of_a_start() {
             "--auth-token=jwt,sign-method=RS256,priv-key=secret",
             "auth.token",
         ),
+        (
+            "--listen-metrics=127.0.0.1:1 --listen-resp=127.0.0.1:1",
+            "two listeners",
+        ),
         ("--backup-to=ftp://backups", "backup.to"),
         ("--stateful-set=other", "stateful_set"),
     ] {
