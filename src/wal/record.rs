@@ -30,6 +30,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
+use super::segment::GROWTH_BYTES_MAX;
 use crate::{codec, types::ShardId};
 
 #[cfg(test)]
@@ -228,6 +229,10 @@ pub(super) fn put_record(
 ) {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     assert!(length <= PAYLOAD_BYTES_MAX, "a record of {length} bytes");
+    if length > GROWTH_BYTES_MAX as usize {
+        // Without room for the zeros behind the batch, adding them would copy it.
+        out.reserve(length + 2 * GROWTH_BYTES_MAX as usize);
+    }
     let start = out.len();
     out.extend_from_slice(&(length as u32).to_le_bytes());
     out.extend_from_slice(&[0; 4]);

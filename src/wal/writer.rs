@@ -6,7 +6,7 @@ use super::{
     Recovered, Salvage, SegmentId, WalError,
     record::{HEADER_BYTES, RecordStamp, SEGMENT_BYTES_MAX, put_link, put_record},
     recovery::{RecoveredLog, recover},
-    segment::{ActiveSegment, GROWTH_BYTES_MAX},
+    segment::ActiveSegment,
     segment_pool::{RetiredFiles, SegmentPool, SegmentPreparer, SegmentRemover, create_log_dir},
 };
 use crate::{
@@ -141,11 +141,6 @@ impl Wal {
     pub fn append(&mut self, kind: u8, shard: ShardId, parts: &[&[u8]]) {
         self.begin_segment();
         let stamp = self.stamp();
-        let bytes: usize = parts.iter().map(|part| part.len()).sum();
-        if bytes > GROWTH_BYTES_MAX as usize {
-            // Without room for the zeros behind the batch, adding them would copy it.
-            self.buffer.reserve(bytes + 2 * GROWTH_BYTES_MAX as usize);
-        }
         put_record(&mut self.buffer, stamp, kind, shard, parts);
     }
 
