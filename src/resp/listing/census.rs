@@ -76,12 +76,10 @@ impl RespServer {
             let counted = timeout(CENSUS_TIMEOUT, server.count_keys()).await;
             let now_us = server.clock.now_us();
             let mut census = server.census.lock();
-            census.next_us = match now_us - began_us {
-                ..=QUICK_US => now_us,
-                // It has waited for the cluster, which keeps nobody busy.
-                _ if matches!(counted, Ok(Err(_))) => now_us,
-                took_us => now_us + REST_FACTOR * took_us,
-            };
+            let took_us = now_us - began_us;
+            // One that has failed has waited for the cluster, which keeps nobody busy.
+            let needs_rest = took_us > QUICK_US && !matches!(counted, Ok(Err(_)));
+            census.next_us = now_us + if needs_rest { REST_FACTOR * took_us } else { 0 };
             if let Ok(Ok(databases)) = counted {
                 census.databases = databases;
             }
