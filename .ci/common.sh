@@ -4,6 +4,10 @@
 # Tools that are no packages of Debian. They are outside the checkout, so that another clone finds them.
 TOOLS=${XDG_CACHE_HOME:-$HOME/.cache}/sisyphus-ci
 
+# The packages for rustdoc. The twin has the server's text.
+# shellcheck disable=SC2034 # used by the scripts that source this file
+DOCUMENTED=(--workspace --exclude sisyphus-simulated --exclude sisyphus-bench --exclude sisyphus-bench-api)
+
 fail() {
   echo "$0: $*" >&2
   exit 1
