@@ -108,7 +108,8 @@ pub(super) struct ClientHandler {
 impl ClientHandler {
     /// Executes a request for the report of a member, once there is a file for its connection.
     fn call_member(&self, request: Request<RequestBody>) -> PendingResponse {
-        let (http, sockets) = (self.http.clone(), self.reports.clone());
+        let http = self.http.clone();
+        let sockets = self.reports.clone();
         Box::pin(async move {
             let Ok(_socket) = timeout(REPORT_WAIT, sockets.acquire_owned()).await else {
                 let error = "too many reports are being requested: try again";

@@ -156,9 +156,11 @@ impl Server {
             clock: clock.clone(),
             rng: machine_rng(),
         };
-        let (startup, peers) = (&settings.startup, &certificates.peer);
+        let startup = &settings.startup;
+        let peers = &certificates.peer;
         let initial = startup.initial_cluster();
-        let (initial, forces) = (initial.as_ref(), startup.force_new_cluster);
+        let initial = initial.as_ref();
+        let forces = startup.force_new_cluster;
         let ask =
             |peer: &str, is_linearizable| ask_peer(peers.clone(), peer.to_owned(), is_linearizable);
         let local = enter(&mut config, initial, forces, &disk, &dialer, ask).await?;

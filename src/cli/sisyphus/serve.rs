@@ -72,7 +72,8 @@ impl ConfigSource {
             Some(file) => read_text("--config", file)?,
             None => String::new(),
         };
-        let (own, mut notices) = (self.flags.into_paths(&hostname())?, Notices::default());
+        let own = self.flags.into_paths(&hostname())?;
+        let mut notices = Notices::default();
         let settings = etcd::load(&text, own, self.etcd, &mut notices)?;
         start_logging(&settings.config.log)?;
         notices.log();

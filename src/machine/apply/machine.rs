@@ -257,7 +257,8 @@ impl Machine {
     ) {
         let encoded = encode_outcome(outcome);
         self.state.advance(at, log_time_ms, data, &encoded);
-        let (time_ms, revision) = (self.state.log_time_ms, self.state.revision);
+        let time_ms = self.state.log_time_ms;
+        let revision = self.state.revision;
         self.state.revision_times.record(time_ms, revision);
         if let Some(id) = id {
             // A refusal is kept as well: the client was told that nothing was done, so the same

@@ -144,7 +144,8 @@ impl Machine {
             return Ok(Err(Refusal::LeaseNotFound(id)));
         }
         self.leave_partial_snapshot().await?;
-        let (db, first) = (self.db().into(), self.state.role.first_place());
+        let db = self.db().into();
+        let first = self.state.role.first_place();
         let changes = match self.state.role.order() {
             // The data shards have the keys.
             Some(_) => TxnOverlay::new(),

@@ -125,10 +125,8 @@ impl Machine {
             reply.revision = revision;
         }
         if let Some(id) = command.id {
-            let (bounds, encoded) = (
-                self.rules.bounds().of_shard(shards),
-                encode_outcome(&outcome),
-            );
+            let bounds = self.rules.bounds().of_shard(shards);
+            let encoded = encode_outcome(&outcome);
             (self.state.sessions).record(&bounds, id, used, &encoded, revision);
         }
         Ok(Ok(outcome))

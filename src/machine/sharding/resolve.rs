@@ -58,7 +58,8 @@ impl Reader {
         }) else {
             return;
         };
-        let (before, has_watches) = (*local.resolved.borrow(), self.recent.has_watches());
+        let before = *local.resolved.borrow();
+        let has_watches = self.recent.has_watches();
         let replicas = local.replicas.borrow();
         let (mut sources, mut is_complete) = (Vec::with_capacity(shards.len()), true);
         for (shard, last, is_local) in shards.iter().copied() {

@@ -195,7 +195,8 @@ impl StateImport {
 
 /// Counts the keys at the last revision.
 async fn count_keys(machine: &Machine) -> Result<u64, MachineError> {
-    let (nothing, all) = (TxnOverlay::new(), KeyRange::all());
+    let nothing = TxnOverlay::new();
+    let all = KeyRange::all();
     let mut cursor = Cursor::new(
         machine.db().into(),
         &nothing,

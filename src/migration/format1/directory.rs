@@ -42,7 +42,8 @@ impl Migrated {
     /// Returns the text for the operator, with the next steps.
     #[doc(hidden)]
     pub fn describe(&self, from: &Path, to: &Path) -> String {
-        let (from, to) = (from.display(), to.display());
+        let from = from.display();
+        let to = to.display();
         match self {
             Migrated::Node {
                 name,

@@ -121,7 +121,8 @@ pub(super) fn derive(
     );
     drop_unused(table, &["peer"], &PEER_TLS, notices);
     let client_url = client_url(settings, table, notices)?;
-    let (name, scheme) = (name(table), scheme(table, "peer"));
+    let name = name(table);
+    let scheme = scheme(table, "peer");
     let is_existing = settings.text("initial-cluster-state") == Some("existing");
     let advertised = advertised(
         settings,
