@@ -90,7 +90,7 @@ impl InstructionMeter {
         self.charge(CALL_INSTRUCTIONS + (bytes / INSTRUCTION_BYTES) as u64)
     }
 
-    /// Counts the instructions between two hooks. They may have been slow, so the deadline is checked each time.
+    /// Counts instructions that may be slow, such as those between two hooks. So the deadline is checked each time.
     pub fn charge_hook(&self, instructions: u32) -> mlua::Result<()> {
         self.work.check_next();
         self.charge(instructions.into())

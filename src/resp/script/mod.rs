@@ -196,14 +196,18 @@ impl ScriptCall {
 
     fn interpret(&self, keys: &mut Workspace, meter: &InstructionMeter) -> mlua::Result<RespFrame> {
         let memory_bytes = keys.loaded.script_bytes;
-        meter.charge(start_instructions(&self.source) + self.words.len() as u64)?;
+        meter.charge(start_instructions(&self.source))?;
         let lua = interpreter(memory_bytes)?;
         let script = compile(&lua, &self.source)?;
         let arguments = &self.words[FIRST_KEY + self.key_count..];
         for (name, words) in [("KEYS", self.keys()), ("ARGV", arguments)] {
-            let words = words.iter().map(mlua::LuaString::wrap);
-            lua.globals()
-                .raw_set(name, lua.create_sequence_from(words)?)?;
+            let sequence = lua.create_table_with_capacity(words.len(), 0)?;
+            for word in words {
+                // A new string is compared with all that have its hash.
+                meter.charge_hook(1)?;
+                sequence.raw_push(lua.create_string(word)?)?;
+            }
+            lua.globals().raw_set(name, sequence)?;
         }
         let (counter, triggers) = (meter.clone(), HookTriggers::new());
         let instructions = hook_instructions(memory_bytes);

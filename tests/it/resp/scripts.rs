@@ -1,8 +1,15 @@
 //! The libraries of scripts: their members, their limits, and their agreement with a real Redis.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
-use super::{client::Redis, differential::start_redis, start};
+use super::{
+    client::{Redis, eventually},
+    differential::start_redis,
+    start,
+};
 
 /// The setting with which only the instructions and the memory limit a script.
 const PATIENT: &str = "--resp-timeout-ms=1m";
@@ -248,6 +255,34 @@ fn keys_that_were_chosen_to_collide_take_no_longer_than_others() {
         let found = redis.number(&format!("EVAL|{fill} {count} return found|0"));
         assert_eq!(found, (1 << 18) + 1, "{key}");
     }
+}
+
+#[test]
+fn a_script_that_runs_again_meets_the_keys_of_a_large_table_in_the_same_order() {
+    let (_cluster, mut redis) = start("resp-table-order", 1, &[PATIENT]);
+    for key in ["'key' .. i", "i + 0.5"] {
+        let fill = format!("local t = {{}} for i = 1, 5000 do t[{key}] = 1 end");
+        // The key is not declared, so the first run only asks for it.
+        let script = format!("EVAL|{fill} return redis.call('incr', (next(t)))|0");
+        assert_eq!([redis.number(&script), redis.number(&script)], [1, 2]);
+    }
+}
+
+#[test]
+fn arguments_that_were_chosen_to_collide_end_at_the_deadline() {
+    let (_cluster, mut redis) = start("resp-colliding-words", 1, &["--resp-timeout-ms=1s"]);
+    // Lua's hash of 32 bytes skips every other one.
+    let word = |number: u32| {
+        let digits = format!("{number:016}");
+        String::from_iter(digits.chars().flat_map(|digit| [digit, 'a']))
+    };
+    let words = Vec::from_iter((0..120_000).map(word)).join("|");
+    let reply = redis.call(&format!("EVAL|return #ARGV|0|{words}"));
+    assert!(reply.starts_with("-TRYAGAIN"), "{reply:.200}");
+    // Without a check of the deadline it would go on for many seconds.
+    let began = Instant::now();
+    eventually(|| Some(redis.call("INFO|clients")).filter(|it| it.contains("slow_scripts:0")));
+    assert!(began.elapsed() < Duration::from_secs(5));
 }
 
 #[test]
