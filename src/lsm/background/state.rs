@@ -25,6 +25,9 @@ use crate::{
     },
 };
 
+/// The room for each frozen memtable if their size is smaller, in bytes. A wait for less would save little memory.
+const ROOM_BYTES_MIN: usize = 1 << 20;
+
 /// A stall that lasts longer than this is counted again, so that it shows in the counters while it
 /// lasts.
 const STALL_COUNTED: Duration = Duration::from_secs(10);
@@ -55,8 +58,7 @@ impl DbState {
     /// Waits until there is room for one more frozen memtable. False if that takes longer than
     /// `patience`. Errors: the background work has stopped.
     pub(crate) async fn make_room(&self, patience: Duration) -> Result<bool> {
-        let frozen_max = self.files.options().frozen_max;
-        let has_room = |current: &SuperVersion| current.frozen.len() < frozen_max;
+        let has_room = |current: &SuperVersion| self.has_room(current);
         if has_room(&self.versions.load()) {
             return self.work.check_running().map(|()| true);
         }
@@ -71,6 +73,15 @@ impl DbState {
         };
         self.write_stall.stopped.add_us(clock.now_us() - began_us);
         outcome
+    }
+
+    /// True if one more memtable may be frozen. A single value can be larger than a memtable, so their bytes count too.
+    fn has_room(&self, current: &SuperVersion) -> bool {
+        let frozen_max = self.files.options().frozen_max;
+        let least_bytes = rare::bound("the least room of a memtable", ROOM_BYTES_MIN, 1);
+        let bytes_max = frozen_max.saturating_mul(self.versions.memtable_bytes().max(least_bytes));
+        let bytes = current.frozen.iter().map(|frozen| frozen.memtable.bytes());
+        current.frozen.len() < frozen_max && bytes.sum::<usize>() < bytes_max
     }
 
     /// The reason why there is no room for one more frozen memtable.
