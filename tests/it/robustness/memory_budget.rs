@@ -1,10 +1,12 @@
 //! Single responses that are large beside `--memory`.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use prost::Message;
 use ring::rand::{SecureRandom, SystemRandom};
 use sisyphus::{
-    env::task::spawn,
+    env::task::{sleep, spawn, timeout},
     rpc::{
         framing,
         proto::etcdserverpb::{range_request::SortOrder, watch_request::RequestUnion, *},
@@ -17,7 +19,8 @@ use crate::{
         call::{RawCall, connect},
         client::{begin_head, finish, send},
     },
-    support::Cluster,
+    shards::await_shards,
+    support::{Cluster, PATIENCE},
 };
 
 const BUDGET_MIB: u64 = 192;
@@ -169,6 +172,27 @@ async fn few_large_values_are_read_from_the_disk_at_a_time() {
         let _ = call.accepted().await;
     }
     cluster.assert_peak_below(0, BUDGET_MIB);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_shards_keep_no_large_entry() {
+    const SHARDS: usize = 16;
+    let flags = ["--memory=128MiB", &format!("--shards={SHARDS}")];
+    let cluster = filled_with("budget-shards", &flags, 0).await;
+    await_shards(&cluster, SHARDS, 1).await;
+    let before_mib = cluster.memory_mib(0);
+    let value = Bytes::from(vec![7; 8 * VALUE_BYTES]);
+    let mut client = cluster.client(0);
+    for key in 0..2 * SHARDS {
+        let key = format!("a{key}");
+        client.put(key.into(), value.clone()).await.unwrap();
+    }
+    let is_freed = async {
+        while cluster.memory_mib(0) > before_mib + 80 {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(PATIENCE, is_freed).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
