@@ -73,7 +73,7 @@ pub(super) use self::{
     request_body::{BodyRules, RequestBody},
     reservation::{HeldResponse, RequestMemory},
     resp::RespPort,
-    response_body::{is_plain_read, no_memory_for_response},
+    response_body::{NO_MEMORY, is_plain_read, no_memory_for_response},
 };
 use self::{
     budget::{ConnectionBudget, UsedMemory},

@@ -14,7 +14,11 @@ use hyper::body::{Body, Frame, SizeHint};
 use tonic::{Status, codegen::http::HeaderMap};
 
 use super::{HeldResponse, RequestMemory, RequestState, budget::UNCOUNTED_BYTES};
-use crate::env::task::oneshot;
+use crate::{api::etcd::with_reason, env::task::oneshot};
+
+/// The reason why a read is refused whose response has no memory.
+pub(crate) const NO_MEMORY: &str =
+    "no memory for the response: retry, or raise `message_bytes_max`";
 
 /// The body of a response. The request is in progress as long as it exists.
 pub(crate) struct ResponseBody {
@@ -51,7 +55,8 @@ pub(crate) fn is_plain_read(path: &str) -> bool {
 /// Returns the status of a call that was executed, and whose response has no memory.
 pub(crate) fn no_memory_for_response(is_read: bool) -> Status {
     if is_read {
-        return Status::resource_exhausted("etcdserver: too many requests");
+        let status = Status::resource_exhausted("etcdserver: too many requests");
+        return with_reason(status, NO_MEMORY);
     }
     // RESOURCE_EXHAUSTED always means "no effect".
     Status::unavailable(

@@ -4,7 +4,10 @@ use axum::{extract::Request, middleware::Next};
 use hyper::body::Body as _;
 
 use super::error::HttpResult;
-use crate::{connections::RequestMemory, node::RequestError};
+use crate::{
+    connections::{NO_MEMORY, RequestMemory},
+    node::RequestError,
+};
 
 /// Reserves the memory of a response of known size before its status is sent. Later, a lack could only close the connection. The
 /// response to a write is too small to be refused.
@@ -20,6 +23,5 @@ pub(super) async fn reserve_response(request: Request, next: Next) -> HttpResult
 
 /// Returns the error of a read whose response has no memory.
 pub(super) fn no_memory() -> RequestError {
-    let reason = "no memory for the response: retry, or raise `message_bytes_max`";
-    RequestError::Unavailable(reason.to_owned())
+    RequestError::Unavailable(NO_MEMORY.to_owned())
 }
