@@ -187,7 +187,7 @@ impl SigningMethod {
     fn unfit(self, file: &Path, half: &str) -> ConfigError {
         let kind = match self {
             Self::Shared(_) => return unusable(file, "it is empty", "write a secret into it"),
-            Self::Rsa(..) => "an RSA key of 2048 to 4096 bits",
+            Self::Rsa(..) => "an RSA key of 2048 to 4096 bits with the usual exponent 65537",
             Self::Ecdsa(curve) => &format!(
                 "a key of the curve {} that includes its public key",
                 curve.name
