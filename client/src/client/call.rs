@@ -22,6 +22,9 @@ const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// Maximum pause between two rounds; the maximum delay until a recovered cluster is used.
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
 
+/// The shortest attempt whose timeout says something about the endpoint. A shorter one was cut off by the deadline of its call.
+const CONCLUSIVE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The metadata of an attempt.
 #[derive(Clone, Debug)]
 pub struct AttemptMetadata {
@@ -65,7 +68,7 @@ struct AttemptError {
 
 /// The state of a call across its attempts.
 struct CallState {
-    /// The last error of each endpoint, by index.
+    /// The last conclusive error of each endpoint, or else its first one, by index.
     failures: BTreeMap<usize, String>,
     /// True if an attempt may have had an effect.
     doubt: bool,
@@ -154,10 +157,18 @@ impl Client {
                 break;
             }
             let timeout = self.attempt_timeout(left);
-            let error = match self.attempt(timeout, identity, &send).await {
+            let mut error = match self.attempt(timeout, identity, &send).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
+            let is_cut_off = timeout < CONCLUSIVE_TIMEOUT
+                && self.left(deadline_us) <= left.saturating_sub(timeout);
+            if let Some(earlier) = state.failures.get(&self.endpoint)
+                && is_cut_off
+                && !matches!(error.fate, Fate::Refused)
+            {
+                error.reason = earlier.clone();
+            }
             if let Some(error) = self.record(&mut state, error, is_retryable) {
                 return Err(error);
             }

@@ -334,6 +334,16 @@ async fn without_any_response_a_call_ends_at_its_deadline_with_an_unknown_outcom
 }
 
 #[tokio::test]
+async fn an_attempt_that_the_deadline_cuts_off_does_not_hide_the_cause() {
+    let reactions = [Reaction::Reply, Reaction::NotDone, Reaction::Silent];
+    let mut setup = setup(&[&reactions], TIMEOUT).await;
+    setup.client.get(key(), false).await.unwrap();
+    setup.client.timeout = Duration::from_secs(1);
+    let error = setup.client.get(key(), false).await.unwrap_err();
+    assert!(error.to_string().contains("no leader"), "{error}");
+}
+
+#[tokio::test]
 async fn an_invalid_request_is_not_retried() {
     let mut setup = setup(&[&[Reaction::Invalid], &[]], TIMEOUT).await;
     let error = setup.client.put(key(), key()).await.unwrap_err();
