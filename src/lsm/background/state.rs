@@ -98,23 +98,18 @@ impl DbState {
     pub(crate) async fn delay_writes(&self) {
         let written = self.work.counters.user_bytes.load(Ordering::Relaxed);
         let current = || self.versions.load();
-        let options = self.files.options();
-        let clock = &self.work.clock;
+        let memtable_bytes = self.versions.memtable_bytes();
         self.write_stall
-            .delay(
-                written,
-                current,
-                options,
-                self.versions.memtable_bytes(),
-                clock,
-            )
+            .delay(written, current, memtable_bytes, &self.work.clock)
             .await;
     }
 
     /// Measures write pressure anew, after tables or frozen memtables have changed.
     pub(crate) fn update_write_stall(&self) {
         let current = self.versions.load();
-        self.write_stall.update(&current, self.files.options());
+        let has_room = self.has_room(&current);
+        self.write_stall
+            .update(&current, self.files.options(), has_room);
     }
 
     /// Waits until the super-version satisfies a condition. Errors: the background work has

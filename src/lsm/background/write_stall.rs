@@ -90,6 +90,8 @@ struct Pressure {
 pub(crate) struct WriteStall {
     /// True while writers are to be delayed.
     is_on: AtomicBool,
+    /// True while the active memtable is the last one for which there is room.
+    is_last_memtable: AtomicBool,
     /// The bytes that had been written at the last call of [`Self::delay`].
     written_before: AtomicU64,
     /// The pressure from the tables, measured when they last changed.
@@ -144,13 +146,13 @@ impl WriteStall {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// Measures the pressure anew, after tables or frozen memtables have changed.
-    pub(crate) fn update(&self, current: &SuperVersion, options: &Options) {
+    /// Measures the pressure anew, after tables or frozen memtables have changed. With `has_room` one more may be frozen.
+    pub(crate) fn update(&self, current: &SuperVersion, options: &Options, has_room: bool) {
         let tables = pressure_of_tables(current, options);
         *self.tables.lock() = tables;
-        let is_last = current.frozen.len() >= options.frozen_max;
+        self.is_last_memtable.store(!has_room, Ordering::Relaxed);
         self.is_on
-            .store(is_last || tables.is_some(), Ordering::Relaxed);
+            .store(!has_room || tables.is_some(), Ordering::Relaxed);
     }
 
     /// Delays a writer as the pressure demands: mostly not at all. `written` counts the bytes that
@@ -159,19 +161,18 @@ impl WriteStall {
         &self,
         written: u64,
         current: impl FnOnce() -> Arc<SuperVersion>,
-        options: &Options,
         memtable_bytes: usize,
         clock: &Clock,
     ) {
         let bytes = written.saturating_sub(self.written_before.swap(written, Ordering::Relaxed));
-        let pressure = match self.is_on() {
-            true => (*self.tables.lock()).max(pressure_of_memtables(
-                &current(),
-                options,
-                memtable_bytes,
-            )),
+        if !self.is_on() {
+            return;
+        }
+        let memtable = match self.is_last_memtable.load(Ordering::Relaxed) {
+            true => pressure_of_memtable(&current(), memtable_bytes),
             false => None,
         };
+        let pressure = (*self.tables.lock()).max(memtable);
         let Some(Pressure { permille, reason }) = pressure else {
             return;
         };
@@ -186,17 +187,11 @@ impl WriteStall {
     }
 }
 
-/// The pressure of the active memtable, if it is the last for which there is room.
-fn pressure_of_memtables(
-    current: &SuperVersion,
-    options: &Options,
-    memtable_bytes: usize,
-) -> Option<Pressure> {
-    let is_last = current.frozen.len() >= options.frozen_max;
+/// The pressure of the active memtable, which is the last for which there is room.
+fn pressure_of_memtable(current: &SuperVersion, memtable_bytes: usize) -> Option<Pressure> {
     let bytes = 1 + current.active.bytes() as u64;
-    let permille = permille(bytes, 0, memtable_bytes as u64)?;
-    is_last.then_some(Pressure {
-        permille,
+    Some(Pressure {
+        permille: permille(bytes, 0, memtable_bytes as u64)?,
         reason: StallReason::Memtables,
     })
 }
