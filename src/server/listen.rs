@@ -89,46 +89,62 @@ pub(super) struct FurtherListeners {
     pub resp: Option<TcpListener>,
 }
 
+/// An address that one of the lists of [`FurtherListeners`] must have.
+struct FurtherSocket {
+    purpose: &'static str,
+    flag: &'static str,
+    address: String,
+    listeners: ListenersOf,
+}
+
+/// Selects one of the lists.
+type ListenersOf = fn(&mut FurtherListeners) -> &mut Vec<TcpListener>;
+
+/// Returns all listen URLs but the first of each list, in their order, and the address for HTTP that release 0.1 had.
+fn further_sockets(config: &Config, settings: &Settings) -> Vec<FurtherSocket> {
+    let mut sockets = Vec::new();
+    let mut add = |purpose, flag, addresses: Vec<String>, listeners: ListenersOf| {
+        sockets.extend(addresses.into_iter().map(|address| FurtherSocket {
+            purpose,
+            flag,
+            address,
+            listeners,
+        }));
+    };
+    let [clients, peers, metrics] = (settings.startup.addresses())
+        .map(|urls| urls.into_iter().skip(1).map(|url| url.address).collect());
+    add("clients", "--listen-client-urls", clients, |it| {
+        &mut it.clients
+    });
+    add("peers", "--listen-peer-urls", peers, |it| &mut it.peers);
+    add("metrics", "--listen-metrics-urls", metrics, |it| {
+        &mut it.metrics
+    });
+    let http = settings.startup.http_addresses().into_iter();
+    let http = http.map(|url| url.address).collect();
+    add("HTTP clients", "--listen-client-http-urls", http, |it| {
+        &mut it.http
+    });
+    if config.listen_http() != config.listen_client() {
+        let former = vec![config.listen_http()];
+        add("HTTP clients", "--listen-http", former, |it| {
+            &mut it.clients
+        });
+    }
+    sockets
+}
+
 impl FurtherListeners {
-    /// Binds all listen URLs but the first of each list, in their order. For clients it adds the addresses that release 0.1
-    /// had: the configured one for HTTP, and those of `optional` that are free.
+    /// Binds the sockets that the settings name. For clients it adds those of `optional` that are free.
     pub(super) async fn bind(
         config: &Config,
         settings: &Settings,
         optional: Vec<SocketAddr>,
     ) -> Result<FurtherListeners, StartError> {
         let mut further = FurtherListeners::default();
-        let [clients, peers, metrics] = settings.startup.addresses();
-        for (purpose, flag, addresses, listeners) in [
-            (
-                "clients",
-                "--listen-client-urls",
-                clients,
-                &mut further.clients,
-            ),
-            ("peers", "--listen-peer-urls", peers, &mut further.peers),
-            (
-                "metrics",
-                "--listen-metrics-urls",
-                metrics,
-                &mut further.metrics,
-            ),
-        ] {
-            for listen in addresses.into_iter().skip(1) {
-                listeners.push(bind(purpose, listen.address, flag).await?);
-            }
-        }
-        for listen in settings.startup.http_addresses() {
-            let flag = "--listen-client-http-urls";
-            further
-                .http
-                .push(bind("HTTP clients", listen.address, flag).await?);
-        }
-        let address = config.listen_http();
-        if address != config.listen_client() {
-            further
-                .clients
-                .push(bind("HTTP clients", address, "--listen-http").await?);
+        for socket in further_sockets(config, settings) {
+            let listener = bind(socket.purpose, socket.address, socket.flag).await?;
+            (socket.listeners)(&mut further).push(listener);
         }
         further
             .clients
@@ -158,12 +174,9 @@ impl FurtherListeners {
 /// Checks that no two sockets of a node have the same address.
 pub(super) fn check_addresses(settings: &Settings) -> Result<(), ConfigError> {
     let config = settings.starting_config();
-    let urls = settings.startup.addresses().into_iter();
-    let further = urls.flat_map(|urls| urls.into_iter().skip(1));
-    let further = further.chain(settings.startup.http_addresses());
     let mut addresses = vec![config.listen_peer(), config.listen_client()];
-    addresses.extend(further.map(|listen| listen.address));
-    addresses.extend(Some(config.listen_http()).filter(|http| *http != config.listen_client()));
+    let further = further_sockets(&config, settings).into_iter();
+    addresses.extend(further.map(|socket| socket.address));
     addresses.extend(config.listen.metrics);
     addresses.extend((settings.resp.listen.clone()).filter(|_| !settings.resp.has_fallback));
     let mut taken = BTreeSet::new();
