@@ -245,7 +245,7 @@ fn slow_instructions_end_at_the_deadline() {
 #[test]
 fn keys_that_were_chosen_to_collide_take_no_longer_than_others() {
     let (_cluster, mut redis) = start("resp-colliding-keys", 1, &[PATIENT]);
-    // Lua's own hash is the sum of a number's halves, modulo the slots less one. With it, each of these takes minutes.
+    // Lua's own hash is the sum of a number's halves, modulo the slots less one. With it, these numbers share few slots.
     let at_every_size = "2 ^ 52 + i * (2 ^ 32 - 1)";
     let at_the_last_size =
         "2 ^ 52 + (i % 8192) * (2 ^ 19 - 1) + (i - i % 8192) / 8192 * (2 ^ 32 - 1)";
