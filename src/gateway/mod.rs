@@ -162,6 +162,12 @@ impl Gateway {
         self.host.status()
     }
 
+    /// The memory of the node's replicas, in bytes.
+    #[doc(hidden)]
+    pub fn replica_bytes(&self) -> u64 {
+        self.host.replica_bytes()
+    }
+
     /// The time of this machine in milliseconds since 1970.
     pub fn wall_ms(&self) -> u64 {
         self.clock.wall_ms()

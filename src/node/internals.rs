@@ -8,8 +8,8 @@ use std::{
 use crate::{
     cluster::ClusterOrigin,
     env::{Disk, DiskResult},
-    machine::{CommandTag, ShardPhase},
-    node::{Node, data_dir::quarantine, shard::SYSTEM},
+    machine::{CommandTag, MachineResources, ShardPhase},
+    node::{Node, data_dir::quarantine, replica::log_truncation, shard::SYSTEM},
     types::ShardId,
 };
 
@@ -32,6 +32,21 @@ impl Node {
     /// Returns the number of data shards as this node knows it; `None` if the system group has the keys.
     pub fn data_shards(&self) -> Option<u32> {
         self.inner.system.reader.data_shards()
+    }
+
+    /// Returns the memory of the replicas, in bytes. The logs and the caches of events count as full.
+    pub fn replica_bytes(&self) -> u64 {
+        let (mut memtable_bytes, mut cache_bytes) = (0, 0);
+        for shard in self.shards() {
+            let engine = shard.reader.stats();
+            memtable_bytes += engine.memtable_bytes;
+            // Each engine reports the cache that all of them share.
+            cache_bytes = engine.cache_bytes;
+        }
+        let limits = &self.inner.config.limits;
+        let events_bytes = MachineResources::caches_bytes_max(limits) as u64;
+        let log_bytes = log_truncation::full_bytes(limits);
+        memtable_bytes + cache_bytes + log_bytes + events_bytes
     }
 
     /// Returns the shortest time after which a follower begins an election.

@@ -21,9 +21,6 @@ use crate::{
     },
 };
 
-/// The memory for watches is this part of that for messages: for recent changes, and as much for those that catch up.
-const MESSAGES_PER_EVENTS: usize = 16;
-
 impl Machine {
     /// Opens the machine whose data is in `dir`, as the last durable flush left it; an empty
     /// directory is a machine that has applied nothing. The log is to be applied again from
@@ -58,7 +55,7 @@ impl Machine {
         let state = State::decode(db.metadata()).map_err(metadata::bad_metadata)?;
         db.compact_history(state.compacted);
         use_formats(&db, state.version);
-        let memory = MemoryShare::new(resources, limits.message_bytes_max / MESSAGES_PER_EVENTS);
+        let memory = MemoryShare::new(resources, limits);
         let publisher = ViewPublisher::new(&state, memory.events_bytes());
         let shards = Arc::<LocalShards>::default();
         // The events of data shards are merged from the beginning, which skips to where they are.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::engine_options::use_formats;
 use crate::{
-    MachineError,
+    MachineError, Reader,
     env::{rare, task::watch},
     lsm::Db,
     state::{State, metadata},
@@ -35,6 +35,18 @@ pub(crate) struct MachineStorage {
     may_have_keys: bool,
 }
 
+fn durable_position(metadata: &watch::Receiver<Bytes>) -> LogPosition {
+    metadata::position(&metadata.borrow()).expect("every note is written by a machine")
+}
+
+impl Reader {
+    /// Returns the last entry whose effect is on disk.
+    #[doc(hidden)]
+    pub fn durable(&self) -> LogPosition {
+        durable_position(&self.db.durable_metadata())
+    }
+}
+
 impl MachineStorage {
     /// Takes an engine whose last durable flush has this state.
     pub fn new(db: Db, state: &State) -> Self {
@@ -56,7 +68,7 @@ impl MachineStorage {
 
     /// Returns the last entry whose effect is on disk. The log is not needed up to there.
     pub fn durable(&self) -> LogPosition {
-        metadata::position(&self.durable.borrow()).expect("every note is written by a machine")
+        durable_position(&self.durable)
     }
 
     /// Returns the last entry of the last flush that was begun.

@@ -1,6 +1,14 @@
 //! The resources that the state machines of a node share.
 
-use crate::{Reader, kv::scan_turns::ScanTurns, lsm::SharedResources, sharding::ShardRole};
+use crate::{
+    Reader, config::Limits, kv::scan_turns::ScanTurns, lsm::SharedResources, sharding::ShardRole,
+};
+
+/// The memory for recent changes is this part of that for messages.
+const MESSAGES_PER_EVENTS: usize = 16;
+
+/// The multiple of that which also covers their merged copy, the changes for watches that catch up, and the kept lists.
+const CACHES: usize = 4;
 
 /// The memory, the background work and the turns of scans of any number of state machines. Their limits hold for all
 /// together. Clones share them.
@@ -25,15 +33,20 @@ impl MachineResources {
     pub fn machines(&self) -> usize {
         self.engine.databases()
     }
+
+    /// Returns the most memory for the events and lists of all machines, in bytes.
+    pub fn caches_bytes_max(limits: &Limits) -> usize {
+        CACHES * (limits.message_bytes_max / MESSAGES_PER_EVENTS)
+    }
 }
 
 impl MemoryShare {
-    /// Takes a share of `all_events_bytes`, the memory for recent changes of all machines with these resources.
-    pub fn new(resources: MachineResources, all_events_bytes: usize) -> Self {
+    /// Takes a share of the memory for recent changes that all machines with these resources have.
+    pub fn new(resources: MachineResources, limits: &Limits) -> Self {
         MemoryShare {
             machines: resources.machines(),
             resources,
-            all_events_bytes,
+            all_events_bytes: limits.message_bytes_max / MESSAGES_PER_EVENTS,
         }
     }
 

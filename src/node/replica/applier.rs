@@ -59,7 +59,7 @@ pub(crate) enum ApplierJob {
     Offer(NodeId, SnapshotOffer),
     /// Processes a chunk of a snapshot.
     Chunk(NodeId, SnapshotChunk),
-    /// Begins to flush the entries up to this index, and reports those that are durable already.
+    /// Begins to flush the entries up to this index.
     Flush(Index),
     /// Reclaims the space of deleted keys and compacted revisions; with more effort if true.
     ReclaimSpace(bool),
@@ -120,7 +120,7 @@ impl Applier {
                 }
                 ApplierJob::Flush(index) => {
                     let begun = self.machine.checkpoint_through(index).await;
-                    begun.map(|()| Some(StageCompletion::Durable(self.machine.durable().index)))
+                    begun.map(|()| None)
                 }
                 ApplierJob::ReclaimSpace(is_urgent) => {
                     let reclaimed = self.machine.reclaim_space(is_urgent).await;

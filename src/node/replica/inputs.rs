@@ -91,8 +91,6 @@ pub(crate) enum StageCompletion {
         /// The leases that have changed.
         leases: Vec<LeaseChange>,
     },
-    /// The effect of the entries up to this index is durable in the state machine.
-    Durable(Index),
     /// The history before this revision is old enough to be compacted.
     CompactionDue(Revision),
     /// A file of the state machine is damaged.

@@ -24,9 +24,6 @@ const HELD_PER_KEPT: u64 = 4;
 /// the flush of a large memtable there may be a million.
 const CUT_ENTRIES_MAX: u64 = 16_384;
 
-/// The size of the applied entries beyond twice the kept ones for which a truncation does not wait for the next write, in bytes.
-const SURPLUS_BYTES: usize = 1 << 20;
-
 /// The limits of a truncation. Each is the last index that may be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Retention {
@@ -61,12 +58,22 @@ impl Retention {
     }
 }
 
+/// The part of what is always kept, as a divisor, by which the log grows before it is truncated.
+const GROWTH_DIVISOR: u64 = 2;
+
+/// Returns the usual size of the logs of a node just before they are truncated, in bytes.
+pub(crate) fn full_bytes(limits: &Limits) -> u64 {
+    limits.log_bytes_kept + limits.log_bytes_kept / GROWTH_DIVISOR
+}
+
 /// Returns true if truncating the log up to `index` is worthwhile. Every truncation costs a record in the log.
 pub(crate) fn is_due(raft: &Raft, limits: &Limits, index: Index) -> bool {
     let first = raft.brief().first;
     let entries = (index + 1).saturating_sub(first);
     let bytes = raft.bytes_between(first - 1, index);
-    entries > 0 && (entries > limits.log_entries_kept / 2 || bytes > limits.log_bytes_kept / 2)
+    entries > 0
+        && (entries > limits.log_entries_kept / GROWTH_DIVISOR
+            || bytes > limits.log_bytes_kept / GROWTH_DIVISOR)
 }
 
 /// Returns the last index to remove now, if a log that begins at `first` is to be truncated up to `index`.
@@ -82,19 +89,10 @@ fn pinned(group: &RaftGroup, log: &LogQueue) -> Option<Index> {
     Some(pinned.min(group.applied())).filter(|index| *index >= group.raft.brief().first)
 }
 
-/// Returns true if the applied entries take much more memory than those that are kept, as one large entry can.
-fn has_surplus(group: &RaftGroup) -> bool {
-    let bytes = (group.raft).bytes_between(group.raft.brief().first - 1, group.applied());
-    let surplus_bytes = rare::bound("the surplus of a log", SURPLUS_BYTES, 1) as u64;
-    bytes.saturating_sub(surplus_bytes) / 2 > group.limits.log_bytes_kept
-}
-
-/// Has the applier flush the entries that keep old segments, and report what is durable: an idle replica would keep its surplus
-/// until its next write. If the applier is busy, the next tick tries again.
-pub(super) fn prompt_applier(group: &RaftGroup, log: &LogQueue) {
-    let pinned = pinned(group, log);
-    if pinned.is_some() || has_surplus(group) {
-        group.applier.offer(ApplierJob::Flush(pinned.unwrap_or(0)));
+/// Has the applier flush the entries that keep old segments. If it is busy, the next tick tries again.
+pub(super) fn flush_pinned(group: &RaftGroup, log: &LogQueue) {
+    if let Some(pinned) = pinned(group, log) {
+        group.applier.offer(ApplierJob::Flush(pinned));
     }
 }
 

@@ -42,6 +42,7 @@ use self::{
 };
 use crate::{
     env::{Timer, rare, task::select},
+    machine::Reader,
     node::Event,
     raft::{Body, Capacity, Message, Ready},
     rpc::PeerBody,
@@ -66,7 +67,7 @@ pub(super) mod inputs;
 mod log_clock;
 mod log_loss;
 mod log_queue;
-mod log_truncation;
+pub(super) mod log_truncation;
 pub(super) mod membership;
 pub(super) mod open;
 pub(super) mod outbox;
@@ -91,6 +92,8 @@ const DRAIN_MAX: usize = 256;
 /// The replica of one shard.
 pub(super) struct Replica {
     group: RaftGroup,
+    /// Reads the state machine.
+    state: Reader,
     budget: Budget,
     log: LogQueue,
     proposer: Proposer,
@@ -189,7 +192,7 @@ impl Replica {
         self.space.tick(group);
         self.damage.tick(group);
         self.duties.tick(group, &mut self.proposer);
-        log_truncation::prompt_applier(group, &self.log);
+        log_truncation::flush_pinned(group, &self.log);
         followers::publish(group, &self.progress.board);
         self.proposer.write_times.tick(group);
         self.transfers.begin_due(group);
@@ -199,6 +202,8 @@ impl Replica {
         for id in self.reads.tick(self.group.limits.election_ticks) {
             self.ask(id);
         }
+        // A flush may end after the last write.
+        self.truncate(self.state.durable().index);
     }
 
     fn complete(&mut self, completion: StageCompletion) {
@@ -210,7 +215,6 @@ impl Replica {
                 group.raft.persisted(ticket);
                 self.proposer.write_times.record_stored(group);
             }
-            StageCompletion::Durable(index) => self.truncate(index),
             StageCompletion::CompactionDue(revision) => {
                 system::compact_history(group, &mut self.proposer, revision);
             }

@@ -225,6 +225,7 @@ fn assemble(
     };
     let reports = node.space_reports.clone();
     let replica = Replica {
+        state: machine.reader(),
         budget: Budget::new(config.limits.clone(), node.machines.clone()),
         log: LogQueue::new(log, pending_roster),
         proposer: Proposer::new(&group, machine),

@@ -16,9 +16,6 @@ use crate::{
 /// The memory of a process beside the parts that are counted, with the pages that a list is reading, in bytes.
 const PROCESS_BYTES: u64 = 32 << 20;
 
-/// The fraction of `message_bytes_max`, as a divisor, that covers the events and the lists that the state machines keep.
-const EVENTS_SHARE: u64 = 4;
-
 /// The limit on the oversized responses of a node. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct OversizedResponses {
@@ -38,16 +35,7 @@ pub(crate) struct NodeMemory {
 impl NodeMemory {
     /// Returns the part of the budget that the process and its replicas leave now, in bytes.
     fn free_bytes(&self) -> u64 {
-        let shards = self.gateway.status().shards;
-        let engines = || shards.iter().map(|shard| &shard.lsm);
-        let memtable_bytes: u64 = engines().map(|lsm| lsm.memtable_bytes).sum();
-        // Each engine reports the cache that all of them share.
-        let cache_bytes = engines().map(|lsm| lsm.cache_bytes).max().unwrap_or(0);
-        // The log and the recent events count as full. The log grows by half before it is truncated.
-        let limits = self.gateway.limits();
-        let log_bytes = limits.log_bytes_kept + limits.log_bytes_kept / 2;
-        let events_bytes = limits.message_bytes_max as u64 / EVENTS_SHARE;
-        let held_bytes = PROCESS_BYTES + memtable_bytes + cache_bytes + log_bytes + events_bytes;
+        let held_bytes = PROCESS_BYTES + self.gateway.replica_bytes();
         self.budget_bytes.saturating_sub(held_bytes)
     }
 }
