@@ -42,6 +42,8 @@ impl State {
                 self.revision_times.revision_at(since_ms)
             }
         };
-        keep_from.filter(|revision| *revision > self.compacted)
+        // With shards a compaction takes a revision, which alone must not cause the next one.
+        let own = Revision::from(self.role.order().is_some());
+        keep_from.filter(|revision| *revision > self.compacted + own)
     }
 }
