@@ -35,8 +35,9 @@ struct CallTable {
     /// The id of the last query.
     last: u64,
     pending: BTreeMap<u64, PendingCall>,
-    /// The node that has last answered for each shard.
-    responsive: BTreeMap<ShardId, NodeId>,
+    /// The id from which on the next query of each shard looks for a replica: the last one that has answered, or the id after
+    /// one whose answer a caller has stopped waiting for.
+    preferred: BTreeMap<ShardId, NodeId>,
     /// The shards for which a query was repeated since the last answer.
     silent: BTreeSet<ShardId>,
 }
@@ -122,10 +123,10 @@ impl Calls {
             rare::probe("a query was left to a new local replica");
             return table.pending.remove(&id).map(drop);
         }
-        let responsive = table.responsive.get(&pending.call.shard);
-        let next = match pending.asked {
-            Some(asked) => nodes.iter().find(|id| **id > asked).or(nodes.first()),
-            None => (responsive.filter(|id| nodes.contains(id))).or(nodes.get(holders.first)),
+        let preferred = table.preferred.get(&pending.call.shard).copied();
+        let next = match pending.asked.map(successor).or(preferred) {
+            Some(least) => nodes.iter().find(|id| **id >= least).or(nodes.first()),
+            None => nodes.get(holders.first),
         };
         if pending.attempts > 0 {
             table.silent.insert(pending.call.shard);
@@ -168,7 +169,7 @@ impl Calls {
         let mut table = self.0.lock();
         if let Some(pending) = table.pending.remove(&id) {
             if !is_for_leader(&pending.call) {
-                table.responsive.insert(pending.call.shard, from);
+                table.preferred.insert(pending.call.shard, from);
             }
             table.silent.remove(&pending.call.shard);
             drop(table);
@@ -197,6 +198,10 @@ impl Calls {
     }
 }
 
+fn successor(node: NodeId) -> NodeId {
+    NodeId(node.0.saturating_add(1))
+}
+
 fn is_for_leader(call: &ShardCall) -> bool {
     call.body == CallBody::Query(ShardQuery::Leader)
 }
@@ -218,6 +223,14 @@ impl SentQuery {
 
 impl Drop for SentQuery {
     fn drop(&mut self) {
-        self.calls.0.lock().pending.remove(&self.id);
+        let mut table = self.calls.0.lock();
+        // Callers that give up before a repetition would all ask the same silent replica.
+        if let Some(pending) = table.pending.remove(&self.id)
+            && let Some(asked) = pending.asked
+            && pending.idle_ticks > 0
+            && !is_for_leader(&pending.call)
+        {
+            table.preferred.insert(pending.call.shard, successor(asked));
+        }
     }
 }
