@@ -157,9 +157,7 @@ impl Gateway {
     ) -> Result<Reader, RequestError> {
         match consistency {
             Consistency::Linearizable => self.linearizable_reader(context).await,
-            Consistency::Stale(least) => {
-                (self.stale_reader(least.max(self.last_replied()), context)).await
-            }
+            Consistency::Stale(least) => self.stale_reader(least, context).await,
         }
     }
 

@@ -66,8 +66,7 @@ impl Gateway {
         }
         let (reader, behind) = match consistency {
             Consistency::Stale(least) => {
-                let replied = self.last_replied();
-                let reader = self.stale_reader(least.max(replied), context).await?;
+                let reader = self.stale_reader(least, context).await?;
                 // Taken before the read, which can only see a newer state.
                 (reader, Some(self.host.behind(SHARD)?))
             }
@@ -250,7 +249,8 @@ impl Gateway {
         }
     }
 
-    /// Returns a reader for the caller of this node's own state as soon as that has reached revision `least`.
+    /// Returns a reader for the caller of this node's own state as soon as that has reached revision `least`, and all that
+    /// the node has shown.
     pub(super) async fn stale_reader(
         &self,
         least: Revision,
@@ -258,6 +258,8 @@ impl Gateway {
     ) -> Result<Reader, RequestError> {
         self.await_local_state(context).await?;
         let reader = self.local_reader()?;
+        // Only now does a node that has started know what it may have shown before.
+        let least = least.max(self.last_replied());
         if let Ok(true) = timeout(self.remaining(context), reader.reached(least)).await {
             return Ok(reader.stale_from(least).for_caller(context.caller.clone()));
         }
