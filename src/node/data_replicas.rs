@@ -139,6 +139,9 @@ impl Node {
         shard: ShardId,
     ) -> Result<(), RequestError> {
         let disk = &node.environment.disk;
+        if let Some(observer) = &node.environment.observer {
+            observer.removes_replica(shard);
+        }
         // First: a replica that has stopped can continue only after a restart of the node, which reads its log.
         replicas::mark(disk, shard).await.map_err(failed(shard))?;
         let handle = self.inner.data.write().remove(&shard);

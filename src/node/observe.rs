@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 use crate::{
+    machine::{EntryOutcome, Machine},
     raft::{Entry, HardState, Membership, Message},
     types::{Index, LogPosition, NodeId, ShardId, Term},
 };
@@ -14,11 +15,23 @@ pub trait Observer: Send + Sync + 'static {
     /// Processes an event of one replica.
     fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>);
 
-    /// Records that a leader has proposed the entry at a position with this log time, in milliseconds.
+    /// Records that a leader of the system group has proposed the entry at a position with this log time, in milliseconds.
     fn stamped(&self, _leader: NodeId, _at: LogPosition, _log_time_ms: u64) {}
 
     /// Records that the present task asks this node to commit a command.
     fn submitted(&self, _command: &Bytes) {}
+
+    /// Shows the outcome of a command, and the state machine after its entry. [`Event::Applied`] follows.
+    #[doc(hidden)]
+    fn executed(&self, _: ShardId, _data: &Bytes, _: &EntryOutcome, _after: &Machine) {}
+
+    /// Records the commands for which the entry at a position reserves revisions. The log has only their decisions.
+    #[doc(hidden)]
+    fn reserved(&self, _at: LogPosition, _commands: Vec<Bytes>) {}
+
+    /// Records that this node is about to give up the entries and the state of its replica of a data shard.
+    #[doc(hidden)]
+    fn removes_replica(&self, _: ShardId) {}
 }
 
 /// An event of a replica.

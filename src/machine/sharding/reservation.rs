@@ -66,6 +66,15 @@ impl ClientTxn {
         })
     }
 
+    /// Encodes its command again.
+    pub fn encode(&self) -> Bytes {
+        let command = Command {
+            request: Request::Txn(self.txn.clone()),
+            ..self.header.clone()
+        };
+        command.encode_tagged(self.tag)
+    }
+
     /// Returns the memory that it takes, in bytes. Small operations take many times their size in the command.
     pub fn memory_bytes(&self) -> usize {
         self.bytes + self.footprint.element_bytes()

@@ -244,6 +244,9 @@ impl Applier {
             Payload::Command { data, .. } => data,
             Payload::Noop | Payload::Membership(_) => &nothing,
         };
+        if let Some(observer) = &self.outbox.observer {
+            observer.executed(self.outbox.shard, data, &outcome, &self.machine);
+        }
         let hash = self.machine.hash();
         self.outbox.observe(Event::Applied {
             at: entry.at,

@@ -84,7 +84,9 @@ impl Proposer {
         }
         let log_time_ms = log_time_ms.unwrap_or_else(|| self.log_time_ms(group));
         let at = group.raft.propose(log_time_ms, command);
-        if let (Ok(at), Some(observer)) = (&at, &group.outbox.observer) {
+        if let (Ok(at), Some(observer)) = (&at, &group.outbox.observer)
+            && group.is_system()
+        {
             observer.stamped(group.outbox.node, *at, log_time_ms);
         }
         match at {

@@ -226,6 +226,9 @@ impl Coordinator {
         if txns.is_empty() {
             return;
         }
+        if let Some(observer) = &group.outbox.observer {
+            observer.reserved(at, txns.iter().map(ClientTxn::encode).collect());
+        }
         let ((waiter, reserved), (done, evaluation)) = (oneshot::channel(), oneshot::channel());
         proposer.pending.insert(at, Waiter::Local(waiter));
         let ticks = SHARD_TIMEOUTS * group.limits.election_ticks;
