@@ -12,7 +12,7 @@
 //!    faults. From here on only the plan counts.
 //! 2. [`run`]: each run gets a fresh thread, a fresh madsim runtime and a watchdog. Panics become verdicts.
 //! 3. [`world`]: the product's node, gateway and gRPC services on a simulated [`disk`] and [`net`], one process
-//!    per node. A nemesis injects faults at given times and at events ("the third sync of n2").
+//!    per node, with or without shards and Redis clients. A nemesis injects faults at given times and at events ("the third sync of n2").
 //! 4. [`oracle`]: the properties, one file each.
 //! 5. [`trace`]: the hash of all events, which identifies a run, and the events as lines on demand.
 //! 6. [`shrink`]: from a failing plan to the smallest one that fails in the same way.

@@ -1,8 +1,8 @@
 //! One run of a plan: a fresh thread, a fresh runtime, and a verdict.
 //!
 //! The thread is fresh, with the runtime as its first object, because hash maps on a reused thread iterate in
-//! another order. A panic anywhere ends the run and is its verdict (`PAN`). So is excessive cost (`TIME`),
-//! measured in CPU time of the thread, because wall-clock time depends on the load of the machine. A loop
+//! another order. A panic anywhere ends the run and is its verdict (`PAN`). So is the end of its budget of steps
+//! (`TIME`), which does not depend on the machine or its load. A loop
 //! without an await stops virtual time and never ends: the run is abandoned when the process has used much CPU
 //! time meanwhile.
 
@@ -18,7 +18,7 @@ use std::{
 use madsim::Config;
 use rustix::time::ClockId;
 
-use sisyphus_sim_core::scenario;
+use sisyphus_sim_core::{runtime::LIVELOCK, scenario};
 
 use crate::{
     oracle::{OracleSet, Violation},
@@ -27,9 +27,6 @@ use crate::{
     trace,
     world::{Notes, RunOutcome},
 };
-
-/// The most CPU time of a run. A normal one takes a tenth of a second.
-const CPU_MAX: Duration = Duration::from_secs(5);
 
 /// The CPU time of this process, per processor, after which an unfinished run counts as hanging. A loaded or
 /// suspended machine does not use it up.
@@ -61,7 +58,7 @@ pub fn run(plan: &Plan, lines: bool) -> RunOutcome {
     outcome.unwrap_or_else(|violation| notes.of_broken(violation))
 }
 
-/// Runs `work` on a fresh thread. Errors: its panic (`PAN`), or that it hangs (`TIME`).
+/// Runs `work` on a fresh thread. Errors: its panic (`PAN`), or that it hangs or uses up its steps (`TIME`).
 pub fn isolated<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Violation> {
@@ -77,7 +74,10 @@ pub fn isolated<T: Send + 'static>(
     spawned.expect("a thread can be started");
     let outcome = Watchdog::usual().wait(&verdict);
     let outcome = outcome.map_err(|what| Violation::new("TIME", what))?;
-    outcome.map_err(|what| Violation::new("PAN", what))
+    outcome.map_err(|what| match what.find(LIVELOCK) {
+        Some(at) => Violation::new("TIME", &what[at..]),
+        None => Violation::new("PAN", what),
+    })
 }
 
 /// The limits after which an unfinished run counts as hanging.
@@ -160,19 +160,11 @@ fn first_difference(plan: &Plan) -> String {
 fn run_on_this_thread(plan: &Plan, notes: Notes) -> RunOutcome {
     let log = ServerLog::default();
     let outcome = log.check(plan, log.during(|| simulate(plan, notes)));
-    // The thread has done nothing besides this run.
-    timed(outcome, thread_cpu_time())
-}
-
-/// Adds the CPU time to an outcome. Too much of it is a violation, if there is no other.
-fn timed(mut outcome: RunOutcome, cpu: Duration) -> RunOutcome {
-    outcome.cpu_us = cpu.as_micros() as u64;
-    if cpu > CPU_MAX {
-        let what = format!("the run took {cpu:?} of the processor, {CPU_MAX:?} are allowed");
-        let violation = Violation::new("TIME", what);
-        outcome.violation.get_or_insert(violation);
+    RunOutcome {
+        // The thread has done nothing besides this run.
+        cpu_us: thread_cpu_time().as_micros() as u64,
+        ..outcome
     }
-    outcome
 }
 
 fn simulate(plan: &Plan, notes: Notes) -> RunOutcome {
@@ -230,16 +222,21 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_takes_too_much_cpu_time_fails_unless_it_has_failed_already() {
-        let oracle = |outcome: RunOutcome, cpu| timed(outcome, cpu).violation.map(|v| v.oracle);
-        let passed = RunOutcome::default;
-        let failed = RunOutcome {
-            violation: Some(Violation::new("LIN", "")),
-            ..RunOutcome::default()
-        };
-        assert_eq!(oracle(passed(), CPU_MAX), None);
-        assert_eq!(oracle(passed(), CPU_MAX * 2), Some("TIME"));
-        assert_eq!(oracle(failed, CPU_MAX * 2), Some("LIN"));
+    fn a_livelock_ends_with_the_budget_of_steps() {
+        let verdict = isolated(|| {
+            let runtime = sisyphus_sim_core::runtime::new(1, Config::default());
+            runtime.block_on(async {
+                let mut tasks = sisyphus::env::task::Tasks::default();
+                tasks.spawn(std::future::poll_fn(|context| {
+                    context.waker().wake_by_ref();
+                    std::task::Poll::Pending
+                }));
+                tasks.join().await;
+            });
+        });
+        let violation = verdict.unwrap_err();
+        assert_eq!(violation.oracle, "TIME");
+        assert!(violation.what.starts_with(LIVELOCK), "{}", violation.what);
     }
 
     #[test]

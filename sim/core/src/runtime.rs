@@ -1,6 +1,8 @@
 //! The runtime of a run: madsim, installed as the simulator of the server's crates.
 
 use std::{
+    cell::Cell,
+    future::poll_fn,
     pin::Pin,
     task::{Context, Poll},
 };
@@ -11,6 +13,17 @@ use crate::{
     api::{current_call, on_behalf_of},
     rare,
 };
+
+/// The budget of a run: the most polls of the server's tasks. The longest of 600 runs with shards or Redis took 70,000.
+const STEPS_MAX: u64 = 2_000_000;
+
+/// The beginning of the panic with which a run ends that has used up its budget.
+pub const LIVELOCK: &str = "a livelock";
+
+thread_local! {
+    /// The polls of the run on this thread.
+    static STEPS: Cell<u64> = const { Cell::new(0) };
+}
 
 /// So few that some clients exceed it: then evictions are common. All nodes of a simulation are of one build.
 pub const SESSIONS_MAX: usize = 32;
@@ -25,6 +38,7 @@ pub fn new(seed: u64, config: madsim::Config) -> madsim::runtime::Runtime {
 fn install() {
     simulator::install(Simulator {
         spawn: |work| {
+            let work = counted(work);
             Box::new(MadsimTask(match current_call() {
                 Some(call) => tokio::spawn(on_behalf_of(call, work)),
                 None => tokio::spawn(work),
@@ -67,4 +81,16 @@ impl SimulatedSleep for MadsimSleep {
     fn is_elapsed(&self) -> bool {
         self.0.is_elapsed()
     }
+}
+
+/// Counts the polls of a task. Tasks that keep each other busy thus end the run at the same step on every machine.
+fn counted<F: Future + Unpin>(mut work: F) -> impl Future<Output = F::Output> {
+    poll_fn(move |context| {
+        let steps = STEPS.replace(STEPS.get() + 1);
+        assert!(
+            steps < STEPS_MAX,
+            "{LIVELOCK}: the servers have taken {STEPS_MAX} steps"
+        );
+        Pin::new(&mut work).poll(context)
+    })
 }

@@ -10,7 +10,7 @@ use sisyphus::{
     machine::Machine,
     node::LogStore,
     raft::{Entry, Payload, Restored},
-    types::{Index, NodeId, Term},
+    types::{Index, NodeId, ShardId, Term},
 };
 
 use crate::disk::Drive;
@@ -18,6 +18,11 @@ use crate::disk::Drive;
 /// The directories on a node's drive.
 pub(crate) const LOG_DIR: &str = "log";
 pub(crate) const STORE_DIR: &str = "shard-0";
+
+/// Returns the directory of a replica's state machine.
+pub(crate) fn store_dir(shard: ShardId) -> String {
+    format!("shard-{}", shard.0)
+}
 
 /// The log of a data directory.
 pub(crate) struct StoredLog {

@@ -127,8 +127,8 @@ impl ResourceBounds {
 #[derive(Debug)]
 pub(super) struct BoundedResources {
     bytes_max: u64,
-    /// For each leader and follower: the size in bytes of each entry that was sent and not acknowledged.
-    in_flight: BTreeMap<(NodeId, NodeId), BTreeMap<Index, u64>>,
+    /// For each group, leader and follower: the size in bytes of each entry that was sent and not acknowledged.
+    in_flight: BTreeMap<(ShardId, NodeId, NodeId), BTreeMap<Index, u64>>,
 }
 
 impl BoundedResources {
@@ -140,13 +140,13 @@ impl BoundedResources {
         }
     }
 
-    fn sent(&mut self, message: &Message) -> OracleResult {
+    fn sent(&mut self, shard: ShardId, message: &Message) -> OracleResult {
         let Body::Append { entries, .. } = &message.body else {
             return Ok(());
         };
         let in_flight = self
             .in_flight
-            .entry((message.from, message.to))
+            .entry((shard, message.from, message.to))
             .or_default();
         for entry in entries {
             in_flight.insert(
@@ -168,8 +168,8 @@ impl BoundedResources {
         Err(Violation::new("MEM", what))
     }
 
-    fn received(&mut self, message: &Message) {
-        let Some(in_flight) = self.in_flight.get_mut(&(message.to, message.from)) else {
+    fn received(&mut self, shard: ShardId, message: &Message) {
+        let Some(in_flight) = self.in_flight.get_mut(&(shard, message.to, message.from)) else {
             return;
         };
         match message.body {
@@ -184,12 +184,13 @@ impl BoundedResources {
 }
 
 impl EventOracle for BoundedResources {
-    fn event(&mut self, node: NodeId, _: ShardId, event: &Event<'_>) -> OracleResult {
+    fn event(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) -> OracleResult {
         match *event {
-            Event::Sent { message } => return self.sent(message),
-            Event::Received { message } => self.received(message),
+            Event::Sent { message } => return self.sent(shard, message),
+            Event::Received { message } => self.received(shard, message),
             Event::Leader { .. } | Event::Restored { .. } => {
-                self.in_flight.retain(|(leader, _), _| *leader != node);
+                self.in_flight
+                    .retain(|(of, leader, _), _| (*of, *leader) != (shard, node));
             }
             _ => {}
         }

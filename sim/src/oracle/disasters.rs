@@ -24,8 +24,8 @@ use super::{
     quarantine::QuarantineRules,
     quorum_durability::QuorumDurability,
     reference::ReferenceStore,
-    replies::ReplyOracles,
     restores::{check_image, with_tail},
+    timeline::Timeline,
 };
 
 /// The state of BAK, PRUN, REST and QUAR.
@@ -52,7 +52,7 @@ impl DisasterChecks {
 }
 
 impl OracleSet {
-    /// Shows an event of a replica to these oracles, before all others.
+    /// Shows an event of a replica of the system group to these oracles, before all others.
     pub(super) fn disaster_event(
         &mut self,
         now_us: u64,
@@ -90,7 +90,7 @@ impl DisasterOracles for OracleSet {
         wanted: &WantedState,
         image: &RestoredImage,
     ) -> Result<Index, Violation> {
-        let truth = (self.replies.reference(), &self.disasters.times);
+        let truth = (&self.timeline.reference, &self.disasters.times);
         check_image(truth, wanted, image).map_err(|what| {
             Violation::new("REST", format!("restoring {}: {what}", wanted.description))
         })
@@ -101,11 +101,11 @@ impl DisasterOracles for OracleSet {
     }
 
     fn revision_after(&self, index: Index) -> Revision {
-        self.replies.reference().at(index).revision()
+        self.timeline.reference.at(index).revision()
     }
 
     fn latest_keys(&self) -> Vec<KeyValue> {
-        let reference = self.replies.reference();
+        let reference = &self.timeline.reference;
         let keys = reference.range(&KeyRange::all(), reference.latest());
         keys.cloned().collect()
     }
@@ -113,7 +113,10 @@ impl DisasterOracles for OracleSet {
     fn successor(&self, plan: &Plan, inheritance: Option<&Inheritance>) -> Box<dyn Oracles> {
         let reference = inheritance.map_or_else(ReferenceStore::default, |inheritance| {
             let (through, tail) = (inheritance.through, &inheritance.tail);
-            let store = with_tail(self.replies.reference(), through, tail);
+            let mut store = with_tail(&self.timeline.reference, through, tail);
+            if let Some((image, _)) = &inheritance.restored {
+                store.end_at(image.revision);
+            }
             match &inheritance.restored {
                 None => store,
                 Some((image, ahead)) if image.index.is_some() => store.restored(image.base, *ahead),
@@ -123,7 +126,7 @@ impl DisasterOracles for OracleSet {
         let base = reference.at(0).index;
         Box::new(OracleSet {
             quorum_durability: QuorumDurability::after(SHARD, base),
-            replies: ReplyOracles::continuing(reference),
+            timeline: Timeline::new(plan, reference),
             ..OracleSet::new(plan)
         })
     }

@@ -43,18 +43,19 @@ impl EventOracle for Durability {
 }
 
 impl Durability {
-    /// Checks that all of `nodes` have applied every acknowledged position.
-    pub fn check_acknowledged(&self, nodes: &[NodeId]) -> OracleResult {
+    /// Checks that `replicas` have applied every acknowledged position of their groups.
+    pub fn check_acknowledged(&self, replicas: &[(ShardId, NodeId)]) -> OracleResult {
         for (shard, at) in &self.acknowledged {
             if self.applied.get(&(*shard, at.index)) != Some(&at.term) {
                 let what =
                     format!("{at} was acknowledged, but another entry was applied at its index");
                 return Err(Violation::new("DUR", what));
             }
-            for node in nodes {
+            for (_, node) in replicas.iter().filter(|(of, _)| of == shard) {
                 let reached = self.reached.get(&(*shard, *node)).copied().unwrap_or(0);
                 if reached < at.index {
-                    let what = format!("{at} was acknowledged, but {node} ends at {reached}");
+                    let what =
+                        format!("{at} of {shard} was acknowledged, but {node} ends at {reached}");
                     return Err(Violation::new("DUR", what));
                 }
             }
@@ -132,7 +133,7 @@ mod tests {
         let mut dur = Durability::default();
         show(&mut dur, 1, position(1, 1)).unwrap();
         show(&mut dur, 2, applied(1, 2, 0)).unwrap();
-        assert!(dur.check_acknowledged(&[NodeId(2)]).is_err());
+        assert!(dur.check_acknowledged(&[(ShardId(0), NodeId(2))]).is_err());
     }
 
     #[test]
@@ -140,8 +141,11 @@ mod tests {
         let mut dur = Durability::default();
         show(&mut dur, 1, applied(1, 1, 0)).unwrap();
         show(&mut dur, 1, position(1, 1)).unwrap();
-        assert_eq!(dur.check_acknowledged(&[NodeId(1)]), Ok(()));
-        assert!(dur.check_acknowledged(&[NodeId(1), NodeId(2)]).is_err());
+        assert_eq!(dur.check_acknowledged(&[(ShardId(0), NodeId(1))]), Ok(()));
+        assert!(
+            dur.check_acknowledged(&[(ShardId(0), NodeId(1)), (ShardId(0), NodeId(2))])
+                .is_err()
+        );
     }
 
     fn history(delete: bool) -> History {

@@ -203,7 +203,7 @@ mod tests {
                 ..Command::anonymous(Request::Txn(put("k", "b")))
             };
             let at = LogPosition { term: 1, index: 2 };
-            truth.apply(at, &command.encode()).unwrap();
+            truth.apply(at, 0, &command.encode()).unwrap();
             let reply = Reply {
                 revision: 3,
                 succeeded: true,

@@ -8,7 +8,6 @@
 //! * **By search**, at the end, key by key, without relying on revisions: the product's own checker,
 //!   [`sisyphus_checker::check`], with its shortcut and without.
 
-use sisyphus::types::Revision;
 use sisyphus_checker::{
     check::{Report, SEARCH_STEPS_MAX, Verdict, check, check_by_search},
     history::History,
@@ -19,39 +18,23 @@ use sisyphus_sim_core::oracle::{
     exchange::{ClientReply, Exchange},
 };
 
-/// The check by revision, with the greatest revision in any reply.
-#[derive(Debug, Default)]
-pub(super) struct RevisionOrder {
-    floor: Revision,
-}
-
-impl RevisionOrder {
-    /// Returns the greatest revision in any reply.
-    pub fn floor(&self) -> Revision {
-        self.floor
+/// Checks a reply by its revision; `made` says whether the operation created that.
+pub fn check_revision(exchange: &Exchange<'_>, made: bool) -> OracleResult {
+    let revision = exchange.reply.revision();
+    if exchange.request.may_be_stale() || revision >= exchange.floor + u64::from(made) {
+        return Ok(());
     }
-
-    /// Checks a reply; `made` says whether the operation created its revision.
-    pub fn reply(&mut self, exchange: &Exchange<'_>, made: bool) -> OracleResult {
-        let revision = exchange.reply.revision();
-        let may_be_stale = exchange.request.may_be_stale();
-        let floor = exchange.floor + u64::from(made);
-        self.floor = self.floor.max(revision);
-        if may_be_stale || revision >= floor {
-            return Ok(());
+    let what = format!(
+        "{} responds to `{}` with revision {revision}, but revision {} was known before the request{}",
+        exchange.node,
+        exchange.request,
+        exchange.floor,
+        match exchange.reply {
+            ClientReply::Read { .. } => "",
+            ClientReply::Write(_) => " (a write)",
         }
-        let what = format!(
-            "{} responds to `{}` with revision {revision}, but revision {} was known before the request{}",
-            exchange.node,
-            exchange.request,
-            exchange.floor,
-            match exchange.reply {
-                ClientReply::Read { .. } => "",
-                ClientReply::Write(_) => " (a write)",
-            }
-        );
-        Err(Violation::new("LIN", what))
-    }
+    );
+    Err(Violation::new("LIN", what))
 }
 
 /// Checks the history of a run, all of whose replies have passed the check by revision.
@@ -87,7 +70,7 @@ mod tests {
     use crate::oracle::reference::tests::{all, put};
     use sisyphus::{
         machine::{Page, Reply},
-        types::NodeId,
+        types::{NodeId, Revision},
     };
     use sisyphus_sim_core::oracle::exchange::{ClientRequest, Freshness, NodeProgress};
 
@@ -129,7 +112,7 @@ mod tests {
             floor,
         };
         let is_write = freshness.is_none();
-        RevisionOrder::default().reply(&exchange, is_write).is_ok()
+        check_revision(&exchange, is_write).is_ok()
     }
 
     #[test]

@@ -14,12 +14,14 @@
 //! | PRE | [`election_rules`]: every leader has the votes of a majority, every candidate its pre-votes, and a leader hands over only to a node that has its whole log | at every event |
 //! | CONF | [`membership_in_use`]: a replica uses the last membership in its log; [`membership_changes`]: a leader changes it only after a commit in its term | at every event |
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
+//! | SHRD | [`shard_order`]: a shard applies only its own revisions, in order; [`shard_members`]: it loses no replica before it has the next | at every entry |
 //! | CLK | [`log_time`] runs no faster than the leaders' clocks | at every event |
 //! | MEM | [`bounded_resources`]: logs, files and memory stay within bounds | four times a second |
 //! | LIN | [`linearizability`] of the clients' history, by revision and by search | at every reply; at the end |
 //! | XO | [`exactly_once`]: a write takes effect once, at the reported revision, or never | at every reply; at the end |
 //! | SNAP | [`snapshot_reads`]: a read shows a single point of history | at every reply |
 //! | API, WAT, LEAS, LOCK, PERM | [`api`]: every response of every method is complete and true, also those of watches, leases, locks and users | at every response and entry |
+//! | CNT, CMD, EXP | the replies to Redis clients, which judge them by themselves; LIN compares their values with the reference store | at every reply |
 //! | STALE | [`staleness`]: a read that may be stale is no older than reported | at every reply |
 //! | DUR | [`durability`]: every acknowledged write is present at the end, on every replica | at the end |
 //! | AUD | [`storage_audit`]: stores equal the applied commands, files equal their manifests, and nodes agree on the membership | at the end |
@@ -35,7 +37,8 @@
 //!
 //! The last four have no state: the run itself detects them. Two modules hold the common knowledge of the
 //! others: [`observed_state`] is the durable and volatile state of all replicas, and [`mod@reference`] is a simple
-//! model of the store.
+//! model of the store. Raft's oracles check each group on its own. The reference store is one for all shards and protocols, and the
+//! [`timeline`] holds back the checks that it is not ready for.
 //!
 //! The first violation is the verdict, because later ones are often consequences.
 
@@ -59,17 +62,21 @@ mod membership_in_use;
 mod monotonicity;
 mod observed_state;
 mod persist_before_reply;
+mod progress;
 mod pruning;
 mod quarantine;
 mod quorum_durability;
 mod reference;
 mod replies;
 mod restores;
+mod shard_members;
+mod shard_order;
 mod snapshot_reads;
 mod staleness;
 mod state_machine_safety;
 mod state_oracle;
 mod storage_audit;
+mod timeline;
 mod value_integrity;
 
 #[cfg(test)]
@@ -80,6 +87,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use sisyphus::{
     cluster::Roster,
+    gateway::SHARD,
     lsm::VerifyReport,
     machine::{Page, Query, Reader, Txn},
     node::Event,
@@ -90,7 +98,8 @@ use sisyphus_sim_core::oracle::{
     OracleResult, Oracles, RecoveryCheck, Resources,
     ablation::counted,
     calls::{CallEvent, CallId, LiveLease},
-    exchange::{Exchange, NodeProgress},
+    exchange::{Exchange, NodeProgress, RedisValue},
+    executions::Execution,
 };
 
 pub use sisyphus_sim_core::oracle::{Violation, ablation::switch_off};
@@ -98,11 +107,11 @@ pub use sisyphus_sim_core::oracle::{Violation, ablation::switch_off};
 pub use self::reference::ReferenceStore;
 
 use self::{
-    api::ApiOracles,
     bounded_resources::{BoundedResources, ResourceBounds},
     durability::Durability,
     election_rules::ElectionRules,
     election_safety::ElectionSafety,
+    exactly_once::ExactlyOnce,
     leader_completeness::LeaderCompleteness,
     lease_promises::LeasePromises,
     log_matching::LogMatching,
@@ -112,10 +121,12 @@ use self::{
     monotonicity::Monotonicity,
     observed_state::ObservedState,
     persist_before_reply::PersistBeforeReply,
+    progress::ClusterProgress,
     quorum_durability::QuorumDurability,
-    replies::ReplyOracles,
+    shard_members::ShardMembers,
     state_machine_safety::StateMachineSafety,
     state_oracle::StateOracle,
+    timeline::Timeline,
 };
 use crate::plan::Plan;
 
@@ -133,7 +144,6 @@ pub struct OracleSet {
     state_machine_safety: StateMachineSafety,
     monotonicity: Monotonicity,
     lease_promises: LeasePromises,
-    api: ApiOracles,
     log_time: LogTime,
     bounded_resources: BoundedResources,
     durability: Durability,
@@ -143,7 +153,12 @@ pub struct OracleSet {
     quorum_durability: QuorumDurability,
     persist_before_reply: PersistBeforeReply,
     election_rules: ElectionRules,
-    replies: ReplyOracles,
+    shard_members: ShardMembers,
+    progress: ClusterProgress,
+    /// The node of each call.
+    calls: BTreeMap<CallId, NodeId>,
+    exactly_once: ExactlyOnce,
+    timeline: Timeline,
     disasters: disasters::DisasterChecks,
     bounds: ResourceBounds,
 }
@@ -159,7 +174,6 @@ impl OracleSet {
             state_machine_safety: StateMachineSafety::default(),
             monotonicity: Monotonicity::default(),
             lease_promises: LeasePromises::new(plan),
-            api: ApiOracles::new(plan),
             log_time: LogTime::new(plan),
             bounded_resources: BoundedResources::new(bounds),
             durability: Durability::default(),
@@ -169,32 +183,26 @@ impl OracleSet {
             quorum_durability: QuorumDurability::default(),
             persist_before_reply: PersistBeforeReply::default(),
             election_rules: ElectionRules::default(),
-            replies: ReplyOracles::default(),
+            shard_members: ShardMembers::default(),
+            progress: ClusterProgress::default(),
+            calls: BTreeMap::new(),
+            exactly_once: ExactlyOnce::default(),
+            timeline: Timeline::new(plan, ReferenceStore::default()),
             disasters: disasters::DisasterChecks::new(plan),
             bounds,
         }
     }
-}
 
-impl Oracles for OracleSet {
-    fn event(
-        &mut self,
-        now_us: u64,
-        node: NodeId,
-        shard: ShardId,
-        event: &Event<'_>,
-    ) -> OracleResult {
-        self.lease_promises.set_time(now_us);
-        self.disaster_event(now_us, node, shard, event)?;
+    /// Checks an event by the rules of Raft, which hold in each group.
+    fn check_raft(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) -> OracleResult {
         self.state.event(node, shard, event);
-        let oracles: [&mut dyn EventOracle; 9] = [
+        let oracles: [&mut dyn EventOracle; 8] = [
             &mut self.election_safety,
             &mut self.membership_changes,
             &mut self.membership_in_use,
             &mut self.state_machine_safety,
             &mut self.monotonicity,
             &mut self.lease_promises,
-            &mut self.log_time,
             &mut self.bounded_resources,
             &mut self.durability,
         ];
@@ -211,54 +219,126 @@ impl Oracles for OracleSet {
         for oracle in oracles {
             counted(oracle.check(&self.state, node, shard, event))?;
         }
-        let applied = self.replies.reference().applied();
-        counted(self.replies.event(node, event))?;
-        let reference = self.replies.reference();
-        match *event {
-            Event::Restored { .. } => self.api.started(reference, node),
-            Event::Applied { at, data, .. } if reference.applied() > applied => {
-                counted(self.api.applied(reference, at, data, now_us))?;
-            }
-            _ => {}
-        }
         Ok(())
+    }
+}
+
+impl Oracles for OracleSet {
+    fn event(
+        &mut self,
+        now_us: u64,
+        node: NodeId,
+        shard: ShardId,
+        event: &Event<'_>,
+    ) -> OracleResult {
+        self.lease_promises.set_time(now_us);
+        if shard != SHARD {
+            let named =
+                |it: Violation| Violation::new(it.oracle, format!("in {shard}, {}", it.what));
+            return self.check_raft(node, shard, event).map_err(named);
+        }
+        self.disaster_event(now_us, node, shard, event)?;
+        self.progress.event(node, event);
+        self.check_raft(node, shard, event)?;
+        counted(self.log_time.event(node, shard, event))?;
+        match event {
+            Event::Restored { .. } => self.timeline.in_turn(move |reference, api| {
+                api.started(reference, node);
+                Ok(())
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    fn executed(&mut self, now_us: u64, execution: Execution) -> OracleResult {
+        counted(self.shard_members.executed(&execution))?;
+        let timeline = &mut self.timeline;
+        match execution.shard {
+            SHARD => {
+                let entry = timeline.order.system_entry(&execution)?;
+                timeline.push(entry, now_us);
+            }
+            _ => timeline.order.data_entry(&execution)?,
+        }
+        timeline.advance(false)
+    }
+
+    fn reserved(&mut self, at: LogPosition, commands: Vec<Bytes>) {
+        self.timeline.order.reserved(at, commands);
+    }
+
+    fn replica_removed(&mut self, node: NodeId, shard: ShardId) -> OracleResult {
+        self.monotonicity.replica_removed(node, shard);
+        self.state.replica_removed(node, shard);
+        self.shard_members.check_removal(node, shard)
+    }
+
+    fn judged(&self) -> Index {
+        self.timeline.reference.applied()
+    }
+
+    fn abandon_revisions(&mut self) -> OracleResult {
+        self.timeline.advance(true)
+    }
+
+    fn redis_value(&mut self, value: RedisValue) -> OracleResult {
+        (self.timeline).in_turn(move |reference, _| replies::check_redis_value(reference, &value))
     }
 
     fn stamped(&mut self, at: LogPosition, log_time_ms: u64, now_us: u64) {
         self.log_time.stamped(at, log_time_ms, now_us);
-        self.api.stamped(at, now_us);
+        self.timeline.api.stamped(at, now_us);
         self.disasters.times.stamped(at, now_us);
     }
 
     fn reply(&mut self, exchange: &Exchange<'_>) -> OracleResult {
-        self.replies.reply(exchange)
+        let now = self.progress.of(exchange.node);
+        self.progress.reply(exchange);
+        if self.timeline.is_up_to_date() {
+            return replies::check_reply(&self.timeline.reference, exchange, now);
+        }
+        let kept = exchange.to_kept();
+        (self.timeline)
+            .in_turn(move |reference, _| replies::check_reply(reference, &kept.exchange(), now))
     }
 
-    fn call(&mut self, now_us: u64, call: CallId, event: CallEvent<'_>) -> OracleResult {
-        let applied = |node| self.replies.progress(node).applied;
-        self.api
-            .event(self.replies.reference(), applied, (now_us, call, event))
+    fn call(&mut self, now_us: u64, call: CallId, event: CallEvent) -> OracleResult {
+        if let CallEvent::Began(facts) = &event {
+            self.calls.insert(call, facts.node);
+        }
+        let applied = self
+            .calls
+            .get(&call)
+            .map_or(0, |node| self.progress.of(*node).applied);
+        (self.timeline)
+            .in_turn(move |reference, api| api.event(reference, applied, (now_us, call, event)))
     }
 
     fn check_streams(&self, revision: Revision) -> OracleResult {
-        self.api.check_streams(self.replies.reference(), revision)
+        self.timeline
+            .api
+            .check_streams(&self.timeline.reference, revision)
     }
 
     fn check_abandoned(&self) -> OracleResult {
-        self.api.check_abandoned(self.replies.reference())
+        self.timeline.api.check_abandoned(&self.timeline.reference)
     }
 
     fn leases(&self) -> Vec<LiveLease> {
-        self.api.leases(self.replies.reference())
+        self.timeline.api.leases(&self.timeline.reference)
     }
 
     fn check_settings(&self, node: NodeId, reader: &Reader) -> OracleResult {
-        let applied = self.replies.progress(node).applied;
-        api::check_settings(self.replies.reference(), node, applied, reader)
+        // The node may be ahead of the reference store.
+        if !self.timeline.is_up_to_date() {
+            return Ok(());
+        }
+        let applied = self.progress.of(node).applied;
+        api::check_settings(&self.timeline.reference, node, applied, reader)
     }
 
     fn rejected(&mut self, txn: &Txn, request: Option<RequestId>) {
-        self.replies.rejected(txn, request);
+        self.exactly_once.rejected(txn, request);
     }
 
     fn drive_damaged(&mut self, node: NodeId) {
@@ -269,20 +349,20 @@ impl Oracles for OracleSet {
     fn drive_emptied(&mut self, node: NodeId) {
         self.monotonicity.drive_emptied(node);
         self.lease_promises.drive_emptied(node);
-        self.replies.drive_emptied(node);
+        self.progress.drive_emptied(node);
         self.state.drive_emptied(node);
     }
 
     fn revision_replied(&self) -> Revision {
-        self.replies.revision_replied()
+        self.progress.replied
     }
 
     fn revision_applied(&self) -> Revision {
-        self.replies.reference().latest()
+        self.timeline.reference.latest()
     }
 
     fn progress(&self, node: NodeId) -> NodeProgress {
-        self.replies.progress(node)
+        self.progress.of(node)
     }
 
     fn is_durable_on(
@@ -313,7 +393,7 @@ impl Oracles for OracleSet {
         revision: Revision,
         page: &Page,
     ) -> OracleResult {
-        storage_audit::check_store(self.replies.reference(), node, query, revision, page)
+        storage_audit::check_store(&self.timeline.reference, node, query, revision, page)
     }
 
     fn check_files(&self, node: NodeId, when: &str, report: &VerifyReport) -> OracleResult {
@@ -324,12 +404,12 @@ impl Oracles for OracleSet {
         storage_audit::check_members(rosters)
     }
 
-    fn check_acknowledged(&self, nodes: &[NodeId]) -> OracleResult {
-        self.durability.check_acknowledged(nodes)
+    fn check_acknowledged(&self, replicas: &[(ShardId, NodeId)]) -> OracleResult {
+        self.durability.check_acknowledged(replicas)
     }
 
     fn check_rejected(&self) -> OracleResult {
-        self.replies.check_rejected()
+        self.exactly_once.check_rejected(&self.timeline.reference)
     }
 
     fn check_history(

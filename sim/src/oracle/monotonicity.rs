@@ -30,6 +30,8 @@ pub struct Monotonicity {
     /// The nodes whose drives were emptied. They are no longer checked here: ELS, LC and SMS detect whether
     /// other nodes accept them under their old ids.
     emptied: BTreeSet<NodeId>,
+    /// The replicas that are being removed, until they start without their entries.
+    removed: BTreeSet<(ShardId, NodeId)>,
 }
 
 #[derive(Debug, Default)]
@@ -54,7 +56,10 @@ impl EventOracle for Monotonicity {
         }
         let replica = self.replicas.entry((shard, node)).or_default();
         // The damage may precede the first event, during the first start.
-        replica.damaged = self.damaged.contains(&node);
+        replica.damaged = self.damaged.contains(&node) || self.removed.contains(&(shard, node));
+        if let Event::Restored { entries: [], .. } = event {
+            self.removed.remove(&(shard, node));
+        }
         let result = match *event {
             Event::Sent { message } => replica.sent(message),
             Event::Received { message } => {
@@ -87,6 +92,11 @@ impl Monotonicity {
     /// Allows `node`, whose drive was damaged, to lose log entries. Its terms and votes still bind it.
     pub fn drive_damaged(&mut self, node: NodeId) {
         self.damaged.insert(node);
+    }
+
+    /// Allows a replica that is being removed to lose its entries. Its terms and votes still bind it.
+    pub fn replica_removed(&mut self, node: NodeId, shard: ShardId) {
+        self.removed.insert((shard, node));
     }
 
     /// Stops checking `node`, whose drive was emptied: it returns as another member.

@@ -22,8 +22,8 @@ pub(super) struct ObservedState {
     /// The logs of nodes whose drives were emptied or damaged. Entries that they acknowledged before may be counted
     /// later.
     lost: BTreeMap<(ShardId, NodeId), Vec<DurableLog>>,
-    /// The nodes whose drives were damaged since their last start.
-    damaged: BTreeSet<NodeId>,
+    /// The replicas that may lose entries at their next start.
+    damaged: BTreeSet<(ShardId, NodeId)>,
     /// The last index that was acknowledged to a client.
     acknowledged: BTreeMap<ShardId, Index>,
 }
@@ -63,7 +63,7 @@ impl ObservedState {
                     ..ReplicaState::default()
                 };
                 let before = std::mem::replace(replica, restored);
-                if self.damaged.remove(&node) {
+                if self.damaged.remove(&(shard, node)) {
                     self.lost.entry((shard, node)).or_default().push(before.log);
                 }
             }
@@ -97,7 +97,13 @@ impl ObservedState {
 
     /// Records that the log of `node` may end earlier at its next start, because its drive was damaged.
     pub fn drive_damaged(&mut self, node: NodeId) {
-        self.damaged.insert(node);
+        let replicas = self.replicas.keys().filter(|(_, one)| *one == node);
+        self.damaged.extend(replicas);
+    }
+
+    /// Records the same of one replica, which is being removed.
+    pub fn replica_removed(&mut self, node: NodeId, shard: ShardId) {
+        self.damaged.insert((shard, node));
     }
 
     /// Sets the log of `node` aside, because its drive was emptied.

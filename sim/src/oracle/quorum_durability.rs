@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
+    gateway::SHARD,
     node::Event,
     types::{Index, LogPosition, NodeId, ShardId, Term},
 };
@@ -41,7 +42,8 @@ impl StateOracle for QuorumDurability {
         let Event::Committed { index } = *event else {
             return Ok(());
         };
-        let checked = self.checked.entry(shard).or_default();
+        // The first entry of a data shard is no entry of a log: each founder makes it from its own copy of the keys.
+        let checked = (self.checked.entry(shard)).or_insert(Index::from(shard != SHARD));
         if index <= *checked {
             return Ok(());
         }

@@ -1,134 +1,71 @@
-//! The checks of every reply that a client receives.
+//! The checks of the replies that clients receive: XO, SNAP, STALE, and LIN by revision.
 
-use std::collections::BTreeMap;
-
-use sisyphus::{
-    machine::Txn,
-    node::Event,
-    types::{NodeId, RequestId, Revision},
-};
+use sisyphus::machine::KeyRange;
 use sisyphus_sim_core::oracle::{
     OracleResult, Violation,
-    exchange::{ClientReply, ClientRequest, Exchange, Freshness, NodeProgress},
+    exchange::{ClientReply, ClientRequest, Exchange, Freshness, NodeProgress, RedisValue},
 };
 
 use super::{
-    exactly_once::ExactlyOnce, linearizability::RevisionOrder, reference::ReferenceStore,
-    snapshot_reads, staleness,
+    exactly_once::ExactlyOnce, linearizability, reference::ReferenceStore, snapshot_reads,
+    staleness,
 };
 
-/// The oracles of replies: XO, SNAP, STALE, and LIN by revision. They support one shard.
-#[derive(Debug, Default)]
-pub(super) struct ReplyOracles {
-    reference: ReferenceStore,
-    exactly_once: ExactlyOnce,
-    revision_order: RevisionOrder,
-    progress: BTreeMap<NodeId, NodeProgress>,
+/// Checks a reply. `now` is the progress of its node when it arrived.
+pub(super) fn check_reply(
+    reference: &ReferenceStore,
+    exchange: &Exchange<'_>,
+    now: NodeProgress,
+) -> OracleResult {
+    let made = match (exchange.request, exchange.reply) {
+        (
+            ClientRequest::Read {
+                query,
+                freshness,
+                arrangement,
+            },
+            ClientReply::Read {
+                page,
+                revision,
+                age,
+            },
+        ) => {
+            let asked = (query, arrangement);
+            snapshot_reads::check_arranged(reference, exchange.node, asked, *revision, page)?;
+            if *freshness != Freshness::Linearizable {
+                staleness::check_age(reference, exchange, *freshness, *revision, *age, now)?;
+            }
+            false
+        }
+        (ClientRequest::Write(txn), ClientReply::Write(reply)) => {
+            ExactlyOnce::check_reply(reference, exchange, txn, reply)?;
+            let change = reference.change(reply.revision);
+            change.is_some_and(|change| change.is(txn, exchange.id, reply))
+        }
+        (request, reply) => unreachable!("{request} answered by {reply}"),
+    };
+    linearizability::check_revision(exchange, made)
 }
 
-impl ReplyOracles {
-    /// The oracles of a cluster that begins with this store.
-    pub fn continuing(reference: ReferenceStore) -> Self {
-        ReplyOracles {
-            reference,
-            ..ReplyOracles::default()
-        }
+/// Checks that the key of a Redis command has had its value during the command, and has got it then if the command has written it.
+pub(super) fn check_redis_value(reference: &ReferenceStore, seen: &RedisValue) -> OracleResult {
+    let (from, key) = (
+        reference.at(seen.fresh).revision(),
+        KeyRange::single(seen.key.clone()),
+    );
+    let first = (!seen.is_written).then(|| reference.get(&seen.key, from));
+    let later = reference.changes_between(&key, from + 1, reference.latest());
+    let mut versions = first.into_iter().chain(later.map(|(_, _, kv)| kv));
+    if versions.any(|kv| kv.map(|kv| &kv.value) == seen.value.as_ref()) {
+        return Ok(());
     }
-
-    /// Updates the reference store and the progress of `node`.
-    pub fn event(&mut self, node: NodeId, event: &Event<'_>) -> OracleResult {
-        let progress = self.progress.entry(node).or_default();
-        match *event {
-            Event::Restored { applied, .. } => {
-                let starts = progress.starts + 1;
-                *progress = NodeProgress {
-                    starts,
-                    applied: applied.index,
-                    commit: applied.index,
-                    shown: progress.shown,
-                };
-            }
-            Event::Committed { index } => progress.commit = index,
-            Event::Installed { at, .. } => progress.applied = progress.applied.max(at.index),
-            Event::Applied { at, data, .. } => {
-                progress.applied = at.index;
-                let applied = self.reference.apply(at, data);
-                return applied.map_err(|what| Violation::new("XO", what));
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// Records that `node` has lost everything. Another one may answer in its place, before it knows anything.
-    pub fn drive_emptied(&mut self, node: NodeId) {
-        let progress = self.progress.entry(node).or_default();
-        *progress = NodeProgress {
-            starts: progress.starts + 1,
-            ..NodeProgress::default()
-        };
-    }
-
-    /// Returns the store that the applied commands lead to.
-    pub fn reference(&self) -> &ReferenceStore {
-        &self.reference
-    }
-
-    /// Returns the greatest revision in any reply so far.
-    pub fn revision_replied(&self) -> Revision {
-        self.revision_order.floor()
-    }
-
-    /// Returns the applied and committed positions of `node`.
-    pub fn progress(&self, node: NodeId) -> NodeProgress {
-        self.progress.get(&node).copied().unwrap_or_default()
-    }
-
-    /// Checks a reply.
-    pub fn reply(&mut self, exchange: &Exchange<'_>) -> OracleResult {
-        let reference = &self.reference;
-        let made = match (exchange.request, exchange.reply) {
-            (
-                ClientRequest::Read {
-                    query,
-                    freshness,
-                    arrangement,
-                },
-                ClientReply::Read {
-                    page,
-                    revision,
-                    age,
-                },
-            ) => {
-                let asked = (query, arrangement);
-                snapshot_reads::check_arranged(reference, exchange.node, asked, *revision, page)?;
-                if *freshness != Freshness::Linearizable {
-                    let now = self.progress(exchange.node);
-                    staleness::check_age(reference, exchange, *freshness, *revision, *age, now)?;
-                }
-                false
-            }
-            (ClientRequest::Write(txn), ClientReply::Write(reply)) => {
-                ExactlyOnce::check_reply(reference, exchange, txn, reply)?;
-                let change = reference.change(reply.revision);
-                change.is_some_and(|change| change.is(txn, exchange.id, reply))
-            }
-            (request, reply) => unreachable!("{request} answered by {reply}"),
-        };
-        let progress = self.progress.entry(exchange.node).or_default();
-        if progress.starts == exchange.progress.starts {
-            progress.shown = progress.shown.max(exchange.reply.revision());
-        }
-        self.revision_order.reply(exchange, made)
-    }
-
-    /// Records that a client was told that a write has no effect and never will have.
-    pub fn rejected(&mut self, txn: &Txn, request: Option<RequestId>) {
-        self.exactly_once.rejected(txn, request);
-    }
-
-    /// Checks that no rejected write took effect. The history must be complete.
-    pub fn check_rejected(&self) -> OracleResult {
-        self.exactly_once.check_rejected(&self.reference)
-    }
+    let value = (seen.value.as_ref()).map_or("no value".to_owned(), |it| {
+        format!("\"{}\"", it.escape_ascii())
+    });
+    let what = format!(
+        "`{}` shows {value}, which the key has not {} since revision {from}",
+        seen.command,
+        if seen.is_written { "got" } else { "had" }
+    );
+    Err(Violation::new("LIN", what))
 }

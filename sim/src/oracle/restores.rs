@@ -30,12 +30,12 @@ pub(super) fn with_tail(
 ) -> ReferenceStore {
     let mut store = reference.until(through);
     for entry in tail {
-        let data = match &entry.payload {
-            Payload::Command { data, .. } => data.clone(),
-            _ => Bytes::new(),
+        let (log_time_ms, data) = match &entry.payload {
+            Payload::Command { log_time_ms, data } => (*log_time_ms, data.clone()),
+            _ => (0, Bytes::new()),
         };
         // The errors are about the requests of clients, which the lost cluster's oracles have judged.
-        drop(store.apply(entry.at, &data));
+        drop(store.apply(entry.at, log_time_ms, &data));
     }
     store
 }
@@ -147,8 +147,11 @@ fn check_settings(moment: StoreMoment<'_>, image: &RestoredImage) -> Result<(), 
     restored_leases.sort_unstable();
     // Revisions that are left out count as compacted.
     let is_bumped = image.compacted > image.revision;
+    // An entry that hands out revisions to shards, or has a sequence, may be restored in part.
+    let before = moment.store.at(moment.index.saturating_sub(1)).revision();
+    let revisions = moment.revision().min(before + 1)..=moment.revision();
     let parts = [
-        ("another revision", moment.revision() == image.revision),
+        ("another revision", revisions.contains(&image.revision)),
         (
             "another oldest revision",
             is_bumped || moment.compacted() == image.compacted,

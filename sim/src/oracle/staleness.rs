@@ -41,7 +41,11 @@ pub(super) fn check_age(
         // The node has restarted since the start of the request.
         return Ok(());
     }
-    let least = reference.revision_after(progress.applied);
+    // With shards a node shows the revision that all of them have reached, which the log of the system group does not tell.
+    let is_whole = reference.now().shards().is_none();
+    let least = reference
+        .revision_after(progress.applied)
+        .filter(|_| is_whole);
     if least.is_some_and(|least| revision < least) {
         let applied = progress.applied;
         return wrong(format!(
@@ -55,7 +59,7 @@ pub(super) fn check_age(
         ));
     }
     let shown = reference.last_index_at(revision);
-    if shown + age.entries < progress.commit {
+    if is_whole && shown + age.entries < progress.commit {
         return wrong(format!(
             "returns entry {shown} and reports that {} are missing, but knew that {} was committed",
             age.entries, progress.commit

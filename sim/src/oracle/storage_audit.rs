@@ -22,13 +22,6 @@ pub(super) fn check_store(
     revision: Revision,
     page: &Page,
 ) -> OracleResult {
-    if revision != reference.latest() {
-        let what = format!(
-            "the store of {node} ends at revision {revision}, but the applied commands end at {}",
-            reference.latest()
-        );
-        return Err(Violation::new("AUD", what));
-    }
     let checked = check_page(reference, node, query, revision, page);
     checked.map_err(|violation| Violation::new("AUD", violation.what))
 }

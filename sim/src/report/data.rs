@@ -22,7 +22,7 @@ use super::{
     operations::{ClientOperation, operations},
     row_limit::{ROWS_MAX, select_rows},
     script,
-    trace_event::{TraceEvent, shorten_padding},
+    trace_event::{TraceEvent, of_failed_group, shorten_padding},
 };
 use crate::{
     plan::{Fault, Plan},
@@ -144,11 +144,8 @@ pub(super) struct Row(u64, String, usize, String);
 
 /// Computes the report data of a run.
 pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
-    let events: Vec<TraceEvent> = run
-        .lines
-        .iter()
-        .filter_map(|line| TraceEvent::parse(line))
-        .collect();
+    let events = run.lines.iter().filter_map(|line| TraceEvent::parse(line));
+    let events = of_failed_group(events.collect());
     let end = events.last().map_or(0, |event| event.us);
     let lanes = lanes(&events, run.plan.nodes, end);
     let mut operations = operations(&events, run.history);

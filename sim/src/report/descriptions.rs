@@ -154,6 +154,16 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "After all faults have ended, the cluster elects a leader, commits, responds and converges within a time limit.",
             "Raft, section 5.2; Raft thesis, section 3.9",
         ),
+        "SHRD" => (
+            "Order of shards",
+            "A shard applies only the revisions that it was given, in their order, and loses no replica before it has the next.",
+            "docs/sharding.md",
+        ),
+        "CNT" | "CMD" | "EXP" => (
+            "Redis commands",
+            "Each command takes effect once or is refused, and keys last exactly until their deadlines.",
+            "sim/core/src/world/redis",
+        ),
         "DET" => (
             "Determinism",
             "Two runs of one plan produce the same events.",
@@ -161,7 +171,7 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
         ),
         "TIME" => (
             "Run time",
-            "A run ends, and takes at most 5 s of CPU time.",
+            "A run ends within its budget of steps.",
             "an invariant of the simulator",
         ),
         other => super::disasters::oracle(other).unwrap_or((

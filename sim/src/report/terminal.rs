@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use super::trace_event::shorten_padding;
 use super::{html, name_of, operations_text, save, side_report, side_summary};
 use crate::{plan::Plan, run::run, seed::SeedOutcome, trace::first_difference, world::RunOutcome};
 
@@ -41,7 +42,7 @@ pub fn report(plan: &Plan, outcome: &RunOutcome) -> String {
     text += &operations_text(plan, &again);
     let _ = writeln!(text, "  Last events before the violation:");
     for line in last_events(&again.lines) {
-        let _ = writeln!(text, "    {}", without_padding(line));
+        let _ = writeln!(text, "    {}", shorten_padding(line));
     }
     let (plan_json, trace) = (plan.to_json(), again.lines.join("\n") + "\n");
     let page = html(plan, &again);
@@ -77,7 +78,7 @@ pub fn summary(plan: &Plan, outcome: &RunOutcome) -> String {
     };
     let mut text = format!("seed {} FAILED, oracle {}\n", plan.seed, violation.oracle);
     for line in violation.what.lines() {
-        let _ = writeln!(text, "  {}", without_padding(line));
+        let _ = writeln!(text, "  {}", shorten_padding(line));
     }
     let _ = writeln!(
         text,
@@ -88,17 +89,6 @@ pub fn summary(plan: &Plan, outcome: &RunOutcome) -> String {
         plan.faults.len(),
         outcome.simulated_ms,
     );
-    text
-}
-
-/// Reduces runs of dots to one: the workload pads values with dots to their length.
-fn without_padding(line: &str) -> String {
-    let mut text = String::with_capacity(line.len());
-    for letter in line.chars() {
-        if letter != '.' || !text.ends_with('.') {
-            text.push(letter);
-        }
-    }
     text
 }
 

@@ -94,6 +94,17 @@ impl TraceEvent {
     }
 }
 
+/// Keeps the events of the Raft group whose rule was violated, and those of no group. Other violations show the system group.
+pub(super) fn of_failed_group(mut events: Vec<TraceEvent>) -> Vec<TraceEvent> {
+    let violation = events.iter().find(|event| event.name == "violation");
+    let named = violation.and_then(|event| event.str("what").strip_prefix("in s")?.split_once(','));
+    let shown = named
+        .and_then(|(number, _)| number.parse().ok())
+        .unwrap_or(0);
+    events.retain(|event| event.number("shard").is_none_or(|shard| shard == shown));
+    events
+}
+
 fn position(value: &Value) -> Option<EntryPosition> {
     Some((value[0].as_u64()?, value[1].as_u64()?))
 }

@@ -97,6 +97,16 @@ impl Shrinker<'_> {
         }
     }
 
+    /// Tries the plan with fewer shards, and without zones.
+    pub(super) fn fewer_shards(&mut self) {
+        let fewer = (2..self.plan.shards).map(|shards| Plan {
+            shards,
+            zones: 0,
+            ..self.plan.clone()
+        });
+        self.accept_first(fewer.collect());
+    }
+
     /// Halves the numbers of clients and operations. This is the only possible reduction without a script.
     fn smaller_workload(&mut self) {
         let numbers: [fn(&mut Plan) -> &mut u64; 2] = [

@@ -82,6 +82,7 @@ pub fn shrink(
     shrinker.freeze_again();
     shrinker.remove_clients();
     shrinker.fewer_nodes();
+    shrinker.fewer_shards();
     shrinker.freeze_again();
     shrinker.examine_disks_often();
     shrinker.remove_later_operations();

@@ -19,6 +19,7 @@ fn plan(faults: u64, clients: u64, operations: u64) -> Plan {
             who: FaultTarget::Leader,
         },
         until: Until::Healed,
+        shard: 0,
     };
     let mut plan = Plan::draw(1);
     plan.faults = (0..faults).map(fault).collect();

@@ -36,7 +36,7 @@ pub(crate) use self::{
     services::Services,
 };
 pub use self::{
-    generate::{HASHED_PASSWORDS, KEY_PREFIX, ROOT_PASSWORD, SHORT_LEASE_S},
+    generate::{HASHED_PASSWORDS, ROOT_PASSWORD, SHORT_LEASE_S, has_unique_values},
     schema::{ApiRequest, ApiResponse},
 };
 use crate::trace::request_name;

@@ -26,10 +26,13 @@ use tonic::{
 };
 
 use super::{ApiRequest, ApiResponse};
+use crate::world::RedisFrontEnd;
 
 /// The services of one process.
 pub(crate) struct Services {
     pub gateway: Gateway,
+    /// The Redis front end, in runs with such clients.
+    pub redis: Option<RedisFrontEnd>,
     pub kv: KvService,
     pub auth: AuthService,
     pub cluster: ClusterService,
@@ -46,9 +49,11 @@ impl Services {
         frontend: Frontend,
         directory: Directory,
         stopping: sisyphus::env::watch::Receiver<bool>,
+        redis: Option<RedisFrontEnd>,
     ) -> Self {
         Services {
             gateway,
+            redis,
             kv: KvService::new(frontend.clone()),
             auth: AuthService::new(frontend.clone()),
             cluster: ClusterService::new(frontend.clone(), directory),

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 73] = [
+pub const PROBES: [&str; 87] = [
     "a client succeeded after a retry",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
@@ -92,10 +92,27 @@ pub const PROBES: [&str; 73] = [
     "an archived log was replayed",
     "founders with different data were started",
     "the verification of a backup failed",
+    "a decision was too large for the log",
+    "a leader gave its shard up, for lack of the system group",
+    "a node removed a replica that is placed elsewhere",
+    "a node started empty replicas of data shards",
+    "a query was left to a new local replica",
+    "a query was repeated to another replica",
+    "a repeated transaction over several slots was answered from its session",
+    "a reservation was aborted",
+    "a shard answered a request from its session",
+    "a shard closed abandoned revisions",
+    "a shard got no revisions",
+    "a write to another node's shard was found to be lost",
+    "places were planned for an earlier state",
+    "the events of a shard on another node had left its memory",
 ];
 
 /// Rare events that may need more than 2,000 runs.
-pub const SCARCE: [&str; 8] = [
+pub const SCARCE: [&str; 11] = [
+    "a decision was too large for the log",
+    "a query was left to a new local replica",
+    "a write to another node's shard was found to be lost",
     "a put was refused because the disks were nearly full",
     "a node restarted with a state machine ahead of its log",
     "a node restarted with an empty disk",

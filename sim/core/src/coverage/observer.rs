@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sisyphus::{
     node::Event,
     raft::{Body, Message},
-    types::{Index, NodeId, Term},
+    types::{Index, NodeId, ShardId, Term},
 };
 
 use super::Coverage;
@@ -14,11 +14,19 @@ use crate::{
     oracle::exchange::{ClientReply, Exchange},
 };
 
-/// Observes the events of one run with one shard.
+/// Observes the events of one run.
 #[derive(Debug, Default)]
 pub struct CoverageObserver {
     seen: BTreeSet<&'static str>,
     states: BTreeSet<u64>,
+    groups: BTreeMap<ShardId, GroupObserver>,
+}
+
+/// Observes the events of one Raft group.
+#[derive(Debug, Default)]
+struct GroupObserver {
+    /// The rare events since they were last collected.
+    seen: Vec<&'static str>,
     replicas: BTreeMap<NodeId, ReplicaState>,
     /// The first candidate of each term.
     candidates: BTreeMap<Term, NodeId>,
@@ -49,14 +57,50 @@ impl CoverageObserver {
     }
 
     /// Observes an event of a replica.
-    pub fn event(&mut self, node: NodeId, event: &Event<'_>) {
-        let mut replica = self.replicas.get(&node).copied().unwrap_or_default();
-        let may_change = self.observe(&mut replica, node, event);
-        self.replicas.insert(node, replica);
+    pub fn event(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) {
+        let group = self.groups.entry(shard).or_default();
+        let mut replica = group.replicas.get(&node).copied().unwrap_or_default();
+        let may_change = group.observe(&mut replica, node, event);
+        group.replicas.insert(node, replica);
+        self.seen.extend(group.seen.drain(..));
         if may_change {
-            let state = self.state();
-            self.states.insert(state);
+            self.states.insert(group.state());
         }
+    }
+
+    /// Observes a response to a client.
+    pub fn answered(&mut self, exchange: &Exchange<'_>) {
+        match exchange.reply {
+            ClientReply::Read { age: Some(age), .. } => {
+                self.saw_if(age.entries > 0, "a stale read returned old data");
+            }
+            ClientReply::Write(reply) => {
+                let held = reply.succeeded;
+                self.saw_if(!held, "a condition of a transaction did not hold");
+            }
+            ClientReply::Read { .. } => {}
+        }
+    }
+
+    fn saw_if(&mut self, happened: bool, name: &'static str) {
+        if happened {
+            self.saw(name);
+        }
+    }
+
+    /// The coverage of this run, including the events that the server reported.
+    pub fn coverage(&self, reported: impl Iterator<Item = &'static str>) -> Coverage {
+        let seen = self.seen.iter().copied().chain(reported);
+        Coverage {
+            seen: seen.map(|name| (name, 1)).collect(),
+            states: self.states.clone(),
+        }
+    }
+}
+
+impl GroupObserver {
+    fn saw(&mut self, name: &'static str) {
+        self.seen.push(name);
     }
 
     /// Returns true if the abstract state may have changed.
@@ -129,20 +173,6 @@ impl CoverageObserver {
         true
     }
 
-    /// Observes a response to a client.
-    pub fn answered(&mut self, exchange: &Exchange<'_>) {
-        match exchange.reply {
-            ClientReply::Read { age: Some(age), .. } => {
-                self.saw_if(age.entries > 0, "a stale read returned old data");
-            }
-            ClientReply::Write(reply) => {
-                let held = reply.succeeded;
-                self.saw_if(!held, "a condition of a transaction did not hold");
-            }
-            ClientReply::Read { .. } => {}
-        }
-    }
-
     fn deposed(&mut self, replica: &mut ReplicaState, message: &Message) {
         let is_pre_vote = matches!(
             message.body,
@@ -199,15 +229,6 @@ impl CoverageObserver {
             mix(state ^ class)
         })
     }
-
-    /// The coverage of this run, including the events that the server reported.
-    pub fn coverage(&self, reported: impl Iterator<Item = &'static str>) -> Coverage {
-        let seen = self.seen.iter().copied().chain(reported);
-        Coverage {
-            seen: seen.map(|name| (name, 1)).collect(),
-            states: self.states.clone(),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -224,20 +245,24 @@ mod tests {
     #[test]
     fn a_deposed_leader_and_a_truncated_log_are_detected() {
         let mut observer = CoverageObserver::default();
-        observer.event(NodeId(1), &Event::Leader { term: 1 });
-        observer.event(NodeId(1), &persisted(&[entry(1, 1, "a"), entry(2, 1, "b")]));
+        observer.event(NodeId(1), ShardId(0), &Event::Leader { term: 1 });
+        observer.event(
+            NodeId(1),
+            ShardId(0),
+            &persisted(&[entry(1, 1, "a"), entry(2, 1, "b")]),
+        );
         assert!(!saw(
             &observer,
             "a leader was deposed with uncommitted entries"
         ));
         let newer = message(2, 1, 2, Body::VoteReply { granted: false });
-        observer.event(NodeId(1), &Event::Received { message: &newer });
+        observer.event(NodeId(1), ShardId(0), &Event::Received { message: &newer });
         assert!(saw(
             &observer,
             "a leader was deposed with uncommitted entries"
         ));
         assert!(!saw(&observer, "a follower truncated its log"));
-        observer.event(NodeId(1), &persisted(&[entry(2, 2, "c")]));
+        observer.event(NodeId(1), ShardId(0), &persisted(&[entry(2, 2, "c")]));
         assert!(saw(&observer, "a follower truncated its log"));
     }
 
@@ -248,14 +273,14 @@ mod tests {
         let hint = LogPosition { term: 1, index: 8 };
         for (prev, skips) in [(9, false), (10, true)] {
             let rejected = message(1, 2, 1, Body::AppendRejected { prev, hint });
-            observer.event(NodeId(1), &sent(&rejected));
+            observer.event(NodeId(1), ShardId(0), &sent(&rejected));
             let name = "a conflict hint skipped more than one entry";
             assert_eq!(saw(&observer, name), skips);
         }
         for (node, split) in [(1, false), (1, false), (2, true)] {
             let transfer = false;
             let vote = message(node, 3, 4, Body::Vote { last, transfer });
-            observer.event(NodeId(node), &sent(&vote));
+            observer.event(NodeId(node), ShardId(0), &sent(&vote));
             assert_eq!(saw(&observer, "a vote was split"), split);
         }
     }
@@ -264,10 +289,10 @@ mod tests {
     fn equivalent_states_count_once() {
         let mut observer = CoverageObserver::default();
         for index in [5, 6, 5, 6] {
-            observer.event(NodeId(1), &Event::Committed { index });
+            observer.event(NodeId(1), ShardId(0), &Event::Committed { index });
         }
         assert_eq!(observer.states.len(), 1);
-        observer.event(NodeId(2), &Event::Committed { index: 1 });
+        observer.event(NodeId(2), ShardId(0), &Event::Committed { index: 1 });
         assert_eq!(observer.states.len(), 2);
     }
 }

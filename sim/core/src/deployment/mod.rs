@@ -1,7 +1,7 @@
 //! The rules around deployments: the ways in which a node enters and leaves a cluster, and first meets its data.
 //!
 //! These rules act over minutes, and between processes. So they have runs of their own, with slow ticks, few writes and a
-//! small harness ([`site`]). A [`DeploymentPlan`] has one of eleven scenarios:
+//! small harness ([`site`]). A [`DeploymentPlan`] has one of nine scenarios:
 //!
 //! | scenario | the environment | the server's part |
 //! |---|---|---|
@@ -12,8 +12,6 @@
 //! | [`rebuilt`] | a node that is quarantined after a founder has left | the replay of the whole log |
 //! | [`rot`] | disks that damage an acknowledged entry, also its only copy | the proof, the salvage, and `force-new-cluster` |
 //! | [`groups`] | an operator who starts and removes replicas of data shards | several Raft groups on a node |
-//! | [`shards`] | clients of all kinds, and an operator who splits the cluster and changes its members | one keyspace over several groups |
-//! | [`redis`] | the same operator, with Redis and etcd clients on the same keys | the Redis front end, sequences and deadlines |
 //! | [`upgrade`]: migration | directories of release 0.1, and a disk that fails | `sisyphus migrate` |
 //! | [`upgrade`]: adoption | directories of etcd's restore, and a disk that fails | their import at the first start |
 //!
@@ -27,10 +25,6 @@
 //! | `BOOT` | there is one cluster, and a node that learns of its place founds no other; no member returns under its id without its data; a refused start changes nothing |
 //! | `MIGR` | a conversion can be repeated, keeps its source, and yields the known contents or nothing that opens |
 //! | `GRP` | the start and the removal of a replica last; one that returns has its term and vote |
-//! | `SHRD` | all responses, events and backups are those of one unsharded store that executes the requests in the order of their revisions, which follows real time |
-//! | `CNT` | counters show each increment once, in the order of real time and of pipelines, with a version each; transactions are atomic |
-//! | `CMD` | Redis commands on keys that one client owns, and logins, get the expected replies, at any node and after refusals |
-//! | `EXP` | no key expires early, also in an export, or returns, no command sees one that is overdue, and none expires that has lost its deadline |
 //! | `QUAR` | the whole cluster has an alarm while its replicas differ without a majority, and none without cause |
 //! | `ROT` | damage of an acknowledged entry is noticed; no intact entry is deleted until a leader has restored the log; an operator gets all of them back |
 //! | `ELS`, `SMS`, `DUR` | one leader per term, one state per index, and acknowledged writes stay |
@@ -46,10 +40,8 @@ mod groups;
 mod initial_cluster;
 mod plan;
 mod rebuilt;
-mod redis;
 mod rival;
 mod rot;
-mod shards;
 mod site;
 mod stateful_set;
 mod upgrade;
@@ -94,8 +86,6 @@ pub fn run_traced(plan: &DeploymentPlan) -> DeploymentOutcome {
             DeploymentScenario::Rebuilt(plan) => rebuilt::run(&site, plan).await,
             DeploymentScenario::Rot(plan) => rot::run(&site, plan).await,
             DeploymentScenario::Groups(plan) => groups::run(&site, plan).await,
-            DeploymentScenario::Shards(plan) => shards::run(&site, plan).await,
-            DeploymentScenario::Redis(plan) => redis::run(&site, plan).await,
             DeploymentScenario::Migration(plan) => upgrade::migrate(&site, plan).await,
             DeploymentScenario::Adoption(plan) => upgrade::adopt(&site, plan).await,
         };

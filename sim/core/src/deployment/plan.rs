@@ -10,7 +10,6 @@ use super::{
     rebuilt::RebuiltPlan,
     rival::RivalPlan,
     rot::RotPlan,
-    shards::ShardsPlan,
     site::MACHINES,
     stateful_set::{REPLICAS_MAX, StatefulSetPlan},
     upgrade::{AdoptionPlan, MigrationPlan},
@@ -32,26 +31,14 @@ const GROUPS: Stream = Stream::new("deployment of groups");
 /// One in so many plans has several groups.
 const PLANS_PER_GROUPS: u64 = 8;
 
-/// The plans with Redis clients.
-const REDIS: Stream = Stream::new("deployment of Redis clients");
-
-/// One in so many of the other plans has them.
-const PLANS_PER_REDIS: u64 = 4;
-
 /// The plans with damaged logs.
 const ROT: Stream = Stream::new("deployment with damaged logs");
 
 /// One in so many of the remaining plans has them.
 const PLANS_PER_ROT: u64 = 8;
 
-/// The plans with a split.
-const SHARDS: Stream = Stream::new("deployment of shards");
-
-/// One in so many seeds has a plan with a split.
-const SEEDS_PER_SHARDS: u64 = 3;
-
-/// One in so many of the other seeds has another plan.
-const SEEDS_PER_PLAN: u64 = 3;
+/// One in so many seeds has a plan.
+const SEEDS_PER_PLAN: u64 = 6;
 
 /// Everything that a run of a deployment does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,10 +62,6 @@ pub(super) enum DeploymentScenario {
     InitialCluster(InitialClusterPlan),
     /// Nodes with several Raft groups.
     Groups(GroupsPlan),
-    /// A cluster that is split into shards.
-    Shards(ShardsPlan),
-    /// The same with Redis clients.
-    Redis(ShardsPlan),
     /// Directories of release 0.1.
     Migration(MigrationPlan),
     /// Directories of etcd's restore.
@@ -103,15 +86,11 @@ pub(super) struct TimedStep<T> {
     pub what: T,
 }
 
-fn has_shards(seed: u64) -> bool {
-    draw(seed, SHARDS, 0).below(SEEDS_PER_SHARDS) == 0
-}
-
 impl DeploymentPlan {
     /// Returns the plan of a seed; `None` if it has none.
     pub fn draw(seed: u64) -> Option<DeploymentPlan> {
         let has_plan = draw(seed, SHARE, 0).below(SEEDS_PER_PLAN) == 0;
-        (has_plan || has_shards(seed)).then(|| DeploymentPlan::draw_always(seed))
+        has_plan.then(|| DeploymentPlan::draw_always(seed))
     }
 
     /// Returns the plan of any seed.
@@ -121,12 +100,8 @@ impl DeploymentPlan {
             seed,
             is_unusual: rng.chance(0.5),
             scenario: match rng.below(20) {
-                _ if has_shards(seed) => DeploymentScenario::Shards(ShardsPlan::draw(rng)),
                 _ if draw(seed, GROUPS, 0).below(PLANS_PER_GROUPS) == 0 => {
                     DeploymentScenario::Groups(GroupsPlan::draw(rng))
-                }
-                _ if draw(seed, REDIS, 0).below(PLANS_PER_REDIS) == 0 => {
-                    DeploymentScenario::Redis(ShardsPlan::draw(rng))
                 }
                 _ if draw(seed, ROT, 0).below(PLANS_PER_ROT) == 0 => {
                     DeploymentScenario::Rot(RotPlan::draw(rng))
@@ -143,12 +118,10 @@ impl DeploymentPlan {
     }
 
     /// The names of the scenarios.
-    pub const SCENARIOS: [&str; 11] = [
+    pub const SCENARIOS: [&str; 9] = [
         "stateful-set",
         "initial-cluster",
         "groups",
-        "shards",
-        "redis",
         "migration",
         "adoption",
         "rival",
@@ -163,14 +136,12 @@ impl DeploymentPlan {
             DeploymentScenario::StatefulSet(_) => 0,
             DeploymentScenario::InitialCluster(_) => 1,
             DeploymentScenario::Groups(_) => 2,
-            DeploymentScenario::Shards(_) => 3,
-            DeploymentScenario::Redis(_) => 4,
-            DeploymentScenario::Migration(_) => 5,
-            DeploymentScenario::Adoption(_) => 6,
-            DeploymentScenario::Rival(_) => 7,
-            DeploymentScenario::Diverged(_) => 8,
-            DeploymentScenario::Rebuilt(_) => 9,
-            DeploymentScenario::Rot(_) => 10,
+            DeploymentScenario::Migration(_) => 3,
+            DeploymentScenario::Adoption(_) => 4,
+            DeploymentScenario::Rival(_) => 5,
+            DeploymentScenario::Diverged(_) => 6,
+            DeploymentScenario::Rebuilt(_) => 7,
+            DeploymentScenario::Rot(_) => 8,
         }]
     }
 
@@ -195,7 +166,6 @@ impl DeploymentPlan {
             DeploymentScenario::Diverged(plan) => plan.check(),
             DeploymentScenario::Rebuilt(plan) => plan.check(),
             DeploymentScenario::Rot(plan) => plan.check(),
-            DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => plan.check(),
             _ => Ok(()),
         }
     }
@@ -212,9 +182,6 @@ impl DeploymentPlan {
                 DeploymentScenario::Rebuilt(plan) => remove(&mut plan.steps, at),
                 DeploymentScenario::Rot(plan) => remove(&mut plan.cuts, at),
                 DeploymentScenario::Groups(plan) => remove(&mut plan.steps, at),
-                DeploymentScenario::Shards(plan) | DeploymentScenario::Redis(plan) => {
-                    remove(&mut plan.steps, at)
-                }
                 DeploymentScenario::Migration(plan) => remove(&mut plan.attempts, at),
                 DeploymentScenario::Adoption(plan) => remove(&mut plan.attempts, at),
             };

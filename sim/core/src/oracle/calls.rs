@@ -30,23 +30,25 @@ pub struct CallFacts {
     pub is_leader_absent: bool,
     /// True if the node knows that all members can sort the ranges of a transaction, and keep replies private.
     pub has_whole_ranges: bool,
+    /// True if the cluster may be split during the run.
+    pub may_have_shards: bool,
 }
 
 /// A step of a call, at the server's end of the connection.
-#[derive(Clone, Copy, Debug)]
-pub enum CallEvent<'a> {
+#[derive(Clone, Debug)]
+pub enum CallEvent {
     /// The handler begins.
-    Began(&'a CallFacts),
+    Began(Box<CallFacts>),
     /// A message arrives on the stream of the call.
-    Received(&'a ApiRequest),
+    Received(Box<ApiRequest>),
     /// The handler, or a task that it has started, asks its node to commit a command.
-    Submitted(&'a Bytes),
+    Submitted(Bytes),
     /// A response or an error leaves the node.
     Answered {
         /// The response or the error.
-        result: &'a Result<ApiResponse, Status>,
+        result: Box<Result<ApiResponse, Status>>,
         /// The members as the node knows them, for requests about members.
-        roster: Option<&'a Roster>,
+        roster: Option<Box<Roster>>,
     },
     /// The client has read all responses of its stream, and waits for the next.
     Waits,

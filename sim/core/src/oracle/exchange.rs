@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use bytes::Bytes;
 use sisyphus::{
     machine::{KeyValue, Op, OpResult, Page, Query, RangeEnd, Reply, Txn},
     rpc::proto::mvccpb,
@@ -101,6 +102,63 @@ pub struct Exchange<'a> {
     pub progress: NodeProgress,
     /// The greatest revision that any client had received before the first attempt.
     pub floor: Revision,
+}
+
+/// An exchange that owns its request and its reply.
+#[derive(Clone, Debug)]
+pub struct KeptExchange {
+    request: ClientRequest,
+    id: Option<RequestId>,
+    session_start: Index,
+    reply: ClientReply,
+    node: NodeId,
+    progress: NodeProgress,
+    floor: Revision,
+}
+
+impl Exchange<'_> {
+    /// Copies it, for a check that has to wait.
+    pub fn to_kept(&self) -> KeptExchange {
+        KeptExchange {
+            request: self.request.clone(),
+            id: self.id,
+            session_start: self.session_start,
+            reply: self.reply.clone(),
+            node: self.node,
+            progress: self.progress,
+            floor: self.floor,
+        }
+    }
+}
+
+impl KeptExchange {
+    /// Returns the exchange that it was copied from.
+    pub fn exchange(&self) -> Exchange<'_> {
+        Exchange {
+            request: &self.request,
+            id: self.id,
+            session_start: self.session_start,
+            reply: &self.reply,
+            node: self.node,
+            progress: self.progress,
+            floor: self.floor,
+        }
+    }
+}
+
+/// The value of a key that a Redis command has read or written.
+#[derive(Clone, Debug)]
+pub struct RedisValue {
+    /// The command.
+    pub command: String,
+    /// The key.
+    pub key: Bytes,
+    /// The value; `None` if the key does not exist.
+    pub value: Option<Bytes>,
+    /// True if the command has written it.
+    pub is_written: bool,
+    /// The last entry of the system group that any node had applied when the command was sent.
+    pub fresh: Index,
 }
 
 impl ClientRequest {

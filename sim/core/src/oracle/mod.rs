@@ -5,6 +5,7 @@
 //!
 //! * [`exchange`]: requests and replies of clients, in the state machine's terms.
 //! * [`calls`]: the calls of the whole API.
+//! * [`executions`]: the outcomes of entries, from which the oracles learn the order of all shards.
 //! * [`backups`], [`place`]: backups, restores and disasters; the files at the place of backups.
 //! * [`ablation`]: ignoring some oracles, to measure what only they find.
 //! * [`testing`]: events for the tests of oracles.
@@ -13,6 +14,7 @@ pub mod ablation;
 pub mod backups;
 pub mod calls;
 pub mod exchange;
+pub mod executions;
 pub mod place;
 pub mod testing;
 
@@ -31,7 +33,8 @@ use sisyphus_checker::history::{self, History};
 
 use self::{
     calls::{CallEvent, CallId, LiveLease},
-    exchange::{Exchange, NodeProgress},
+    exchange::{Exchange, NodeProgress, RedisValue},
+    executions::Execution,
 };
 use crate::disk::Usage;
 
@@ -68,14 +71,33 @@ pub trait Oracles: backups::DisasterOracles + Send {
         event: &Event<'_>,
     ) -> OracleResult;
 
-    /// Records that a leader has stamped an entry with a log time in milliseconds, at this time in microseconds.
+    /// Checks an entry that no other replica has executed yet.
+    fn executed(&mut self, now_us: u64, execution: Execution) -> OracleResult;
+
+    /// Records the commands for which an entry of the system group reserves revisions.
+    fn reserved(&mut self, at: LogPosition, commands: Vec<Bytes>);
+
+    /// Checks that `node` may give up its replica of a data shard, and records that its log may be gone from now on.
+    fn replica_removed(&mut self, node: NodeId, shard: ShardId) -> OracleResult;
+
+    /// Returns the last entry of the system group up to which all checks are made. Later ones wait for a shard to use or abandon
+    /// its revisions.
+    fn judged(&self) -> Index;
+
+    /// Makes the checks that wait, because the cluster is lost. Its open revisions stay unused.
+    fn abandon_revisions(&mut self) -> OracleResult;
+
+    /// Checks a value in a reply to a Redis client.
+    fn redis_value(&mut self, value: RedisValue) -> OracleResult;
+
+    /// Records that a leader of the system group has stamped an entry with a log time in milliseconds, at this time in microseconds.
     fn stamped(&mut self, at: LogPosition, log_time_ms: u64, now_us: u64);
 
     /// Checks a reply that a client received.
     fn reply(&mut self, exchange: &Exchange<'_>) -> OracleResult;
 
     /// Checks a step of a call, `now_us` microseconds after the start of the run.
-    fn call(&mut self, now_us: u64, call: CallId, event: CallEvent<'_>) -> OracleResult;
+    fn call(&mut self, now_us: u64, call: CallId, event: CallEvent) -> OracleResult;
 
     /// Checks that every open stream has received what it is owed up to a revision.
     fn check_streams(&self, revision: Revision) -> OracleResult;
@@ -136,11 +158,11 @@ pub trait Oracles: backups::DisasterOracles + Send {
     /// Checks the verification report of a store's files; `when` describes their state in the message.
     fn check_files(&self, node: NodeId, when: &str, report: &VerifyReport) -> OracleResult;
 
-    /// Checks that nodes which applied the same entries agree on the membership.
+    /// Checks that replicas which applied the same entries agree on the membership.
     fn check_members(&self, rosters: &[(NodeId, Roster)]) -> OracleResult;
 
-    /// Checks that every acknowledged entry is applied on all of `nodes`.
-    fn check_acknowledged(&self, nodes: &[NodeId]) -> OracleResult;
+    /// Checks that every acknowledged entry is applied on those of `replicas` that belong to its group.
+    fn check_acknowledged(&self, replicas: &[(ShardId, NodeId)]) -> OracleResult;
 
     /// Checks that no rejected write took effect. The history must be complete.
     fn check_rejected(&self) -> OracleResult;
@@ -166,7 +188,7 @@ pub trait RecoveryCheck: Send {
     fn check(&self, found: &Restored) -> Result<(), String>;
 }
 
-/// The resources that a node uses.
+/// The resources that a replica uses. It shares the log with the others of its node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Resources {
     /// Entries in its log.
@@ -186,6 +208,6 @@ pub struct Resources {
     pub versions: u64,
     /// Files and bytes in the directory of its store.
     pub store: Usage,
-    /// Open files.
+    /// Open files, less the files in the stores of other replicas.
     pub open_files: u64,
 }

@@ -41,11 +41,13 @@ pub enum ClientRole {
     Administrator,
     /// Members, alarms, checksums and snapshots.
     Operator,
+    /// Commands of the Redis protocol, on keys of their own and on those of the other roles.
+    Redis,
 }
 
 impl ClientRole {
-    /// All roles.
-    pub const ALL: [ClientRole; 6] = [
+    /// The roles that use etcd's API.
+    pub const ETCD: [ClientRole; 6] = [
         ClientRole::Keys,
         ClientRole::Watcher,
         ClientRole::LeaseHolder,

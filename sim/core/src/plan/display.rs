@@ -57,6 +57,9 @@ pub fn show(plan: &Plan) -> String {
     if plan.small_bounds {
         line("bounds", "small capacities and short intervals".to_owned());
     }
+    if plan.shards > 1 {
+        line("shards", format!("{}, {} zones", plan.shards, plan.zones));
+    }
     if let Some(history) = plan.history {
         line("history", history.to_string());
     }
@@ -103,8 +106,11 @@ fn timeline(plan: &Plan) -> Vec<&Fault> {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Fault { when, what, until } = self;
-        write!(f, "{when}: {}{until}", fault_text(what))
+        write!(f, "{}: {}", self.when, fault_text(&self.what))?;
+        if self.shard > 0 {
+            write!(f, ", in shard {}", self.shard)?;
+        }
+        self.until.fmt(f)
     }
 }
 

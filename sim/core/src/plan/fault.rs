@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use sisyphus::types::NodeId;
 
-use super::{FaultKind, NodeEvent};
+use super::{FaultKind, NodeEvent, is_default};
 
 /// A fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +15,21 @@ pub struct Fault {
     pub what: FaultKind,
     /// The end. Healing ends every fault at the latest.
     pub until: Until,
+    /// The Raft group that its leader, its condition and its kind refer to. 0 is the system group, which every cluster has.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub shard: u32,
+}
+
+impl Fault {
+    /// A fault that refers to the system group.
+    pub fn new(when: Trigger, what: FaultKind, until: Until) -> Self {
+        Fault {
+            when,
+            what,
+            until,
+            shard: 0,
+        }
+    }
 }
 
 /// The trigger of a fault. It fires once.
@@ -35,7 +50,7 @@ pub enum Trigger {
         /// The number of the event among those of its kind, counted from 1 and across restarts.
         nth: u64,
         /// The time from which on events count, in milliseconds since the start of the clients.
-        #[serde(default, skip_serializing_if = "is_zero")]
+        #[serde(default, skip_serializing_if = "is_default")]
         from_ms: u64,
     },
     /// A condition, evaluated every few milliseconds.
@@ -45,10 +60,6 @@ pub enum Trigger {
         /// The time from which on it is evaluated, in milliseconds since the start of the clients.
         from_ms: u64,
     },
-}
-
-fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 /// A condition under which the cluster is vulnerable. Each one is about a node, to which

@@ -1,27 +1,12 @@
-//! The kinds of faults, and their targets.
+//! The kinds of faults.
 
 use serde::{Deserialize, Serialize};
-use sisyphus::{config::Limits, types::NodeId};
+use sisyphus::config::Limits;
 
-use super::{DisasterRemedy, DiskModel, LinkModel, RestorePlan, StoreFaults};
-
-/// The nodes that a fault strikes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FaultTarget {
-    /// The nodes in these slots.
-    Nodes(Vec<NodeId>),
-    /// The latest leader. No node before the first election.
-    Leader,
-    /// The latest leader and this many other nodes, those with the next ids.
-    LeaderAnd(u64),
-    /// The leader before the latest one.
-    FormerLeader,
-    /// The node whose event or condition triggered the fault. No node if the trigger is a time.
-    Struck,
-    /// Every node.
-    All,
-}
+use super::{
+    Corruption, Cut, Direction, DisasterRemedy, DiskModel, FaultTarget, FileKind, LinkModel,
+    RestorePlan, StoreFaults,
+};
 
 /// A kind of fault with its parameters. The field `who` names the nodes that it strikes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -190,6 +175,9 @@ pub enum FaultKind {
         restore: RestorePlan,
         /// The number of attempts during which that machine may lose power.
         power_losses: u64,
+        /// Restores the data once more, into so many shards, and starts a node on them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        shards: Option<u32>,
         /// Removes a file of the backup first, or flips a bit of the snapshot.
         damaged: bool,
     },
@@ -207,6 +195,36 @@ pub enum FaultKind {
         /// The node; the first one if there are several.
         who: FaultTarget,
     },
+    /// An operator splits the cluster into the [shards of the plan](super::Plan::shards).
+    Split {
+        /// Leaves it to a process to begin when it stores so many bytes. It may end before.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        from_bytes: Option<u64>,
+    },
+    /// An operator cancels a split that is being prepared.
+    CancelSplit,
+    /// An operator moves a replica of the fault's shard, and unpins the shard at the end of the fault.
+    Move {
+        /// The place of the source among the nodes with a replica, counted in a circle.
+        from: u64,
+        /// The place of the destination among the others.
+        to: u64,
+    },
+    /// An operator drains a node of its data shards, until the end of the fault.
+    Drain {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+    },
+    /// An operator sets the number of replicas of each shard.
+    Replicas {
+        /// The number.
+        count: u32,
+    },
+    /// The frames of the fault's shard to and from some nodes are lost, as in full queues. Those of other groups pass.
+    ShardCut {
+        /// The nodes.
+        who: FaultTarget,
+    },
     /// Clocks are wrong.
     Clock {
         /// The nodes.
@@ -218,118 +236,6 @@ pub enum FaultKind {
         /// The jump of the monotonic clock at the start of the fault, in milliseconds.
         #[serde(default)]
         leap_ms: u64,
-    },
-}
-
-/// A kind of file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FileKind {
-    /// All files and directories.
-    #[default]
-    Any,
-    /// The log.
-    Log,
-    /// Tables of the storage engine.
-    Table,
-    /// Its manifests.
-    Manifest,
-}
-
-impl FileKind {
-    fn is_any(&self) -> bool {
-        *self == FileKind::Any
-    }
-
-    /// Returns whether a file is of this kind.
-    pub fn includes(self, path: &str) -> bool {
-        match self {
-            FileKind::Any => true,
-            FileKind::Log => path.starts_with("log/"),
-            FileKind::Table => path.ends_with(".table"),
-            FileKind::Manifest => path.ends_with("/manifest"),
-        }
-    }
-}
-
-/// The directions of a node's links.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Direction {
-    /// Incoming and outgoing.
-    #[default]
-    Both,
-    /// Incoming: the others receive its requests at once, and it receives the replies late.
-    In,
-    /// Outgoing.
-    Out,
-}
-
-impl Direction {
-    fn is_both(&self) -> bool {
-        *self == Direction::Both
-    }
-}
-
-/// A kind of damage to synced data. All of them occur in practice (Bairavasundaram et al., "An Analysis of Data
-/// Corruption in the Storage Stack", FAST 2008).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Corruption {
-    /// One to four bits flip in one or several sectors.
-    Flip,
-    /// One or several sectors turn to garbage.
-    Garbage,
-    /// One of the latest acknowledged writes was never done: the sector has its previous contents.
-    Lost,
-    /// One of the latest writes went to another sector, of the same or another file.
-    Misdirected,
-    /// One of the latest writes also replaced another one of the same length, which it fits exactly. If there is none, one is
-    /// lost.
-    MisdirectedWrite,
-    /// A directory is lost with its contents, as after a file system check.
-    Gone,
-}
-
-/// The shape of a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "shape", rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Cut {
-    /// No frame passes between these nodes and the others.
-    Split {
-        /// One of the two sides.
-        side: FaultTarget,
-    },
-    /// The others receive no frames from these nodes, but these receive theirs.
-    Mute {
-        /// The nodes whose frames are lost.
-        side: FaultTarget,
-    },
-    /// These nodes receive no frames from the others, but the others receive theirs.
-    Deaf {
-        /// The nodes that receive nothing.
-        side: FaultTarget,
-    },
-    /// One link is cut: between this node and the next one.
-    Single {
-        /// The node.
-        side: FaultTarget,
-    },
-    /// The other nodes form two halves without a link between them. This node is connected to both (Jepsen's
-    /// *bridge*).
-    Bridge {
-        /// The node between them.
-        side: FaultTarget,
-    },
-    /// Every node is connected to its two neighbours only, so each one sees another majority (Jepsen's
-    /// *majorities ring*).
-    Ring,
-    /// A split that is repeatedly made and repaired.
-    Flapping {
-        /// One of the two sides.
-        side: FaultTarget,
-        /// The length of each cut, and of each pause between two cuts, in milliseconds; at least 1.
-        period_ms: u64,
     },
 }
 
@@ -355,29 +261,20 @@ impl FaultKind {
             | FaultKind::Lead { who }
             | FaultKind::Stop { who }
             | FaultKind::Diverge { who }
+            | FaultKind::Drain { who }
+            | FaultKind::ShardCut { who }
             | FaultKind::Reconfigure { who, .. }
             | FaultKind::Clock { who, .. } => Some(who),
             FaultKind::Partition { cut } => cut.side(),
             FaultKind::Grow
             | FaultKind::Burst { .. }
+            | FaultKind::Split { .. }
+            | FaultKind::CancelSplit
+            | FaultKind::Move { .. }
+            | FaultKind::Replicas { .. }
             | FaultKind::ObjectStore { .. }
             | FaultKind::Drill { .. }
             | FaultKind::Disaster { .. } => None,
-        }
-    }
-}
-
-impl Cut {
-    /// Returns the nodes that define the partition.
-    fn side(&self) -> Option<&FaultTarget> {
-        match self {
-            Cut::Split { side }
-            | Cut::Mute { side }
-            | Cut::Deaf { side }
-            | Cut::Single { side }
-            | Cut::Bridge { side }
-            | Cut::Flapping { side, .. } => Some(side),
-            Cut::Ring => None,
         }
     }
 }

@@ -4,6 +4,8 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
+use sisyphus::machine::SHARDS_MAX;
+
 use super::{
     CLIENTS_MAX, Fault, FaultKind, NODES_MAX, Plan, SPARES, Trigger, VERSION, api::ROLES_MAX,
     check_ranges,
@@ -12,7 +14,7 @@ use super::{
 /// The largest accepted file, in bytes.
 const FILE_BYTES_MAX: usize = 16 << 20;
 
-/// The longest phase of a run, in milliseconds. A longer one would exceed its CPU time.
+/// The longest phase of a run, in milliseconds. A longer one would exceed its budget of steps.
 const PHASE_MS_MAX: u64 = 3_600_000;
 
 /// The directories that a node may lose; the empty path stands for its disk.
@@ -105,6 +107,7 @@ impl Plan {
             &[
                 ("nodes", slots.clone()),
                 ("node", slots),
+                ("shards", 1..=SHARDS_MAX.into()),
                 ("tick_ms", 1..=PHASE_MS_MAX),
                 ("safety_ms", phase.clone()),
                 ("liveness_ms", phase),

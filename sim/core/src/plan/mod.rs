@@ -2,7 +2,7 @@
 //! of disks and links, the workload, and the faults. A seed generates a plan; from then on only the plan
 //! counts. So a plan can be saved as JSON, read, edited, shrunk, and run again after the generator has changed.
 //!
-//! * [`fault`], [`fault_kind`], [`node_event`]: the faults, and their triggers. A trigger is a time, or the
+//! * [`fault`], [`fault_kind`], [`fault_parameters`], [`node_event`]: the faults, and their triggers. A trigger is a time, or the
 //!   n-th event of a kind on a node: a crash at a random time hardly ever falls between a write and its sync,
 //!   so almost half of all crashes wait for an event. Or it is a condition under which the cluster is vulnerable: a
 //!   lagging follower, two leaders, a membership change in progress.
@@ -27,6 +27,7 @@ mod difference;
 mod display;
 mod fault;
 mod fault_kind;
+mod fault_parameters;
 mod file;
 mod generate;
 mod model;
@@ -42,7 +43,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use sisyphus::{
     config::{HistoryLimit, Limits},
-    types::NodeId,
+    types::{NodeId, ShardId},
 };
 
 pub use api::{ApiWorkload, ClientRole};
@@ -50,7 +51,8 @@ pub use backups::{BackupPlan, DisasterRemedy, RestorePlan, RestoreSource, StoreF
 pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
-pub use fault_kind::{Corruption, Cut, Direction, FaultKind, FaultTarget, FileKind};
+pub use fault_kind::FaultKind;
+pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind};
 pub use file::{from_json, read_plan};
 pub use generate::disable_features;
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
@@ -86,6 +88,12 @@ pub struct Plan {
     pub order: Option<u64>,
     /// The number of nodes, all of them voters: n1, n2, …
     pub nodes: u64,
+    /// The number of shards into which a fault of the kind `split` divides the cluster.
+    #[serde(default = "one", skip_serializing_if = "is_one")]
+    pub shards: u32,
+    /// The number of zones over which the machines are spread; 0 for none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub zones: u64,
     /// The limits of the servers.
     pub limits: Limits,
     /// The history of keys that leaders keep; `None` stands for the default, which outlasts every run.
@@ -96,16 +104,16 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade_ms: Option<u64>,
     /// Makes clients present certificates and tokens, because an administrator may require them.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub users: bool,
     /// Gives the storage engine small internal limits, which differ from one start of a server to the next.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub small_engine: bool,
     /// Makes some capacities and intervals of the servers small ones, the same on all nodes.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub small_bounds: bool,
     /// Starts the last founder with `join`, so that it takes its place when the others have formed the cluster.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub late_founder: bool,
     /// The scheduled backups; `None` for a run without them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -139,7 +147,7 @@ pub struct Plan {
     pub images: u64,
     /// Inspects disks after every few promises of a node, instead of rarely. That is expensive,
     /// and detects at once what is otherwise detected by luck. The shrinker uses it.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub closely: bool,
     /// The faults.
     pub faults: Vec<Fault>,
@@ -162,9 +170,17 @@ pub struct Reseed {
     pub salt: u64,
 }
 
-/// Omits a field from the JSON if it is false.
-fn is_false(told: &bool) -> bool {
-    !told
+/// Omits a field from the JSON if it is false or 0.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+fn one() -> u32 {
+    1
+}
+
+fn is_one(number: &u32) -> bool {
+    *number == 1
 }
 
 impl Plan {
@@ -234,6 +250,19 @@ impl Plan {
         let names = |fault: &Fault| [kind(&fault.what), variety(&fault.what)];
         let kinds: BTreeSet<String> = self.faults.iter().flat_map(names).collect();
         kinds.into_iter().collect()
+    }
+
+    /// Returns the Raft group that a fault names. Data shards count in a circle, so that a plan runs with any number of them.
+    pub fn group(&self, number: u32) -> ShardId {
+        match number {
+            1.. if self.shards > 1 => ShardId(1 + (number - 1) % self.shards),
+            _ => ShardId(0),
+        }
+    }
+
+    /// Returns true if some clients speak the Redis protocol.
+    pub fn has_redis(&self) -> bool {
+        self.api.roles.contains(&ClientRole::Redis)
     }
 
     /// Returns the founders of the cluster.

@@ -7,11 +7,11 @@ use sisyphus::{
     gateway::SHARD,
     machine::{KeyRange, Page, Query, QueryError, RangeEnd, Reader},
     node::{Node, Status},
-    types::{NodeId, Revision, key_after},
+    types::{NodeId, Revision, ShardId, key_after},
 };
 use sisyphus_checker::history::History;
 
-use super::liveness::POLL_MS;
+use super::liveness::{POLL_MS, replicas};
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted},
@@ -24,10 +24,6 @@ const PAST: Stream = Stream::new("look");
 /// The number of past revisions at which each store is read.
 const PAST_REVISIONS: u64 = 2;
 
-/// The most times that a store is read again because an entry was applied meanwhile. The clients are done by
-/// now, so such an entry was delayed on its way.
-const LATE_MAX: u32 = 20;
-
 impl World {
     /// Checks the complete history of the clients; `last` is the result of the final reads.
     pub(crate) fn check_history(&self, last: &BTreeMap<Bytes, Option<Revision>>) -> OracleResult {
@@ -37,25 +33,27 @@ impl World {
         self.ask_oracles(|oracles| oracles.check_history(&history, last))
     }
 
-    /// Checks that all nodes agree on the membership. They must have applied the same entries.
-    pub(super) fn check_members(&self, statuses: Vec<Status>) -> OracleResult {
-        let rosters = statuses.into_iter().flat_map(|status| {
-            let shards = status.shards.into_iter();
-            shards.map(move |shard| (status.node, shard.roster))
-        });
-        let rosters: Vec<_> = rosters.collect();
-        self.ask_oracles(|oracles| oracles.check_members(&rosters))
+    /// Checks that the replicas of each group agree on the membership. They must have applied the same entries.
+    pub(super) fn check_members(&self, statuses: &[Status]) -> OracleResult {
+        let mut groups = BTreeMap::<ShardId, Vec<_>>::new();
+        for (node, replica) in replicas(statuses) {
+            let rosters = groups.entry(replica.shard).or_default();
+            rosters.push((node, replica.roster.clone()));
+        }
+        let check = |rosters: &Vec<_>| self.ask_oracles(|oracles| oracles.check_members(rosters));
+        groups.values().try_for_each(check)
     }
 
     /// Compares every store with the applied commands, then stops the nodes and verifies their files.
     pub(super) async fn audit(&self) -> OracleResult {
         let nodes = self.node_ids();
+        let agreed = self.ask_oracles(|oracles| oracles.revision_applied());
         for node in &nodes {
             while let Some(server) = self.server(*node) {
                 // A node that has found its state damaged starts again, and the reads of its former process never return.
                 tokio::select! {
                     biased;
-                    verdict = self.audit_store(*node, &server) => {
+                    verdict = self.audit_store(*node, &server, agreed) => {
                         verdict?;
                         break;
                     }
@@ -79,8 +77,8 @@ impl World {
     }
 
     /// Compares the store of `node` with the applied commands, at the latest revision and at past ones. A
-    /// damaged store may refuse to answer, but it must not answer wrongly.
-    async fn audit_store(&self, node: NodeId, server: &Node) -> OracleResult {
+    /// damaged store may refuse to answer, but it must not answer wrongly. All nodes have had the revision `agreed`.
+    async fn audit_store(&self, node: NodeId, server: &Node, agreed: Revision) -> OracleResult {
         let reader = server
             .stale(SHARD)
             .map_err(|error| unreadable(node, &error))?;
@@ -88,22 +86,21 @@ impl World {
         let past = (0..PAST_REVISIONS).map(|_| rng.between(reader.compacted(), reader.revision()));
         for at in [0].into_iter().chain(past) {
             let query = everything(at);
-            for attempt in 0.. {
-                let (revision, page) = match read_whole(&reader, &query).await {
-                    Ok(answer) => answer,
-                    // Compacted since the revision was chosen.
-                    Err(_) if at != 0 && at < reader.compacted() => break,
-                    Err(error) if self.may_be_unreadable(node, &error.to_string()) => return Ok(()),
-                    Err(error) => return Err(unreadable(node, &error)),
-                };
-                let is_latest = revision == self.ask_oracles(|oracles| oracles.revision_applied());
-                if is_latest || attempt == LATE_MAX {
-                    self.ask_oracles(|oracles| oracles.check_store(node, &query, revision, &page))?;
-                    break;
-                }
-                // A delayed request has just been applied, on this node or another one.
-                self.await_agreement(self.deadline()).await?;
+            let (revision, page) = match read_whole(&reader, &query).await {
+                Ok(answer) => answer,
+                // Compacted since the revision was chosen.
+                Err(_) if at != 0 && at < reader.compacted() => continue,
+                Err(error) if self.may_be_unreadable(node, &error.to_string()) => return Ok(()),
+                Err(error) => return Err(unreadable(node, &error)),
+            };
+            if revision < agreed {
+                let what = format!(
+                    "the store of {node} ends at revision {revision}, but the applied commands reach {agreed}"
+                );
+                return Err(Violation::new("AUD", what));
             }
+            self.await_oracles().await;
+            self.ask_oracles(|oracles| oracles.check_store(node, &query, revision, &page))?;
         }
         Ok(())
     }

@@ -82,7 +82,7 @@ impl World {
             })
         };
         while let Err(violation) = counted(has_caught_up()) {
-            self.pause_until(deadline, violation).await?;
+            self.pause_until(deadline, || violation).await?;
         }
         self.api.close_streams();
         let deadline = self.deadline() + SHORT_LEASE_S * 1_000_000;
@@ -91,16 +91,16 @@ impl World {
             let what = match (leases.first(), self.api.blocked_call()) {
                 (Some(lease), _) => format!("lease {} does not end", lease.id),
                 (None, Some(call)) => format!("{call} waits in an empty queue"),
+                _ if !self.is_judged() => "a shard does not reach its revisions".to_owned(),
                 (None, None) => return Ok(()),
             };
             for lease in leases.iter().filter(|lease| !lease.must_expire) {
                 let revoke = ApiRequest::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.id });
                 self.insist_on_call(self.slots()[0], revoke).await?;
             }
-            self.pause_until(
-                deadline,
-                Violation::new("LIVE", format!("after all faults ended, {what}")),
-            )
+            self.pause_until(deadline, || {
+                Violation::new("LIVE", format!("after all faults ended, {what}"))
+            })
             .await?;
         }
     }
@@ -163,7 +163,7 @@ impl World {
                 status.message(),
                 self.status_line()
             );
-            self.pause_until(deadline, Violation::new("LIVE", what))
+            self.pause_until(deadline, || Violation::new("LIVE", what))
                 .await?;
         }
     }
@@ -178,10 +178,14 @@ impl World {
     }
 
     /// Waits for the next poll. Errors: a server has failed, or `violation` after the deadline.
-    async fn pause_until(&self, deadline: u64, violation: Violation) -> OracleResult {
+    pub(crate) async fn pause_until(
+        &self,
+        deadline: u64,
+        violation: impl FnOnce() -> Violation,
+    ) -> OracleResult {
         self.check_servers()?;
         if self.now_us() > deadline {
-            return Err(violation);
+            return Err(violation());
         }
         tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
         Ok(())

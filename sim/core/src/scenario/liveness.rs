@@ -4,8 +4,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    node::Status,
-    types::{NodeId, Revision},
+    gateway::SHARD,
+    node::{Node, ShardStatus, Status},
+    types::{NodeId, Revision, ShardId},
 };
 use sisyphus_checker::history::{Call, Outcome};
 
@@ -65,15 +66,19 @@ impl World {
         // A server may have found its drive damaged only when it was asked.
         self.await_settled_members(deadline).await?;
         counted(self.await_removed(deadline).await)?;
+        self.await_placement().await?;
         self.await_convergence().await?;
         counted(self.await_backup(healed_us).await)?;
         self.finish_calls().await?;
+        self.check_redis().await?;
+        self.await_idle_shards().await?;
         let deadline = self.deadline();
         self.await_agreement(deadline).await?;
         counted(self.inspect().await)?;
         let last = self.read_all(deadline).await?;
+        self.check_redis_logins().await?;
         // Meanwhile a node may have proposed an entry of its own.
-        self.await_agreement(deadline).await?;
+        self.await_agreement(self.deadline()).await?;
         self.check_history(&last)?;
         counted(self.audit().await)
     }
@@ -208,9 +213,11 @@ impl World {
             self.check_servers()?;
             let statuses = self.statuses();
             let nodes = self.node_ids();
-            if statuses.len() == nodes.len() && is_settled(&statuses) {
-                counted(self.ask_oracles(|oracles| oracles.check_acknowledged(&nodes)))?;
-                return counted(self.check_members(statuses));
+            if statuses.len() == nodes.len() && is_settled(&statuses) && self.is_judged() {
+                let replicas =
+                    Vec::from_iter(replicas(&statuses).map(|(node, it)| (it.shard, node)));
+                counted(self.ask_oracles(|oracles| oracles.check_acknowledged(&replicas)))?;
+                return counted(self.check_members(&statuses));
             }
             if self.now_us() > deadline {
                 let status = self.status_line();
@@ -253,36 +260,45 @@ impl World {
         failures.next().map_or(Ok(()), Err)
     }
 
-    fn statuses(&self) -> Vec<Status> {
+    /// Returns the processes of the members that run.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = Node> {
         let nodes = self.node_ids().into_iter();
-        let servers = nodes.filter_map(|node| self.server(node));
-        servers.map(|server| server.status()).collect()
+        nodes.filter_map(|node| self.server(node))
     }
 
-    /// Returns the Raft status of all nodes in one line.
+    pub(super) fn statuses(&self) -> Vec<Status> {
+        self.servers().map(|server| server.status()).collect()
+    }
+
+    /// Returns the Raft status of all replicas, a line for each group.
     pub(super) fn status_line(&self) -> String {
-        let all = self.statuses();
-        let nodes = all.iter().flat_map(|status| {
-            status.shards.iter().map(|shard| {
-                let raft = &shard.raft;
-                format!(
-                    "{} is {:?} in term {} (last {}, commit {}, applied {})",
-                    status.node, raft.role, raft.term, raft.last, raft.commit, raft.applied
-                )
-            })
-        });
-        nodes.collect::<Vec<_>>().join("; ")
+        let statuses = self.statuses();
+        let mut groups = BTreeMap::<ShardId, Vec<String>>::new();
+        for (node, replica) in replicas(&statuses) {
+            let raft = &replica.raft;
+            groups.entry(replica.shard).or_default().push(format!(
+                "{node} is {:?} in term {} (last {}, commit {}, applied {})",
+                raft.role, raft.term, raft.last, raft.commit, raft.applied
+            ));
+        }
+        let line = |(shard, replicas): (ShardId, Vec<String>)| match shard {
+            SHARD => replicas.join("; "),
+            _ => format!("\n{shard}: {}", replicas.join("; ")),
+        };
+        groups.into_iter().map(line).collect()
     }
 }
 
-/// Returns whether all replicas have applied the same last entry.
+/// Returns the replicas of all nodes.
+pub(super) fn replicas(statuses: &[Status]) -> impl Iterator<Item = (NodeId, &ShardStatus)> {
+    (statuses.iter()).flat_map(|status| status.shards.iter().map(|replica| (status.node, replica)))
+}
+
+/// Returns whether the replicas of each group have applied the same last entry.
 fn is_settled(statuses: &[Status]) -> bool {
-    let mut shards = statuses.iter().flat_map(|status| &status.shards);
-    let Some(first) = shards.next().map(|shard| shard.raft.last.index) else {
-        return false;
-    };
-    let applied = statuses.iter().flat_map(|status| &status.shards);
-    applied
-        .map(|shard| (shard.raft.last.index, shard.raft.applied))
-        .all(|ends| ends == (first, first))
+    let mut ends = BTreeMap::new();
+    replicas(statuses).all(|(_, replica)| {
+        let end = *ends.entry(replica.shard).or_insert(replica.raft.last.index);
+        replica.raft.last.index == end && replica.raft.applied == end
+    })
 }

@@ -4,13 +4,14 @@
 //!    the phase continues with another cluster.
 //! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
-//!    Every stream and every blocking call makes progress ([`calls`]).
+//!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
 
 mod audit;
 mod calls;
 mod liveness;
 mod partial_heal;
+mod placement;
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,9 +21,9 @@ use serde_json::json;
 use crate::{
     client::{LIBRARY_CLIENT, SimClient, run_library_client},
     oracle::Oracles,
-    plan::Plan,
+    plan::{ClientRole, Plan},
     trace::EventSource,
-    world::{ApiClient, Notes, RunOutcome, World},
+    world::{ApiClient, Notes, RedisClient, RunOutcome, World},
 };
 
 /// The interval between two checks whether the run has failed, while no client works.
@@ -79,6 +80,9 @@ impl World {
         for number in self.plan.clients() {
             let (machine, world) = (self.client_machine(number), self.clone());
             match self.plan.api.role(number) {
+                Some(ClientRole::Redis) => {
+                    clients.push(machine.spawn(RedisClient::new(world, number).run()));
+                }
                 // Its last call may wait until the faults have ended.
                 Some(role) => drop(
                     machine.spawn(

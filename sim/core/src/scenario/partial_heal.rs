@@ -48,6 +48,9 @@ impl World {
         for _ in 0..rng.between(1, most) {
             left_out.insert(others.swap_remove(rng.below(others.len() as u64) as usize));
         }
+        if !self.shards_can_do_without(&left_out) {
+            return None;
+        }
         // A founder that has never started stays away.
         let absent = nodes.iter().find(|node| self.progress(**node).starts == 0);
         if let Some(node) = absent {

@@ -82,13 +82,13 @@ impl CallHandler {
         last
     }
 
-    fn tell(&self, event: CallEvent<'_>) {
+    fn tell(&self, event: CallEvent) {
         self.world.call_event(self.id, event);
     }
 
     fn begin(&self) {
         let (gateway, operation) = (&self.services.gateway, &self.operation);
-        self.tell(CallEvent::Began(&CallFacts {
+        self.tell(CallEvent::Began(Box::new(CallFacts {
             node: self.node,
             cluster: self.world.cluster_id(),
             limits: gateway.limits().clone(),
@@ -99,7 +99,8 @@ impl CallHandler {
             has_leader: gateway.has_leader(),
             is_leader_absent: gateway.is_leader_absent(),
             has_whole_ranges: gateway.has_whole_ranges(),
-        }));
+            may_have_shards: self.world.plan.shards > 1,
+        })));
     }
 
     fn request(&self) -> Request<ApiRequest> {
@@ -151,8 +152,8 @@ impl CallHandler {
         let server = wants_roster.then(|| self.world.server(self.node)).flatten();
         let roster = server.and_then(|server| Some(server.roster(SHARD).ok()?.borrow().clone()));
         self.tell(CallEvent::Answered {
-            result: &result,
-            roster: roster.as_ref(),
+            result: Box::new(result.clone()),
+            roster: roster.map(Box::new),
         });
         *last = Some(result);
     }
@@ -168,7 +169,7 @@ impl CallHandler {
         let send = pin!(async move {
             let deliver = |message: &ApiRequest| {
                 if sender.try_send(message.clone()).is_ok() {
-                    self.tell(CallEvent::Received(message));
+                    self.tell(CallEvent::Received(Box::new(message.clone())));
                 }
             };
             deliver(&operation.request);
@@ -228,6 +229,8 @@ impl CallHandler {
     ) -> Option<Result<ApiResponse, Status>> {
         let (world, plan, gateway) = (&self.world, &self.world.plan, &self.services.gateway);
         let delay_max = match self.operation.request {
+            // The events of shards may come from other nodes, and wait for all leaders.
+            _ if plan.shards > 1 => None,
             ApiRequest::Watch(_) if !plan.faults.iter().any(slows_nodes) => Some(WATCH_DELAY_MAX),
             // `buggify` turns reads away.
             ApiRequest::Observe(_) if plan.faults.is_empty() && !plan.buggify => {

@@ -10,23 +10,23 @@ use std::sync::Arc;
 use sisyphus::{
     config::Limits,
     env::Disk,
-    gateway::SHARD,
     machine::Machine,
     node::{LogStore, look},
-    types::NodeId,
+    types::{NodeId, ShardId},
 };
 
 use super::World;
 use crate::{
     disk::Drive,
     oracle::{RecoveryCheck, Violation},
-    stored_state::{LOG_DIR, STORE_DIR},
+    stored_state::{LOG_DIR, store_dir},
 };
 
 /// A disk image that waits for its recovery.
 pub(super) struct CrashImage {
     node: NodeId,
-    expected: Box<dyn RecoveryCheck>,
+    /// The demands on each replica, beginning with the system group.
+    expected: Vec<(ShardId, Box<dyn RecoveryCheck>)>,
     drive: Drive,
 }
 
@@ -44,10 +44,12 @@ impl World {
         if self.plan.cluster > 0 && self.progress(node).starts == 0 {
             return;
         }
+        let shards = self.shards_on(node);
         let monitor = self.monitor.lock();
+        let demand = |shard: &ShardId| (*shard, monitor.oracles.recovery_check(*shard, node));
         let images = (1..=self.plan.images).map(|number| CrashImage {
             node,
-            expected: monitor.oracles.recovery_check(SHARD, node),
+            expected: shards.iter().map(demand).collect(),
             drive: drive.image(number),
         });
         let images = images.collect();
@@ -62,7 +64,7 @@ impl World {
             expected,
             drive,
         } = image;
-        let recovered = recover(drive.boot(), &self.limits(node), expected.as_ref()).await;
+        let recovered = recover(drive.boot(), &self.limits(node), &expected).await;
         if let Err(why) = recovered {
             let what = format!("in a possible disk image of {node} after a power loss: {why}");
             self.report(Violation::new("PROM", what));
@@ -73,25 +75,29 @@ impl World {
 async fn recover(
     disk: Arc<dyn Disk>,
     limits: &Limits,
-    expected: &dyn RecoveryCheck,
+    expected: &[(ShardId, Box<dyn RecoveryCheck>)],
 ) -> Result<(), String> {
     let known = look(disk.as_ref())
         .await
         .map_err(|error| error.to_string())?;
-    if known.is_none() && expected.allows_empty() {
+    if known.is_none() && expected.iter().all(|(_, it)| it.allows_empty()) {
         return Ok(());
     }
     let store = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await;
     let (_store, mut logs) = store.map_err(|error| error.to_string())?;
-    let log = logs.remove(&SHARD).unwrap_or_default();
-    expected.check(&log)?;
-    let machine = Machine::open(disk, STORE_DIR, limits).await;
-    let machine = machine.map_err(|error| error.to_string())?;
-    let (base, applied) = (log.base.at, machine.applied());
-    match applied.index < base.index {
-        true => Err(format!(
-            "the log begins after {base}, the state machine ends at {applied}"
-        )),
-        false => Ok(()),
+    for (shard, expected) in expected {
+        let log = logs.remove(shard).unwrap_or_default();
+        expected
+            .check(&log)
+            .map_err(|why| format!("{shard}: {why}"))?;
+        let machine = Machine::open(disk.clone(), &store_dir(*shard), limits).await;
+        let applied = machine.map_err(|error| error.to_string())?.applied();
+        let base = log.base.at;
+        if applied.index < base.index {
+            return Err(format!(
+                "the log of {shard} begins after {base}, the state machine ends at {applied}"
+            ));
+        }
     }
+    Ok(())
 }

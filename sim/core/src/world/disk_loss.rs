@@ -34,7 +34,12 @@ impl World {
 
     fn wipe(&self, node: NodeId) {
         self.drives[&node].wipe();
-        self.monitor.lock().oracles.drive_emptied(node);
+        let mut monitor = self.monitor.lock();
+        monitor.oracles.drive_emptied(node);
+        for group in monitor.groups.values_mut() {
+            group.holders.remove(&node);
+        }
+        drop(monitor);
         let detail = || json!({ "text": format!("the disk of {node} is wiped") });
         self.note(EventSource::World, "disk-wiped", &[node.0], detail);
     }

@@ -129,6 +129,13 @@ impl World {
         self.with_node(node, |state| state.sim_node)
     }
 
+    /// Returns the zone of the machine of `node`; empty if there are none.
+    pub(crate) fn zone(&self, node: NodeId) -> String {
+        let machine = self.with_node(node, |state| state.machine);
+        let zone = machine.0.checked_rem(self.plan.zones);
+        zone.map_or_else(String::new, |zone| format!("zone-{zone}"))
+    }
+
     /// Returns the present address of a machine for peers. `name` is that of its first node.
     fn peer_address(&self, machine: NodeId, name: &str) -> String {
         let moves = self.fleet.lock().moves.get(&machine).copied();

@@ -10,9 +10,9 @@ use std::{sync::Arc, time::Duration};
 use sisyphus::{
     gateway::SHARD,
     lsm,
-    node::{Event, Node},
+    node::{Event, Node, ShardStatus},
     raft::Body,
-    types::NodeId,
+    types::{NodeId, ShardId},
 };
 
 use super::World;
@@ -20,7 +20,7 @@ use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::{OracleResult, Resources, Violation},
-    stored_state::{LOG_DIR, STORE_DIR},
+    stored_state::{LOG_DIR, store_dir},
 };
 
 /// The interval between two inspections of all nodes, in milliseconds.
@@ -79,6 +79,7 @@ pub(super) struct Sampler {
 /// An image of a store that waits for its verification.
 pub(super) struct StoreImage {
     node: NodeId,
+    shard: ShardId,
     drive: Drive,
 }
 
@@ -120,12 +121,14 @@ impl Sampler {
 
 impl World {
     /// Takes an image of a part of a node's disk.
-    pub(super) fn take_image(&self, node: NodeId, part: DiskPart) {
+    pub(super) fn take_image(&self, node: NodeId, shard: ShardId, part: DiskPart) {
         match part {
             DiskPart::Log => self.take_crash_images(node),
             DiskPart::Store if self.is_sound(node) => {
                 let drive = self.drives[&node].image(STORE_IMAGE);
-                self.store_images.lock().push(StoreImage { node, drive });
+                self.store_images
+                    .lock()
+                    .push(StoreImage { node, shard, drive });
             }
             DiskPart::Store => {}
         }
@@ -144,59 +147,70 @@ impl World {
     /// Checks the resources and the settings of all nodes, and verifies the images of stores taken since the last inspection.
     pub(crate) async fn inspect(&self) -> OracleResult {
         for node in self.node_ids() {
-            if let Some(used) = self
-                .server(node)
-                .and_then(|server| self.resources(node, &server))
-            {
+            let Some(server) = self.server(node) else {
+                continue;
+            };
+            for replica in &server.status().shards {
+                let used = self.resources(&server, replica);
                 self.ask_oracles(|oracles| oracles.check_resources(node, &used))?;
             }
-        }
-        for node in self.node_ids() {
-            if let Some(Ok(reader)) = self.server(node).map(|server| server.stale(SHARD)) {
+            if let Ok(reader) = server.stale(SHARD) {
                 self.ask_oracles(|oracles| oracles.check_settings(node, &reader))?;
             }
         }
         let images = std::mem::take(&mut *self.store_images.lock());
-        for StoreImage { node, drive } in images {
-            self.verify_files(node, &drive, "if it lost power now")
+        for StoreImage { node, shard, drive } in images {
+            self.verify_files(node, shard, &drive, "if it lost power now")
                 .await?;
         }
         Ok(())
     }
 
-    fn resources(&self, node: NodeId, server: &Node) -> Option<Resources> {
-        let status = server.status();
-        let shard = status.shards.first()?;
+    fn resources(&self, server: &Node, replica: &ShardStatus) -> Resources {
+        let (node, shard) = (server.id(), replica.shard);
         let drive = &self.drives[&node];
-        let tables = shard.lsm.num_sstables;
+        let tables = replica.lsm.num_sstables;
         let mut inspected = self.inspected_tables.lock();
-        let most = inspected.entry(node).or_default();
+        let most = inspected.entry((node, shard)).or_default();
         let replaced_tables = *most;
         *most = tables.max(*most);
         // The unused part of a value file is that of a replaced table, whose removal is pending.
-        let unused = server.stale(SHARD).map_or(0, |it| it.unused_value_bytes());
-        Some(Resources {
-            entries: (shard.raft.last.index + 1).saturating_sub(shard.raft.first),
+        let unused = server.stale(shard).map_or(0, |it| it.unused_value_bytes());
+        let groups = (0..=self.plan.shards).map(|number| self.plan.group(number));
+        let others = groups.filter(|other| *other != shard);
+        let other_files = others.map(|other| drive.usage(&store_dir(other)).files);
+        Resources {
+            entries: (replica.raft.last.index + 1).saturating_sub(replica.raft.first),
             log: drive.usage(LOG_DIR),
-            memtables: shard.lsm.memtable_bytes,
+            memtables: replica.lsm.memtable_bytes,
             tables,
             replaced_tables,
-            table_bytes: shard.lsm.level_bytes.iter().sum::<u64>() - unused,
-            versions: shard.lsm.table_entries + shard.lsm.table_range_tombstones,
-            store: drive.usage(STORE_DIR),
-            open_files: drive.open_files(),
-        })
+            table_bytes: replica.lsm.level_bytes.iter().sum::<u64>() - unused,
+            versions: replica.lsm.table_entries + replica.lsm.table_range_tombstones,
+            store: drive.usage(&store_dir(shard)),
+            open_files: drive.open_files().saturating_sub(other_files.sum()),
+        }
     }
 
-    /// Stops `node`, and verifies the files of its store.
+    /// Stops `node`, and verifies the files of its stores.
     pub(crate) async fn stop_and_verify(&self, node: NodeId) -> OracleResult {
+        let shards = self.shards_on(node);
         self.stop(node);
-        self.verify_files(node, &self.drives[&node], "in the end")
-            .await
+        for shard in shards {
+            self.verify_files(node, shard, &self.drives[&node], "in the end")
+                .await?;
+        }
+        Ok(())
     }
 
-    async fn verify_files(&self, node: NodeId, drive: &Drive, when: &str) -> OracleResult {
-        let report = lsm::verify(drive.boot(), STORE_DIR).await;
+    async fn verify_files(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        drive: &Drive,
+        when: &str,
+    ) -> OracleResult {
+        let report = lsm::verify(drive.boot(), &store_dir(shard)).await;
         let report = report.map_err(|error| unreadable(node, &error))?;
         self.ask_oracles(|oracles| oracles.check_files(node, when, &report))
     }

@@ -19,10 +19,12 @@
 //! * [`processes`] stops and starts processes; [`server`] is the process itself; [`peer_links`] filters frames
 //!   between peers, whose addresses may change; [`strangers`] imitate peers.
 //! * [`membership`] adds, removes and replaces members; [`disk_loss`] empties a disk and waits for the node's return.
+//! * [`shards`]: the operators who split the cluster and place its replicas; [`groups`]: what is known of each Raft group.
 //! * [`inspections`] check the resources and the disks of nodes while they run; [`crash_images`] recovers disk
 //!   images that a crash might have left.
 //! * [`api_client`]: a client of the whole API, with a role and one operation at a time; [`api_handler`]: the server's end of
 //!   its call, where the oracles see each response, even one that is lost afterwards.
+//! * [`redis`]: the clients of the Redis protocol.
 //! * [`client_link`]: the faults of the network between all clients and their servers.
 //! * [`backups`]: the object store, and restores; [`disasters`]: the loss of the cluster, and its successor.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
@@ -39,6 +41,7 @@ mod disasters;
 mod disk_loss;
 mod failure_policy;
 mod fleet;
+mod groups;
 pub(crate) mod inspections;
 mod membership;
 mod monitor;
@@ -46,7 +49,9 @@ mod nemesis;
 mod outcome;
 mod peer_links;
 mod processes;
+mod redis;
 mod server;
+mod shards;
 mod strangers;
 mod triggers;
 
@@ -60,10 +65,17 @@ use madsim::{
     time::TimeHandle,
 };
 use parking_lot::Mutex;
-use sisyphus::{env::Clock, node::Node, types::NodeId};
+use sisyphus::{
+    env::Clock,
+    node::Node,
+    types::{NodeId, ShardId},
+};
 use sisyphus_checker::history::Recorder;
 
-pub(crate) use self::api_client::{ApiClient, ApiState};
+pub(crate) use self::{
+    api_client::{ApiClient, ApiState},
+    redis::{RedisClient, RedisFrontEnd},
+};
 use self::{
     fleet::Fleet, inspections::StoreImage, monitor::Monitor, nemesis::Nemesis,
     processes::ManagedNode, triggers::StateTriggers,
@@ -102,13 +114,16 @@ pub(crate) struct World {
     fleet: Mutex<Fleet>,
     /// Images of stores that wait for their inspection.
     store_images: Mutex<Vec<StoreImage>>,
-    /// The highest number of live tables of each node at its inspections.
-    inspected_tables: Mutex<BTreeMap<NodeId, u64>>,
+    /// The highest number of live tables of each replica at its inspections.
+    inspected_tables: Mutex<BTreeMap<(NodeId, ShardId), u64>>,
     /// The record of the run, shared with the caller.
     notes: Notes,
     burst_client: BurstClient,
     /// The state of the clients of the whole API.
     pub api: ApiState,
+    /// What the Redis clients have done and seen.
+    redis: Mutex<redis::StringLedger>,
+    shards: Mutex<shards::ShardOperators>,
     backups: Mutex<backups::Backups>,
     disasters: disasters::Disasters,
     bursts: Mutex<Bursts>,
@@ -162,6 +177,8 @@ impl World {
                 monitor: Mutex::new(Monitor::new(&plan, notes.lines.clone(), oracles)),
                 nodes: Mutex::default(),
                 api: ApiState::default(),
+                redis: Mutex::new(redis::StringLedger::new(&plan)),
+                shards: Mutex::default(),
                 backups: Mutex::default(),
                 disasters: disasters::Disasters::default(),
                 bursts: Mutex::default(),

@@ -2,21 +2,23 @@
 //! faults.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     sync::{Arc, Weak},
+    time::Duration,
 };
 
 use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
-    machine::Txn,
+    machine::{EntryOutcome, Machine, Txn},
     node::{Event, Observer},
-    types::{Certainty, Index, LogPosition, NodeId, RequestId, Revision, ShardId, Term},
+    types::{Certainty, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 
 use super::{
     World,
+    groups::GroupRecord,
     inspections::Sampler,
     outcome::OperationCounts,
     triggers::{EventTriggers, events_of_disk, events_of_replica},
@@ -26,14 +28,18 @@ use crate::{
     coverage,
     disk::{DiskEvent, Hook},
     oracle::{
-        Oracles, Violation,
+        OracleResult, Oracles, Violation,
         calls::{CallEvent, CallId},
         exchange::{Exchange, NodeProgress},
+        executions::Execution,
     },
     plan::Plan,
     rare,
     trace::{EventSource, Journal, Lines, ReplicaEvent},
 };
+
+/// The interval at which a task looks whether the oracles have caught up.
+const ORACLES_POLL: Duration = Duration::from_millis(10);
 
 /// The record of a run, its oracles, and its event counters.
 pub(crate) struct Monitor {
@@ -51,12 +57,8 @@ pub(crate) struct Monitor {
     pub triggers: EventTriggers,
     sampler: Sampler,
     seed: u64,
-    /// The leader of the highest term.
-    leader: Option<(Term, NodeId)>,
-    /// The last leader before that on another node.
-    former_leader: Option<NodeId>,
-    /// The highest index that any replica committed.
-    committed: Index,
+    /// The Raft groups that have had a replica.
+    pub groups: BTreeMap<ShardId, GroupRecord>,
     /// Faults may destroy more than the cluster tolerates, so the oracles see neither events nor replies.
     beyond: bool,
 }
@@ -73,9 +75,7 @@ impl Monitor {
             triggers: EventTriggers::new(plan),
             sampler: Sampler::new(plan.closely),
             seed: plan.seed,
-            leader: None,
-            former_leader: None,
-            committed: 0,
+            groups: BTreeMap::new(),
             beyond: plan.beyond,
         }
     }
@@ -89,26 +89,16 @@ impl Monitor {
         event: &Event<'_>,
     ) -> Vec<usize> {
         let told = ReplicaEvent::new(event);
+        let detail = || {
+            let mut detail = told.detail();
+            detail["shard"] = shard.0.into();
+            detail
+        };
         let source = EventSource::Node(node);
-        (self.journal).note(now_us, source, told.kind, &told.numbers, || told.detail());
-        if let Event::Leader { term } = event {
-            let before = self.leader;
-            self.leader = before.max(Some((*term, node)));
-            if let (Some((_, before)), Some((_, latest))) = (before, self.leader)
-                && before != latest
-            {
-                self.former_leader = Some(before);
-            }
-        }
-        self.rare.event(node, event);
-        if !self.beyond
-            && let Err(violation) = self.oracles.event(now_us, node, shard, event)
-        {
-            self.report(now_us, violation);
-        }
-        if let Event::Committed { index } = event {
-            self.committed = self.committed.max(*index);
-        }
+        (self.journal).note(now_us, source, told.kind, &told.numbers, detail);
+        self.groups.entry(shard).or_default().observe(node, event);
+        self.rare.event(node, shard, event);
+        self.check(now_us, |oracles| oracles.event(now_us, node, shard, event));
         let mut triggered = Vec::new();
         for kind in events_of_replica(event).into_iter().flatten() {
             triggered.extend(self.triggers.count(now_us, node, kind));
@@ -134,9 +124,13 @@ impl Monitor {
         triggered
     }
 
-    /// Returns whether at least `count` of `nodes` hold everything that is committed, durably and identically.
-    pub fn is_committed_on(&self, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
-        (self.oracles).is_durable_on(SHARD, self.committed, nodes, count)
+    /// Runs a check of the oracles and records its violation, unless the run is beyond the fault budget.
+    fn check(&mut self, now_us: u64, check: impl FnOnce(&mut dyn Oracles) -> OracleResult) {
+        if !self.beyond
+            && let Err(violation) = check(self.oracles.as_mut())
+        {
+            self.report(now_us, violation);
+        }
     }
 
     /// Records a violation. The first one is the verdict.
@@ -150,30 +144,28 @@ impl Monitor {
         self.violated_us.get_or_insert(now_us);
         self.violation.get_or_insert(violation);
     }
-
-    /// Returns the last leader on another node than the present one.
-    pub fn former_leader(&self) -> Option<NodeId> {
-        self.former_leader
-    }
-
-    /// Returns the leader of the highest term so far.
-    pub fn leader(&self) -> Option<NodeId> {
-        self.leader.map(|(_, node)| node)
-    }
 }
 
 /// The observer of one process. Events that arrive after the end of the process are ignored.
 pub(super) struct ProcessObserver {
     world: Weak<World>,
+    node: NodeId,
     incarnation: u64,
 }
 
 impl ProcessObserver {
-    pub fn new(world: &Arc<World>, incarnation: u64) -> Self {
+    pub fn new(world: &Arc<World>, node: NodeId, incarnation: u64) -> Self {
         ProcessObserver {
             world: Arc::downgrade(world),
+            node,
             incarnation,
         }
+    }
+
+    /// Returns the world, while the process runs.
+    fn world(&self) -> Option<Arc<World>> {
+        let world = self.world.upgrade();
+        world.filter(|world| world.is_alive(self.node, self.incarnation))
     }
 }
 
@@ -191,17 +183,55 @@ impl Observer for ProcessObserver {
 
     fn submitted(&self, command: &Bytes) {
         if let (Some(call), Some(world)) = (current_call(), self.world.upgrade()) {
-            world.call_event(call, CallEvent::Submitted(command));
+            world.call_event(call, CallEvent::Submitted(command.clone()));
         }
     }
 
-    fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
-        let Some(world) = self.world.upgrade() else {
+    fn executed(&self, shard: ShardId, data: &Bytes, outcome: &EntryOutcome, after: &Machine) {
+        let Some(world) = self.world() else {
             return;
         };
-        if !world.is_alive(node, self.incarnation) {
+        let mut monitor = world.monitor.lock();
+        let group = monitor.groups.entry(shard).or_default();
+        if after.applied().index <= group.executed {
             return;
         }
+        let execution = Execution::new(shard, data, outcome, after);
+        group.executed = execution.at.index;
+        group.membership.clone_from(&execution.membership);
+        let now_us = world.now_us();
+        monitor.check(now_us, |oracles| oracles.executed(now_us, execution));
+    }
+
+    fn reserved(&self, at: LogPosition, commands: Vec<Bytes>) {
+        if let Some(world) = self.world.upgrade() {
+            world.monitor.lock().oracles.reserved(at, commands);
+        }
+    }
+
+    fn removes_replica(&self, shard: ShardId) {
+        let Some(world) = self.world() else {
+            return;
+        };
+        let (node, detail) = (
+            self.node,
+            || json!({ "shard": shard.0, "text": "removes its replica" }),
+        );
+        world.note(EventSource::Node(node), "replica-removed", &[], detail);
+        world.check(|oracles| oracles.replica_removed(node, shard));
+        let mut monitor = world.monitor.lock();
+        monitor
+            .groups
+            .entry(shard)
+            .or_default()
+            .holders
+            .remove(&node);
+    }
+
+    fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
+        let Some(world) = self.world() else {
+            return;
+        };
         world.net.observe(node, &event);
         let now = world.now_us();
         let (triggered, inspected) = {
@@ -211,7 +241,7 @@ impl Observer for ProcessObserver {
             (triggered, monitor.sampler.selects(seed, &event))
         };
         if let Some(part) = inspected {
-            world.take_image(node, part);
+            world.take_image(node, shard, part);
         }
         for fault in triggered {
             world.inject(fault, Some(node));
@@ -246,25 +276,51 @@ impl World {
 
     /// Records a reply that a client received.
     pub fn replied(&self, exchange: &Exchange<'_>) {
-        let now = self.now_us();
-        let mut monitor = self.monitor.lock();
-        monitor.rare.answered(exchange);
-        if !monitor.beyond
-            && let Err(violation) = monitor.oracles.reply(exchange)
-        {
-            monitor.report(now, violation);
-        }
+        self.monitor.lock().rare.answered(exchange);
+        self.check(|oracles| oracles.reply(exchange));
     }
 
     /// Records a step of a call of the whole API.
-    pub fn call_event(&self, call: CallId, event: CallEvent<'_>) {
-        let now = self.now_us();
-        let mut monitor = self.monitor.lock();
-        if !monitor.beyond
-            && let Err(violation) = monitor.oracles.call(now, call, event)
+    pub fn call_event(&self, call: CallId, event: CallEvent) {
+        self.check(|oracles| oracles.call(self.now_us(), call, event));
+    }
+
+    /// Runs a check that the oracles remember, and records its violation.
+    pub fn check(&self, check: impl FnOnce(&mut dyn Oracles) -> OracleResult) {
+        self.monitor.lock().check(self.now_us(), check);
+    }
+
+    /// Returns true if the oracles have judged all that has happened so far.
+    pub fn is_judged(&self) -> bool {
+        self.ask_oracles(|oracles| oracles.judged()) >= self.group(SHARD).executed
+    }
+
+    /// Waits until the oracles have judged all that has happened so far, or the run has failed.
+    pub async fn await_oracles(&self) {
+        let index = self.group(SHARD).executed;
+        while self.ask_oracles(|oracles| oracles.judged()) < index
+            && !self.has_failed()
+            && !self.plan.beyond
         {
-            monitor.report(now, violation);
+            tokio::time::sleep(ORACLES_POLL).await;
         }
+    }
+
+    /// Returns the system group, and the data shards of which `node` has a replica.
+    pub fn shards_on(&self, node: NodeId) -> Vec<ShardId> {
+        let monitor = self.monitor.lock();
+        let data = monitor.groups.range(ShardId(1)..);
+        let held = data.filter(|(_, group)| group.holders.contains(&node));
+        [SHARD]
+            .into_iter()
+            .chain(held.map(|(shard, _)| *shard))
+            .collect()
+    }
+
+    /// Returns what is known of a group.
+    pub fn group(&self, shard: ShardId) -> GroupRecord {
+        let group = self.monitor.lock().groups.get(&shard).cloned();
+        group.unwrap_or_default()
     }
 
     /// Records that a client was told that its write has no effect.

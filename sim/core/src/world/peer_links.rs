@@ -126,7 +126,7 @@ impl Inbound for PeerReceiver {
         match self.accept(from, process, &sender) {
             Ok(()) => {
                 sender.accepted_by(self.node);
-                if !frame.is_empty() {
+                if !frame.is_empty() && !world.is_shard_cut([from, self.node], &frame) {
                     self.server.deliver(from, frame);
                 }
             }

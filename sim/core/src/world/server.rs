@@ -33,7 +33,7 @@ use sisyphus::{
 };
 
 use super::{
-    World,
+    RedisFrontEnd, World,
     fleet::{LaunchSpec, address_of},
     monitor::ProcessObserver,
     peer_links::{PeerReceiver, PeerSender, open_streams},
@@ -174,7 +174,7 @@ impl Process {
                 ..node_config(&config, &local)
             },
             config: config.clone(),
-            zone: String::new(),
+            zone: world.zone(node),
             local,
             directory: directory.clone(),
             environment: Environment {
@@ -182,7 +182,11 @@ impl Process {
                 transport: transport.clone(),
                 clock: self.clock.clone(),
                 rng: self.rng.fork("host"),
-                observer: Some(Arc::new(ProcessObserver::new(world, self.incarnation))),
+                observer: Some(Arc::new(ProcessObserver::new(
+                    world,
+                    node,
+                    self.incarnation,
+                ))),
             },
             dialer: self.dialer("presence"),
             listed_url: None,
@@ -224,13 +228,18 @@ impl Process {
             tasks.spawn(send_test_commands(world, host.clone(), clock.clone()));
         }
         let (closes, stopping) = watch::channel(false);
-        let frontend = self.frontend(&config, gateway).await;
-        let services = Arc::new(Services::new(
+        let auth = self.authenticator(&config, gateway).await;
+        let redis = (world.plan.has_redis())
+            .then(|| RedisFrontEnd::new(gateway, auth.clone(), clock, &self.rng));
+        let frontend = Frontend::new(
             gateway.clone(),
-            frontend,
-            directory,
-            stopping,
-        ));
+            auth,
+            config.cluster_id(),
+            node,
+            &config.limits,
+        );
+        let services = Services::new(gateway.clone(), frontend, directory, stopping, redis);
+        let services = Arc::new(services);
         world.with_node(node, |state| state.service = Some(services.clone()));
         world.api.serves(node);
         let serving = tonic::transport::Server::builder()
@@ -259,13 +268,11 @@ impl Process {
         }
     }
 
-    async fn frontend(&self, config: &Config, gateway: &Gateway) -> Frontend {
+    async fn authenticator(&self, config: &Config, gateway: &Gateway) -> Authenticator {
         let tokens = Tokens::load(&config.auth, &self.clock).await;
         let tokens = tokens.expect("a plan's tokens are valid");
         let passwords = Passwords::new(config.auth.bcrypt_cost);
-        let auth = Authenticator::new(gateway.clone(), tokens, passwords);
-        let cluster = config.cluster_id();
-        Frontend::new(gateway.clone(), auth, cluster, self.node, &config.limits)
+        Authenticator::new(gateway.clone(), tokens, passwords)
     }
 
     /// Returns the newest cluster version that the process supports.

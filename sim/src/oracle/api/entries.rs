@@ -3,15 +3,18 @@
 use bytes::Bytes;
 use sisyphus::{
     machine::{AuthChange, Caller, Command, Outcome, Refusal, Request, tag_of_command},
-    types::LogPosition,
+    types::{LogPosition, Revision},
 };
 use sisyphus_sim_core::{api::ApiRequest, oracle::Violation, trace::describe_difference};
 
 use super::{requests, window::CallWindow};
+use crate::oracle::reference::StoreMoment;
 
 /// An entry that a call has caused.
 pub(super) struct CausedEntry {
     pub at: LogPosition,
+    /// The revision before its changes, if it has any; otherwise that of its reply.
+    pub before: Revision,
     /// The command, as the request means it.
     pub request: Request,
     pub outcome: Outcome,
@@ -35,11 +38,12 @@ pub(super) fn may_be_upkeep(command: &Bytes) -> bool {
 /// Checks a command that a call has caused: it names the caller, and has the effect that the request asks for.
 pub(super) fn caused_entry(
     window: &CallWindow<'_>,
+    before: StoreMoment<'_>,
     at: LogPosition,
     command: &Command,
     has_tag: bool,
 ) -> Result<CausedEntry, Violation> {
-    let (before, request) = (window.reference.at(at.index - 1), &window.facts.request);
+    let request = &window.facts.request;
     let (outcome, effect) = before.execute(&command.caller, &command.request);
     let has_effect = before.is_changed_by(&effect);
     let is_permitted = match (&command.caller, &command.request) {
@@ -57,8 +61,16 @@ pub(super) fn caused_entry(
             format!("entry {at} is executed for {:?}", command.caller),
         ));
     }
+    if before.shards().is_some() && outcome.is_ok() && !may_have_been_permitted(window, command) {
+        let what = format!("entry {at} uses a lease with keys that its caller may not write");
+        return Err(Violation::new("PERM", what));
+    }
     let mut entry = CausedEntry {
         at,
+        before: match &outcome {
+            Ok(reply) => reply.revision - Revision::from(!effect.changes.is_empty()),
+            Err(_) => before.revision(),
+        },
         request: command.request.clone(),
         outcome,
         has_effect,
@@ -92,4 +104,14 @@ pub(super) fn caused_entry(
         None => {}
     }
     Ok(entry)
+}
+
+/// Returns true if the caller of a command could write the keys of its leases at some time during the call.
+fn may_have_been_permitted(window: &CallWindow<'_>, command: &Command) -> bool {
+    let mut moments = window.reference.since(window.start.fresh);
+    moments.any(|moment| {
+        moment
+            .check_leases(&command.caller, &command.request)
+            .is_ok()
+    })
 }

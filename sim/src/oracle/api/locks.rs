@@ -285,7 +285,7 @@ impl ObserverState {
 /// Checks that nothing is left of what a call has created with these entries, unless another call has taken it over.
 pub(super) fn check_left(reference: &ReferenceStore, entries: &[CausedEntry]) -> OracleResult {
     for entry in entries.iter().filter(|entry| entry.has_effect) {
-        let revision = reference.at(entry.at.index).revision();
+        let revision = entry.before + 1;
         let changes = reference
             .change(revision)
             .filter(|_| matches!(entry.request, Request::Txn(_)));

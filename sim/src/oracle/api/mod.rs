@@ -145,42 +145,37 @@ impl ApiOracles {
         self.retention.stamped(at, now_us);
     }
 
-    /// Checks a step of a call. `applied` returns the last entry that a node has applied.
+    /// Checks a step of a call, whose node had then applied the entry `applied`.
     pub fn event(
         &mut self,
         reference: &ReferenceStore,
-        applied: impl Fn(NodeId) -> Index,
-        (now_us, id, event): (u64, CallId, CallEvent<'_>),
+        applied: Index,
+        (now_us, id, event): (u64, CallId, CallEvent),
     ) -> OracleResult {
         let start = |node| WindowStart {
-            local: applied(node),
-            caught_up: applied(node).max(self.started.get(&node).copied().unwrap_or(0)),
+            local: applied,
+            caught_up: applied.max(self.started.get(&node).copied().unwrap_or(0)),
             fresh: reference.applied(),
             began_us: now_us,
         };
         if let CallEvent::Began(facts) = event {
-            self.calls
-                .insert(id, CallRecord::new(facts.clone(), start(facts.node)));
+            let start = start(facts.node);
             self.logins.used(&facts.credential, now_us);
+            self.calls.insert(id, CallRecord::new(*facts, start));
             return Ok(());
         }
         let Some(call) = self.calls.get_mut(&id) else {
             return Ok(());
         };
         match event {
-            CallEvent::Received(ApiRequest::Watch(message)) => {
-                call.awaited = None;
-                call.watches.received(message, start(call.facts.node))
-            }
-            CallEvent::Waits => call.awaited = reference.revision_after(applied(call.facts.node)),
+            CallEvent::Received(message) => call.received(&message, start(call.facts.node)),
+            CallEvent::Waits => call.awaited = reference.revision_after(applied),
             CallEvent::Silent => return call.check_silence(reference),
-            CallEvent::Received(ApiRequest::LeaseKeepAlive(message)) => {
-                call.renewals.push((message.id, start(call.facts.node)));
-            }
-            CallEvent::Submitted(command) => self.submitted(id, command),
+            CallEvent::Submitted(command) => self.submitted(id, &command),
             CallEvent::Answered { result, roster } => {
                 let mut call = self.calls.remove(&id).expect("it was just found");
-                let checked = self.answered(reference, &mut call, (result, roster), now_us);
+                let answer = (result.as_ref(), roster.as_deref());
+                let checked = self.answered(reference, &mut call, answer, now_us);
                 self.calls.insert(id, call);
                 return checked;
             }
@@ -188,7 +183,7 @@ impl ApiOracles {
                 call.progress = CallProgress::Failed
             }
             CallEvent::Broken => call.progress = CallProgress::Broken,
-            CallEvent::Began(_) | CallEvent::Received(_) | CallEvent::Ended => {}
+            CallEvent::Began(_) | CallEvent::Ended => {}
         }
         Ok(())
     }
@@ -247,10 +242,20 @@ impl ApiOracles {
         data: &Bytes,
         now_us: u64,
     ) -> OracleResult {
+        let is_requested = self.commands.contains_key(data);
+        self.leases.applied(reference, is_requested, now_us)?;
+        (self.retention).applied(reference, (at, data), is_requested)
+    }
+
+    /// Checks the command that the reference store has just executed, within the entry at `at`.
+    pub fn executed(
+        &mut self,
+        reference: &ReferenceStore,
+        at: LogPosition,
+        data: &Bytes,
+        now_us: u64,
+    ) -> OracleResult {
         let senders = self.commands.get(data).cloned().unwrap_or_default();
-        self.leases
-            .applied(reference, !senders.is_empty(), now_us)?;
-        (self.retention).applied(reference, (at, data), !senders.is_empty())?;
         if senders.is_empty() {
             return Ok(());
         }
@@ -260,10 +265,10 @@ impl ApiOracles {
             let Some(call) = self.calls.get_mut(&id) else {
                 continue;
             };
-            if reference.is_repetition() {
+            let Some(before) = reference.before_last() else {
                 call.is_repeated = true;
                 continue;
-            }
+            };
             let window = CallWindow::new(
                 reference,
                 &call.facts,
@@ -271,7 +276,13 @@ impl ApiOracles {
                 &self.logins,
                 (false, now_us),
             );
-            let entry = caused_entry(&window, at, &command, tag_of_command(data).is_some());
+            let entry = caused_entry(
+                &window,
+                before,
+                at,
+                &command,
+                tag_of_command(data).is_some(),
+            );
             let checked = entry.and_then(|entry| {
                 if call.facts.request.is_blocking() {
                     self.locks.applied(reference, &entry)?;
@@ -344,6 +355,18 @@ impl CallRecord {
             awaited: None,
             watches: WatchStream::default(),
             observer: ObserverState::default(),
+        }
+    }
+
+    /// Records a message on its stream.
+    fn received(&mut self, message: &ApiRequest, start: WindowStart) {
+        match message {
+            ApiRequest::Watch(message) => {
+                self.awaited = None;
+                self.watches.received(message, start);
+            }
+            ApiRequest::LeaseKeepAlive(message) => self.renewals.push((message.id, start)),
+            _ => {}
         }
     }
 

@@ -148,16 +148,33 @@ impl ReadCheck<'_> {
         } else {
             start.fresh
         };
-        let mut expected = self.each_at_header(from, |moment, caller| {
+        // With shards, the keys of a node may be older than its users.
+        let may_lag = request.serializable && window.reference.now().shards().is_some();
+        let shown = natural(self.header.0.revision);
+        let answer = |moment: StoreMoment<'_>, caller: &Caller| {
             moment.users().check(caller, Access::Read, &query.keys)?;
+            let revision = match may_lag && moment.shards().is_some() {
+                true => shown
+                    .max(query.revision)
+                    .clamp(moment.compacted(), moment.revision()),
+                false => moment.revision(),
+            };
+            let mut query = query.clone();
+            if query.revision == 0 {
+                query.revision = revision;
+            }
             let whole = self
                 .header
-                .range(moment.revision(), &moment.read(&query, &selection)?);
+                .range(revision, &moment.read(&query, &selection)?);
             Ok(match window.facts.request {
                 ApiRequest::Range(_) => ApiResponse::Range(whole),
                 _ => ApiResponse::RangeStream(self.in_parts(whole)),
             })
-        });
+        };
+        let mut expected = match may_lag {
+            true => self.each(from, answer),
+            false => self.each_at_header(from, answer),
+        };
         if self.response.is_none() && query.keys.end != RangeEnd::Single && self.has_compacted() {
             expected.insert(0, Err(ExpectedError::compacted()));
         }

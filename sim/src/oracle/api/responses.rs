@@ -33,7 +33,8 @@ impl ApiOracles {
         roster: Option<&Roster>,
     ) -> OracleResult {
         let (facts, defects) = (window.facts, requests::defects(window.facts));
-        let lacks_leader = facts.requires_leader && facts.is_leader_absent;
+        // While only a data shard lacks its leader, a call that needs no wait may still succeed.
+        let lacks_leader = facts.requires_leader && facts.is_leader_absent && !facts.has_leader;
         let mut expected: Vec<RightAnswer> = defects.iter().cloned().map(Err).collect();
         if facts.requires_leader {
             expected.push(Err(ExpectedError::new(Code::Unavailable, NO_LEADER)));
@@ -72,6 +73,7 @@ impl ApiOracles {
             expected.extend(written(&check, call).into_iter().filter(Result::is_err));
         } else if window.may_admit() || response.is_none() {
             let mut served = written(&check, call);
+            served.extend(lease_denials(window));
             served.extend(check.expected());
             served.extend(self.leases.expected(&check, call)?);
             served.extend(self.locks.expected(&check, call));
@@ -136,6 +138,12 @@ fn check_header(
     // An event of a watch has its own revision, however old.
     let least = match response {
         Some(ApiResponse::Watch(watch)) if !watch.events.is_empty() => 1,
+        // Stale reads and watches are at the revision that all shards have reached.
+        Some(ApiResponse::Watch(_) | ApiResponse::Range(_) | ApiResponse::RangeStream(_))
+            if window.reference.now().shards().is_some() =>
+        {
+            1
+        }
         _ => window
             .reference
             .revision_after(window.start.local)
@@ -154,30 +162,40 @@ fn check_header(
     }
 }
 
+/// Returns the errors with which a node may refuse a request because of the keys of its leases, before it asks a shard.
+fn lease_denials(window: &CallWindow<'_>) -> Vec<RightAnswer> {
+    let request = requests::command(window.facts, &Request::Test(0));
+    let Some(request) = request.filter(|_| window.facts.may_have_shards) else {
+        return Vec::new();
+    };
+    let cases = window.cases(window.start.fresh);
+    let denials = cases.filter_map(|(moment, caller)| moment.check_leases(caller, &request).err());
+    denials.map(|error| Err(error.into())).collect()
+}
+
 /// Returns the responses that the entries of a call lead to.
 fn written(check: &ReadCheck<'_>, call: &CallRecord) -> Vec<RightAnswer> {
-    let (request, reference) = (&call.facts.request, check.window.reference);
+    let request = &call.facts.request;
     let responses = call.entries.iter().filter_map(|entry| {
         let reply = match &entry.outcome {
             Ok(reply) => reply,
             Err(refusal) => return Some(Err(refusal.clone().into())),
         };
         let mut header = check.header;
-        if matches!(
-            (request, &entry.request),
-            (
-                ApiRequest::Put(_) | ApiRequest::DeleteRange(_),
-                Request::Txn(_)
+        // The write of a data shard has the term that the node knows of the system group.
+        let is_whole = check.window.reference.at(entry.at.index).shards().is_none();
+        if is_whole
+            && matches!(
+                (request, &entry.request),
+                (
+                    ApiRequest::Put(_) | ApiRequest::DeleteRange(_),
+                    Request::Txn(_)
+                )
             )
-        ) {
+        {
             header.0.raft_term = entry.at.term;
         }
-        header.written(
-            request,
-            &entry.request,
-            reference.at(entry.at.index - 1).revision(),
-            reply,
-        )
+        header.written(request, &entry.request, entry.before, reply)
     });
     responses.collect()
 }

@@ -216,7 +216,8 @@ impl WatchStream {
         let next = Some(natural(request.start_revision))
             .filter(|start| *start > 0)
             .unwrap_or(revision + 1);
-        self.was_ahead |= next > revision + 1;
+        // With shards it may begin beyond the revision that all of them have reached.
+        self.was_ahead |= next > revision + 1 || opened.reference.now().shards().is_some();
         let watch = WatchState {
             request,
             keys,
@@ -277,9 +278,11 @@ impl WatchStream {
         let (revision, id) = (revision_of(&plain), plain.watch_id);
         if id == NO_WATCH {
             let (_, start) = self.take(|it| matches!(it, RequestUnion::ProgressRequest(_)))?;
-            ensure(revision >= reference.at(start.local).revision(), || {
-                "the revision is an old one".to_owned()
-            })?;
+            let may_lag = reference.now().shards().is_some();
+            ensure(
+                may_lag || revision >= reference.at(start.local).revision(),
+                || "the revision is an old one".to_owned(),
+            )?;
         } else {
             let watch = self.watches.get(&id).ok_or("there is no such watch")?;
             ensure(watch.request.progress_notify, || {

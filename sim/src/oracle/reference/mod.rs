@@ -3,9 +3,11 @@
 //! It applies each entry once, when the first replica does, and keeps every version and every state forever. SMS checks
 //! that all replicas apply the same entries. The other oracles compare responses and stores with this model.
 //!
+//! * [`entries`]: the execution of an entry of the system group, with the writes of the data shards at its revisions.
 //! * [`moment`]: the state after one entry, and the result that a request has there.
 //! * `txn`, `users`, `sessions`: the rules of transactions, of users, and of repeated requests.
 
+mod entries;
 mod moment;
 mod sessions;
 #[cfg(test)]
@@ -17,25 +19,23 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use sisyphus::{
-    machine::{Command, KeyRange, KeyValue, Page, Query, Refusal, Reply, Request, Txn},
-    types::{Index, LogPosition, RequestId, Revision},
+    machine::{KeyRange, KeyValue, Page, Query, Refusal, Reply, Txn},
+    types::{Index, RequestId, Revision},
 };
-use sisyphus_sim_core::{api::KEY_PREFIX, trace::request_name};
+use sisyphus_sim_core::api::has_unique_values;
 
-use self::{moment::StateAfter, sessions::ReferenceSessions};
 pub use self::{
+    entries::{ExecutedCommand, OrderedEntry},
     moment::StoreMoment,
     txn::{Changes, is_written_twice, stored_bytes},
     users::{ReferenceUser, ReferenceUsers},
 };
+use self::{moment::StateAfter, sessions::ReferenceSessions};
 
 /// The revision of an empty store.
 const FIRST: Revision = 1;
 
-/// The number of revisions that a restored cluster skips if its clock is behind the restored revision.
-const REVISIONS_AHEAD: Revision = 1_000_000_000;
-
-/// The complete history of one shard.
+/// The complete history of a cluster.
 #[derive(Clone, Debug)]
 pub struct ReferenceStore {
     /// Everything that has happened, from which an earlier store is made.
@@ -51,8 +51,9 @@ pub struct ReferenceStore {
     changes: BTreeMap<Revision, AppliedTxn>,
     /// The first result of each request with an identity; `None` if it was rejected.
     requests: BTreeMap<RequestId, Option<Reply>>,
-    /// True if the last entry was not executed, because its identity was used before or its session has ended.
-    is_repetition: bool,
+    /// The last command and the state before it; `None` if it was not executed, because its identity was used before or its
+    /// session has ended.
+    last: Option<(ExecutedCommand, StateAfter)>,
     /// The clients whose requests are recognised.
     sessions: ReferenceSessions,
     /// The revision of the first write of each value.
@@ -62,9 +63,10 @@ pub struct ReferenceStore {
 /// An event in the life of a store.
 #[derive(Clone, Debug)]
 enum ReferenceStep {
-    Entry(LogPosition, Bytes),
+    Entry(OrderedEntry),
     Restore(Index, Option<u64>),
     Import,
+    End(Revision),
 }
 
 /// One version of a key.
@@ -110,7 +112,7 @@ impl Default for ReferenceStore {
             keys: BTreeMap::new(),
             changes: BTreeMap::new(),
             requests: BTreeMap::new(),
-            is_repetition: false,
+            last: None,
             sessions: ReferenceSessions::default(),
             values: BTreeMap::new(),
         }
@@ -118,84 +120,11 @@ impl Default for ReferenceStore {
 }
 
 impl ReferenceStore {
-    /// Applies an entry that a replica has applied. Errors: a skipped entry, or a value that is written twice.
-    pub fn apply(&mut self, at: LogPosition, data: &Bytes) -> Result<(), String> {
-        let next = self.applied() + 1;
-        if at.index < next {
-            return Ok(());
-        }
-        if at.index > next {
-            return Err(format!(
-                "{at} is applied, but {next} was not applied by any node"
-            ));
-        }
-        self.steps.push(ReferenceStep::Entry(at, data.clone()));
-        self.is_repetition = false;
-        let mut state = self.now().state.clone();
-        let done = match Command::decode(data.clone()) {
-            Ok(command) => self.command(at.index, command, &mut state),
-            Err(_) => Ok(()),
-        };
-        self.states.push(state);
-        done
-    }
-
-    fn command(
-        &mut self,
-        index: Index,
-        command: Command,
-        state: &mut StateAfter,
-    ) -> Result<(), String> {
-        if let Some(request) = command.id {
-            if !self
-                .sessions
-                .is_first(request, command.session_start, index)
-            {
-                self.requests.entry(request).or_insert(None);
-                self.is_repetition = true;
-                return Ok(());
-            }
-            // The rules of sessions rely on their starts, which clients and servers have to pass on correctly.
-            if let Some(Some(_)) = self.requests.get(&request) {
-                let name = request_name(request);
-                return Err(format!("request {name} is applied again by entry {index}"));
-            }
-        }
-        if let Request::Unseal(revision) = command.request
-            && std::mem::take(&mut self.is_sealed)
-        {
-            let is_ahead = revision > state.revision;
-            state.skip_to(if is_ahead {
-                revision
-            } else {
-                state.revision + REVISIONS_AHEAD
-            });
-            return Ok(());
-        }
-        let (outcome, effect) = self.now().execute(&command.caller, &command.request);
-        self.requests
-            .extend(command.id.map(|request| (request, outcome.clone().ok())));
-        *state = effect.state;
-        let (Ok(reply), false) = (outcome, effect.changes.is_empty()) else {
-            return Ok(());
-        };
-        let txn = match command.request {
-            Request::Txn(txn) => txn,
-            _ => Txn::default(),
-        };
-        self.write(AppliedTxn {
-            txn,
-            request: command.id,
-            reply,
-            changes: effect.changes,
-        })
-    }
-
     /// Adds the versions of a transaction. Errors: a client whose values identify its writes has written one before.
     fn write(&mut self, change: AppliedTxn) -> Result<(), String> {
         let (revision, mut twice) = (change.reply.revision, Ok(()));
         for (key, kv) in change.changes.clone() {
-            if let Some(kv) = kv.as_ref().filter(|_| key.first() != Some(&KEY_PREFIX)) {
+            if let Some(kv) = kv.as_ref().filter(|_| has_unique_values(&key)) {
                 let first = *self.values.entry(kv.value.clone()).or_insert(revision);
                 if first != revision {
                     let value = kv.value.escape_ascii();
@@ -221,20 +150,34 @@ impl ReferenceStore {
         let inherited = self.steps.iter().rposition(is_restore).unwrap_or(0);
         for (number, step) in self.steps.iter().enumerate() {
             match step {
-                ReferenceStep::Entry(at, _) if at.index > index && number >= inherited => break,
+                ReferenceStep::Entry(it) if it.at.index > index && number >= inherited => break,
                 // Its errors were reported the first time.
-                ReferenceStep::Entry(at, data) => drop(store.apply(*at, data)),
+                ReferenceStep::Entry(entry) => drop(store.apply_entry(entry.clone(), |_, _| ())),
                 ReferenceStep::Restore(base, ahead) => store = store.restored(*base, *ahead),
                 ReferenceStep::Import => store = store.imported(),
+                ReferenceStep::End(revision) => store.end_at(*revision),
             }
         }
         store
     }
 
+    /// Drops the changes of the last entry that follow a revision.
+    pub fn end_at(&mut self, revision: Revision) {
+        for versions in self.keys.values_mut() {
+            versions.retain(|version| version.revision <= revision);
+        }
+        self.changes.split_off(&(revision + 1));
+        self.state_mut().revision = revision;
+        self.steps.push(ReferenceStep::End(revision));
+    }
+
+    fn state_mut(&mut self) -> &mut StateAfter {
+        self.states.last_mut().expect("there is a first state")
+    }
+
     /// Returns the store without what etcd's format lacks: sessions, and the ages of logins and leases.
     pub fn imported(mut self) -> ReferenceStore {
-        let state = self.states.last_mut().expect("there is a first state");
-        Arc::make_mut(&mut state.settings).forget_ages();
+        Arc::make_mut(&mut self.state_mut().settings).forget_ages();
         (self.sessions, self.requests) = Default::default();
         self.steps.push(ReferenceStep::Import);
         self
@@ -257,9 +200,10 @@ impl ReferenceStore {
         self.base + self.states.len() as Index - 1
     }
 
-    /// Returns true if the identity of the last entry has kept it from being executed.
-    pub fn is_repetition(&self) -> bool {
-        self.is_repetition
+    /// Returns the state in which the last command was executed; `None` if its identity has kept it from that.
+    pub fn before_last(&self) -> Option<StoreMoment<'_>> {
+        let (command, state) = self.last.as_ref()?;
+        Some(self.before(command, state))
     }
 
     /// Returns the latest state.
@@ -274,6 +218,7 @@ impl ReferenceStore {
             store: self,
             index,
             state: &self.states[(index - self.base) as usize],
+            next: None,
         }
     }
 
@@ -346,9 +291,22 @@ impl ReferenceStore {
         changes.filter(|(_, key, _)| txn::is_inside(key, keys))
     }
 
-    /// Returns the changes and the reply of `txn`, executed on the store at revision `at`.
+    /// Returns the changes and the reply of `txn`, if the store has revision `at` after it and it changes nothing.
     pub fn evaluate(&self, txn: &Txn, at: Revision) -> Result<(Changes, Reply), Refusal> {
-        self.at(self.last_index_at(at)).evaluate(txn, u64::MAX)
+        let moment = self.at(self.last_index_at(at));
+        // With shards a write has a revision of its own, which may lie within an entry.
+        let is_own = moment.shards().is_some() && txn.writes();
+        let state = StateAfter {
+            revision: if is_own { at - 1 } else { moment.revision() },
+            ..moment.state.clone()
+        };
+        let moment = StoreMoment {
+            state: &state,
+            ..moment
+        };
+        let (changes, mut reply) = moment.evaluate(txn, u64::MAX)?;
+        reply.revision = if is_own { at } else { reply.revision };
+        Ok((changes, reply))
     }
 
     /// Returns the transaction that created a revision.

@@ -8,11 +8,15 @@ use std::{
 use bytes::Bytes;
 use sisyphus::{
     env::rare,
-    machine::{Access, AuthError, Caller, KeyRange, Op, Outcome, Refusal, Reply, Request, Txn},
+    gateway::SHARD,
+    machine::{
+        Access, AuthError, Caller, Expiry, Footprint, KeyRange, KeyValue, Op, Outcome, Refusal,
+        Reply, Request, Txn, decision_bytes_max, owner_of, slot_of,
+    },
     types::{Index, NodeId, Revision},
 };
 
-use super::{Changes, ReferenceStore, ReferenceUsers};
+use super::{Changes, ExecutedCommand, ReferenceStore, ReferenceUsers};
 
 /// The state of the store after one entry.
 #[derive(Clone, Copy)]
@@ -22,6 +26,8 @@ pub struct StoreMoment<'a> {
     /// The index of the entry.
     pub index: Index,
     pub(super) state: &'a StateAfter,
+    /// The command that was executed in this state, if that is the one in question.
+    pub(super) next: Option<&'a ExecutedCommand>,
 }
 
 /// The state beside the keys.
@@ -42,6 +48,10 @@ pub(super) struct ReferenceSettings {
     alarms: BTreeSet<NodeId>,
     /// The members with an alarm for corruption.
     corrupt: BTreeSet<NodeId>,
+    /// True if keys may have deadlines.
+    pub has_deadlines: bool,
+    /// The number of data shards, once the cluster is split.
+    pub shards: Option<u32>,
 }
 
 /// A lease.
@@ -93,6 +103,7 @@ impl ReferenceSettings {
     pub fn forget_cluster(&mut self) {
         self.alarms.clear();
         self.corrupt.clear();
+        self.shards = None;
         self.users.secret = Bytes::new();
     }
 }
@@ -126,6 +137,54 @@ impl<'a> StoreMoment<'a> {
     /// The members that have had an alarm for corruption, which no operator has ended.
     pub fn corrupt(self) -> &'a BTreeSet<NodeId> {
         &self.state.settings.corrupt
+    }
+
+    /// The number of data shards; `None` before the split.
+    pub fn shards(self) -> Option<u32> {
+        self.state.settings.shards
+    }
+
+    /// Returns true if keys can be attached to this id, which may stand for none or for a deadline.
+    pub(super) fn can_have_keys(self, id: i64) -> bool {
+        let is_deadline = self.state.settings.has_deadlines && Expiry::of(id).is_some();
+        id == 0 || is_deadline || self.leases().contains_key(&id)
+    }
+
+    /// Returns the id that a key gets for this one. A lifetime counts from the log time of its command.
+    pub(super) fn timed(self, id: i64) -> i64 {
+        match (Expiry::of(id), self.next) {
+            (Some(Expiry::After(ms)), Some(next)) if self.state.settings.has_deadlines => {
+                Expiry::At(next.log_time_ms + ms).lease()
+            }
+            _ => id,
+        }
+    }
+
+    /// Errors: the caller may not write all keys of a lease. No data shard knows them all, so there the gateway has checked that
+    /// before, and a shard may find it once more.
+    fn check_lease(self, caller: &Caller, id: i64) -> Result<(), AuthError> {
+        let is_denied = |next: &ExecutedCommand| matches!(next.refusal, Some(Refusal::Auth(_)));
+        match self.shards().is_none() || self.next.is_none_or(is_denied) {
+            true => self.lease_keys(caller, id, Access::Write).map(drop),
+            false => self.users().check_login(caller),
+        }
+    }
+
+    /// Errors: a request ends a lease or attaches a key to it, and its caller may not write all keys of that lease.
+    pub fn check_leases(self, caller: &Caller, request: &Request) -> Result<(), AuthError> {
+        let check = |id: &i64| self.lease_keys(caller, *id, Access::Write).map(drop);
+        match request {
+            Request::Txn(txn) => Footprint::of(txn).leases().iter().try_for_each(check),
+            Request::LeaseRevoke(id) => check(id),
+            _ => Ok(()),
+        }
+    }
+
+    /// Puts the deletions of one operation in the order in which watches see them: by shard, and then by key.
+    pub(super) fn sort_deletions(self, deletions: &mut [(Bytes, Option<KeyValue>)]) {
+        if let Some(shards) = self.shards() {
+            deletions.sort_by_key(|(key, _)| owner_of(slot_of(key), shards));
+        }
     }
 
     /// Returns true if an effect changes this state.
@@ -212,9 +271,7 @@ impl<'a> StoreMoment<'a> {
                 } => {
                     write(&KeyRange::single(key.clone()), *want_previous)?;
                     let lease = lease.filter(|id| *id != 0);
-                    lease.map_or(Ok(()), |id| {
-                        self.lease_keys(caller, id, Access::Write).map(drop)
-                    })
+                    lease.map_or(Ok(()), |id| self.check_lease(caller, id))
                 }
             })
     }
@@ -237,10 +294,7 @@ impl<'a> StoreMoment<'a> {
         let (mut succeeded, mut results) = (true, Vec::new());
         match request {
             Request::Txn(txn) => {
-                self.authorise(caller, txn)?;
-                if !self.alarms().is_empty() && txn.may_put() {
-                    return Err(Refusal::NoSpace);
-                }
+                self.admit(caller, txn)?;
                 let reads_max = rare::bound("the reads of a transaction", 1 << 20, 4);
                 (
                     effect.changes,
@@ -250,6 +304,7 @@ impl<'a> StoreMoment<'a> {
                         ..
                     },
                 ) = self.evaluate(txn, reads_max as u64)?;
+                self.check_decision()?;
             }
             Request::Compact(revision) => {
                 users.check_root(caller)?;
@@ -268,10 +323,12 @@ impl<'a> StoreMoment<'a> {
                 Arc::make_mut(&mut state.settings).leases.insert(*id, lease);
             }
             Request::LeaseRevoke(id) => {
-                let keys = self.lease_keys(caller, *id, Access::Write)?;
+                self.check_lease(caller, *id)?;
+                let keys = self.lease_keys(&Caller::Cluster, *id, Access::Write)?;
                 let lease = Arc::make_mut(&mut state.settings).leases.remove(id);
                 lease.ok_or(Refusal::LeaseNotFound(*id))?;
                 effect.changes = keys.into_iter().map(|key| (key, None)).collect();
+                self.sort_deletions(&mut effect.changes);
             }
             Request::Auth(change) => {
                 users.check_root(caller)?;
@@ -296,16 +353,43 @@ impl<'a> StoreMoment<'a> {
             | Request::LeaseCheckpoint(_)
             | Request::Unseal(_)
             | Request::Test(_) => {}
-            Request::Sequence(_) | Request::EnableDeadlines => {
-                unreachable!("only deployments have Redis clients")
-            }
+            Request::EnableDeadlines => Arc::make_mut(&mut state.settings).has_deadlines = true,
+            Request::Sequence(_) => unreachable!("the store executes it, step by step"),
         }
         state.revision += u64::from(!effect.changes.is_empty());
+        // With shards, whatever they have to apply takes a revision.
+        let takes_revision =
+            self.shards().is_some() && !matches!(request, Request::CorruptionAlarm { .. });
         Ok(Reply {
-            revision: state.revision,
+            revision: state
+                .revision
+                .max(self.revision() + u64::from(takes_revision)),
             succeeded,
             results,
         })
+    }
+
+    /// Errors: the caller may not send a transaction, or there is no space for it.
+    pub(super) fn admit(self, caller: &Caller, txn: &Txn) -> Result<(), Refusal> {
+        self.authorise(caller, txn)?;
+        match !self.alarms().is_empty() && txn.may_put() {
+            true => Err(Refusal::NoSpace),
+            false => Ok(()),
+        }
+    }
+
+    /// Errors: the system group has found the decision of the transaction too large. Its encoding is not modelled.
+    fn check_decision(self) -> Result<(), Refusal> {
+        let too_large = Refusal::ReplyTooLarge {
+            bytes_max: decision_bytes_max() as u64,
+        };
+        let decided = self
+            .next
+            .filter(|next| next.group == SHARD && self.shards().is_some());
+        match decided.is_some_and(|next| next.refusal.as_ref() == Some(&too_large)) {
+            true => Err(too_large),
+            false => Ok(()),
+        }
     }
 
     /// Errors: no lease with this id can be granted.

@@ -1,9 +1,17 @@
 //! The sessions of the reference store.
+//!
+//! Before a split the model knows which client is forgotten when. Afterwards each group has sessions of its own, and may refuse any
+//! request as stale or expired. It still must not execute one twice.
 
 use std::collections::BTreeMap;
 
-use sisyphus::types::{Index, RequestId};
+use sisyphus::{
+    machine::{Command, Refusal, Request},
+    types::{Index, RequestId, ShardId},
+};
 use sisyphus_sim_core::runtime::SESSIONS_MAX;
+
+use super::ExecutedCommand;
 
 /// The clients that the store remembers. The one whose last request is the oldest is forgotten first.
 #[derive(Clone, Debug, Default)]
@@ -13,6 +21,10 @@ pub(super) struct ReferenceSessions {
     forgotten: Index,
     /// The latest start in any command of each client, also of the forgotten ones.
     starts: BTreeMap<u64, Index>,
+    /// The requests that were executed under each identity, each with its group; `None` for all groups before the split.
+    executed: BTreeMap<RequestId, Vec<(Option<ShardId>, Request)>>,
+    /// True once this cluster, or one that it was restored from, has been split.
+    is_split: bool,
 }
 
 /// One client.
@@ -25,10 +37,47 @@ struct ReferenceSession {
 }
 
 impl ReferenceSessions {
-    /// Returns whether `request` in the entry at `index` must take effect, and remembers it.
-    pub fn is_first(&mut self, request: RequestId, session_start: Index, index: Index) -> bool {
-        let start = self.starts.entry(request.client).or_default();
-        *start = session_start.max(*start);
+    /// Returns whether a command in the entry at `index` must take effect, and remembers it.
+    pub fn admit(&mut self, command: &Command, executed: &ExecutedCommand, index: Index) -> bool {
+        let Some(id) = command.id else {
+            return true;
+        };
+        let start = self.starts.entry(id.client).or_default();
+        *start = command.session_start.max(*start);
+        let group = Some(executed.group).filter(|_| self.is_split);
+        let is_first = match group {
+            None => self.is_first(id, command.session_start, index),
+            Some(_) => {
+                let is_refused = matches!(
+                    executed.refusal,
+                    Some(Refusal::StaleRequest(_) | Refusal::SessionExpired(_))
+                );
+                let mut earlier = self.executed.get(&id).into_iter().flatten();
+                !is_refused
+                    && !earlier.any(|(by, request)| {
+                        by.is_none() || *by == group || *request == command.request
+                    })
+            }
+        };
+        if is_first {
+            let executed = self.executed.entry(id).or_default();
+            executed.push((group, command.request.clone()));
+        }
+        is_first
+    }
+
+    /// Records the split.
+    pub fn split(&mut self) {
+        self.is_split = true;
+    }
+
+    /// Returns true if there has been one.
+    pub fn is_split(&self) -> bool {
+        self.is_split
+    }
+
+    /// Applies the rules of one group.
+    fn is_first(&mut self, request: RequestId, session_start: Index, index: Index) -> bool {
         if let Some(session) = self.clients.get_mut(&request.client) {
             session.used = index;
             let is_first = request.sequence > session.sequence;

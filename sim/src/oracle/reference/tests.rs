@@ -1,6 +1,9 @@
 //! Tests of the reference store, and helpers for those of the oracles.
 
-use sisyphus::machine::{Compare, Op, OpResult, RangeEnd, Relation, Request, Target};
+use sisyphus::{
+    machine::{Command, Compare, Op, OpResult, RangeEnd, Relation, Request, Target},
+    types::LogPosition,
+};
 
 use super::*;
 
@@ -33,7 +36,7 @@ pub fn truth(commands: &[(Option<RequestId>, Txn)]) -> ReferenceStore {
             ..Command::anonymous(Request::Txn(txn.clone()))
         };
         let at = LogPosition { term: 1, index };
-        truth.apply(at, &command.encode()).unwrap();
+        truth.apply(at, 0, &command.encode()).unwrap();
     }
     truth
 }
@@ -53,7 +56,7 @@ fn a_repeated_request_is_applied_once_and_a_skipped_entry_is_an_error() {
     let kv = truth.get(&Bytes::from("k"), 3).unwrap();
     assert_eq!((kv.version, kv.create_revision), (2, 2));
     let at = LogPosition { term: 1, index: 9 };
-    assert!(truth.apply(at, &Bytes::new()).is_err());
+    assert!(truth.apply(at, 0, &Bytes::new()).is_err());
 }
 
 #[test]
@@ -61,7 +64,7 @@ fn a_value_that_is_written_twice_is_an_error() {
     let mut truth = truth(&[(None, put("k", "a"))]);
     let command = Command::anonymous(Request::Txn(put("k", "a")));
     let at = LogPosition { term: 1, index: 2 };
-    let seen = truth.apply(at, &command.encode()).unwrap_err();
+    let seen = truth.apply(at, 0, &command.encode()).unwrap_err();
     assert!(seen.contains("again at 3"), "{seen}");
 }
 

@@ -79,7 +79,11 @@ impl Evaluator<'_> {
 
     /// Evaluates a condition on the keys as they were before the transaction.
     fn compare(&mut self, compare: &Compare) -> Result<bool, Refusal> {
-        let (start, end) = (compare.key.clone(), compare.end.clone());
+        let mut compare = compare.clone();
+        if let Target::Lease(id) = &mut compare.target {
+            *id = self.moment.timed(*id);
+        }
+        let (compare, start, end) = (&compare, compare.key.clone(), compare.end.clone());
         let keys = self
             .moment
             .store
@@ -115,9 +119,11 @@ impl Evaluator<'_> {
             } => {
                 let mut previous = self.present(keys)?;
                 let deleted = previous.len() as u64;
+                let first = self.changes.len();
                 previous
                     .iter()
                     .try_for_each(|kv| self.change(&kv.key, None))?;
+                self.moment.sort_deletions(&mut self.changes[first..]);
                 previous.retain(|_| *want_previous);
                 self.count_bytes(&previous)?;
                 Ok(OpResult::Delete { deleted, previous })
@@ -138,6 +144,7 @@ impl Evaluator<'_> {
         let revision = self.moment.revision() + 1;
         let before = self.moment.store.get(key, revision - 1);
         let missing = || Refusal::KeyNotFound(key.clone());
+        let lease = lease.map(|id| self.moment.timed(id));
         let kv = KeyValue {
             key: key.clone(),
             create_revision: before.map_or(revision, |kv| kv.create_revision),
@@ -149,7 +156,7 @@ impl Evaluator<'_> {
                 .ok_or_else(missing)?
                 .clone(),
         };
-        if kv.lease != 0 && !self.moment.leases().contains_key(&kv.lease) {
+        if !self.moment.can_have_keys(kv.lease) {
             return Err(Refusal::LeaseNotFound(kv.lease));
         }
         self.change(key, Some(kv))?;

@@ -14,7 +14,13 @@ use super::OperationDraws;
 use crate::{api::ApiRequest, draw::log_uniform};
 
 /// The first byte of all keys that these clients write. No other client has keys from here on.
-pub const KEY_PREFIX: u8 = b'~';
+const KEY_PREFIX: u8 = b'~';
+
+/// Returns true for a key of the clients whose values identify their writes. Those of Redis clients begin with `%`, or with `_` in a
+/// numbered database.
+pub fn has_unique_values(key: &[u8]) -> bool {
+    !matches!(key, [KEY_PREFIX | b'%' | b'_', ..])
+}
 
 /// The keys after the prefix. Some begin with others, or are next to them.
 const KEYS: [&[u8]; 9] = [b"a", b"a\0", b"ab", b"b", b"c", b"c\xff", b"d", b"e", b"f"];

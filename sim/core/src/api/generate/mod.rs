@@ -17,7 +17,7 @@ use sisyphus::{machine::ROOT, rng::Rng, rpc::proto::etcdserverpb as pb};
 
 pub(crate) use self::memory::ClientMemory;
 pub use self::{
-    kv::KEY_PREFIX,
+    kv::has_unique_values,
     leases::SHORT_LEASE_S,
     users::{HASHED_PASSWORDS, ROOT_PASSWORD},
 };
@@ -100,6 +100,7 @@ impl OperationDraws<'_> {
             ClientRole::Candidate => self.queue_request(),
             ClientRole::Administrator => self.user_request(),
             ClientRole::Operator => self.cluster_request(),
+            ClientRole::Redis => unreachable!("Redis clients draw their own commands"),
         };
         (request, Vec::new())
     }

@@ -86,7 +86,7 @@ fn every_method_field_and_variant_is_generated_or_excused() {
         lease: 8,
     });
     let (plan, mut generated) = (Plan::draw(0), BTreeSet::new());
-    for (number, role) in (0..10_000).zip(ClientRole::ALL.into_iter().cycle()) {
+    for (number, role) in (0..10_000).zip(ClientRole::ETCD.into_iter().cycle()) {
         let draws = OperationDraws {
             rng: Rng::new(number),
             tag: number.to_string(),

@@ -2,29 +2,18 @@
 
 use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
 use madsim::net::NetSim;
 use serde::{Deserialize, Serialize};
-use sisyphus::{rng::Rng, rpc, types::ShardId};
+use sisyphus::rng::Rng;
 
-use super::{LINK, MACHINES, Site, station};
+use super::{MACHINES, Site, station};
 use crate::{
     disk::{DiskEvent, Hook},
     draw::log_uniform,
-    plan::LinkModel,
 };
 
 /// The time for which a machine is down after a [`DiskCut`], in milliseconds.
 const CUT_MS: u64 = 300;
-
-/// A link that is lossy.
-const LOSSY: LinkModel = LinkModel {
-    loss_ppm: 30_000,
-    duplicate_ppm: 20_000,
-    detour_ppm: 30_000,
-    detour_us_max: 300_000,
-    ..LINK
-};
 
 /// A fault of one machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,8 +61,6 @@ pub(super) struct FaultState {
     cut: Option<DiskCut>,
     /// The beginning of its last crash or isolation.
     struck_ms: u64,
-    /// True once its node has left the cluster.
-    is_retired: bool,
 }
 
 impl MachineFault {
@@ -149,40 +136,6 @@ pub(super) fn hook(site: Weak<Site>, machine: usize) -> Hook {
 }
 
 impl Site {
-    /// Drops the frames of a Raft group for some time, as full queues do: those of one machine in both directions, or all.
-    pub fn mute(&self, shard: ShardId, machine: Option<usize>, ms: u64) {
-        self.muted.lock().push((shard, machine, self.now_ms() + ms));
-    }
-
-    /// Returns true if a frame between two machines is dropped for that reason.
-    pub(super) fn is_muted(&self, ends: [usize; 2], frame: &Bytes) -> bool {
-        let mut muted = self.muted.lock();
-        muted.retain(|(.., until_ms)| *until_ms > self.now_ms());
-        muted.iter().any(|(shard, machine, _)| {
-            machine.is_none_or(|it| ends.contains(&it))
-                && rpc::decode(frame.clone()).is_ok_and(|it| it.shard == *shard)
-        })
-    }
-
-    /// Returns the zone of a machine. In two of three runs there are none.
-    pub fn zone_of(&self, machine: usize) -> String {
-        match self.seed % 3 {
-            0 => format!("zone-{}", machine % 3),
-            _ => String::new(),
-        }
-    }
-
-    /// Has all links between peers lose, repeat and delay some frames, or work again.
-    pub fn set_lossy(&self, is_lossy: bool) {
-        let stations = || (0..MACHINES).map(station);
-        for (from, to) in stations().flat_map(|from| stations().map(move |to| (from, to))) {
-            self.net.restore(from, to, 0);
-            if is_lossy {
-                self.net.degrade(from, to, 0, LOSSY);
-            }
-        }
-    }
-
     /// Begins a fault.
     pub fn inject(&self, fault: &MachineFault) {
         let now = self.now_ms();
@@ -260,16 +213,6 @@ impl Site {
         self.machines[machine].faults.lock().down_until_ms <= self.now_ms()
     }
 
-    /// Records that the node of a machine has left the cluster.
-    pub fn retire(&self, machine: usize) {
-        self.machines[machine].faults.lock().is_retired = true;
-    }
-
-    /// Returns true if it has.
-    pub fn is_retired(&self, machine: usize) -> bool {
-        self.machines[machine].faults.lock().is_retired
-    }
-
     /// Returns true if no other machine reaches this one.
     pub fn is_isolated(&self, machine: usize) -> bool {
         self.machines[machine]
@@ -284,10 +227,9 @@ impl Site {
         one != other && (self.is_isolated(one) || self.is_isolated(other))
     }
 
-    /// Returns true if all machines are up, connected and unimpaired.
+    /// Returns true if all machines are up and connected.
     pub fn is_healed(&self) -> bool {
         (0..MACHINES).all(|machine| self.is_up(machine) && !self.is_isolated(machine))
-            && self.impaired_until_ms().is_none()
     }
 
     /// Returns the time at which all faults that have begun are over, in milliseconds.
@@ -298,7 +240,7 @@ impl Site {
                 .down_until_ms
                 .max(faults.isolated_until_ms.unwrap_or(0))
         });
-        ends.chain(self.impaired_until_ms()).max().unwrap_or(0)
+        ends.max().unwrap_or(0)
     }
 
     /// Returns the time at which the last crash or isolation began, in milliseconds.

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use sisyphus::{
     cluster::Roster,
     gateway::SHARD,
-    machine::{ShardCommand, decision_bytes_max},
     node::{Event, Observer},
     types::{Index, NodeId, Revision, ShardId, Term},
 };
@@ -127,21 +126,6 @@ impl SiteLedger {
     }
 }
 
-/// Checks that an entry is no decision beyond the bound, which stands for the largest message between peers.
-fn check_size(index: Index, data: &Bytes) -> OracleResult {
-    let is_decision = || {
-        matches!(
-            ShardCommand::decode(data.clone()),
-            Ok(ShardCommand::Decide { .. })
-        )
-    };
-    if data.len() > decision_bytes_max() && is_decision() {
-        let what = format!("entry {index} is a decision of {} bytes", data.len());
-        return Err(Violation::new("MEM", what));
-    }
-    Ok(())
-}
-
 impl Observer for MemberObserver {
     fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
         let Some(site) = self.site.upgrade() else {
@@ -172,8 +156,7 @@ impl Observer for MemberObserver {
                 site.note(format_args!("{node} leads term {term}"));
                 site.report(site.ledger.lock().elected(self.member, term));
             }
-            Event::Applied { at, hash, data } => {
-                site.report(check_size(at.index, data));
+            Event::Applied { at, hash, .. } => {
                 site.report(site.ledger.lock().applied(node, at.index, hash));
             }
             _ => {}

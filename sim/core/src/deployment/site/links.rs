@@ -52,7 +52,6 @@ impl Inbound for IncomingLinks {
         if let Some(site) = self.site.upgrade()
             && let Some(sender) = site.serving(from.0 as usize - 1)
             && site.open_stream(&sender, &self.node)
-            && !site.is_muted([sender.machine, self.node.machine], &frame)
         {
             self.node.host.deliver(sender.member.node, frame);
         }

@@ -3,12 +3,11 @@
 //! A site starts nothing by itself. A scenario does, from a [`Supervisor`] that looks at the machines five times per second.
 //!
 //! * [`process`]: the server, assembled as by `sisyphus serve`; [`links`]: its streams to peers.
-//! * [`faults`]: crashes, power losses and partitions. [`impairments`]: faults under which a process keeps running.
+//! * [`faults`]: crashes, power losses and partitions.
 //! * [`ledger`]: the oracles that hold in every scenario; [`writer`]: the client, and the final reads.
 //! * [`supervisor`]: waiting, and services that are started again.
 
 mod faults;
-mod impairments;
 mod ledger;
 mod links;
 mod member_list;
@@ -28,10 +27,9 @@ use parking_lot::Mutex;
 use sisyphus::{cluster::Roster, config::Limits, types::NodeId};
 use tokio::sync::Notify;
 
-use self::{faults::FaultState, impairments::ImpairedState, ledger::SiteLedger};
+use self::{faults::FaultState, ledger::SiteLedger};
 pub(super) use self::{
     faults::{DiskCut, MachineFault},
-    impairments::Impairment,
     member_list::launch,
     process::{ServerLaunch, ServingNode, WayIn},
     supervisor::{ServiceManager, Supervisor, files_of},
@@ -83,8 +81,6 @@ pub(super) struct Site {
     started: Duration,
     net: SimNet,
     machines: Vec<SiteMachine>,
-    /// The groups whose frames are dropped, each with its machine unless it is all, and the end in milliseconds.
-    muted: Mutex<Vec<(sisyphus::types::ShardId, Option<usize>, u64)>>,
     /// The machine of the network and of the client, which never fails.
     background: SimNode,
     pub ledger: Mutex<SiteLedger>,
@@ -99,7 +95,6 @@ struct SiteMachine {
     drive: Drive,
     state: Mutex<ProcessSlot>,
     faults: Mutex<FaultState>,
-    impaired: Mutex<ImpairedState>,
 }
 
 /// The process of a machine.
@@ -178,12 +173,10 @@ impl Site {
                 ),
                 state: Mutex::default(),
                 faults: Mutex::default(),
-                impaired: Mutex::default(),
             };
             Site {
                 seed,
                 machines: (0..MACHINES).map(machine).collect(),
-                muted: Mutex::default(),
                 started: clock.elapsed(),
                 clock,
                 net,

@@ -14,13 +14,12 @@ use sisyphus::{
     api::{
         auth::{Authenticator, Passwords, Tokens},
         grpc::{ClusterService, Frontend},
-        resp::SharedServices,
     },
     client::ClientSecurity,
     cluster::{AcceptedStream, Directory, Roster},
     config::Config,
     env::{
-        Disk, DiskResult,
+        Clock, Disk, DiskResult,
         task::{Tasks, watch},
     },
     gateway::{Gateway, SHARD},
@@ -29,7 +28,6 @@ use sisyphus::{
         LocalMember, NodeAssembly, StartError, StatefulSet, enter, node_config,
     },
     node::{Environment, Node},
-    resp::{RespServer, RespSettings},
     rpc::proto::etcdserverpb::cluster_server::ClusterServer,
     types::{Endpoint, NodeId},
 };
@@ -42,7 +40,6 @@ use super::{
     peer_address_of, station,
 };
 use crate::{
-    deployment::redis::SimulatedPool,
     disk::Drive,
     draw::{Stream, draw},
     oracle::Violation,
@@ -79,10 +76,6 @@ pub(in crate::deployment) struct ServingNode {
     pub member: ClaimedMember,
     pub host: Node,
     pub gateway: Gateway,
-    /// Its Redis front end.
-    pub resp: Arc<RespServer>,
-    /// The memory budget of that front end.
-    pub resp_pool: SimulatedPool,
     /// Its applied membership.
     pub roster: watch::Receiver<Roster>,
     /// True if a peer has sent it a list of members while it looked for its place.
@@ -206,7 +199,7 @@ impl ServerProcess {
     async fn start(&self) -> Result<(AssembledNode, Arc<ServingNode>, [Tasks; 2]), StartError> {
         let (site, machine, mut config) = (&self.site, self.machine, self.launch.config.clone());
         let rng = draw(site.seed, START.at(machine as u64), site.now_ms());
-        let (clock, drive) = (site.boot_clock(machine), site.drive(machine).clone());
+        let (clock, drive) = (Clock::system(), site.drive(machine).clone());
         let dialer = Dialer {
             security: ClientSecurity::default(),
             clock: clock.clone(),
@@ -258,23 +251,13 @@ impl ServerProcess {
             environment,
             dialer,
             operations_max: None,
-            zone: site.zone_of(machine),
+            zone: String::new(),
             backups: None,
         };
         let mut running = assembly.start().await?;
         let (gateway, passwords) = (running.gateway.clone(), Passwords::new(bcrypt_cost));
         let auth = Authenticator::new(gateway.clone(), tokens, passwords);
-        let services = Box::new(SharedServices {
-            auth: auth.clone(),
-            count: |_, _, _| {},
-            resident_bytes: || None,
-        });
-        let resp_pool = SimulatedPool::new(&mut rng.fork("pool"));
-        let pool = Box::new(resp_pool.clone());
-        let settings = RespSettings::default();
         let node = Arc::new(ServingNode {
-            resp: RespServer::new(gateway, services, pool, clock, rng.fork("resp"), settings),
-            resp_pool,
             machine,
             member,
             host: running.host.clone(),

@@ -56,7 +56,6 @@ pub(in crate::deployment) trait Supervisor: Sized {
         loop {
             site.drop_remains();
             site.end_isolations();
-            site.end_impairments();
             self.supervise()?;
             site.record.lock().violation.clone().map_or(Ok(()), Err)?;
             if is_reached(self) {
@@ -79,8 +78,8 @@ pub(in crate::deployment) trait Supervisor: Sized {
     }
 }
 
-/// Servers that are started again whenever they end, as by systemd. None of them may refuse to start or fail, unless its disk
-/// has failed, or it names a file that was damaged.
+/// Servers that are started again whenever they end, as by systemd. None of them may refuse to start or fail, unless it
+/// names a file that was damaged.
 pub(in crate::deployment) struct ServiceManager {
     site: Arc<Site>,
     /// The command lines by machine.
@@ -100,7 +99,6 @@ impl Supervisor for ServiceManager {
         for (&machine, launch) in &self.enabled {
             if let Some(ProcessExit::Refused(reason) | ProcessExit::Failed(reason)) =
                 self.site.take_exit(machine)
-                && !self.site.has_disk_failed(machine)
             {
                 let damaged = self.site.drive(machine).damaged();
                 if !damaged.iter().any(|file| reason.contains(file.as_str())) {

@@ -2,6 +2,7 @@
 
 use sisyphus::{rng::Rng, types::NodeId};
 
+use super::Feature;
 use crate::{
     draw::log_uniform,
     plan::{ApiWorkload, ClientRole, Fault, FaultKind, FaultTarget, Plan, Trigger, Until},
@@ -13,6 +14,12 @@ const API: f64 = 0.6;
 /// The share of those with users.
 const USERS: f64 = 0.45;
 
+/// The share of those with Redis clients.
+const REDIS: f64 = 0.35;
+
+/// A limit that the keys of Redis clients stay below, in bytes.
+const REDIS_KEY_BYTES: usize = 48;
+
 /// The share of those, among the ones without faults, in which a founder does not start.
 const ABSENT_FOUNDER: f64 = 0.2;
 
@@ -22,7 +29,7 @@ pub(super) fn add_clients(plan: &mut Plan, rng: &mut Rng) {
         return;
     }
     plan.users = rng.chance(USERS);
-    let roles = ClientRole::ALL.into_iter().flat_map(|role| {
+    let roles = ClientRole::ETCD.into_iter().flat_map(|role| {
         let count = match role {
             ClientRole::Keys => rng.between(1, 2),
             ClientRole::Watcher => *rng.pick(&[0, 1, 2, 3]),
@@ -30,6 +37,7 @@ pub(super) fn add_clients(plan: &mut Plan, rng: &mut Rng) {
             ClientRole::Candidate => *rng.pick(&[0, 0, 2, 4]),
             ClientRole::Administrator => u64::from(plan.users),
             ClientRole::Operator => rng.below(2),
+            ClientRole::Redis => 0,
         };
         (0..count).map(move |_| role)
     });
@@ -45,6 +53,22 @@ pub(super) fn add_clients(plan: &mut Plan, rng: &mut Rng) {
     plan.limits.value_bytes_max = rng.between(1_500, 3_000) as usize;
 }
 
+/// Adds Redis clients to a share of the runs that have clients of the whole API.
+pub(super) fn add_redis_clients(plan: &mut Plan, rng: &mut Rng) {
+    // Their replies are judged by what the cluster has acknowledged before, which it may lose beyond the budget.
+    if plan.api.roles.is_empty()
+        || plan.beyond
+        || !rng.chance(REDIS)
+        || !Feature::Redis.is_enabled()
+    {
+        return;
+    }
+    let clients = rng.between(2, 4) as usize;
+    plan.api.roles.extend([ClientRole::Redis].repeat(clients));
+    plan.workload.think_ms_max *= 2;
+    plan.limits.key_bytes_max = plan.limits.key_bytes_max.max(REDIS_KEY_BYTES);
+}
+
 /// Keeps a founder from starting until the faults end, in some runs. The others must offer every feature without it.
 pub(super) fn delay_founder(plan: &mut Plan, rng: &mut Rng) {
     if plan.nodes >= 3 && plan.faults.is_empty() && !plan.late_founder && rng.chance(ABSENT_FOUNDER)
@@ -54,6 +78,7 @@ pub(super) fn delay_founder(plan: &mut Plan, rng: &mut Rng) {
             when: Trigger::At { ms: 0 },
             what: FaultKind::Crash { who },
             until: Until::Healed,
+            shard: 0,
         });
     }
 }

@@ -89,7 +89,7 @@ impl DisasterGenerator<'_> {
     }
 
     fn add(&mut self, when: Trigger, what: FaultKind, until: Until) {
-        self.plan.faults.push(Fault { when, what, until });
+        self.plan.faults.push(Fault::new(when, what, until));
     }
 
     /// Draws a time after the first backup, in milliseconds.
@@ -151,8 +151,17 @@ impl DisasterGenerator<'_> {
     }
 
     fn restore(&mut self) -> RestorePlan {
+        let source = match *self.rng.pick(&SOURCES) {
+            // No single disk has all shards.
+            RestoreSource::Survivor if self.plan.shards > 1 => RestoreSource::UntilLatest,
+            // That format changes the ids of deadlines. Redis clients check them on their own.
+            RestoreSource::EtcdSnapshot | RestoreSource::Import if self.plan.has_redis() => {
+                RestoreSource::Snapshot
+            }
+            source => source,
+        };
         RestorePlan {
-            source: *self.rng.pick(&SOURCES),
+            source,
             bump: *self.rng.pick(&[None, None, Some(0), Some(10_000)]),
         }
     }
@@ -166,6 +175,7 @@ impl DisasterGenerator<'_> {
             restore: self.restore(),
             power_losses: self.power_losses(),
             damaged: self.rng.chance(0.25),
+            shards: *self.rng.pick(&[None, None, Some(2), Some(3)]),
         };
         let ms = self.time();
         self.add(Trigger::At { ms }, what, Until::Healed);
@@ -188,7 +198,7 @@ impl DisasterGenerator<'_> {
     fn disaster(&mut self, ms: u64) {
         let remedy = match self.rng.below(10) {
             0 => DisasterRemedy::StartEmpty,
-            1..4 => DisasterRemedy::ForceNewCluster {
+            1..4 if self.plan.shards == 1 => DisasterRemedy::ForceNewCluster {
                 by_flag: self.rng.chance(0.5),
             },
             _ => DisasterRemedy::Restore {

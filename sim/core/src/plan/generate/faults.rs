@@ -68,6 +68,7 @@ impl FaultGenerator {
             when: when.clone(),
             what: self.what(kind, who.clone()),
             until,
+            shard: 0,
         };
         let mut faults: Vec<Fault> = kinds.into_iter().map(fault).collect();
         match kind {
@@ -115,6 +116,7 @@ impl FaultGenerator {
             until: Until::After {
                 ms: down_ms + longer_ms,
             },
+            shard: 0,
         })
     }
 
@@ -138,6 +140,7 @@ impl FaultGenerator {
             when: if waits { at_sync } else { at_time },
             what: FaultKind::PowerLoss { who: who.clone() },
             until: Until::After { ms: later_ms },
+            shard: 0,
         })
     }
 
@@ -154,6 +157,7 @@ impl FaultGenerator {
             when,
             what: FaultKind::Crash { who: who.clone() },
             until: Until::After { ms: down_ms },
+            shard: 0,
         })
     }
 
@@ -172,6 +176,7 @@ impl FaultGenerator {
             until: Until::After {
                 ms: before_ms + down_ms,
             },
+            shard: 0,
         })
     }
 

@@ -38,11 +38,15 @@ pub enum Feature {
     Disasters,
     /// Capacities and intervals of the servers are small.
     SmallBounds,
+    /// An operator splits the cluster, and moves its replicas.
+    Shards,
+    /// Some clients speak the Redis protocol.
+    Redis,
 }
 
 impl Feature {
     /// All features with their names.
-    const ALL: [(&'static str, Feature); 16] = [
+    const ALL: [(&'static str, Feature); 18] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -59,6 +63,8 @@ impl Feature {
         ("backups", Feature::Backups),
         ("disasters", Feature::Disasters),
         ("small-bounds", Feature::SmallBounds),
+        ("shards", Feature::Shards),
+        ("redis", Feature::Redis),
     ];
 
     /// Returns true unless the feature is disabled.

@@ -151,5 +151,6 @@ fn timed(ms: u64, what: FaultKind, length: u64) -> Fault {
         when: Trigger::At { ms },
         what,
         until: Until::After { ms: length },
+        shard: 0,
     }
 }

@@ -53,6 +53,7 @@ impl FaultGenerator {
                 when,
                 what: self.leader_loss(),
                 until: Until::After { ms: length },
+                shard: 0,
             });
             // The next leader goes between well before this one's return and a little after it.
             ms += length * self.rng.between(4, 12) / 10;
@@ -66,6 +67,7 @@ impl FaultGenerator {
             when: Trigger::At { ms: 0 },
             what: self.what(FaultClass::Links, FaultTarget::All),
             until: Until::Healed,
+            shard: 0,
         }
     }
 
@@ -120,6 +122,7 @@ impl FaultGenerator {
                 leap_ms: 0,
             },
             until: Until::After { ms: length },
+            shard: 0,
         }
     }
 
@@ -133,6 +136,7 @@ impl FaultGenerator {
             until: Until::After {
                 ms: self.rng.between(2, 60),
             },
+            shard: 0,
         }
     }
 
@@ -157,6 +161,7 @@ impl FaultGenerator {
             when,
             what,
             until: Until::Healed,
+            shard: 0,
         }
     }
 
@@ -169,6 +174,7 @@ impl FaultGenerator {
                 operations: self.rng.between(2, 10),
             },
             until: Until::Healed,
+            shard: 0,
         }
     }
 }
@@ -191,6 +197,7 @@ fn former_leader(ms: u64) -> Fault {
             who: FaultTarget::FormerLeader,
         },
         until: Until::Healed,
+        shard: 0,
     }
 }
 
@@ -205,5 +212,6 @@ fn early_cut(ms: u64, length: u64) -> Fault {
             cut: Cut::Single { side },
         },
         until: Until::After { ms: length },
+        shard: 0,
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
 //!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
-//!   [`api`]: the clients of the whole API; [`disasters`]: backups, restores and the loss of the cluster;
+//!   [`api`]: the clients of the whole API; [`shards`]: the split and the placement; [`disasters`]: backups, restores and the loss of the cluster;
 //!   [`features`]: switches for measurements.
 
 mod api;
@@ -17,6 +17,7 @@ mod faults;
 mod features;
 mod held_messages;
 mod leader_churn;
+mod shards;
 
 use sisyphus::{
     config::{HistoryLimit, Limits},
@@ -146,6 +147,8 @@ pub(super) fn plan(seed: u64) -> Plan {
         seed,
         order: None,
         nodes,
+        shards: 1,
+        zones: 0,
         limits: limits(&mut part(1)),
         history: history(&mut part(60)),
         upgrade_ms: None,
@@ -171,6 +174,9 @@ pub(super) fn plan(seed: u64) -> Plan {
         reseed: None,
     };
     api::add_clients(&mut plan, &mut part(64));
+    api::add_redis_clients(&mut plan, &mut part(71));
+    shards::choose_shards(&mut plan, &mut part(72));
+    let (nodes, safety_ms) = (plan.nodes, plan.safety_ms);
     let victim = victim(&mut part(6), nodes);
     let generator = |number| FaultGenerator {
         rng: part(number),
@@ -209,6 +215,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         upgrade(&mut plan, &mut part(62));
     }
     disasters::add_disasters(&mut plan, part(90));
+    shards::add_operators(&mut plan, part(73));
     let is_temporary = |fault: &Fault| is_temporary(&fault.what);
     plan.late_founder =
         nodes >= 3 && plan.faults.iter().all(is_temporary) && part(68).chance(LATE_FOUNDER);
@@ -252,6 +259,7 @@ fn upgrade(plan: &mut Plan, rng: &mut Rng) {
             limits: Box::new(plan.limits.clone()),
         },
         until: Until::Healed,
+        shard: 0,
     });
 }
 

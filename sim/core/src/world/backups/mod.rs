@@ -5,9 +5,11 @@
 //! * [`reports`]: the reports of the servers; [`graceful_stop`]: a stop that archives the last writes.
 //! * [`sources`], [`downloads`]: the data of a restore, from the place or from a running node.
 //! * [`workbench`]: a machine on which a tool runs and loses power; [`restores`]: the tools, and the check of their result.
+//! * [`lone_node`]: a cluster of one node that starts on such a result.
 
 mod downloads;
 mod graceful_stop;
+mod lone_node;
 mod neighbours;
 mod object_store;
 mod reports;
@@ -20,7 +22,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use sisyphus::{config::BackupSchedule, env::Clock, types::NodeId};
 use tokio::sync::oneshot;
 
-pub(super) use self::{restores::RestoredFounder, sources::RestoreInput, workbench::Workbench};
+pub(super) use self::{
+    lone_node::{LoneNode, lone_config},
+    restores::RestoredFounder,
+    sources::RestoreInput,
+    workbench::Workbench,
+};
 use super::World;
 use crate::{
     oracle::{OracleResult, Violation, place::PlaceContents},
@@ -79,6 +86,7 @@ impl World {
         let FaultKind::Drill {
             restore,
             power_losses,
+            shards,
             damaged,
         } = self.plan.faults[index].what
         else {
@@ -95,7 +103,12 @@ impl World {
             }
             let founder =
                 self.restore(&self, &input, (NodeId(1), restore.bump), power_losses, &rng);
-            founder.await.map(drop)
+            match founder.await?.zip(shards) {
+                Some((founder, shards)) => {
+                    Box::pin(input.start_in_shards(shards, &founder.image, rng)).await
+                }
+                None => Ok(()),
+            }
         };
         if let Err(violation) = Box::pin(drill).await {
             self.report(violation);

@@ -20,13 +20,13 @@ use sisyphus::{
 };
 
 use super::{
-    Workbench,
+    LoneNode, Workbench, lone_config,
     object_store::PlaceCopy,
     sources::{RestoreData, RestoreInput},
 };
 use crate::{
     disk::Drive,
-    oracle::{Violation, backups::RestoredImage},
+    oracle::{OracleResult, Violation, backups::RestoredImage},
     stored_state::{STORE_DIR, read_log},
     trace::EventSource,
     world::World,
@@ -79,6 +79,30 @@ impl RestoreInput {
         }
     }
 
+    /// Restores the data into so many shards, and checks that a node on them has the keys of `image` and continues after it.
+    pub(super) async fn start_in_shards(
+        &self,
+        shards: u32,
+        image: &RestoredImage,
+        rng: Rng,
+    ) -> OracleResult {
+        // A file in etcd's format becomes one shard.
+        if image.index.is_none() {
+            return Ok(());
+        }
+        let description = &self.wanted.description;
+        let wrong =
+            |what| Violation::new("REST", format!("{description} in {shards} shards: {what}"));
+        let disk = Arc::new(MemDisk::new());
+        match run_tool(self.data.clone(), lone_config(), disk.clone(), None, shards).await {
+            Ok(_) => {}
+            Err(RestoreFailure::NotEmpty) => return Err(wrong("it is not empty".to_owned())),
+            Err(RestoreFailure::Other(error)) => return Err(wrong(error)),
+        }
+        let node = LoneNode::start(disk, rng).await.map_err(wrong)?;
+        node.check_continues(image).await.map_err(wrong)
+    }
+
     /// Returns the same data for a restore, if it is that of an import.
     pub fn without_import(mut self) -> RestoreInput {
         if let RestoreData::File { is_import, .. } = &mut self.data {
@@ -114,7 +138,7 @@ impl World {
             let local = founding_member(&config, &Rng::new(rng.next_u64()));
             let (data, node) = (input.data.clone(), node_config(&config, &local));
             let result = bench
-                .run(self, |disk| run_tool(data, node, disk, bump))
+                .run(self, |disk| run_tool(data, node, disk, bump, 1))
                 .await;
             let text = || json!({ "text": format!("{founder} restores {description}") });
             self.note(EventSource::World, "data-restored", &[attempt], text);
@@ -144,6 +168,7 @@ impl World {
             let what = format!("it reports revision {reported}, and has {}", image.revision);
             return Err(wrong(what));
         }
+        origin.await_oracles().await;
         let through =
             origin.ask_oracles(|oracles| oracles.check_restored(&input.wanted, &image))?;
         self.saw(match (&input.data, image.index) {
@@ -166,6 +191,7 @@ async fn run_tool(
     mut node: NodeConfig,
     disk: Arc<dyn Disk>,
     bump: Option<u64>,
+    shards: u32,
 ) -> Result<Revision, RestoreFailure> {
     // A node may have run with higher limits than the plan's. An import refuses what exceeds its own, so the operator raises them.
     let usual = Limits::default();
@@ -175,6 +201,10 @@ async fn run_tool(
         until: None,
         revisions_ahead: bump.unwrap_or(0),
         key_hash: None,
+    };
+    let target = RestoreTarget {
+        revisions_ahead: bump,
+        shards,
     };
     let restored = match data {
         RestoreData::Stored {
@@ -188,17 +218,7 @@ async fn run_tool(
             (options.until, options.key_hash) = (until, Some(manifest.contents.key_hash));
             match bump {
                 Some(_) => Box::pin(restore(reader, node, disk, options, |_| ())).await?,
-                None => {
-                    Box::pin(restore_with(
-                        reader,
-                        node,
-                        disk,
-                        options,
-                        whole(None),
-                        |_| (),
-                    ))
-                    .await?
-                }
+                None => Box::pin(restore_with(reader, node, disk, options, target, |_| ())).await?,
             }
         }
         RestoreData::File { bytes, is_import } => {
@@ -214,15 +234,7 @@ async fn run_tool(
                 Box::pin(accept(state, bump, None)).await?
             } else {
                 let reader = BackupReader::file(file, "snapshot.db".to_owned());
-                Box::pin(restore_with(
-                    reader,
-                    node,
-                    disk,
-                    options,
-                    whole(bump),
-                    |_| (),
-                ))
-                .await?
+                Box::pin(restore_with(reader, node, disk, options, target, |_| ())).await?
             }
         }
     };
@@ -307,13 +319,5 @@ async fn all_keys(reader: &Reader, revision: Revision) -> Result<Vec<KeyValue>, 
             Some(last) => query.keys.start = [&last.key[..], &[0]].concat().into(),
             None => return Ok(keys),
         }
-    }
-}
-
-/// Returns the target of a restore into one shard.
-fn whole(revisions_ahead: Option<u64>) -> RestoreTarget {
-    RestoreTarget {
-        revisions_ahead,
-        shards: 1,
     }
 }

@@ -15,7 +15,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
-    gateway::Consistency,
+    gateway::{Consistency, SHARD},
     machine::{Caller, KeyRange, Query, ROOT},
     rpc::proto::etcdserverpb::{AuthUserListRequest, AuthenticateRequest, auth_server::Auth},
     types::{NodeId, Revision},
@@ -115,7 +115,7 @@ impl World {
 
     /// Returns a token of the root user, if clients have to log in and the leader issues one.
     async fn log_in(self: &Arc<Self>) -> Option<String> {
-        let leader = self.monitor.lock().leader()?;
+        let leader = self.group(SHARD).leader()?;
         let operation = ApiOperation {
             credential: Credential::Missing,
             request: ApiRequest::Authenticate(AuthenticateRequest {

@@ -8,7 +8,7 @@ use sisyphus::types::NodeId;
 use sisyphus_checker::history::{self, Call, Outcome};
 
 use crate::{
-    api::KEY_PREFIX,
+    api::has_unique_values,
     disk::Drive,
     draw::mix,
     oracle::{OracleResult, backups::Inheritance},
@@ -49,6 +49,7 @@ impl World {
             &[],
             || json!({ "text": "the cluster is lost" }),
         );
+        self.check(|oracles| oracles.abandon_revisions());
         self.violation().map_or(Ok(()), Err)?;
         self.check_history(&BTreeMap::new())
     }
@@ -126,7 +127,7 @@ impl World {
     /// Begins the history of the clients with a write of each inherited key of theirs.
     fn record_inherited_keys(&self) {
         let mut keys = self.ask_oracles(|oracles| oracles.latest_keys());
-        keys.retain(|kv| kv.key.first() != Some(&KEY_PREFIX));
+        keys.retain(|kv| has_unique_values(&kv.key));
         keys.sort_by_key(|kv| kv.mod_revision);
         for kv in keys {
             let (now, revision) = (self.now_us(), Some(kv.mod_revision));

@@ -2,9 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use sisyphus::{gateway::SHARD, types::NodeId};
+use sisyphus::{
+    gateway::SHARD,
+    types::{NodeId, ShardId},
+};
 
-use crate::{plan::SPARES, world::World};
+use crate::{
+    plan::SPARES,
+    world::{World, groups::GroupRecord},
+};
 
 /// A smaller cluster has no majority without one of its nodes.
 const NODES_MIN: usize = 3;
@@ -59,7 +65,28 @@ impl World {
         let intact: BTreeSet<NodeId> = intact.filter(|node| present.contains(node)).collect();
         self.has_spares(impaired.len() as u64)
             && intact.len() >= majority
-            && self.monitor.lock().is_committed_on(&intact, majority)
+            && self.is_committed_on(SHARD, &intact, majority)
+            && self.shards_can_do_without(&impaired)
+    }
+
+    /// Returns whether at least `count` of `nodes` hold everything that a group has committed, durably and identically.
+    fn is_committed_on(&self, shard: ShardId, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
+        let committed = self.group(shard).committed;
+        self.ask_oracles(|oracles| oracles.is_durable_on(shard, committed, nodes, count))
+    }
+
+    /// Returns whether every data shard has a majority with all its entries beside these nodes, wherever its replicas move.
+    pub(crate) fn shards_can_do_without(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        let shards = self.monitor.lock().groups.clone().split_off(&ShardId(1));
+        let is_tolerated = |(shard, group): (&ShardId, &GroupRecord)| {
+            let has_majority = |voters: &BTreeSet<NodeId>| {
+                voters.len() >= NODES_MIN
+                    && self.is_committed_on(*shard, &(voters - nodes), voters.len() / 2 + 1)
+            };
+            group.voter_sets().all(has_majority)
+        };
+        // Any two nodes may come to be two of the three of a shard.
+        self.plan.shards == 1 || nodes.len() <= 1 && shards.iter().all(is_tolerated)
     }
 
     /// Takes `node` out of the cluster for good, or its data. Returns false, and does nothing, if the cluster
@@ -73,6 +100,7 @@ impl World {
         if nodes < NODES_MIN
             || is_unusable
             || !has_intact_majority(nodes, impaired.len())
+            || !self.shards_can_do_without(&impaired)
             || !self.begin_change(MemberChange::Replace(node))
         {
             return false;

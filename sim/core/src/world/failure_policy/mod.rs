@@ -6,6 +6,7 @@
 //! Invariants:
 //! * Fewer than half of the voters are *impaired*: damaged, or being replaced.
 //! * Everything committed is durable on a majority of the voters that are not impaired.
+//! * The same holds for each data shard. In a run with shards at most one node is impaired.
 //! * At most one membership change is in progress.
 //! * Each impaired node can be replaced by a spare machine.
 //!

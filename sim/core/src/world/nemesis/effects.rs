@@ -63,8 +63,14 @@ impl World {
             FaultKind::ObjectStore { faults } => {
                 self.backups.lock().faults.insert(index, *faults);
             }
+            FaultKind::ShardCut { .. } => self.cut_shard(index, self.shard_of(index), nodes),
             // These need a task, which the agenda starts.
             FaultKind::Grow
+            | FaultKind::Split { .. }
+            | FaultKind::CancelSplit
+            | FaultKind::Move { .. }
+            | FaultKind::Drain { .. }
+            | FaultKind::Replicas { .. }
             | FaultKind::Shrink { .. }
             | FaultKind::Lead { .. }
             | FaultKind::Reconfigure { .. }
@@ -113,6 +119,11 @@ impl World {
                     world.diverge(index, nodes[0]),
                 )));
             }
+            FaultKind::Split { .. }
+            | FaultKind::CancelSplit
+            | FaultKind::Move { .. }
+            | FaultKind::Drain { .. }
+            | FaultKind::Replicas { .. } => world.operate_shards(index, nodes),
             FaultKind::Burst {
                 clients,
                 operations,
@@ -151,7 +162,13 @@ impl World {
                 self.release(node);
             }),
             FaultKind::ObjectStore { .. } => drop(self.backups.lock().faults.remove(&index)),
+            FaultKind::ShardCut { .. } => self.mend_shard(index),
+            // An operator sees the end of the fault by itself.
+            FaultKind::Move { .. } | FaultKind::Drain { .. } => {}
             FaultKind::Damage { .. }
+            | FaultKind::Split { .. }
+            | FaultKind::CancelSplit
+            | FaultKind::Replicas { .. }
             | FaultKind::Drill { .. }
             | FaultKind::Disaster { .. }
             | FaultKind::Diverge { .. }

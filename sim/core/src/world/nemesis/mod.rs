@@ -23,7 +23,10 @@ use std::{
 
 use parking_lot::Mutex;
 use serde_json::json;
-use sisyphus::types::NodeId;
+use sisyphus::{
+    gateway::SHARD,
+    types::{NodeId, ShardId},
+};
 use tokio::sync::Notify;
 
 use super::{World, crash_images::CrashImage, outcome::FaultStart};
@@ -236,7 +239,9 @@ impl World {
     pub(super) fn inject(&self, index: usize, subject: Option<NodeId>) {
         let fault = &self.plan.faults[index];
         let target = fault.what.who();
-        let nodes = target.map_or(Vec::new(), |target| self.resolve(target, subject));
+        let nodes = target.map_or(Vec::new(), |target| {
+            self.resolve(target, self.shard_of(index), subject)
+        });
         {
             let mut state = self.nemesis.state.lock();
             if state.is_healed || (target.is_some() && nodes.is_empty()) {
@@ -336,17 +341,30 @@ impl World {
         self.note(EventSource::World, kind, &numbers, detail);
     }
 
+    /// Returns the group that the fault with this index refers to. The system group stands for a shard that does not exist yet.
+    pub(super) fn shard_of(&self, index: usize) -> ShardId {
+        let shard = self.plan.group(self.plan.faults[index].shard);
+        let exists = self.monitor.lock().groups.contains_key(&shard);
+        if exists { shard } else { SHARD }
+    }
+
     /// Returns the present nodes that a target stands for.
-    fn resolve(&self, target: &FaultTarget, subject: Option<NodeId>) -> Vec<NodeId> {
+    fn resolve(
+        &self,
+        target: &FaultTarget,
+        shard: ShardId,
+        subject: Option<NodeId>,
+    ) -> Vec<NodeId> {
+        let group = self.group(shard);
         let mut nodes = match target {
             FaultTarget::Nodes(slots) => {
                 let nodes = slots.iter().map(|slot| self.node_in_slot(*slot));
                 nodes.collect::<BTreeSet<_>>()
             }
-            FaultTarget::Leader => self.monitor.lock().leader().into_iter().collect(),
-            FaultTarget::FormerLeader => self.monitor.lock().former_leader().into_iter().collect(),
+            FaultTarget::Leader => group.leader().into_iter().collect(),
+            FaultTarget::FormerLeader => group.former_leader.into_iter().collect(),
             FaultTarget::LeaderAnd(others) => {
-                let leader = self.monitor.lock().leader();
+                let leader = group.leader();
                 leader.map_or_else(BTreeSet::new, |leader| self.next_to(leader, *others))
             }
             FaultTarget::Struck => subject.into_iter().collect(),

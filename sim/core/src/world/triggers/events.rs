@@ -103,6 +103,7 @@ mod tests {
                 who: FaultTarget::Struck,
             },
             until: Until::Healed,
+            shard: 0,
         }
     }
 

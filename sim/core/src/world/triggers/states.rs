@@ -3,7 +3,12 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use sisyphus::{cluster::Roster, gateway::SHARD, node::RaftStatus, raft::RoleName, types::NodeId};
+use sisyphus::{
+    cluster::Roster,
+    node::RaftStatus,
+    raft::RoleName,
+    types::{NodeId, ShardId},
+};
 
 use crate::{
     plan::{Condition, Plan, Trigger},
@@ -52,22 +57,22 @@ impl World {
     /// `None` if no fault waits.
     pub(in crate::world) fn evaluate_conditions(&self, now_us: u64) -> Option<u64> {
         let due = self.state_triggers.due(now_us);
-        if !due.is_empty() {
-            let replicas = self.replicas();
-            for (fault, condition) in due {
-                if let Some(node) = self.subject_of(condition, &replicas) {
-                    self.state_triggers.0.lock().remove(&fault);
-                    self.inject(fault, Some(node));
-                }
+        let mut groups = BTreeMap::new();
+        for (fault, condition) in due {
+            let shard = self.shard_of(fault);
+            let replicas = groups.entry(shard).or_insert_with(|| self.replicas(shard));
+            if let Some(node) = self.subject_of(condition, replicas) {
+                self.state_triggers.0.lock().remove(&fault);
+                self.inject(fault, Some(node));
             }
         }
         self.state_triggers.next_poll(now_us)
     }
 
-    /// Returns the Raft status of all running replicas.
-    fn replicas(&self) -> Vec<(NodeId, RaftStatus)> {
+    /// Returns the Raft status of the running replicas of a group.
+    fn replicas(&self, shard: ShardId) -> Vec<(NodeId, RaftStatus)> {
         let nodes = self.node_ids().into_iter();
-        let replicas = nodes.filter_map(|node| Some((node, self.server(node)?.standing(SHARD)?)));
+        let replicas = nodes.filter_map(|node| Some((node, self.server(node)?.standing(shard)?)));
         replicas.collect()
     }
 

@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::oracle::{OracleResult, Violation};
+use crate::{
+    oracle::{OracleResult, Violation},
+    plan::{FaultKind, Plan},
+};
 
 /// What the clients have done and seen.
-pub(super) struct StringLedger {
-    pub counters: BTreeMap<&'static str, CounterLedger>,
+pub(in crate::world) struct StringLedger {
+    counters: BTreeMap<String, CounterLedger>,
     /// The keys that were set with a lifetime.
-    pub expiring: BTreeMap<String, ExpiringKey>,
+    pub(super) expiring: BTreeMap<String, ExpiringKey>,
     /// The most time by which wrong clocks can shorten a lifetime, in milliseconds.
     pub clock_gain_ms: u64,
-    /// True once the final checks have passed.
-    pub is_audited: bool,
 }
 
 /// A key that is only ever raised by one.
@@ -65,21 +66,26 @@ impl CounterLedger {
 }
 
 impl StringLedger {
-    pub fn new(clock_gain_ms: u64) -> StringLedger {
+    /// The ledger of a run of `plan`.
+    pub fn new(plan: &Plan) -> StringLedger {
+        let drift_gain_ms = 2 * plan.safety_ms * plan.drift_ppm_max() / 1_000_000;
+        let gains = plan.faults.iter().map(|fault| match fault.what {
+            FaultKind::Clock { leap_ms, .. } => leap_ms + drift_gain_ms,
+            _ => 0,
+        });
         StringLedger {
             counters: BTreeMap::new(),
             expiring: BTreeMap::new(),
-            clock_gain_ms,
-            is_audited: false,
+            clock_gain_ms: gains.sum(),
         }
     }
 
-    pub fn counter(&mut self, key: &'static str) -> &mut CounterLedger {
-        self.counters.entry(key).or_default()
+    pub(super) fn counter(&mut self, key: &str) -> &mut CounterLedger {
+        self.counters.entry(key.to_owned()).or_default()
     }
 
     /// Checks that a key exists or not, by a request that began in the state `before` and has ended now.
-    pub fn observe(
+    pub(super) fn observe(
         &mut self,
         key: &str,
         before: ExpiringKey,

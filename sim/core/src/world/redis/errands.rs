@@ -3,7 +3,7 @@
 //! Each step goes to any node, and the keys are in different slots. A refused step is repeated, which shows that it had no effect.
 
 use super::{
-    client::{StringClient, is_refusal},
+    client::{RedisClient, is_refusal},
     session::RedisReply,
 };
 use crate::oracle::{OracleResult, Violation};
@@ -119,17 +119,17 @@ const DATABASES: RedisErrand = &[
     ("GET|@a", "0"),
 ];
 
-impl StringClient {
+impl RedisClient {
     /// Runs any errand.
     pub(super) async fn run_errand(&mut self) -> OracleResult {
-        let prefix = format!("own-{:016x}-", self.rng.next_u64());
+        let prefix = self.own_prefix();
         let errand = *self.rng.pick(ERRANDS);
         self.run_steps(errand, &prefix).await.map(drop)
     }
 
     /// Checks that a database is counted and flushed apart from the others.
     pub(super) async fn check_databases(&mut self) -> OracleResult {
-        self.run_steps(DATABASES, "apart-").await.map(drop)
+        self.run_steps(DATABASES, "%apart-").await.map(drop)
     }
 
     /// Runs an errand, until a step has no certain result. Returns true if all had one.
@@ -181,7 +181,7 @@ impl StringClient {
         let mut keys = Vec::new();
         for _ in 0..PAGES_MAX {
             let command = format!("SCAN|{cursor}|MATCH|{pattern}|COUNT|1");
-            let reply = self.send(vec![command]).await.remove(0);
+            let reply = self.call(command).await;
             let RedisReply::Array(parts) = &reply else {
                 return reply;
             };

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::{Consistency, SHARD},
-    machine::{Expiry, KeyRange, Query, RangeEnd},
-    rng::Rng,
+    gateway::Consistency,
+    machine::{Caller, Expiry, KeyRange, Query, RangeEnd},
 };
 use tokio::time::sleep;
 
 use super::{
-    client::{StringClient, is_refusal},
+    client::{RedisClient, is_refusal},
     errands::shown,
-    session::{RedisReply, RedisSession},
+    front_end::COMMAND_TIMEOUT,
+    session::RedisReply,
 };
 use crate::oracle::{OracleResult, Violation};
 
@@ -31,10 +31,10 @@ const PROBES: [(&str, &str); 6] = [
     ("RENAMENX|@d|@c", "ERR"),
 ];
 
-impl StringClient {
+impl RedisClient {
     /// Sets the keys, and sends a command once its node has applied an entry with a time after their deadlines.
     pub(super) async fn look_at_overdue(&mut self) -> OracleResult {
-        let prefix = format!("due-{:016x}-", self.rng.next_u64());
+        let prefix = self.own_prefix();
         let set = |name| format!("SET|{prefix}{name}|1|PX|{LIFETIME_MS}");
         let replies = self.send(["a", "b", "c", "d"].map(set).into()).await;
         if replies.iter().any(|it| matches!(it, RedisReply::Error(_))) {
@@ -46,10 +46,8 @@ impl StringClient {
             start: Bytes::from(prefix.clone()),
             end: RangeEnd::Before(Bytes::from(prefix + "z")),
         });
-        let node = self.node().await;
-        let mut session = RedisSession::new(node.resp.clone(), Rng::new(self.rng.next_u64()));
-        let host = node.host.clone();
-        let asked = self.site.request(&node, |gateway, context| async move {
+        let asked = self.connect(|mut session, gateway| async move {
+            let context = gateway.context(COMMAND_TIMEOUT).for_caller(Caller::Cluster);
             let read = gateway.read_whole(query, Consistency::Linearizable, &context);
             let kvs = read.await.ok()?.page.kvs;
             let Expiry::At(last_ms) = Expiry::of(kvs.iter().map(|kv| kv.lease).max()?)? else {
@@ -57,13 +55,12 @@ impl StringClient {
             };
             let left_ms = last_ms.saturating_sub(gateway.log_time_ms());
             sleep(Duration::from_millis(left_ms.min(LIFETIME_MS) + 2)).await;
-            session.send(&["SET|stamp|1".to_owned()]).await;
-            if host.stale(SHARD).ok()?.log_time_ms() <= last_ms {
+            session.send(&["SET|%stamp|1".to_owned()]).await;
+            if gateway.event_reader(&Caller::Cluster).ok()?.log_time_ms() <= last_ms {
                 return None;
             }
             session.send(&commands).await.pop()
         });
-        drop(node);
         match asked.await {
             Ok(Some(reply))
                 if !is_refusal(&reply)

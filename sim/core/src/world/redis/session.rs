@@ -60,8 +60,8 @@ impl RedisReply {
 }
 
 impl RedisSession {
-    pub fn new(server: Arc<RespServer>, rng: Rng) -> RedisSession {
-        let connection = RespConnection::new(server, Caller::Anonymous);
+    pub fn new(server: Arc<RespServer>, caller: Caller, rng: Rng) -> RedisSession {
+        let connection = RespConnection::new(server, caller);
         RedisSession {
             connection,
             rng,
@@ -81,7 +81,7 @@ impl RedisSession {
             rest = later;
             self.receive(&mut received).await;
         }
-        let received = String::from_utf8(received).expect("text");
+        let received = String::from_utf8_lossy(&received);
         let mut lines: VecDeque<_> = received.lines().collect();
         if self.is_closed {
             let last = lines.pop_back().unwrap_or("-TRYAGAIN");

@@ -1,0 +1,55 @@
+//! The execution of entries, as the first replica of each group reports it.
+
+use bytes::Bytes;
+use sisyphus::{
+    machine::{EntryOutcome, Machine, Refusal},
+    raft::Membership,
+    types::{LogPosition, Revision, ShardId},
+};
+
+/// An entry that a replica has executed, and its state afterwards.
+#[derive(Clone, Debug)]
+pub struct Execution {
+    /// The group.
+    pub shard: ShardId,
+    /// The position of the entry.
+    pub at: LogPosition,
+    /// Its command; empty if it has none.
+    pub data: Bytes,
+    /// True if the command was not executed, and its sender is told to send it again.
+    pub is_declined: bool,
+    /// The refusal that its sender is told.
+    pub refusal: Option<Refusal>,
+    /// The revision of the group.
+    pub revision: Revision,
+    /// Its log time in milliseconds.
+    pub log_time_ms: u64,
+    /// Its members.
+    pub membership: Membership,
+    /// The number of data shards, if it is the system group of a cluster that has been split.
+    pub shards: Option<u32>,
+    /// True if it has given up the keys from before the split.
+    pub has_handed_over: bool,
+}
+
+impl Execution {
+    /// Describes the entry that `machine` has applied last.
+    pub fn new(shard: ShardId, data: &Bytes, outcome: &EntryOutcome, machine: &Machine) -> Self {
+        let reader = machine.reader();
+        Execution {
+            shard,
+            at: machine.applied(),
+            data: data.clone(),
+            is_declined: outcome.is_err(),
+            refusal: outcome
+                .as_ref()
+                .ok()
+                .and_then(|it| it.as_ref().err().cloned()),
+            revision: machine.revision(),
+            log_time_ms: machine.log_time_ms(),
+            membership: machine.membership().clone(),
+            shards: reader.data_shards(),
+            has_handed_over: reader.with_order(|order| order.has_handed_over()) == Some(true),
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! The checks of the shards after the faults: a split completes, every shard gets its replicas, and in the end they are spread
+//! evenly. The replicas themselves are asked, and not what the system group believes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sisyphus::{
+    gateway::SHARD,
+    machine::{ShardCommand, ShardPhase, ShardPlacement},
+    node::{Node, Status},
+    types::{NodeId, ShardId},
+};
+
+use crate::{
+    draw::{Stream, draw},
+    oracle::{OracleResult, Violation},
+    plan::FaultKind,
+    world::World,
+};
+
+/// The runs that wait for the balancing.
+const BALANCED: Stream = Stream::new("balanced");
+
+/// Their share among those in which no operator has changed the placement.
+const BALANCED_SHARE: f64 = 0.2;
+
+/// The replicas on the nodes of a cluster without faults.
+struct Distribution {
+    /// The nodes with a replica of each data shard.
+    holders: BTreeMap<ShardId, BTreeSet<NodeId>>,
+    /// The nodes that are to store shards.
+    storing: BTreeMap<NodeId, NodeShare>,
+    placement: ShardPlacement,
+}
+
+/// The part of the shards that a node has.
+struct NodeShare {
+    zone: String,
+    replicas: usize,
+    leaders: usize,
+}
+
+impl World {
+    /// Waits until the operators are done, a split is complete, and every shard has its replicas and no others.
+    pub(super) async fn await_placement(&self) -> OracleResult {
+        let is_split = |phase: fn(ShardPhase) -> bool| self.servers().any(|it| phase(it.phase()));
+        self.await_shards("an operator's request is not accepted", || {
+            !self.is_operating_shards()
+        })
+        .await?;
+        self.await_shards("the split does not complete", || {
+            !is_split(|phase| matches!(phase, ShardPhase::Splitting(_)))
+        })
+        .await?;
+        if !is_split(|phase| matches!(phase, ShardPhase::Sharded(_))) {
+            return Ok(());
+        }
+        let is_complete = || self.distribution().is_some_and(|it| it.is_complete());
+        self.await_shards("the shards do not get their replicas", is_complete)
+            .await?;
+        let is_placed =
+            |what: &FaultKind| matches!(what, FaultKind::Move { .. } | FaultKind::Drain { .. });
+        if self.plan.faults.iter().any(|fault| is_placed(&fault.what))
+            || draw(self.plan.seed, BALANCED, 0).chance(BALANCED_SHARE)
+        {
+            let may_be_pinned = !self.are_moves_undone();
+            let is_even = |it: Distribution| it.is_complete() && it.is_even(may_be_pinned);
+            let what = "the replicas and leaders are not spread evenly";
+            self.await_shards(what, || self.distribution().is_some_and(is_even))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that an idle cluster with shards has nothing left to do.
+    pub(super) async fn await_idle_shards(&self) -> OracleResult {
+        let Some(server) = self.servers().find(|it| it.data_shards().is_some()) else {
+            return Ok(());
+        };
+        // As from a leader that was deposed while its request was on its way. No write follows it.
+        let stray = ShardCommand::Allocate {
+            shard: ShardId(1),
+            count: 1,
+            applied: 0,
+        };
+        drop(server.write(SHARD, stray.encode(), u64::MAX).await);
+        let is_resolved = |server: Node| {
+            server.stale(SHARD).is_ok_and(|system| {
+                system.resolved() == system.revision()
+                    && system.with_order(|order| order.queued()) == Some(0)
+            })
+        };
+        let what = "some revisions stay unresolved, or a directive waits";
+        self.await_shards(what, || self.servers().all(is_resolved))
+            .await?;
+        let has_no_keys = |status: &Status| status.shards[0].lsm.table_entries == 0;
+        let what = "the system group keeps the keys from before the split";
+        self.await_shards(what, || self.statuses().iter().all(has_no_keys))
+            .await
+    }
+
+    /// Waits for a state, during which the members may be replaced. Errors: `what` is still so at the deadline.
+    async fn await_shards(&self, what: &str, is_reached: impl Fn() -> bool) -> OracleResult {
+        let deadline = self.deadline();
+        while self.is_changing_members() || !is_reached() {
+            let violation = || {
+                let status = self.status_line();
+                Violation::new("LIVE", format!("after all faults ended, {what}: {status}"))
+            };
+            self.pause_until(deadline, violation).await?;
+        }
+        Ok(())
+    }
+
+    /// Looks at all members. `None` unless each replica has a leader, and the nodes with replicas of its shard as voters.
+    fn distribution(&self) -> Option<Distribution> {
+        let placement = self.placement().filter(ShardPlacement::is_settled)?;
+        let statuses = self.statuses();
+        if statuses.len() < self.node_ids().len() {
+            return None;
+        }
+        let is_drained = |status: &Status| placement.drained().contains(&status.node);
+        let undrained = statuses.iter().filter(|it| !is_drained(it)).count();
+        let can_drain = undrained >= placement.replicas().into();
+        let mut holders = BTreeMap::<ShardId, BTreeSet<NodeId>>::new();
+        let mut storing = BTreeMap::new();
+        for status in &statuses {
+            let (node, replicas) = (status.node, &status.shards[1..]);
+            for replica in replicas {
+                replica.raft.leader?;
+                holders.entry(replica.shard).or_default().insert(node);
+            }
+            if !(can_drain && is_drained(status)) {
+                let led = replicas.iter().filter(|it| it.raft.leader == Some(node));
+                let share = NodeShare {
+                    zone: self.zone(node),
+                    replicas: replicas.len(),
+                    leaders: led.count(),
+                };
+                storing.insert(node, share);
+            }
+        }
+        let mut replicas = statuses.iter().flat_map(|status| &status.shards[1..]);
+        let agree = replicas.all(|replica| {
+            let membership = &replica.roster.membership;
+            membership.voters == holders[&replica.shard] && membership.learners.is_empty()
+        });
+        agree.then_some(Distribution {
+            holders,
+            storing,
+            placement,
+        })
+    }
+}
+
+impl Distribution {
+    /// Returns true if each shard has its number of replicas on nodes that are to store some.
+    fn is_complete(&self) -> bool {
+        let wanted = self.storing.len().min(self.placement.replicas().into());
+        let is_right = |nodes: &BTreeSet<NodeId>| {
+            nodes.len() == wanted && nodes.iter().all(|id| self.storing.contains_key(id))
+        };
+        self.holders.len() == self.placement.shards().count() && self.holders.values().all(is_right)
+    }
+
+    /// Returns true if no shard lacks a zone that it could have, and nodes without zones have equal shares. A pin excuses both.
+    fn is_even(&self, may_be_pinned: bool) -> bool {
+        if self.placement.shards().any(|(_, it)| it.place.is_pinned) {
+            return may_be_pinned;
+        }
+        let shares = || self.storing.values();
+        let zones = BTreeSet::from_iter(shares().map(|share| &share.zone));
+        let is_spread = |nodes: &BTreeSet<NodeId>| {
+            let used = BTreeSet::from_iter(nodes.iter().map(|id| &self.storing[id].zone));
+            used.len() == zones.len().min(nodes.len())
+        };
+        let is_level = |count: fn(&NodeShare) -> usize| {
+            shares().map(count).max() <= shares().map(|it| count(it) + 1).min()
+        };
+        self.holders.values().all(is_spread)
+            && (zones.len() > 1 || is_level(|it| it.replicas) && is_level(|it| it.leaders))
+    }
+}

@@ -1,0 +1,131 @@
+//! A cluster of one node without faults, beside the world. It starts on the result of a restore or of an import.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use sisyphus::{
+    cluster::{Member, Members},
+    config::{HistoryLimit, Limits},
+    env::{Clock, Lane, MemDisk, Transport},
+    gateway::{Consistency, Gateway, RangePages, RequestContext},
+    machine::{Caller, Expiry, KeyRange, KeyValue, Op, Query, Txn, VERSION},
+    node::{Environment, Node, NodeConfig, RequestError},
+    rng::Rng,
+    types::{NodeId, Revision},
+};
+
+use crate::{oracle::backups::RestoredImage, trace::describe_difference};
+
+/// The timeout of each request.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The number of writes, which suffices for a leader to take them for a series.
+const WRITES: usize = 40;
+
+/// The node. It stops when it is dropped.
+pub(in crate::world) struct LoneNode {
+    pub host: Node,
+    pub gateway: Gateway,
+}
+
+/// The network of a cluster with one member.
+struct LoneTransport;
+
+impl Transport for LoneTransport {
+    fn send(&self, _: NodeId, _: Lane, _: Bytes) {}
+}
+
+/// Returns the settings of the node.
+pub(in crate::world) fn lone_config() -> NodeConfig {
+    let node = NodeId(1);
+    NodeConfig {
+        cluster: 2,
+        node,
+        name: node.to_string(),
+        data_dir_id: 1,
+        founders: Members::founding([Member::new(node)]),
+        returns: false,
+        history: HistoryLimit::Forever,
+        supported_version: VERSION,
+        limits: Limits {
+            tick_ms: 50,
+            election_ticks: 5,
+            ..Limits::default()
+        },
+    }
+}
+
+impl LoneNode {
+    /// Starts the node. Errors: the reason why it does not.
+    pub async fn start(disk: Arc<MemDisk>, rng: Rng) -> Result<LoneNode, String> {
+        let environment = Environment {
+            disk,
+            transport: Arc::new(LoneTransport),
+            clock: Clock::system(),
+            rng,
+            observer: None,
+        };
+        let host = Box::pin(Node::start(lone_config(), environment)).await;
+        let host = host.map_err(|error| error.to_string())?;
+        let gateway = Gateway::new(host.clone(), Clock::system(), lone_config().limits);
+        Ok(LoneNode { host, gateway })
+    }
+
+    /// Returns the context of a request.
+    pub fn context(&self) -> RequestContext {
+        self.gateway.context(TIMEOUT).for_caller(Caller::Cluster)
+    }
+
+    /// Checks that it has the keys of an image, and that its revisions rise from there. Errors: the difference.
+    pub(super) async fn check_continues(&self, image: &RestoredImage) -> Result<(), String> {
+        let (mut keys, revision) = self.read_all().await.map_err(|error| error.to_string())?;
+        // Keys with deadlines may have expired since the start.
+        let lasts = |kv: &KeyValue| Expiry::of(kv.lease).is_none();
+        keys.retain(lasts);
+        let wanted = Vec::from_iter(image.keys.iter().filter(|kv| lasts(kv)).cloned());
+        if keys != wanted {
+            return Err(describe_difference(&keys, &wanted));
+        }
+        let later = self.write().await.map_err(|error| error.to_string())?;
+        let revisions = [&[image.revision, revision], &later[..]].concat();
+        match revisions.is_sorted_by(|one, next| one < next) {
+            true => Ok(()),
+            false => Err(format!("its revisions do not rise: {revisions:?}")),
+        }
+    }
+
+    async fn read_all(&self) -> Result<(Vec<KeyValue>, Revision), RequestError> {
+        let mut pages = RangePages::new(Query::of(KeyRange::all()), Consistency::Linearizable);
+        let mut first = self.gateway.next_page(&mut pages, &self.context()).await?;
+        while !pages.is_complete() {
+            let next = self.gateway.next_page(&mut pages, &self.context()).await?;
+            first.page.kvs.extend(next.page.kvs);
+        }
+        Ok((first.page.kvs, first.revision))
+    }
+
+    /// Returns the revisions of some writes, and then the first one that watches cannot have yet.
+    async fn write(&self) -> Result<Vec<Revision>, RequestError> {
+        let mut revisions = Vec::new();
+        for _ in 0..WRITES {
+            let put = Txn::of(Op::put("a".into(), "restored".into()));
+            revisions.push(
+                self.gateway
+                    .write(put, &self.context())
+                    .await?
+                    .reply
+                    .revision,
+            );
+        }
+        let reader = self.gateway.event_reader(&Caller::Cluster)?;
+        self.gateway.await_resolved(&reader).await;
+        revisions.push(reader.resolved() + 1);
+        Ok(revisions)
+    }
+}
+
+impl Drop for LoneNode {
+    fn drop(&mut self) {
+        self.host.stop();
+    }
+}

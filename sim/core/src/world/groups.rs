@@ -1,0 +1,55 @@
+//! What the events of its replicas have shown of a Raft group. Faults find their targets and their budget by it.
+
+use std::collections::BTreeSet;
+
+use sisyphus::{
+    node::Event,
+    raft::Membership,
+    types::{Index, NodeId, Term},
+};
+
+/// The known state of a group.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GroupRecord {
+    /// The leader of the highest term.
+    leader: Option<(Term, NodeId)>,
+    /// The last leader before that on another node.
+    pub former_leader: Option<NodeId>,
+    /// The highest index that any replica has committed.
+    pub committed: Index,
+    /// The highest index that any replica has executed, and the members after it.
+    pub executed: Index,
+    pub membership: Membership,
+    /// The nodes that have started a replica, and have not begun to remove it.
+    pub holders: BTreeSet<NodeId>,
+}
+
+impl GroupRecord {
+    /// Records an event of the replica on `node`.
+    pub fn observe(&mut self, node: NodeId, event: &Event<'_>) {
+        match *event {
+            Event::Restored { .. } => drop(self.holders.insert(node)),
+            Event::Committed { index } => self.committed = self.committed.max(index),
+            Event::Leader { term } if Some((term, node)) > self.leader => {
+                let before = self.leader.replace((term, node)).map(|(_, before)| before);
+                self.former_leader = before.filter(|it| *it != node).or(self.former_leader);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the leader of the highest term so far.
+    pub fn leader(&self) -> Option<NodeId> {
+        self.leader.map(|(_, node)| node)
+    }
+
+    /// Returns the sets of which the group needs a majority each.
+    pub fn voter_sets(&self) -> impl Iterator<Item = &BTreeSet<NodeId>> {
+        let Membership {
+            voters, outgoing, ..
+        } = &self.membership;
+        [voters]
+            .into_iter()
+            .chain(Some(outgoing).filter(|it| !it.is_empty()))
+    }
+}

@@ -1,0 +1,122 @@
+//! Logins, directly after they became required, and while one node may not know that yet.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use sisyphus::{
+    gateway::SHARD,
+    machine::{Access, AuthChange, AuthError, Permission, ROOT, Refusal},
+    node::RequestError,
+    types::{RequestId, WriteIdentity},
+};
+use tokio::time::sleep;
+
+use super::{client::RedisClient, errands::RedisErrand};
+use crate::oracle::OracleResult;
+
+/// The user, and its role.
+const GUEST: &str = "guest";
+
+/// The hash of the password `sesame`, as the simulation writes it.
+const HASH: Bytes = Bytes::from_static(b"4$sesame");
+
+/// The time for which one node misses the entries of the system group.
+const LAG: Duration = Duration::from_millis(150);
+
+/// `@` stands for the user, who may use the keys `%a` and `%b`.
+const LOGINS: RedisErrand = &[
+    ("GET|%a", "NOAUTH"),
+    ("HELLO|2|AUTH|@|sesame;SET|%a|1", "OK"),
+    ("SET|%a|2", "NOAUTH"),
+    ("AUTH|@|barley", "WRONGPASS"),
+    ("AUTH|@|barley;SET|%a|3", "NOAUTH"),
+    ("AUTH|@|sesame;RESET;SET|%a|4", "NOAUTH"),
+    ("AUTH|@|sesame;MSET|%a|5|%f|5", "NOPERM"),
+    ("AUTH|@|sesame;MULTI;SET|%a|6;SET|%f|6;EXEC", "EXECABORT"),
+    (
+        "AUTH|@|sesame;EVAL|redis.call('set', '%a', 7) redis.pcall('set', '%f', 7)|0",
+        "NOPERM",
+    ),
+    ("AUTH|@|sesame;SCRIPT|FLUSH", "NOPERM"),
+    ("AUTH|@|sesame;GET|%hits", "NOPERM"),
+    ("AUTH|@|sesame;AUTH|@|barley;GET|%a", "1"),
+];
+
+/// Returns the changes after which the user may use its keys, and clients must log in.
+fn guest_setup() -> Vec<AuthChange> {
+    let account = |name: &str| {
+        let name = name.to_owned();
+        [
+            AuthChange::AddUser {
+                name: name.clone(),
+                password: Some(HASH),
+            },
+            AuthChange::AddRole(name.clone()),
+            AuthChange::GrantRole {
+                user: name.clone(),
+                role: name,
+            },
+        ]
+    };
+    let grant = AuthChange::GrantPermission {
+        role: GUEST.to_owned(),
+        permission: Permission {
+            key: "%a".into(),
+            range_end: "%c".into(),
+            access: Access::ReadWrite,
+        },
+    };
+    let secret = Bytes::from_static(&[1; 32]);
+    let last = [grant, AuthChange::Enable { secret }];
+    [&account(ROOT)[..], &account(GUEST), &last].concat()
+}
+
+impl RedisClient {
+    /// Requires logins from now on, and checks the replies with and without one.
+    pub(super) async fn check_logins(&mut self) -> OracleResult {
+        for change in guest_setup() {
+            if matches!(change, AuthChange::Enable { .. }) {
+                self.let_node_lag().await;
+            }
+            // Some runs have tiny bounds.
+            if self.change_users(change).await == Err(Refusal::Auth(AuthError::TooMany)) {
+                return Ok(());
+            }
+        }
+        self.run_steps(LOGINS, GUEST).await.map(drop)
+    }
+
+    /// Cuts any node off from the system group for a moment.
+    async fn let_node_lag(&mut self) {
+        let (world, node) = (self.world.clone(), self.node().await);
+        let index = world.plan.faults.len();
+        world.cut_shard(index, SHARD, &[node]);
+        madsim::task::spawn(async move {
+            sleep(LAG).await;
+            world.mend_shard(index);
+        });
+    }
+
+    /// Sends a change until it has an outcome.
+    async fn change_users(&mut self, change: AuthChange) -> Result<(), Refusal> {
+        let identity = WriteIdentity {
+            id: RequestId {
+                client: self.rng.next_u64(),
+                sequence: 1,
+            },
+            session_start: self.fresh(),
+        };
+        loop {
+            let change = change.clone();
+            let changed = self.ask(|gateway, context| async move {
+                let context = context.identified_by(Some(identity));
+                gateway.change_users(change, &context).await
+            });
+            match changed.await {
+                Some(Ok(_)) => return Ok(()),
+                Some(Err(RequestError::Refused(refusal))) => return Err(refusal),
+                _ => {}
+            }
+        }
+    }
+}

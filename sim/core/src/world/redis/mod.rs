@@ -1,0 +1,78 @@
+//! The clients of the Redis protocol. They work beside the clients of etcd's API, and share some of their keys.
+//!
+//! * [`front_end`]: the server's part in a process, with its [`pool`] of memory. [`session`]: a connection, whose bytes arrive in
+//!   random pieces.
+//! * [`client`]: the choice of operations, and their way to a node. The reference store judges the values of counters and of
+//!   shared keys.
+//! * [`counters`], [`expiring`], [`overdue`], [`errands`]: the operations; [`ledger`]: what they have shown.
+//! * [`deadlines`], [`logins`]: the checks after the faults.
+//!
+//! | code | property |
+//! |---|---|
+//! | `CNT` | counters show each increment once, in the order of real time and of pipelines; transactions are atomic |
+//! | `CMD` | commands on keys that one client owns, and logins, get the expected replies, at any node and after refusals |
+//! | `EXP` | no key expires early, also in an export, or returns; no command sees one that is overdue; none expires that has lost its deadline |
+//!
+//! # Left out
+//!
+//! Flushes of database 0, INFO and the time that work takes, which have tests with real processes. The options of most commands,
+//! which are compared with a real Redis.
+
+mod client;
+mod counters;
+mod deadlines;
+mod errands;
+mod expiring;
+mod front_end;
+mod ledger;
+mod logins;
+mod overdue;
+mod pool;
+mod session;
+
+use std::sync::Arc;
+
+pub(super) use self::ledger::StringLedger;
+pub(crate) use self::{client::RedisClient, front_end::RedisFrontEnd};
+use super::World;
+use crate::oracle::{OracleResult, Violation};
+
+/// The client of the checks after the faults.
+const LAST_CLIENT: u64 = 0;
+
+impl World {
+    /// Checks that the keys with deadlines go and the counters stay, that databases are apart, and that all memory returns.
+    pub(crate) async fn check_redis(self: &Arc<Self>) -> OracleResult {
+        if !self.plan.has_redis() {
+            return Ok(());
+        }
+        let mut client = RedisClient::new(self.clone(), LAST_CLIENT);
+        client.await_expiries().await?;
+        client.check_counters().await?;
+        client.check_databases().await?;
+        Box::pin(client.check_deadlines()).await?;
+        let is_unused = |node: &_| {
+            let services = self.with_node(*node, |state| state.service.clone());
+            services.is_none_or(|it| it.redis.as_ref().is_none_or(|it| it.pool.is_unused()))
+        };
+        let deadline = self.deadline();
+        while !self.node_ids().iter().all(is_unused) {
+            let what = "after all faults ended, the memory of Redis commands does not return";
+            self.pause_until(deadline, || Violation::new("MEM", what))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Requires logins, in a run with Redis clients and without an administrator, and checks the replies with and without one.
+    pub(crate) async fn check_redis_logins(self: &Arc<Self>) -> OracleResult {
+        match self.plan.has_redis() && !self.plan.users {
+            true => {
+                RedisClient::new(self.clone(), LAST_CLIENT)
+                    .check_logins()
+                    .await
+            }
+            false => Ok(()),
+        }
+    }
+}

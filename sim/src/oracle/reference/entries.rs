@@ -1,0 +1,259 @@
+//! The execution of an entry of the system group.
+//!
+//! After a split, an entry that hands out revisions stands for the writes that the data shards have made at them. So the states
+//! after the entries of the system group are those that a read can show, with shards as without.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sisyphus::{
+    gateway::SHARD,
+    machine::{Caller, Command, KeyValue, Op, Refusal, Reply, Request, Txn, owner_of, slot_of},
+    types::{LogPosition, Revision, ShardId},
+};
+use sisyphus_sim_core::trace::request_name;
+
+use super::{AppliedTxn, ReferenceStep, ReferenceStore, StateAfter, StoreMoment};
+
+/// The number of revisions that a restored cluster skips if its clock is behind the restored revision.
+const REVISIONS_AHEAD: Revision = 1_000_000_000;
+
+/// An entry of the system group, with all that has happened at its revisions.
+#[derive(Clone, Debug)]
+pub struct OrderedEntry {
+    /// Its position.
+    pub at: LogPosition,
+    /// Its own command.
+    pub command: ExecutedCommand,
+    /// The commands at the revisions that it has handed out, ascending.
+    pub writes: Vec<(Revision, ExecutedCommand)>,
+    /// The number of data shards and the revision after it; `None` before the split.
+    pub sharded: Option<(u32, Revision)>,
+}
+
+/// A command, with the choices that the server has made for it.
+#[derive(Clone, Debug)]
+pub struct ExecutedCommand {
+    /// The encoded command; empty if there is none, or it was declined.
+    pub data: Bytes,
+    /// The group whose sessions it has met.
+    pub group: ShardId,
+    /// The log time from which its lifetimes count, in milliseconds.
+    pub log_time_ms: u64,
+    /// The refusal of the server. The model follows it only where it has no rule of its own.
+    pub refusal: Option<Refusal>,
+}
+
+impl ReferenceStore {
+    /// Applies an entry of a cluster without shards. Errors: those of [`Self::apply_entry`].
+    pub fn apply(&mut self, at: LogPosition, log_time_ms: u64, data: &Bytes) -> Result<(), String> {
+        let entry = OrderedEntry {
+            at,
+            command: ExecutedCommand {
+                data: data.clone(),
+                group: SHARD,
+                log_time_ms,
+                refusal: None,
+            },
+            writes: Vec::new(),
+            sharded: None,
+        };
+        self.apply_entry(entry, |_, _| ())
+    }
+
+    /// Applies an entry unless the store has it, and shows the store after each of its commands. Errors: a skipped entry, a
+    /// request that is executed twice, or a value that is written twice.
+    pub fn apply_entry(
+        &mut self,
+        entry: OrderedEntry,
+        mut executed: impl FnMut(&ReferenceStore, &Bytes),
+    ) -> Result<(), String> {
+        let (at, next) = (entry.at, self.applied() + 1);
+        if at.index < next {
+            return Ok(());
+        }
+        if at.index > next {
+            return Err(format!(
+                "{at} is applied, but {next} was not applied by any node"
+            ));
+        }
+        self.steps.push(ReferenceStep::Entry(entry.clone()));
+        self.states.push(self.now().state.clone());
+        let own = (self.latest() + 1, entry.command);
+        for (revision, command) in [own].into_iter().chain(entry.writes) {
+            self.state_mut().revision = revision - 1;
+            self.execute(&command)?;
+            executed(self, &command.data);
+        }
+        if let Some((shards, revision)) = entry.sharded {
+            if self.now().shards().is_none() {
+                Arc::make_mut(&mut self.state_mut().settings).shards = Some(shards);
+                self.sessions.split();
+            }
+            if revision < self.latest() {
+                return Err(format!("{at} changes keys beyond its revision, {revision}"));
+            }
+            self.state_mut().revision = revision;
+        }
+        Ok(())
+    }
+
+    /// Returns a state within the last entry, in which a command is executed.
+    pub(super) fn before<'a>(
+        &'a self,
+        command: &'a ExecutedCommand,
+        state: &'a StateAfter,
+    ) -> StoreMoment<'a> {
+        StoreMoment {
+            store: self,
+            index: self.applied() - 1,
+            state,
+            next: Some(command),
+        }
+    }
+
+    /// Executes a command at the next revision.
+    fn execute(&mut self, executed: &ExecutedCommand) -> Result<(), String> {
+        let state = self.now().state.clone();
+        self.last = None;
+        let Ok(command) = Command::decode(executed.data.clone()) else {
+            return Ok(());
+        };
+        if !self.is_first(&command, executed)? {
+            return Ok(());
+        }
+        self.last = Some((executed.clone(), state.clone()));
+        match command.request {
+            Request::Unseal(revision) if std::mem::take(&mut self.is_sealed) => {
+                let ahead = state.revision + REVISIONS_AHEAD;
+                (self.state_mut()).skip_to(if revision > state.revision {
+                    revision
+                } else {
+                    ahead
+                });
+                return Ok(());
+            }
+            Request::Sequence(txn) => return self.sequence(&command.caller, &txn, executed),
+            _ => {}
+        }
+        let (outcome, effect) =
+            (self.before(executed, &state)).execute(&command.caller, &command.request);
+        self.requests
+            .extend(command.id.map(|request| (request, outcome.clone().ok())));
+        *self.state_mut() = effect.state;
+        let (Ok(reply), false) = (outcome, effect.changes.is_empty()) else {
+            return Ok(());
+        };
+        let txn = match command.request {
+            Request::Txn(txn) => txn,
+            _ => Txn::default(),
+        };
+        self.write(AppliedTxn {
+            txn,
+            request: command.id,
+            reply,
+            changes: effect.changes,
+        })
+    }
+
+    /// Returns true unless the identity of a command keeps it from being executed. Errors: it is executed a second time.
+    fn is_first(&mut self, command: &Command, executed: &ExecutedCommand) -> Result<bool, String> {
+        let (Some(request), index) = (command.id, self.applied()) else {
+            return Ok(true);
+        };
+        if !self.sessions.admit(command, executed, index) {
+            self.requests.entry(request).or_insert(None);
+            return Ok(false);
+        }
+        // The rules of sessions rely on their starts, which clients and servers have to pass on correctly.
+        match self.requests.get(&request) {
+            Some(Some(_)) if !self.sessions.is_split() => {
+                let name = request_name(request);
+                Err(format!("request {name} is applied again by entry {index}"))
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// Executes a sequence: if its conditions hold, each of its steps that changes a key takes the next revision.
+    fn sequence(
+        &mut self,
+        caller: &Caller,
+        txn: &Txn,
+        executed: &ExecutedCommand,
+    ) -> Result<(), String> {
+        let state = self.now().state.clone();
+        let moment = self.before(executed, &state);
+        let conditions = Txn {
+            compares: txn.compares.clone(),
+            ..Txn::default()
+        };
+        // One that was formed before the split may reach a shard that lacks some of its keys.
+        let is_own = |key: &Bytes| {
+            (moment.shards()).is_none_or(|shards| owner_of(slot_of(key), shards) == executed.group)
+        };
+        let holds = moment.admit(caller, txn).is_ok()
+            && txn.keys_of_sequence().all(is_own)
+            && (moment.evaluate(&conditions, u64::MAX)).is_ok_and(|(_, reply)| reply.succeeded)
+            && (txn.success.iter().flat_map(writes_of))
+                .all(|op| moment.can_have_keys(lease_of(op)));
+        for step in txn.success.iter().filter(|_| holds) {
+            let (moment, revision) = (self.before(executed, &state), self.latest() + 1);
+            let changes = writes_of(step)
+                .iter()
+                .filter_map(|op| moment.change_of(op, revision));
+            let changes = Vec::from_iter(changes);
+            if !changes.is_empty() {
+                self.state_mut().revision = revision;
+                self.write(AppliedTxn {
+                    txn: Txn::default(),
+                    request: None,
+                    reply: Reply {
+                        revision,
+                        succeeded: true,
+                        results: Vec::new(),
+                    },
+                    changes,
+                })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl StoreMoment<'_> {
+    /// Returns the change that a write of a sequence makes at a revision; `None` if it deletes a key that does not exist.
+    fn change_of(self, op: &Op, revision: Revision) -> Option<(Bytes, Option<KeyValue>)> {
+        let (key, value) = match op {
+            Op::Put { key, value, .. } => (key, Some(value)),
+            Op::PutLeased { key, value, .. } => (key, value.as_ref()),
+            Op::Delete { keys, .. } => (&keys.start, None),
+            _ => return None,
+        };
+        let before = self.store.get(key, revision - 1);
+        let kv = value.map(|value| KeyValue {
+            key: key.clone(),
+            create_revision: before.map_or(revision, |kv| kv.create_revision),
+            mod_revision: revision,
+            version: before.map_or(1, |kv| kv.version + 1),
+            lease: self.timed(lease_of(op)),
+            value: value.clone(),
+        });
+        (before.is_some() || kv.is_some()).then(|| (key.clone(), kv))
+    }
+}
+
+/// Returns the writes of a step.
+fn writes_of(step: &Op) -> &[Op] {
+    match step {
+        Op::Txn(txn) => &txn.success,
+        write => std::slice::from_ref(write),
+    }
+}
+
+fn lease_of(op: &Op) -> i64 {
+    match op {
+        Op::PutLeased { lease, .. } => lease.unwrap_or(0),
+        _ => 0,
+    }
+}

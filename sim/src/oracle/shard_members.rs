@@ -1,0 +1,56 @@
+//! SHRD, the replicas of a shard: it loses none before it has the next, and no node gives up a replica in which it votes.
+
+use std::collections::BTreeMap;
+
+use sisyphus::{
+    gateway::SHARD,
+    raft::Membership,
+    types::{NodeId, ShardId},
+};
+use sisyphus_sim_core::oracle::{OracleResult, Violation, executions::Execution};
+
+/// The least number of replicas that an operator can ask for.
+const REPLICAS_MIN: usize = 3;
+
+/// The oracle with the members of each group after its last executed entry.
+#[derive(Debug, Default)]
+pub(super) struct ShardMembers {
+    memberships: BTreeMap<ShardId, Membership>,
+}
+
+impl ShardMembers {
+    /// Checks an entry that no other replica has executed yet.
+    pub fn executed(&mut self, execution: &Execution) -> OracleResult {
+        let (shard, voters) = (execution.shard, &execution.membership.voters);
+        let known = self.memberships.entry(shard).or_default();
+        let count = known.voters.len();
+        known.clone_from(&execution.membership);
+        // One member may be leaving, and its replicas go first.
+        let staying = self
+            .memberships
+            .get(&SHARD)
+            .map_or(0, |it| it.voters.len().saturating_sub(1));
+        match shard == SHARD || voters.len() >= count.min(staying).min(REPLICAS_MIN) {
+            true => Ok(()),
+            false => {
+                let what = format!("{shard} shrinks to {}", execution.membership);
+                Err(Violation::new("SHRD", what))
+            }
+        }
+    }
+
+    /// Checks that `node` may remove its replica.
+    pub fn check_removal(&self, node: NodeId, shard: ShardId) -> OracleResult {
+        match self
+            .memberships
+            .get(&shard)
+            .is_some_and(|it| it.is_voter(node))
+        {
+            true => {
+                let what = format!("{node} removes its replica of {shard}, in which it votes");
+                Err(Violation::new("SHRD", what))
+            }
+            false => Ok(()),
+        }
+    }
+}
