@@ -25,7 +25,7 @@ use super::{
     quorum_durability::QuorumDurability,
     reference::ReferenceStore,
     restores::{check_image, with_tail},
-    timeline::Timeline,
+    timeline::OracleTimeline,
 };
 
 /// The state of BAK, PRUN, REST and QUAR.
@@ -126,7 +126,7 @@ impl DisasterOracles for OracleSet {
         let base = reference.at(0).index;
         Box::new(OracleSet {
             quorum_durability: QuorumDurability::after(SHARD, base),
-            timeline: Timeline::new(plan, reference),
+            timeline: OracleTimeline::new(plan, reference),
             ..OracleSet::new(plan)
         })
     }

@@ -126,7 +126,7 @@ use self::{
     shard_members::ShardMembers,
     state_machine_safety::StateMachineSafety,
     state_oracle::StateOracle,
-    timeline::Timeline,
+    timeline::OracleTimeline,
 };
 use crate::plan::Plan;
 
@@ -158,7 +158,7 @@ pub struct OracleSet {
     /// The node of each call.
     calls: BTreeMap<CallId, NodeId>,
     exactly_once: ExactlyOnce,
-    timeline: Timeline,
+    timeline: OracleTimeline,
     disasters: disasters::DisasterChecks,
     bounds: ResourceBounds,
 }
@@ -187,7 +187,7 @@ impl OracleSet {
             progress: ClusterProgress::default(),
             calls: BTreeMap::new(),
             exactly_once: ExactlyOnce::default(),
-            timeline: Timeline::new(plan, ReferenceStore::default()),
+            timeline: OracleTimeline::new(plan, ReferenceStore::default()),
             disasters: disasters::DisasterChecks::new(plan),
             bounds,
         }

@@ -18,7 +18,7 @@ use super::{
 };
 
 /// The reference store, and the oracles that follow it.
-pub(super) struct Timeline {
+pub(super) struct OracleTimeline {
     pub reference: ReferenceStore,
     pub api: ApiOracles,
     pub order: MergedOrder,
@@ -35,10 +35,10 @@ enum TimelineStep {
     Check(DeferredCheck),
 }
 
-impl Timeline {
+impl OracleTimeline {
     /// The timeline of a run of `plan` whose cluster begins with this store.
     pub fn new(plan: &Plan, reference: ReferenceStore) -> Self {
-        Timeline {
+        OracleTimeline {
             reference,
             api: ApiOracles::new(plan),
             order: MergedOrder::default(),

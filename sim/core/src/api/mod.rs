@@ -20,6 +20,10 @@ mod attribution;
 mod generate;
 #[cfg(madsim)]
 mod identity;
+#[cfg(madsim)]
+mod redis;
+#[cfg(madsim)]
+mod redis_pool;
 pub mod schema;
 #[cfg(madsim)]
 mod services;
@@ -33,6 +37,7 @@ pub(crate) use self::{
     attribution::{current_call, on_behalf_of},
     generate::{ClientMemory, OperationDraws},
     identity::with_identity,
+    redis::{COMMAND_TIMEOUT, RedisFrontEnd},
     services::Services,
 };
 pub use self::{

@@ -25,8 +25,7 @@ use tonic::{
     },
 };
 
-use super::{ApiRequest, ApiResponse};
-use crate::world::RedisFrontEnd;
+use super::{ApiRequest, ApiResponse, RedisFrontEnd};
 
 /// The services of one process.
 pub(crate) struct Services {

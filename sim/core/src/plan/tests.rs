@@ -13,11 +13,14 @@ fn a_plan_survives_json_and_depends_on_its_seed_alone() {
 #[test]
 fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event() {
     let plans: Vec<Plan> = (0..2_000).map(Plan::draw).collect();
-    let quiet = plans.iter().filter(|plan| plan.faults.is_empty()).count();
-    assert!(
-        (300..500).contains(&quiet),
-        "{quiet} of 2000 without faults"
-    );
+    let count = |holds: fn(&Plan) -> bool| plans.iter().filter(|plan| holds(plan)).count();
+    // The split counts as a fault.
+    let quiet = count(|plan| plan.shards == 1 && plan.faults.is_empty());
+    assert!((180..340).contains(&quiet), "{quiet} without faults");
+    let sharded = count(|plan| plan.shards > 1);
+    assert!((600..740).contains(&sharded), "{sharded} with shards");
+    let redis = count(Plan::has_redis);
+    assert!((350..480).contains(&redis), "{redis} with Redis clients");
     let grpc = plans.iter().filter(|plan| !plan.workload.direct).count();
     assert!((200..300).contains(&grpc), "{grpc} of 2000 over gRPC");
 
@@ -44,6 +47,12 @@ fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event
         "drill",
         "disaster",
         "diverge",
+        "split",
+        "cancel-split",
+        "move",
+        "drain",
+        "replicas",
+        "shard-cut",
     ] {
         assert!(json.contains(&format!("\"kind\": \"{kind}\"")), "{kind}");
     }

@@ -23,7 +23,7 @@ use crate::{
     oracle::Oracles,
     plan::{ClientRole, Plan},
     trace::EventSource,
-    world::{ApiClient, Notes, RedisClient, RunOutcome, World},
+    world::{ApiClient, Notes, RunOutcome, StringClient, World},
 };
 
 /// The interval between two checks whether the run has failed, while no client works.
@@ -81,7 +81,7 @@ impl World {
             let (machine, world) = (self.client_machine(number), self.clone());
             match self.plan.api.role(number) {
                 Some(ClientRole::Redis) => {
-                    clients.push(machine.spawn(RedisClient::new(world, number).run()));
+                    clients.push(machine.spawn(StringClient::new(world, number).run()));
                 }
                 // Its last call may wait until the faults have ended.
                 Some(role) => drop(

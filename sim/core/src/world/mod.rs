@@ -74,7 +74,7 @@ use sisyphus_checker::history::Recorder;
 
 pub(crate) use self::{
     api_client::{ApiClient, ApiState},
-    redis::{RedisClient, RedisFrontEnd},
+    redis::StringClient,
 };
 use self::{
     fleet::Fleet, inspections::StoreImage, monitor::Monitor, nemesis::Nemesis,

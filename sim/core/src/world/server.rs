@@ -33,13 +33,13 @@ use sisyphus::{
 };
 
 use super::{
-    RedisFrontEnd, World,
+    World,
     fleet::{LaunchSpec, address_of},
     monitor::ProcessObserver,
     peer_links::{PeerReceiver, PeerSender, open_streams},
 };
 use crate::{
-    api::Services,
+    api::{RedisFrontEnd, Services},
     draw::{Stream, draw},
 };
 

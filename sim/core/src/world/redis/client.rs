@@ -14,10 +14,10 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     errands::shown,
-    front_end::COMMAND_TIMEOUT,
     session::{RedisReply, RedisSession},
 };
 use crate::{
+    api::COMMAND_TIMEOUT,
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, exchange::RedisValue},
     trace::EventSource,
@@ -34,7 +34,7 @@ const PATIENCE: u32 = 4;
 const SHARED_KEYS: [&str; 2] = ["~a", "~b"];
 
 /// The task of a client.
-pub(crate) struct RedisClient {
+pub(crate) struct StringClient {
     pub(super) world: Arc<World>,
     number: u64,
     /// The number of the present operation, and its decisions.
@@ -61,10 +61,10 @@ pub(super) fn check_excused(reply: &RedisReply) -> OracleResult {
     }
 }
 
-impl RedisClient {
+impl StringClient {
     /// Creates the client with this number.
-    pub fn new(world: Arc<World>, number: u64) -> RedisClient {
-        RedisClient {
+    pub fn new(world: Arc<World>, number: u64) -> StringClient {
+        StringClient {
             rng: draw(world.seed.get(), CLIENT.at(number), 0),
             operation: world.plan.operations_before(),
             world,

@@ -7,7 +7,7 @@ use sisyphus::{
 };
 
 use super::{
-    client::{RedisClient, check_excused, is_refusal},
+    client::{StringClient, check_excused, is_refusal},
     ledger::miscounted,
     session::RedisReply,
 };
@@ -40,7 +40,7 @@ fn number_in(kv: Option<&KeyValue>) -> i64 {
     String::from_utf8_lossy(text).parse().unwrap_or(-1)
 }
 
-impl RedisClient {
+impl StringClient {
     /// Returns the key of a counter. Each cluster of a run has its own.
     fn counter(&self, number: u64) -> String {
         format!("%hits-{}-{number}", self.world.plan.cluster)

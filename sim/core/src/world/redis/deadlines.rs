@@ -14,7 +14,7 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use super::{client::RedisClient, errands::RedisErrand};
+use super::{client::StringClient, errands::RedisErrand};
 use crate::{
     oracle::{OracleResult, Violation},
     world::{
@@ -38,7 +38,7 @@ fn violation(what: String) -> Violation {
     Violation::new("EXP", what)
 }
 
-impl RedisClient {
+impl StringClient {
     /// Sets the key, and makes one of the three checks. A request that fails ends it.
     pub(super) async fn check_deadlines(&mut self) -> OracleResult {
         let began_ms = self.now_ms();

@@ -3,7 +3,7 @@
 //! Each step goes to any node, and the keys are in different slots. A refused step is repeated, which shows that it had no effect.
 
 use super::{
-    client::{RedisClient, is_refusal},
+    client::{StringClient, is_refusal},
     session::RedisReply,
 };
 use crate::oracle::{OracleResult, Violation};
@@ -119,7 +119,7 @@ const DATABASES: RedisErrand = &[
     ("GET|@a", "0"),
 ];
 
-impl RedisClient {
+impl StringClient {
     /// Runs any errand.
     pub(super) async fn run_errand(&mut self) -> OracleResult {
         let prefix = self.own_prefix();

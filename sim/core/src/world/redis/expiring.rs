@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{client::RedisClient, ledger::ExpiringKey, session::RedisReply};
+use super::{client::StringClient, ledger::ExpiringKey, session::RedisReply};
 use crate::{
     draw::log_uniform,
     oracle::{OracleResult, Violation},
@@ -13,7 +13,7 @@ use crate::{
 /// The longest lifetime of a key, in milliseconds.
 const LIFETIME_MS_MAX: u64 = 2_000;
 
-impl RedisClient {
+impl StringClient {
     /// Sets a key with a deadline.
     pub(super) async fn set_expiring(&mut self) -> OracleResult {
         let key = self.own_prefix() + "lock";

@@ -11,7 +11,7 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use super::{client::RedisClient, errands::RedisErrand};
+use super::{client::StringClient, errands::RedisErrand};
 use crate::oracle::OracleResult;
 
 /// The user, and its role.
@@ -71,7 +71,7 @@ fn guest_setup() -> Vec<AuthChange> {
     [&account(ROOT)[..], &account(GUEST), &last].concat()
 }
 
-impl RedisClient {
+impl StringClient {
     /// Requires logins from now on, and checks the replies with and without one.
     pub(super) async fn check_logins(&mut self) -> OracleResult {
         for change in guest_setup() {

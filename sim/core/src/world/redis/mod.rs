@@ -1,7 +1,6 @@
 //! The clients of the Redis protocol. They work beside the clients of etcd's API, and share some of their keys.
 //!
-//! * [`front_end`]: the server's part in a process, with its [`pool`] of memory. [`session`]: a connection, whose bytes arrive in
-//!   random pieces.
+//! * [`session`]: a connection, whose bytes arrive in random pieces.
 //! * [`client`]: the choice of operations, and their way to a node. The reference store judges the values of counters and of
 //!   shared keys.
 //! * [`counters`], [`expiring`], [`overdue`], [`errands`]: the operations; [`ledger`]: what they have shown.
@@ -23,17 +22,15 @@ mod counters;
 mod deadlines;
 mod errands;
 mod expiring;
-mod front_end;
 mod ledger;
 mod logins;
 mod overdue;
-mod pool;
 mod session;
 
 use std::sync::Arc;
 
+pub(crate) use self::client::StringClient;
 pub(super) use self::ledger::StringLedger;
-pub(crate) use self::{client::RedisClient, front_end::RedisFrontEnd};
 use super::World;
 use crate::oracle::{OracleResult, Violation};
 
@@ -46,7 +43,7 @@ impl World {
         if !self.plan.has_redis() {
             return Ok(());
         }
-        let mut client = RedisClient::new(self.clone(), LAST_CLIENT);
+        let mut client = StringClient::new(self.clone(), LAST_CLIENT);
         client.await_expiries().await?;
         client.check_counters().await?;
         client.check_databases().await?;
@@ -68,7 +65,7 @@ impl World {
     pub(crate) async fn check_redis_logins(self: &Arc<Self>) -> OracleResult {
         match self.plan.has_redis() && !self.plan.users {
             true => {
-                RedisClient::new(self.clone(), LAST_CLIENT)
+                StringClient::new(self.clone(), LAST_CLIENT)
                     .check_logins()
                     .await
             }

@@ -10,12 +10,14 @@ use sisyphus::{
 use tokio::time::sleep;
 
 use super::{
-    client::{RedisClient, is_refusal},
+    client::{StringClient, is_refusal},
     errands::shown,
-    front_end::COMMAND_TIMEOUT,
     session::RedisReply,
 };
-use crate::oracle::{OracleResult, Violation};
+use crate::{
+    api::COMMAND_TIMEOUT,
+    oracle::{OracleResult, Violation},
+};
 
 /// The lifetime of the keys, in milliseconds.
 const LIFETIME_MS: u64 = 80;
@@ -31,7 +33,7 @@ const PROBES: [(&str, &str); 6] = [
     ("RENAMENX|@d|@c", "ERR"),
 ];
 
-impl RedisClient {
+impl StringClient {
     /// Sets the keys, and sends a command once its node has applied an entry with a time after their deadlines.
     pub(super) async fn look_at_overdue(&mut self) -> OracleResult {
         let prefix = self.own_prefix();

@@ -10,16 +10,16 @@ use sisyphus::{
     rng::Rng,
 };
 
-use super::pool::SimulatedPool;
+use super::redis_pool::SimulatedPool;
 
 /// The time that a command has.
-pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_millis(600);
+pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The front end with its memory budget.
 #[derive(Clone)]
 pub(crate) struct RedisFrontEnd {
-    pub(super) server: Arc<RespServer>,
-    pub(super) pool: SimulatedPool,
+    pub server: Arc<RespServer>,
+    pub pool: SimulatedPool,
 }
 
 impl RedisFrontEnd {
