@@ -5,7 +5,7 @@ use std::{fs, path::Path, process::Command};
 use serde_json::{Value, json};
 
 use super::{Caller, b64, eventually, with};
-use crate::support::Cluster;
+use crate::support::{Cluster, introduced};
 
 /// The number of attempts to end all lives in the same term. An election may take several.
 const ATTEMPTS: usize = 10;
@@ -39,6 +39,17 @@ async fn live(cluster: &mut Cluster, value: &str) -> u64 {
     term
 }
 
+/// Waits until a new cluster has its members and its version. A life that ended before would have a state without alarms.
+async fn settle(cluster: &Cluster) {
+    let one = Caller::of(cluster, 0).await.ready().await;
+    introduced(cluster).await;
+    let disarm = json!({ "action": "DEACTIVATE", "alarm": "CORRUPT" });
+    eventually("the cluster supports alarms", async || {
+        one.call("maintenance/alarm", disarm.clone()).await.status == 200
+    })
+    .await;
+}
+
 /// Gives each node the directory that it had at the end of a life.
 fn restore(cluster: &Cluster, lives: [&str; 3]) {
     for (at, life) in lives.into_iter().enumerate() {
@@ -50,6 +61,7 @@ fn restore(cluster: &Cluster, lives: [&str; 3]) {
 /// Returns a stopped cluster whose nodes have written these values to the key, all in the same term.
 async fn forked(name: &str, values: [&str; 3]) -> Cluster {
     let mut cluster = Cluster::start(name, 3);
+    settle(&cluster).await;
     live(&mut cluster, "first").await;
     let mut lives = values.to_vec();
     lives.dedup();
