@@ -36,7 +36,8 @@ impl Node {
 
     /// Returns the memory of the replicas, in bytes. The logs and the caches of events count as full.
     pub fn replica_bytes(&self) -> u64 {
-        let (mut memtable_bytes, mut cache_bytes) = (0, 0);
+        let mut memtable_bytes = 0;
+        let mut cache_bytes = 0;
         for shard in self.shards() {
             let engine = shard.reader.stats();
             memtable_bytes += engine.memtable_bytes;

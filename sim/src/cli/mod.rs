@@ -10,7 +10,7 @@
 //! | 3 | liveness violation: the cluster did not recover after all faults had ended (`LIVE`) |
 //! | 4 | a server panicked or stopped serving (`PAN`) |
 //! | 5 | non-determinism: two runs of one plan differ (`DET`) |
-//! | 6 | timeout: a run took too much CPU time or never ended (`TIME`) |
+//! | 6 | timeout: a run used up its steps or never ended (`TIME`) |
 //! | 130 | `run` was interrupted before any failure, or `campaign` was interrupted |
 //!
 //! If several kinds occurred, the first in the order 1, 4, 3, 5, 6 is returned.
@@ -55,7 +55,7 @@ Exit codes:
   3  liveness violation: the cluster did not recover after all faults had ended (LIVE)
   4  a server panicked or stopped serving (PAN)
   5  non-determinism: two runs of one plan differ (DET)
-  6  timeout: a run took too much CPU time or never ended (TIME)
+  6  timeout: a run used up its steps or never ended (TIME)
 130  `run` was interrupted before any failure, or `campaign` was interrupted
 If several kinds occurred, the first in the order 1, 4, 3, 5, 6 is returned.";
 

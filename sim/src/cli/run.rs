@@ -64,7 +64,7 @@ pub(super) struct RunArgs {
     no_shrink: bool,
     #[command(flatten)]
     side: SideArgs,
-    /// Only the seeds whose deployments have this scenario. A third of all seeds has shards.
+    /// Only the seeds whose deployments have this scenario.
     #[arg(long, requires = "deployment", value_parser = DeploymentPlan::SCENARIOS)]
     scenario: Option<String>,
     /// Output format: JSON has one line per failure, and one with the totals.

@@ -49,10 +49,8 @@ pub(super) fn check_reply(
 
 /// Checks that the key of a Redis command has had its value during the command, and has got it then if the command has written it.
 pub(super) fn check_redis_value(reference: &ReferenceStore, seen: &RedisValue) -> OracleResult {
-    let (from, key) = (
-        reference.at(seen.fresh).revision(),
-        KeyRange::single(seen.key.clone()),
-    );
+    let from = reference.at(seen.fresh).revision();
+    let key = KeyRange::single(seen.key.clone());
     let first = (!seen.is_written).then(|| reference.get(&seen.key, from));
     let later = reference.changes_between(&key, from + 1, reference.latest());
     let mut versions = first.into_iter().chain(later.map(|(_, _, kv)| kv));

@@ -21,7 +21,8 @@ pub(super) struct ShardMembers {
 impl ShardMembers {
     /// Checks an entry that no other replica has executed yet.
     pub fn executed(&mut self, execution: &Execution) -> OracleResult {
-        let (shard, voters) = (execution.shard, &execution.membership.voters);
+        let shard = execution.shard;
+        let voters = &execution.membership.voters;
         let known = self.memberships.entry(shard).or_default();
         let count = known.voters.len();
         known.clone_from(&execution.membership);

@@ -70,7 +70,8 @@ impl MergedOrder {
 
     /// Checks an entry of a data shard.
     pub fn data_entry(&mut self, execution: &Execution) -> OracleResult {
-        let (shard, at) = (execution.shard, execution.at);
+        let shard = execution.shard;
+        let at = execution.at;
         let before = self.reached.insert(shard, execution.revision).unwrap_or(0);
         let Some(ShardCommand::Ordered { revision, body, .. }) = accepted(execution) else {
             return Ok(());
@@ -93,7 +94,8 @@ impl MergedOrder {
 
     /// Checks an entry of the system group, and returns it for the merge.
     pub fn system_entry(&mut self, execution: &Execution) -> Result<OpenEntry, Violation> {
-        let (at, revision) = (execution.at, execution.revision);
+        let at = execution.at;
+        let revision = execution.revision;
         if execution.shards.is_some() {
             self.split.get_or_insert(revision - 1);
         }
@@ -141,7 +143,8 @@ impl MergedOrder {
     }
 
     fn decide(&mut self, execution: &Execution, revision: Revision) -> OracleResult {
-        let (at, bytes) = (execution.at, execution.data.len());
+        let at = execution.at;
+        let bytes = execution.data.len();
         if bytes > decision_bytes_max() {
             return Err(Violation::new(
                 "MEM",
@@ -244,14 +247,16 @@ mod tests {
     }
 
     fn request() -> OrderedBody {
-        let (used, command) = (1, Bytes::from_static(b"request"));
+        let used = 1;
+        let command = Bytes::from_static(b"request");
         OrderedBody::Request { used, command }
     }
 
     #[test]
     fn an_allocation_is_complete_when_its_revisions_are_used_or_abandoned() {
         let mut order = MergedOrder::default();
-        let (first, second) = (allocate(&mut order, 1, 11), allocate(&mut order, 2, 13));
+        let first = allocate(&mut order, 1, 11);
+        let second = allocate(&mut order, 2, 13);
         apply(&mut order, 2, 13, request()).unwrap();
         apply(&mut order, 1, 10, request()).unwrap();
         assert!(!order.is_complete(&first));

@@ -89,7 +89,8 @@ impl OracleTimeline {
     }
 
     fn apply(&mut self, entry: OrderedEntry, applied_us: u64) -> OracleResult {
-        let (at, data) = (entry.at, entry.command.data.clone());
+        let at = entry.at;
+        let data = entry.command.data.clone();
         if at.index <= self.reference.applied() {
             return Ok(());
         }

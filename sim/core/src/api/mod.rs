@@ -8,7 +8,7 @@
 //!   with the `.proto` files.
 //! * `attribution`: the call that a command in the log belongs to.
 //! * `identity`: the metadata of a write that takes effect once.
-//! * `services`: the handlers of a node.
+//! * `services`: the handlers of a node; `redis`, `redis_pool`: its Redis front end, and the memory budget of that.
 //!
 //! The clients themselves belong to the [`world`](crate::world).
 //!

@@ -1,6 +1,6 @@
 //! The final audit: the history of the clients, and the contents and files of every store.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use sisyphus::{
@@ -11,7 +11,7 @@ use sisyphus::{
 };
 use sisyphus_checker::history::History;
 
-use super::liveness::{POLL_MS, replicas};
+use super::{liveness::replicas, waiting::POLL};
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted},
@@ -72,7 +72,7 @@ impl World {
     async fn process_ended(&self, node: NodeId) {
         let incarnation = self.incarnation(node);
         while self.is_alive(node, incarnation) {
-            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+            tokio::time::sleep(POLL).await;
         }
     }
 

@@ -13,11 +13,10 @@ use sisyphus::{
 };
 use tonic::{Code, Status};
 
-use super::liveness::POLL_MS;
 use crate::{
     api::{ApiOperation, ApiRequest, ApiResponse, Credential, SHORT_LEASE_S},
     draw::{Stream, draw},
-    oracle::{OracleResult, Violation, ablation::counted},
+    oracle::{OracleResult, ablation::counted},
     world::World,
 };
 
@@ -98,10 +97,7 @@ impl World {
                 let revoke = ApiRequest::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.id });
                 self.insist_on_call(self.slots()[0], revoke).await?;
             }
-            self.pause_until(deadline, || {
-                Violation::new("LIVE", format!("after all faults ended, {what}"))
-            })
-            .await?;
+            self.pause_owed(deadline, what).await?;
         }
     }
 
@@ -158,13 +154,9 @@ impl World {
                 return Ok(());
             };
             self.request_failed(node, status.message());
-            let what = format!(
-                "after all faults ended, {node} does not respond to `{request}`: {}; {}",
-                status.message(),
-                self.status_line()
-            );
-            self.pause_until(deadline, || Violation::new("LIVE", what))
-                .await?;
+            let error = status.message();
+            let what = format!("{node} does not respond to `{request}`: {error}");
+            self.pause_owed(deadline, what).await?;
         }
     }
 
@@ -175,20 +167,6 @@ impl World {
     ) -> Result<ApiResponse, Status> {
         let way = draw(self.seed.get(), LAST_WAY, self.now_us());
         self.call(node, &last_operation(request), None, way).await
-    }
-
-    /// Waits for the next poll. Errors: a server has failed, or `violation` after the deadline.
-    pub(crate) async fn pause_until(
-        &self,
-        deadline: u64,
-        violation: impl FnOnce() -> Violation,
-    ) -> OracleResult {
-        self.check_servers()?;
-        if self.now_us() > deadline {
-            return Err(violation());
-        }
-        tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
-        Ok(())
     }
 }
 

@@ -19,9 +19,6 @@ use crate::{
     world::World,
 };
 
-/// The interval between two polls, in milliseconds.
-pub(super) const POLL_MS: u64 = 20;
-
 /// The travel times of the final requests.
 const LAST_TRIP: Stream = Stream::new("last trip");
 
@@ -40,11 +37,7 @@ impl World {
         let limit_ms = DEADLINES_MAX * self.plan.liveness_ms + self.plan.safety_ms;
         let checks = Box::pin(self.clone().heal_and_check());
         let verdict = tokio::time::timeout(Duration::from_millis(limit_ms), checks).await;
-        verdict.unwrap_or_else(|_| {
-            let status = self.status_line();
-            let what = format!("after all faults ended, the final checks do not end: {status}");
-            Err(Violation::new("LIVE", what))
-        })
+        verdict.unwrap_or_else(|_| Err(self.stuck("the final checks do not end")))
     }
 
     /// Heals a quorum or everything, checks liveness, and audits the result.
@@ -83,11 +76,6 @@ impl World {
         counted(self.audit().await)
     }
 
-    /// Returns the time by which the healed cluster must have done what is asked now, in microseconds.
-    pub(crate) fn deadline(&self) -> u64 {
-        self.now_us() + self.plan.liveness_ms * 1_000
-    }
-
     /// Checks that every node that was not left out takes a write before the deadline.
     async fn check_service(self: &Arc<Self>, left_out: Option<&LeftOut>) -> OracleResult {
         let deadline = self.deadline();
@@ -115,15 +103,8 @@ impl World {
     /// Waits until every lost machine is replaced and no membership change is in progress.
     async fn await_settled_members(&self, deadline: u64) -> OracleResult {
         while self.is_changing_members() {
-            self.check_servers()?;
-            if self.now_us() > deadline {
-                let status = self.status_line();
-                let what = format!(
-                    "after all faults ended, the membership change did not complete: {status}"
-                );
-                return Err(Violation::new("LIVE", what));
-            }
-            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+            self.pause_owed(deadline, "the membership change did not complete")
+                .await?;
         }
         Ok(())
     }
@@ -158,15 +139,8 @@ impl World {
             if error.to_string().contains("space exceeded") {
                 self.end_alarm(node).await;
             }
-            self.check_servers()?;
-            if self.now_us() > deadline {
-                let status = self.status_line();
-                let what = format!(
-                    "after all faults ended, {node} does not respond to `{call}`: {error}; {status}"
-                );
-                return Err(Violation::new("LIVE", what));
-            }
-            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+            let what = format!("{node} does not respond to `{call}`: {error}");
+            self.pause_owed(deadline, what).await?;
         }
         unreachable!("time passes with every attempt")
     }
@@ -219,13 +193,8 @@ impl World {
                 counted(self.ask_oracles(|oracles| oracles.check_acknowledged(&replicas)))?;
                 return counted(self.check_members(&statuses));
             }
-            if self.now_us() > deadline {
-                let status = self.status_line();
-                let what =
-                    format!("after all faults ended, the replicas do not converge: {status}");
-                return Err(Violation::new("LIVE", what));
-            }
-            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+            self.pause_owed(deadline, "the replicas do not converge")
+                .await?;
         }
     }
 

@@ -6,12 +6,15 @@
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
+//!
+//! [`waiting`] bounds the waits of the last two phases.
 
 mod audit;
 mod calls;
 mod liveness;
 mod partial_heal;
 mod placement;
+mod waiting;
 
 use std::{sync::Arc, time::Duration};
 

@@ -12,7 +12,7 @@ use sisyphus::{
 
 use crate::{
     draw::{Stream, draw},
-    oracle::{OracleResult, Violation},
+    oracle::OracleResult,
     plan::FaultKind,
     world::World,
 };
@@ -102,11 +102,7 @@ impl World {
     async fn await_shards(&self, what: &str, is_reached: impl Fn() -> bool) -> OracleResult {
         let deadline = self.deadline();
         while self.is_changing_members() || !is_reached() {
-            let violation = || {
-                let status = self.status_line();
-                Violation::new("LIVE", format!("after all faults ended, {what}: {status}"))
-            };
-            self.pause_until(deadline, violation).await?;
+            self.pause_owed(deadline, what).await?;
         }
         Ok(())
     }
@@ -124,7 +120,8 @@ impl World {
         let mut holders = BTreeMap::<ShardId, BTreeSet<NodeId>>::new();
         let mut storing = BTreeMap::new();
         for status in &statuses {
-            let (node, replicas) = (status.node, &status.shards[1..]);
+            let node = status.node;
+            let replicas = &status.shards[1..];
             for replica in replicas {
                 replica.raft.leader?;
                 holders.entry(replica.shard).or_default().insert(node);

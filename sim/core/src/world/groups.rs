@@ -9,7 +9,7 @@ use sisyphus::{
 };
 
 /// The known state of a group.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct GroupRecord {
     /// The leader of the highest term.
     leader: Option<(Term, NodeId)>,
@@ -44,12 +44,11 @@ impl GroupRecord {
     }
 
     /// Returns the sets of which the group needs a majority each.
-    pub fn voter_sets(&self) -> impl Iterator<Item = &BTreeSet<NodeId>> {
-        let Membership {
-            voters, outgoing, ..
-        } = &self.membership;
-        [voters]
-            .into_iter()
-            .chain(Some(outgoing).filter(|it| !it.is_empty()))
+    pub fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
+        let mut sets = vec![self.membership.voters.clone()];
+        if self.membership.is_joint() {
+            sets.push(self.membership.outgoing.clone());
+        }
+        sets
     }
 }

@@ -167,7 +167,8 @@ impl World {
     }
 
     fn resources(&self, server: &Node, replica: &ShardStatus) -> Resources {
-        let (node, shard) = (server.id(), replica.shard);
+        let node = server.id();
+        let shard = replica.shard;
         let drive = &self.drives[&node];
         let tables = replica.lsm.num_sstables;
         let mut inspected = self.inspected_tables.lock();

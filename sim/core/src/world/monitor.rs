@@ -13,7 +13,7 @@ use sisyphus::{
     gateway::SHARD,
     machine::{EntryOutcome, Machine, Txn},
     node::{Event, Observer},
-    types::{Certainty, LogPosition, NodeId, RequestId, Revision, ShardId},
+    types::{Certainty, Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 
 use super::{
@@ -213,10 +213,8 @@ impl Observer for ProcessObserver {
         let Some(world) = self.world() else {
             return;
         };
-        let (node, detail) = (
-            self.node,
-            || json!({ "shard": shard.0, "text": "removes its replica" }),
-        );
+        let node = self.node;
+        let detail = || json!({ "shard": shard.0, "text": "removes its replica" });
         world.note(EventSource::Node(node), "replica-removed", &[], detail);
         world.check(|oracles| oracles.replica_removed(node, shard));
         let mut monitor = world.monitor.lock();
@@ -292,12 +290,12 @@ impl World {
 
     /// Returns true if the oracles have judged all that has happened so far.
     pub fn is_judged(&self) -> bool {
-        self.ask_oracles(|oracles| oracles.judged()) >= self.group(SHARD).executed
+        self.ask_oracles(|oracles| oracles.judged()) >= self.executed()
     }
 
     /// Waits until the oracles have judged all that has happened so far, or the run has failed.
     pub async fn await_oracles(&self) {
-        let index = self.group(SHARD).executed;
+        let index = self.executed();
         while self.ask_oracles(|oracles| oracles.judged()) < index
             && !self.has_failed()
             && !self.plan.beyond
@@ -308,19 +306,37 @@ impl World {
 
     /// Returns the system group, and the data shards of which `node` has a replica.
     pub fn shards_on(&self, node: NodeId) -> Vec<ShardId> {
+        let mut shards = self.data_shards();
+        shards.retain(|shard| self.group(*shard, |group| group.holders.contains(&node)));
+        shards.insert(0, SHARD);
+        shards
+    }
+
+    /// Returns the data shards that have had a replica.
+    pub fn data_shards(&self) -> Vec<ShardId> {
         let monitor = self.monitor.lock();
-        let data = monitor.groups.range(ShardId(1)..);
-        let held = data.filter(|(_, group)| group.holders.contains(&node));
-        [SHARD]
-            .into_iter()
-            .chain(held.map(|(shard, _)| *shard))
+        monitor
+            .groups
+            .keys()
+            .copied()
+            .filter(|shard| *shard != SHARD)
             .collect()
     }
 
-    /// Returns what is known of a group.
-    pub fn group(&self, shard: ShardId) -> GroupRecord {
-        let group = self.monitor.lock().groups.get(&shard).cloned();
-        group.unwrap_or_default()
+    /// Reads what is known of a group.
+    pub fn group<T>(&self, shard: ShardId, read: impl FnOnce(&GroupRecord) -> T) -> T {
+        let monitor = self.monitor.lock();
+        read(
+            monitor
+                .groups
+                .get(&shard)
+                .unwrap_or(&GroupRecord::default()),
+        )
+    }
+
+    /// Returns the last entry of the system group that any node has executed.
+    pub fn executed(&self) -> Index {
+        self.group(SHARD, |group| group.executed)
     }
 
     /// Records that a client was told that its write has no effect.

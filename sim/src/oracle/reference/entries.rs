@@ -68,7 +68,8 @@ impl ReferenceStore {
         entry: OrderedEntry,
         mut executed: impl FnMut(&ReferenceStore, &Bytes),
     ) -> Result<(), String> {
-        let (at, next) = (entry.at, self.applied() + 1);
+        let at = entry.at;
+        let next = self.applied() + 1;
         if at.index < next {
             return Ok(());
         }
@@ -198,7 +199,8 @@ impl ReferenceStore {
             && (txn.success.iter().flat_map(writes_of))
                 .all(|op| moment.can_have_keys(lease_of(op)));
         for step in txn.success.iter().filter(|_| holds) {
-            let (moment, revision) = (self.before(executed, &state), self.latest() + 1);
+            let moment = self.before(executed, &state);
+            let revision = self.latest() + 1;
             let changes = writes_of(step)
                 .iter()
                 .filter_map(|op| moment.change_of(op, revision));

@@ -83,7 +83,9 @@ impl Evaluator<'_> {
         if let Target::Lease(id) = &mut compare.target {
             *id = self.moment.timed(*id);
         }
-        let (compare, start, end) = (&compare, compare.key.clone(), compare.end.clone());
+        let start = compare.key.clone();
+        let end = compare.end.clone();
+        let compare = &compare;
         let keys = self
             .moment
             .store

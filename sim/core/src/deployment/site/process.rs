@@ -199,7 +199,8 @@ impl ServerProcess {
     async fn start(&self) -> Result<(AssembledNode, Arc<ServingNode>, [Tasks; 2]), StartError> {
         let (site, machine, mut config) = (&self.site, self.machine, self.launch.config.clone());
         let rng = draw(site.seed, START.at(machine as u64), site.now_ms());
-        let (clock, drive) = (Clock::system(), site.drive(machine).clone());
+        let clock = Clock::system();
+        let drive = site.drive(machine).clone();
         let dialer = Dialer {
             security: ClientSecurity::default(),
             clock: clock.clone(),

@@ -176,7 +176,8 @@ pub(super) fn plan(seed: u64) -> Plan {
     api::add_clients(&mut plan, &mut part(64));
     api::add_redis_clients(&mut plan, &mut part(71));
     shards::choose_shards(&mut plan, &mut part(72));
-    let (nodes, safety_ms) = (plan.nodes, plan.safety_ms);
+    let nodes = plan.nodes;
+    let safety_ms = plan.safety_ms;
     let victim = victim(&mut part(6), nodes);
     let generator = |number| FaultGenerator {
         rng: part(number),

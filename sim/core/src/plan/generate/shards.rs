@@ -129,7 +129,8 @@ impl OperatorGenerator<'_> {
                     count: *self.rng.pick(&[3, 5, 5]),
                 },
             };
-            let (when, until) = (self.time(), self.until());
+            let when = self.time();
+            let until = self.until();
             self.add(when, what, until);
         }
     }

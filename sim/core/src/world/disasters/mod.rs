@@ -115,7 +115,7 @@ impl World {
 
     /// Returns a token of the root user, if clients have to log in and the leader issues one.
     async fn log_in(self: &Arc<Self>) -> Option<String> {
-        let leader = self.group(SHARD).leader()?;
+        let leader = self.group(SHARD, |group| group.leader())?;
         let operation = ApiOperation {
             credential: Credential::Missing,
             request: ApiRequest::Authenticate(AuthenticateRequest {

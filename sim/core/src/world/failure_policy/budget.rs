@@ -71,22 +71,24 @@ impl World {
 
     /// Returns whether at least `count` of `nodes` hold everything that a group has committed, durably and identically.
     fn is_committed_on(&self, shard: ShardId, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
-        let committed = self.group(shard).committed;
+        let committed = self.group(shard, |group| group.committed);
         self.ask_oracles(|oracles| oracles.is_durable_on(shard, committed, nodes, count))
     }
 
     /// Returns whether every data shard has a majority with all its entries beside these nodes, wherever its replicas move.
     pub(crate) fn shards_can_do_without(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        let shards = self.monitor.lock().groups.clone().split_off(&ShardId(1));
-        let is_tolerated = |(shard, group): (&ShardId, &GroupRecord)| {
+        let is_tolerated = |shard: ShardId| {
             let has_majority = |voters: &BTreeSet<NodeId>| {
                 voters.len() >= NODES_MIN
-                    && self.is_committed_on(*shard, &(voters - nodes), voters.len() / 2 + 1)
+                    && self.is_committed_on(shard, &(voters - nodes), voters.len() / 2 + 1)
             };
-            group.voter_sets().all(has_majority)
+            self.group(shard, GroupRecord::voter_sets)
+                .iter()
+                .all(has_majority)
         };
         // Any two nodes may come to be two of the three of a shard.
-        self.plan.shards == 1 || nodes.len() <= 1 && shards.iter().all(is_tolerated)
+        self.plan.shards == 1
+            || nodes.len() <= 1 && self.data_shards().into_iter().all(is_tolerated)
     }
 
     /// Takes `node` out of the cluster for good, or its data. Returns false, and does nothing, if the cluster

@@ -355,16 +355,17 @@ impl World {
         shard: ShardId,
         subject: Option<NodeId>,
     ) -> Vec<NodeId> {
-        let group = self.group(shard);
+        let leader = self.group(shard, |group| group.leader());
         let mut nodes = match target {
             FaultTarget::Nodes(slots) => {
                 let nodes = slots.iter().map(|slot| self.node_in_slot(*slot));
                 nodes.collect::<BTreeSet<_>>()
             }
-            FaultTarget::Leader => group.leader().into_iter().collect(),
-            FaultTarget::FormerLeader => group.former_leader.into_iter().collect(),
+            FaultTarget::Leader => leader.into_iter().collect(),
+            FaultTarget::FormerLeader => {
+                BTreeSet::from_iter(self.group(shard, |group| group.former_leader))
+            }
             FaultTarget::LeaderAnd(others) => {
-                let leader = group.leader();
                 leader.map_or_else(BTreeSet::new, |leader| self.next_to(leader, *others))
             }
             FaultTarget::Struck => subject.into_iter().collect(),

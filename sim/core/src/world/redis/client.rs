@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
-    gateway::{Consistency, Gateway, RequestContext, SHARD},
+    gateway::{Consistency, Gateway, RequestContext},
     machine::{AuthenticatedUser, Caller, KeyRange, KeyValue, Query, ROOT},
     rng::Rng,
     types::{Certainty, Index, NodeId},
@@ -121,11 +121,6 @@ impl StringClient {
         format!("%{}.{}-", self.number, self.operation)
     }
 
-    /// Returns the last entry of the system group that any node has applied.
-    pub(super) fn fresh(&self) -> Index {
-        self.world.group(SHARD).executed
-    }
-
     /// Waits a moment, and returns any member.
     pub(super) async fn node(&mut self) -> NodeId {
         sleep(Duration::from_micros(self.rng.below(3_000))).await;
@@ -168,11 +163,9 @@ impl StringClient {
 
     /// Sends a pipeline.
     pub(super) async fn send(&mut self, commands: Vec<String>) -> Vec<RedisReply> {
-        let (world, source, count) = (
-            self.world.clone(),
-            EventSource::Client(self.number),
-            commands.len(),
-        );
+        let world = self.world.clone();
+        let source = EventSource::Client(self.number);
+        let count = commands.len();
         world.note(source, "invoked", &[count as u64], || {
             let text = commands.join("; ").replace('|', " ");
             json!({ "op": null, "operation": self.operation, "writes": false, "may_be_old": false, "text": text })
@@ -232,11 +225,9 @@ impl StringClient {
 
     /// Reads or writes a key of the clients of etcd's API.
     async fn use_shared_key(&mut self) -> OracleResult {
-        let (key, own, fresh) = (
-            *self.rng.pick(&SHARED_KEYS),
-            self.own_prefix(),
-            self.fresh(),
-        );
+        let key = *self.rng.pick(&SHARED_KEYS);
+        let own = self.own_prefix();
+        let fresh = self.world.executed();
         let writes = self.rng.chance(0.4);
         let command = match writes {
             true => format!("SET|{key}|{own}"),

@@ -53,7 +53,7 @@ impl StringClient {
 
     /// Announces increments of a counter.
     fn begin(&self, key: &str, increments: usize) -> CounterUse {
-        let fresh = self.fresh();
+        let fresh = self.world.executed();
         let mut ledger = self.world.redis.lock();
         let counter = ledger.counter(key);
         counter.possible += increments as i64;
@@ -197,11 +197,8 @@ impl StringClient {
         for number in 0..COUNTERS {
             let key = self.counter(number);
             while self.read_counter(&key).await?.is_none() {
-                let what = format!("after all faults ended, {key} cannot be read");
-                (self
-                    .world
-                    .pause_until(deadline, || Violation::new("LIVE", what)))
-                .await?;
+                let what = format!("{key} cannot be read");
+                self.world.pause_owed(deadline, what).await?;
             }
         }
         Ok(())

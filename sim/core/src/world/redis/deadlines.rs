@@ -56,7 +56,8 @@ impl StringClient {
     /// Checks that the first log time which a restarted node confirms is one that the leader has had meanwhile.
     async fn check_restart(&mut self) -> Option<OracleResult> {
         sleep(Duration::from_millis(self.rng.below(300))).await;
-        let (world, node) = (self.world.clone(), self.node().await);
+        let world = self.world.clone();
+        let node = self.node().await;
         // Another start might find damage, and the node would be replaced.
         if !world.is_sound(node) {
             return None;
@@ -65,9 +66,8 @@ impl StringClient {
         world.release(node);
         let deadline = world.deadline();
         while world.with_node(node, |state| state.service.is_none()) {
-            let what = format!("after all faults ended, {node} does not start again");
-            let paused = world.pause_until(deadline, || Violation::new("LIVE", what));
-            if let Err(violation) = paused.await {
+            let what = format!("{node} does not start again");
+            if let Err(violation) = world.pause_owed(deadline, what).await {
                 return Some(Err(violation));
             }
         }
@@ -89,7 +89,8 @@ impl StringClient {
 
     /// Checks that the key has the time after an import that it had left during the export.
     async fn check_import(&mut self) -> Option<OracleResult> {
-        let (world, node) = (self.world.clone(), self.node().await);
+        let world = self.world.clone();
+        let node = self.node().await;
         let deadline_ms =
             self.ask(|gateway, context| async move { deadline_ms(&gateway, &context).await });
         let deadline_ms = deadline_ms.await??;

@@ -32,11 +32,10 @@ impl StringClient {
             ],
         };
         if !matches!(self.send(commands).await.pop(), Some(RedisReply::Error(_))) {
-            let (may_last, is_gone) = (false, false);
             let state = ExpiringKey {
                 until_ms,
-                may_last,
-                is_gone,
+                may_last: false,
+                is_gone: false,
             };
             self.world.redis.lock().expiring.insert(key, state);
         }
@@ -105,11 +104,8 @@ impl StringClient {
         let deadline = self.world.deadline() + LIFETIME_MS_MAX * 1_000;
         for (key, state) in keys {
             while (self.read_expiring(&key, state).await?).is_none_or(|it| it && !state.may_last) {
-                let what = format!("after all faults ended, {key} does not expire");
-                (self
-                    .world
-                    .pause_until(deadline, || Violation::new("LIVE", what)))
-                .await?;
+                let what = format!("{key} does not expire");
+                self.world.pause_owed(deadline, what).await?;
             }
         }
         Ok(())

@@ -88,7 +88,8 @@ impl StringClient {
 
     /// Cuts any node off from the system group for a moment.
     async fn let_node_lag(&mut self) {
-        let (world, node) = (self.world.clone(), self.node().await);
+        let world = self.world.clone();
+        let node = self.node().await;
         let index = world.plan.faults.len();
         world.cut_shard(index, SHARD, &[node]);
         madsim::task::spawn(async move {
@@ -104,7 +105,7 @@ impl StringClient {
                 client: self.rng.next_u64(),
                 sequence: 1,
             },
-            session_start: self.fresh(),
+            session_start: self.world.executed(),
         };
         loop {
             let change = change.clone();
