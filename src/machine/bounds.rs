@@ -18,7 +18,7 @@ pub fn decision_bytes_max() -> usize {
 
 /// Sizes that every replica must agree on, because refusals and evictions depend on them. The cluster
 /// version selects them; they are never configuration. Tests use tiny ones, to make rare paths common.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Bounds {
     /// Sessions that are kept; beyond, the one that was used longest ago is forgotten.
     pub sessions_max: usize,

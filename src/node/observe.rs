@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     machine::{EntryOutcome, Machine},
-    raft::{Entry, HardState, Membership, Message},
+    raft::{Entry, HardState, Membership, Message, ReplicaStatus},
     types::{Index, LogPosition, NodeId, ShardId, Term},
 };
 
@@ -28,6 +28,10 @@ pub trait Observer: Send + Sync + 'static {
     /// Records the commands for which the entry at a position reserves revisions. The log has only their decisions.
     #[doc(hidden)]
     fn reserved(&self, _at: LogPosition, _commands: Vec<Bytes>) {}
+
+    /// Shows the status of a replica before and after a message of an older term.
+    #[doc(hidden)]
+    fn outdated(&self, _: ShardId, _before: &ReplicaStatus, _after: &ReplicaStatus) {}
 
     /// Records that this node is about to give up the entries and the state of its replica of a data shard.
     #[doc(hidden)]

@@ -14,7 +14,7 @@
 //! | `LocalShards` | `sharding` | the data shards on this node |
 //!
 //! `machine` applies entries, `requests` executes them, `maintenance` has the work between them, and `transfers` takes and
-//! installs snapshots.
+//! installs snapshots. `derived` checks those parts against the state.
 //!
 //! # Requests
 //!
@@ -34,6 +34,7 @@
 //! * Entries are applied in the order of their index, each once, without gaps.
 
 pub(crate) mod carried_over;
+mod derived;
 pub(crate) mod machine;
 mod maintenance;
 mod open;

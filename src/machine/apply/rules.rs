@@ -32,6 +32,11 @@ impl VersionRules {
         self.bounds = self.first_bounds.at(version);
     }
 
+    /// Returns true if the present bounds are those of a cluster version.
+    pub fn are_of(&self, version: u32) -> bool {
+        self.bounds == self.first_bounds.at(version)
+    }
+
     /// Sets the newest supported cluster version.
     pub fn set_supported(&mut self, version: u32) {
         self.supported = version;

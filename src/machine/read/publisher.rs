@@ -82,6 +82,19 @@ impl ViewPublisher {
         self.caches.deadlines.reset(state.log_time_ms);
     }
 
+    /// Returns true if readers see this state.
+    pub fn shows(&self, state: &State) -> bool {
+        let view = self.view.borrow();
+        view.revision == state.revision
+            && view.compacted == state.compacted
+            && view.version == state.version
+            && view.settings == state.settings
+            && view.origin == state.origin
+            && view.corrupt == state.corrupt
+            && view.has_deadlines == state.leases.has_deadlines()
+            && view.phase == state.role.phase()
+    }
+
     /// Gives the recent events and the large caches another size.
     pub fn resize(&self, events_bytes: usize) {
         self.recent.resize(events_bytes);
