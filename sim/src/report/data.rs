@@ -15,14 +15,14 @@ use sisyphus_checker::{
 use super::{
     descriptions::{self, OracleDescription},
     evidence::{FailedRun, KeyEvent, SequenceStep, key_events, sequence},
-    lanes::{NodeLane, lanes},
+    lanes::{NodeLane, lanes_by_group},
     likelihood::Likelihood,
     linearization,
     messages::messages,
     operations::{ClientOperation, operations},
     row_limit::{ROWS_MAX, select_rows},
     script,
-    trace_event::{TraceEvent, of_failed_group, shorten_padding},
+    trace_event::{TraceEvent, failed_group, shorten_padding},
 };
 use crate::{
     plan::{Fault, Plan},
@@ -63,6 +63,8 @@ pub(super) struct ReportData {
     pub faults: Vec<PlannedFault>,
     /// The injected faults, ordered by time.
     pub injected: Vec<InjectedFault>,
+    /// The Raft group whose progress, messages and events are shown, if the run has several.
+    pub group: Option<u64>,
     /// The nodes.
     pub lanes: Vec<NodeLane>,
     /// The client operations.
@@ -145,9 +147,11 @@ pub(super) struct Row(u64, String, usize, String);
 /// Computes the report data of a run.
 pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
     let events = run.lines.iter().filter_map(|line| TraceEvent::parse(line));
-    let events = of_failed_group(events.collect());
+    let mut events = Vec::from_iter(events);
     let end = events.last().map_or(0, |event| event.us);
-    let lanes = lanes(&events, run.plan.nodes, end);
+    let group = failed_group(&events);
+    let lanes = lanes_by_group(&events, group, run.plan.nodes, end);
+    events.retain(|event| event.concerns(group));
     let mut operations = operations(&events, run.history);
     let not_linearizable = linearize(run.history, &mut operations);
     let mut result = result(run, &events, &lanes, &operations, not_linearizable.as_ref());
@@ -173,6 +177,7 @@ pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
         names: names.list,
         healed: healed.map(|event| event.us),
         result,
+        group: (run.plan.shards > 1).then_some(group),
         lanes,
         operations,
         omitted,

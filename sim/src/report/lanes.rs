@@ -3,7 +3,7 @@
 //! Nodes record their actions, not their roles. A node is shown as a candidate when it asks for votes and as a
 //! follower when it answers a leader; between two such events its role is assumed to be unchanged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -15,7 +15,7 @@ use super::trace_event::TraceEvent;
 pub(super) enum LaneState {
     /// No process is running.
     Down,
-    /// The process has started and has not restored its state yet.
+    /// The process runs, and has not restored the state of the replica yet, or has none.
     Starting,
     /// Follower, with or without a known leader.
     Follower,
@@ -54,10 +54,41 @@ pub(super) struct NodeLane {
     pub syncs: Vec<(u64, u64)>,
     /// Tables of the store: (time, true if created and false if removed by a compaction, path).
     pub tables: Vec<(u64, bool, String)>,
+    /// The states of its replicas in the other Raft groups: (group, spans).
+    pub groups: Vec<(u64, Vec<StateSpan>)>,
+}
+
+/// Returns the lanes of all nodes in the group `shown`, each with the states of its other replicas.
+pub(super) fn lanes_by_group(
+    events: &[TraceEvent],
+    shown: u64,
+    nodes: u64,
+    end: u64,
+) -> Vec<NodeLane> {
+    let lanes_in = |group| lanes(events.iter().filter(|it| it.concerns(group)), nodes, end);
+    let mut all = lanes_in(shown);
+    let groups = BTreeSet::from_iter(events.iter().filter_map(|event| event.number("shard")));
+    for group in groups.into_iter().filter(|group| *group != shown) {
+        for NodeLane {
+            node, mut spans, ..
+        } in lanes_in(group)
+        {
+            spans.retain(|span| !matches!(span.state, LaneState::Starting | LaneState::Down));
+            let lane = all.iter_mut().find(|lane| lane.node == node);
+            if let Some(lane) = lane.filter(|_| !spans.is_empty()) {
+                lane.groups.push((group, spans));
+            }
+        }
+    }
+    all
 }
 
 /// Returns the lanes of all nodes, up to the time `end`.
-pub(super) fn lanes(events: &[TraceEvent], nodes: u64, end: u64) -> Vec<NodeLane> {
+pub(super) fn lanes<'a>(
+    events: impl IntoIterator<Item = &'a TraceEvent>,
+    nodes: u64,
+    end: u64,
+) -> Vec<NodeLane> {
     let mut builders: BTreeMap<u64, LaneBuilder> = (1..=nodes)
         .map(|node| (node, LaneBuilder::new(node, 0)))
         .collect();
@@ -95,6 +126,7 @@ impl LaneBuilder {
                 progress: Vec::new(),
                 syncs: Vec::new(),
                 tables: Vec::new(),
+                groups: Vec::new(),
             },
             current: StateSpan {
                 from,
@@ -113,7 +145,9 @@ impl LaneBuilder {
         let us = event.us;
         match event.name.as_str() {
             "stopped" => self.change(us, LaneState::Down, self.current.term),
-            "started" => self.change(us, LaneState::Starting, self.current.term),
+            "started" | "replica-removed" => {
+                self.change(us, LaneState::Starting, self.current.term)
+            }
             "restored" => self.restored(event),
             "leader" => self.change(us, LaneState::Leader, event.number("term").unwrap_or(0)),
             "sent" => self.sent(event),
@@ -246,5 +280,33 @@ impl NodeLane {
     pub fn at(&self, us: u64) -> Option<StateSpan> {
         let after = self.spans.partition_point(|span| span.from <= us);
         Some(self.spans[after.checked_sub(1)?])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_a_bar_for_each_other_group_while_it_has_a_replica() {
+        let lines = [
+            r#"{"us":1,"source":"n1","event":"restored","detail":{"shard":0,"term":1}}"#,
+            r#"{"us":1,"source":"n2","event":"restored","detail":{"shard":0,"term":1}}"#,
+            r#"{"us":2,"source":"n1","event":"restored","detail":{"shard":2,"term":4}}"#,
+            r#"{"us":3,"source":"n1","event":"leader","detail":{"shard":2,"term":5}}"#,
+            r#"{"us":7,"source":"n1","event":"replica-removed","detail":{"shard":2}}"#,
+        ];
+        let events = lines.map(|line| TraceEvent::parse(line).unwrap());
+        let lanes = lanes_by_group(&events, 0, 2, 9);
+        assert_eq!(lanes[0].at(5).unwrap().state, LaneState::Follower);
+        let [(2, spans)] = &lanes[0].groups[..] else {
+            panic!("{:?}", lanes[0].groups);
+        };
+        let spans = Vec::from_iter(spans.iter().map(|it| (it.from, it.to, it.state)));
+        assert_eq!(
+            spans,
+            [(2, 3, LaneState::Follower), (3, 7, LaneState::Leader)]
+        );
+        assert!(lanes[1].groups.is_empty());
     }
 }

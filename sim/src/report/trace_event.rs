@@ -23,6 +23,11 @@ pub(super) struct TraceEvent {
 pub(super) type EntryPosition = (u64, u64);
 
 impl TraceEvent {
+    /// Returns true for an event of this Raft group, or of none.
+    pub fn concerns(&self, group: u64) -> bool {
+        self.number("shard").is_none_or(|shard| shard == group)
+    }
+
     /// Parses a line of a trace. `None` if it is not one.
     pub fn parse(line: &str) -> Option<TraceEvent> {
         let mut value: Value = serde_json::from_str(line).ok()?;
@@ -94,15 +99,13 @@ impl TraceEvent {
     }
 }
 
-/// Keeps the events of the Raft group whose rule was violated, and those of no group. Other violations show the system group.
-pub(super) fn of_failed_group(mut events: Vec<TraceEvent>) -> Vec<TraceEvent> {
+/// Returns the Raft group whose rule was violated. For other violations that is the system group.
+pub(super) fn failed_group(events: &[TraceEvent]) -> u64 {
     let violation = events.iter().find(|event| event.name == "violation");
     let named = violation.and_then(|event| event.str("what").strip_prefix("in s")?.split_once(','));
-    let shown = named
+    named
         .and_then(|(number, _)| number.parse().ok())
-        .unwrap_or(0);
-    events.retain(|event| event.number("shard").is_none_or(|shard| shard == shown));
-    events
+        .unwrap_or(0)
 }
 
 fn position(value: &Value) -> Option<EntryPosition> {

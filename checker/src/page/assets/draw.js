@@ -50,6 +50,21 @@ function drawSpans(pen, box) {
   }
 }
 
+/** The roles of a node in the other Raft groups, a thin bar for each. */
+function drawGroups(pen, box) {
+  box.groups.forEach(([, spans], row) => {
+    const top = box.groupsAt + row * GROUP_ROW + 2;
+    for (const span of spans) {
+      const seen = visible(span.from, span.to);
+      if (!seen) continue;
+      const [left, wide] = seen;
+      pen.fillStyle = colours[span.state];
+      pen.fillRect(left, top, Math.max(1, wide - 0.5), GROUP_ROW - 2);
+      if (wide > 30) write(pen, "t" + span.term, left + 6, top + 6, { size: 9, colour: colours["on-" + span.state] || colours.ink });
+    }
+  });
+}
+
 function drawFaults(pen, box) {
   for (const { fault, row } of box.faults) {
     const seen = visible(fault.from, fault.to, 3);
@@ -289,6 +304,10 @@ function drawGutter(pen) {
   pen.fillRect(0, TOP - 6, GUTTER - 3, height);
   for (const box of lanes) {
     write(pen, box.name, 10, box.bandAt + 10, { size: 14, weight: 700 });
+    if (Number.isInteger(D.group)) write(pen, "s" + D.group, GUTTER - 10, box.bandAt + 10, { size: 12, colour: colours.soft, align: "right" });
+    box.groups.forEach(([group], row) => {
+      write(pen, "s" + group, GUTTER - 10, box.groupsAt + row * GROUP_ROW + 8, { size: 10, colour: colours.soft, align: "right" });
+    });
     const step = latest(box.lane.progress, now, each => each[0]);
     if (step && state.progress) {
       write(pen, `log ${step[1]} commit ${step[2]}`, 10, box.progressAt + 4, { size: 10, colour: colours.soft, most: GUTTER - 12 });
@@ -327,6 +346,7 @@ function drawMain() {
     pen.fillRect(0, box.bottom + 8, width, 1);
     pen.globalAlpha = 1;
     drawSpans(pen, box);
+    drawGroups(pen, box);
     drawFaults(pen, box);
     if (state.progress) drawProgress(pen, box);
     if (state.syncs) drawSyncs(pen, box);

@@ -1,6 +1,6 @@
 // The layout of the timeline: positions of lanes, messages and callouts, and drawing primitives.
 
-const GUTTER = 104, TOP = 26, PAD = 12;
+const GUTTER = 104, TOP = 26, PAD = 12, GROUP_ROW = 13;
 const state = {
   from: 0, to: Math.max(1, D.end), cursor: null, pinned: null,
   shown: { append: true, vote: true, heartbeat: false, read: false, other: true, lost: true },
@@ -38,7 +38,9 @@ function layOut() {
     box.middle = box.bandAt + 10;
     box.progressAt = box.bandAt + 23;
     box.syncsAt = box.progressAt + (state.progress ? 26 : 0);
-    y = box.bottom = box.syncsAt + (state.syncs ? 8 : 2);
+    box.groupsAt = box.syncsAt + (state.syncs ? 8 : 2);
+    box.groups = lane.groups || [];
+    y = box.bottom = box.groupsAt + box.groups.length * GROUP_ROW;
     y += 17;
     return box;
   });

@@ -120,6 +120,11 @@ function laneTooltip(box, us, py) {
   const { lane } = box, slack = (state.to - state.from) / width * 3;
   const hit = box.faults.find(({ fault, row }) => py >= box.faultsAt + row * 14 && py < box.faultsAt + row * 14 + 13 && us >= fault.from - slack && us <= fault.to + slack);
   if (hit) return { title: `${hit.fault.name}, ${exactMs(hit.fault.from)} to ${exactMs(hit.fault.to)} ms`, text: hit.fault.description, us: hit.fault.from };
+  const [group, spans] = box.groups[Math.floor((py - box.groupsAt) / GROUP_ROW)] || [];
+  if (spans) {
+    const span = spans.find(span => span.from <= us && us <= span.to);
+    return span ? { title: `n${lane.node} in s${group}`, text: `${span.state} in term ${span.term}`, us: span.from } : null;
+  }
   if (py >= box.syncsAt) {
     const table = lane.tables.find(([at]) => Math.abs(at - us) <= slack * 1.5);
     if (table) return { title: `n${lane.node} ${table[1] ? "creates a table" : "removes a compacted table"}`, text: table[2], us: table[0] };
