@@ -12,7 +12,7 @@ mod simulated {
         campaign::campaign,
         commit,
         coverage::{Coverage, SCARCE},
-        plan::{Plan, Reseed},
+        plan::{OFF_BY_DEFAULT, Plan, Reseed},
         report::{report, seed_report, side_report},
         run::run,
         seed::{AnyPlan, Repetition, run_seed},
@@ -23,6 +23,9 @@ mod simulated {
 
     /// The number of seeds that run twice.
     const TWICE: u64 = 40;
+
+    /// The number of further task orders in which a plan may show its failure.
+    const ORDERS: u64 = 30;
 
     /// Returns a range of seeds that is derived from the commit. A failing test therefore fails for everybody who checks out
     /// the commit, and the next commit tests other seeds. With uncommitted changes the range depends on the time.
@@ -90,6 +93,32 @@ mod simulated {
     #[test]
     fn regression_plans_pass() {
         pass_all("plans");
+    }
+
+    /// A fault is off by default only as long as the server fails with it.
+    #[test]
+    fn each_fault_that_is_off_has_a_plan_that_fails() {
+        let paths = saved_plans("plans/failing");
+        assert_eq!(paths.len(), OFF_BY_DEFAULT.len(), "{paths:?}");
+        for name in OFF_BY_DEFAULT {
+            let path = paths
+                .iter()
+                .find(|path| path.ends_with(format!("{name}.json")));
+            let plan = Plan::load(path.expect(name)).unwrap();
+            // A change of the server moves the times of a run.
+            let mut orders = [plan.order].into_iter().chain((0..ORDERS).map(Some));
+            let fails = |order| {
+                let plan = Plan {
+                    order,
+                    ..plan.clone()
+                };
+                run(&plan, false).violation.is_some()
+            };
+            assert!(
+                orders.any(fails),
+                "{name} passes: take it out of OFF_BY_DEFAULT, or find another plan with `cargo sim run --with {name}`"
+            );
+        }
     }
 
     /// A plan detects a planted bug only if it passes without it. `cargo sim witnesses` checks that it fails with it.

@@ -22,7 +22,7 @@ pub(super) struct CoverageArgs {
     jobs: Option<usize>,
 }
 
-/// Prints the counts. Fails if an event was never reached or a run failed.
+/// Prints the counts. Fails if an event was never reached, a kind of state never met a transition, or a run failed.
 pub(super) fn execute(args: CoverageArgs) -> ExitCode {
     let CoverageArgs { seeds, jobs } = args;
     let total = seeds.end - seeds.start;
@@ -48,13 +48,16 @@ pub(super) fn execute(args: CoverageArgs) -> ExitCode {
             all.runs(name)
         );
     }
+    outln!("\n{}\n", all.matrix);
     let missing = all.missing();
+    let empty_cells = all.matrix.empty_cells();
     outln!(
-        "{total} runs, {failed} failed: {} of {} rare events reached, {} distinct abstract states",
+        "{total} runs, {failed} failed: {} of {} rare events reached, {empty_cells} empty cells, {} distinct abstract states",
         PROBES.len() - missing.len(),
         PROBES.len(),
         all.states.len(),
     );
-    let is_complete = missing.is_empty() && all.unlisted().is_empty() && failed == 0;
+    let is_complete =
+        missing.is_empty() && all.unlisted().is_empty() && empty_cells == 0 && failed == 0;
     ExitCode::from(u8::from(!is_complete))
 }

@@ -42,7 +42,10 @@ use std::{
 use clap::{Parser, Subcommand, ValueEnum};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::mutants::{HuntArgs, MutantArgs, WitnessArgs};
+use crate::{
+    mutants::{HuntArgs, MutantArgs, WitnessArgs},
+    plan::{OFF_BY_DEFAULT, enable_features},
+};
 
 pub(crate) use run::range;
 
@@ -66,6 +69,9 @@ If several kinds occurred, the first in the order 1, 4, 3, 5, 6 is returned.";
 struct Cli {
     #[command(subcommand)]
     command: SimCommand,
+    /// Also generate these faults, which the server does not survive yet.
+    #[arg(long, global = true, value_delimiter = ',', value_name = "FAULTS", value_parser = OFF_BY_DEFAULT)]
+    with: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -76,8 +82,8 @@ enum SimCommand {
     Campaign(campaign::CampaignArgs),
     /// Adds up the findings of a campaign, merges equal failures, and shrinks one of each.
     Gather(gather::GatherArgs),
-    /// Runs many seeds and counts how many of them reached each rare event. Exit code 1 if one was never
-    /// reached.
+    /// Runs many seeds and counts how many of them reached each rare event, and had each kind of state at each transition.
+    /// Exit code 1 if a count is 0.
     Coverage(coverage::CoverageArgs),
     /// Runs many seeds in a build with counters, and lists the functions of the server that none has called. Exit code 1 if
     /// one of them has no reason in sim/uncalled.toml.
@@ -106,7 +112,9 @@ enum SimCommand {
 
 /// Runs the subcommand that the command line names.
 pub fn main() -> ExitCode {
-    let result = match Cli::parse().command {
+    let Cli { command, with } = Cli::parse();
+    enable_features(&with);
+    let result = match command {
         SimCommand::Run(args) => run::execute(args),
         SimCommand::Campaign(args) => campaign::execute(&args),
         SimCommand::Gather(args) => gather::execute(&args),

@@ -15,6 +15,8 @@
 //! | CONF | [`membership_in_use`]: a replica uses the last membership in its log; [`membership_changes`]: a leader changes it only after a commit in its term | at every event |
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
 //! | SHRD | [`shard_order`]: a shard applies only its own revisions, in order; [`shard_members`]: it loses no replica before it has the next | at every entry |
+//! | IDEN | no node accepts a stream from the clone of a running member, or from another cluster; those servers check it | at every stream |
+//! | LINE | [`lineage`]: no replica mixes two histories | at every event, after a rollback beyond the fault budget |
 //! | CLK | [`log_time`] runs no faster than the leaders' clocks | at every event |
 //! | MEM | [`bounded_resources`]: logs, files and memory stay within bounds | four times a second |
 //! | LIN | [`linearizability`] of the clients' history, by revision and by search | at every reply; at the end |
@@ -54,6 +56,7 @@ mod entry_times;
 mod exactly_once;
 mod leader_completeness;
 mod lease_promises;
+mod lineage;
 mod linearizability;
 mod log_matching;
 mod log_time;
@@ -94,6 +97,7 @@ use sisyphus::{
     types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 use sisyphus_checker::history::{self, History};
+use sisyphus_sim_core::coverage::StateKind;
 use sisyphus_sim_core::oracle::{
     OracleResult, Oracles, RecoveryCheck, Resources,
     ablation::counted,
@@ -114,6 +118,7 @@ use self::{
     exactly_once::ExactlyOnce,
     leader_completeness::LeaderCompleteness,
     lease_promises::LeasePromises,
+    lineage::Lineage,
     log_matching::LogMatching,
     log_time::LogTime,
     membership_changes::MembershipChanges,
@@ -153,6 +158,7 @@ pub struct OracleSet {
     quorum_durability: QuorumDurability,
     persist_before_reply: PersistBeforeReply,
     election_rules: ElectionRules,
+    lineage: Lineage,
     shard_members: ShardMembers,
     progress: ClusterProgress,
     /// The node of each call.
@@ -183,6 +189,7 @@ impl OracleSet {
             quorum_durability: QuorumDurability::default(),
             persist_before_reply: PersistBeforeReply::default(),
             election_rules: ElectionRules::default(),
+            lineage: Lineage::default(),
             shard_members: ShardMembers::default(),
             progress: ClusterProgress::default(),
             calls: BTreeMap::new(),
@@ -250,6 +257,10 @@ impl Oracles for OracleSet {
         }
     }
 
+    fn check_lineage(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) -> OracleResult {
+        counted(self.lineage.event(node, shard, event))
+    }
+
     fn executed(&mut self, now_us: u64, execution: Execution) -> OracleResult {
         counted(self.shard_members.executed(&execution))?;
         let timeline = &mut self.timeline;
@@ -271,6 +282,10 @@ impl Oracles for OracleSet {
         self.monotonicity.replica_removed(node, shard);
         self.state.replica_removed(node, shard);
         self.shard_members.check_removal(node, shard)
+    }
+
+    fn state_kinds(&self, index: Index) -> Vec<StateKind> {
+        self.timeline.reference.at(index).state_kinds()
     }
 
     fn judged(&self) -> Index {

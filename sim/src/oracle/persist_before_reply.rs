@@ -143,6 +143,10 @@ impl RecoveryCheck for ImageCheck {
         self.promises.check(found)?;
         self.written.check_image(self.node, found)
     }
+
+    fn check_vote(&self, found: &Restored) -> Result<(), String> {
+        self.promises.check_vote(found)
+    }
 }
 
 /// The state that a node's disk must contain, because the node has reported it as durable.
@@ -162,18 +166,22 @@ impl RecoveryCheck for DurablePromises {
     }
 
     fn check(&self, found: &Restored) -> Result<(), String> {
-        let DurablePromises(promised) = self;
-        let (before, after) = (promised.hard_state, found.hard_state);
+        self.check_vote(found)?;
+        let found = DurableLog::restored(found.hard_state, found.base.at, &found.entries);
+        match self.0.lost_in(&found) {
+            Some(at) => Err(format!("{at} was durable, but is missing")),
+            None => Ok(()),
+        }
+    }
+
+    fn check_vote(&self, found: &Restored) -> Result<(), String> {
+        let (before, after) = (self.0.hard_state, found.hard_state);
         let forgot_vote = before.vote.is_some() && before.vote != after.vote;
         if after.term < before.term || (after.term == before.term && forgot_vote) {
             let (before, after) = (describe_state(before), describe_state(after));
             return Err(format!("{before} was durable, but {after} is restored"));
         }
-        let found = DurableLog::restored(found.hard_state, found.base.at, &found.entries);
-        match promised.lost_in(&found) {
-            Some(at) => Err(format!("{at} was durable, but is missing")),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 

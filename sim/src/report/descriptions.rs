@@ -154,6 +154,16 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "After all faults have ended, the cluster elects a leader, commits, responds and converges within a time limit.",
             "Raft, section 5.2; Raft thesis, section 3.9",
         ),
+        "IDEN" => (
+            "Identity",
+            "A node accepts no stream from the clone of a running member, or from another cluster.",
+            "docs/recovery.md",
+        ),
+        "LINE" => (
+            "Lineage",
+            "After a majority has lost entries, either history may win, but no replica mixes both.",
+            "Raft, section 5.3",
+        ),
         "SHRD" => (
             "Order of shards",
             "A shard applies only the revisions that it was given, in their order, and loses no replica before it has the next.",

@@ -35,6 +35,15 @@ pub(super) fn fault(what: &Value, who: &str, text: impl Fn(&Value) -> String) ->
     Some(match what["kind"].as_str()? {
         "stop" => format!("{who}: the process is asked to stop"),
         "diverge" => format!("{who}: restarts with a state that differs from that of the others"),
+        "alarm" => "an operator raises the alarm that there is no space".to_owned(),
+        "wrong-value" => format!("{who}: restarts with a wrong value under a valid checksum"),
+        "rollback" => format!("{who}: its directory is copied; at the end it restarts on the copy"),
+        "clone" => format!("{who}: its directory is copied; at the end the copy starts beside it"),
+        "foreign-cluster" => format!("{who}: another cluster calls it as its own member"),
+        "needed-damage" => {
+            let how = text(&what["how"]);
+            format!("{who}: at the end it restarts with damaged data ({how}) that may be needed")
+        }
         "object-store" => format!("the store of the backups fails: {}", text(&what["faults"])),
         "drill" => {
             let data = match what["damaged"] == true {

@@ -41,7 +41,7 @@ pub(crate) use self::{
     services::Services,
 };
 pub use self::{
-    generate::{HASHED_PASSWORDS, ROOT_PASSWORD, SHORT_LEASE_S, has_unique_values},
+    generate::{HASHED_PASSWORDS, ROOT_PASSWORD, SHORT_LEASE_S, has_unique_values, is_in_queue},
     schema::{ApiRequest, ApiResponse},
 };
 use crate::trace::request_name;

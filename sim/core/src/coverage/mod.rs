@@ -9,17 +9,22 @@
 //!
 //! The module also records abstract states of the cluster: which nodes lead, how far each node is behind, and
 //! whether the leader's log still reaches it. The number of distinct states shows whether more seeds still
-//! reach new behaviour.
+//! reach new behaviour. A [`matrix`] counts which kinds of replicated state have met which transitions.
 
+mod matrix;
 mod observer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use matrix::{StateKind, StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 87] = [
+pub const PROBES: [&str; 90] = [
     "a client succeeded after a retry",
+    "a cluster served while a link stayed cut",
+    "a cluster was idle for hours",
+    "a copy was damaged that a majority needed",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
     "a conflict hint skipped more than one entry",
@@ -109,7 +114,8 @@ pub const PROBES: [&str; 87] = [
 ];
 
 /// Rare events that may need more than 2,000 runs.
-pub const SCARCE: [&str; 11] = [
+pub const SCARCE: [&str; 12] = [
+    "a token of a lost cluster was refused",
     "a decision was too large for the log",
     "a query was left to a new local replica",
     "a write to another node's shard was found to be lost",
@@ -130,6 +136,8 @@ pub struct Coverage {
     pub seen: BTreeMap<&'static str, u64>,
     /// The fingerprints of the abstract states.
     pub states: BTreeSet<u64>,
+    /// The kinds of state at each transition.
+    pub matrix: TransitionMatrix,
 }
 
 impl Coverage {
@@ -139,6 +147,7 @@ impl Coverage {
             *self.seen.entry(name).or_default() += runs;
         }
         self.states.extend(&other.states);
+        self.matrix.add(&other.matrix);
     }
 
     /// The number of runs in which this event occurred.
@@ -170,6 +179,7 @@ mod tests {
         let run = Coverage {
             seen: BTreeMap::from([(PROBES[0], 1), ("an unlisted event", 1)]),
             states: BTreeSet::from([1]),
+            ..Coverage::default()
         };
         coverage.add(&run);
         coverage.add(&run);

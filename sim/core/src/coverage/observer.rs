@@ -8,7 +8,7 @@ use sisyphus::{
     types::{Index, NodeId, ShardId, Term},
 };
 
-use super::Coverage;
+use super::{Coverage, TransitionMatrix};
 use crate::{
     draw::mix,
     oracle::exchange::{ClientReply, Exchange},
@@ -20,6 +20,8 @@ pub struct CoverageObserver {
     seen: BTreeSet<&'static str>,
     states: BTreeSet<u64>,
     groups: BTreeMap<ShardId, GroupObserver>,
+    /// The kinds of state at each transition.
+    pub matrix: TransitionMatrix,
 }
 
 /// Observes the events of one Raft group.
@@ -94,6 +96,7 @@ impl CoverageObserver {
         Coverage {
             seen: seen.map(|name| (name, 1)).collect(),
             states: self.states.clone(),
+            matrix: self.matrix.clone(),
         }
     }
 }

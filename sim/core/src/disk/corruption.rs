@@ -27,6 +27,12 @@ const STORED_TWICE: &str = "log/";
 /// The attempts to find a sector that is not blank.
 const ATTEMPTS: usize = 8;
 
+/// The generator polynomial of CRC-32, in the order of the bits of a message. Adding it anywhere leaves the checksum as it is.
+const CRC_POLYNOMIAL: [u8; 5] = [0x41, 0x06, 0x71, 0xdb, 0x01];
+
+/// The number of no file.
+const NO_FILE: u64 = 0;
+
 /// A sector of a file: (path, number of the file, sector).
 type SectorPlace = (String, u64, usize);
 
@@ -56,6 +62,9 @@ impl Platter {
                     lost.map(|(place, _)| place).into_iter().collect()
                 }
             },
+            Corruption::Removed | Corruption::Truncated => {
+                self.shorten(how, prefix, rng).into_iter().collect()
+            }
             Corruption::Gone => unreachable!("a directory has no sectors"),
         };
         places.iter().for_each(|place| self.note_damage(place));
@@ -71,6 +80,48 @@ impl Platter {
             let sector = inode.corrupt_bytes(range.start, &inverted);
             self.note_damage(&(path, number, sector));
         }
+    }
+
+    /// Inverts the `nth` of the sectors that were synced last, in the last file with `prefix` that has any.
+    pub fn invert_latest(&mut self, prefix: &str, nth: usize) {
+        for (path, number) in self.durable_files(prefix).into_iter().rev() {
+            let latest = self.inode(number).previous().map(|(sector, _)| sector);
+            let latest = BTreeSet::from_iter(latest);
+            if let Some(sector) = latest.iter().rev().take(nth + 1).next_back() {
+                return self.invert(&path, sector * SECTOR_BYTES..(sector + 1) * SECTOR_BYTES);
+            }
+        }
+    }
+
+    /// Changes every durable copy of `value` in the files with `prefix`, so that each CRC-32 over it stays valid. Returns true if
+    /// there is one.
+    pub fn falsify(&mut self, prefix: &str, value: &[u8]) -> bool {
+        let changed = value.iter().zip(CRC_POLYNOMIAL).map(|(a, b)| a ^ b);
+        let changed = Vec::from_iter(changed);
+        let mut is_found = false;
+        for (_, number) in self.durable_files(prefix) {
+            let inode = self.inode(number);
+            let mut places = inode.durable().windows(value.len());
+            if let Some(start) = places.position(|bytes| bytes == value) {
+                inode.corrupt_bytes(start, &changed);
+                is_found = true;
+            }
+        }
+        is_found
+    }
+
+    /// Removes a file, or its contents from a random sector on.
+    fn shorten(&mut self, how: Corruption, prefix: &str, rng: &mut Rng) -> Option<SectorPlace> {
+        let (path, number, sector) = self.any_sector(prefix, rng)?;
+        match how {
+            Corruption::Removed => drop(self.tree.wipe(&path)),
+            _ => self.inode(number).lose_end(sector),
+        }
+        // An error may name the directory or the next file instead.
+        if let Some((dir, _)) = path.rsplit_once('/') {
+            self.damaged.insert((dir.to_owned(), NO_FILE));
+        }
+        Some((path, number, sector))
     }
 
     fn note_damage(&mut self, (path, number, _): &SectorPlace) {
@@ -90,8 +141,7 @@ impl Platter {
         if !self.tree.wipe(dir) {
             return Vec::new();
         }
-        let no_file = 0;
-        self.damaged.insert((format!("`{dir}`"), no_file));
+        self.damaged.insert((format!("`{dir}`"), NO_FILE));
         vec![dir.to_owned()]
     }
 

@@ -190,6 +190,17 @@ impl Drive {
         self.inner.platter.lock().invert(path, range);
     }
 
+    /// Damages the `nth` of the sectors that were synced last, in the last file whose path begins with `prefix`.
+    pub fn invert_latest(&self, prefix: &str, nth: usize) {
+        self.inner.platter.lock().invert_latest(prefix, nth);
+    }
+
+    /// Changes a value in the files whose paths begin with `prefix`, under valid checksums. Returns true if one has it. That does
+    /// not count as damage, because nothing on this drive shows it.
+    pub fn falsify(&self, prefix: &str, value: &[u8]) -> bool {
+        self.inner.platter.lock().falsify(prefix, value)
+    }
+
     /// Removes everything, and forgets all damage. The process must have ended.
     pub fn wipe(&self) {
         let mut platter = self.inner.platter.lock();

@@ -86,6 +86,16 @@ impl Inode {
         self.touch(old.min(length)..old.max(length));
     }
 
+    /// Cuts the file off before a sector, in the page cache and on the medium.
+    pub fn lose_end(&mut self, sector: usize) {
+        let length = sector * SECTOR_BYTES;
+        self.live.truncate(length);
+        self.durable.truncate(length);
+        self.dirty.split_off(&sector);
+        self.previous.retain(|(kept, _)| *kept < sector);
+        self.writes.retain(|write| write.end <= length);
+    }
+
     fn touch(&mut self, bytes: Range<usize>) {
         self.changes += 1;
         if bytes.is_empty() {

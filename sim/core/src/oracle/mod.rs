@@ -36,7 +36,7 @@ use self::{
     exchange::{Exchange, NodeProgress, RedisValue},
     executions::Execution,
 };
-use crate::disk::Usage;
+use crate::{coverage::StateKind, disk::Usage};
 
 /// A property that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +71,9 @@ pub trait Oracles: backups::DisasterOracles + Send {
         event: &Event<'_>,
     ) -> OracleResult;
 
+    /// Checks an event in a run that may lose acknowledged entries, and continue with another history.
+    fn check_lineage(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) -> OracleResult;
+
     /// Checks an entry that no other replica has executed yet.
     fn executed(&mut self, now_us: u64, execution: Execution) -> OracleResult;
 
@@ -79,6 +82,9 @@ pub trait Oracles: backups::DisasterOracles + Send {
 
     /// Checks that `node` may give up its replica of a data shard, and records that its log may be gone from now on.
     fn replica_removed(&mut self, node: NodeId, shard: ShardId) -> OracleResult;
+
+    /// Returns the kinds of state that the cluster has after an entry of the system group, or after the last one that is judged.
+    fn state_kinds(&self, index: Index) -> Vec<StateKind>;
 
     /// Returns the last entry of the system group up to which all checks are made. Later ones wait for a shard to use or abandon
     /// its revisions.
@@ -186,6 +192,9 @@ pub trait RecoveryCheck: Send {
 
     /// Checks a recovered log. Errors: the missing state.
     fn check(&self, found: &Restored) -> Result<(), String>;
+
+    /// Checks its term and vote alone.
+    fn check_vote(&self, found: &Restored) -> Result<(), String>;
 }
 
 /// The resources that a replica uses. It shares the log with the others of its node.

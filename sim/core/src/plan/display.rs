@@ -21,7 +21,7 @@ pub fn kind(what: &FaultKind) -> String {
 pub fn variety(what: &FaultKind) -> String {
     let shape = match what {
         FaultKind::Partition { cut } => value(cut).get("shape").cloned(),
-        FaultKind::Damage { how, .. } => Some(value(how)),
+        FaultKind::Damage { how, .. } | FaultKind::NeededDamage { how, .. } => Some(value(how)),
         _ => None,
     };
     match shape {
@@ -59,6 +59,12 @@ pub fn show(plan: &Plan) -> String {
     }
     if plan.shards > 1 {
         line("shards", format!("{}, {} zones", plan.shards, plan.zones));
+    }
+    if let Some(outage) = plan.outage {
+        line("outage", plain(&value(&outage)));
+    }
+    if plan.idle_hours > 0 {
+        line("idle", format!("{} hours", plan.idle_hours));
     }
     if let Some(history) = plan.history {
         line("history", history.to_string());

@@ -109,6 +109,40 @@ pub enum FaultKind {
         #[serde(default)]
         prefix: String,
     },
+    /// At the end of the fault a node restarts with damaged data, although the others may need its copy. See
+    /// [`Rollback`](Self::Rollback).
+    NeededDamage {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+        /// The kind of damage.
+        how: Corruption,
+        /// The prefix of the path of the damaged file.
+        #[serde(default)]
+        prefix: String,
+    },
+    /// A directory is copied. At the end of the fault its node restarts on that copy, as on a restored volume. No protocol keeps
+    /// writes whose holders are unreachable then, so all other faults end for a while, unless the plan
+    /// [exceeds the budget](super::Plan::beyond).
+    Rollback {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+    },
+    /// A directory is copied. At the end of the fault all others end for a while, and a second process starts on the copy at
+    /// another address.
+    Clone {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+    },
+    /// Another cluster of the same name loses a member that had the id and the address of a node, and keeps calling it.
+    ForeignCluster {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+    },
+    /// A value that no client reads changes in the tables of a node, under valid checksums, and the node restarts.
+    WrongValue {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+    },
     /// A machine restarts with an empty disk, or without one directory. The product must detect that: with an
     /// empty disk it is no longer the member that made promises, and without its log or its store it must not
     /// start. The fault has no effect during a membership change, or if it exceeds the fault budget. A plan
@@ -220,6 +254,8 @@ pub enum FaultKind {
         /// The number.
         count: u32,
     },
+    /// An operator raises the alarm that there is no space, until the end of the fault.
+    Alarm,
     /// The frames of the fault's shard to and from some nodes are lost, as in full queues. Those of other groups pass.
     ShardCut {
         /// The nodes.
@@ -261,6 +297,11 @@ impl FaultKind {
             | FaultKind::Lead { who }
             | FaultKind::Stop { who }
             | FaultKind::Diverge { who }
+            | FaultKind::NeededDamage { who, .. }
+            | FaultKind::Rollback { who }
+            | FaultKind::Clone { who }
+            | FaultKind::ForeignCluster { who }
+            | FaultKind::WrongValue { who }
             | FaultKind::Drain { who }
             | FaultKind::ShardCut { who }
             | FaultKind::Reconfigure { who, .. }
@@ -270,6 +311,7 @@ impl FaultKind {
             | FaultKind::Burst { .. }
             | FaultKind::Split { .. }
             | FaultKind::CancelSplit
+            | FaultKind::Alarm
             | FaultKind::Move { .. }
             | FaultKind::Replicas { .. }
             | FaultKind::ObjectStore { .. }

@@ -89,6 +89,20 @@ pub enum Corruption {
     MisdirectedWrite,
     /// A directory is lost with its contents, as after a file system check.
     Gone,
+    /// One file is lost.
+    Removed,
+    /// The end of a file is lost.
+    Truncated,
+}
+
+/// A part of a healed cluster that fails for as long as the rest takes to show that it works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outage {
+    /// The link between two nodes. Each node that reaches the leader of the system group owes all services.
+    Link,
+    /// The majority of a data shard. Every node owes the keys of the other shards, transactions on them, and leases.
+    Shard,
 }
 
 /// The shape of a partition.

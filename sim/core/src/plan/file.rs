@@ -17,6 +17,9 @@ const FILE_BYTES_MAX: usize = 16 << 20;
 /// The longest phase of a run, in milliseconds. A longer one would exceed its budget of steps.
 const PHASE_MS_MAX: u64 = 3_600_000;
 
+/// The longest idle time, in hours.
+const IDLE_HOURS_MAX: u64 = 1_000;
+
 /// The directories that a node may lose; the empty path stands for its disk.
 const DIRECTORIES: [&str; 3] = ["", "log", "shard-0"];
 
@@ -108,6 +111,7 @@ impl Plan {
                 ("nodes", slots.clone()),
                 ("node", slots),
                 ("shards", 1..=SHARDS_MAX.into()),
+                ("idle_hours", 0..=IDLE_HOURS_MAX),
                 ("tick_ms", 1..=PHASE_MS_MAX),
                 ("safety_ms", phase.clone()),
                 ("liveness_ms", phase),

@@ -52,9 +52,9 @@ pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
 pub use fault_kind::FaultKind;
-pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind};
+pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind, Outage};
 pub use file::{from_json, read_plan};
-pub use generate::disable_features;
+pub use generate::{OFF_BY_DEFAULT, are_features_enabled, disable_features, enable_features};
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
 pub use node_event::NodeEvent;
 pub use ranges::{FieldRange, check_ranges};
@@ -151,6 +151,12 @@ pub struct Plan {
     pub closely: bool,
     /// The faults.
     pub faults: Vec<Fault>,
+    /// The outage after the faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
+    /// The time for which the healed cluster is left alone before its last checks, in hours.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub idle_hours: u64,
     /// Enables rare but legal behaviour of servers at some places.
     #[serde(default)]
     pub buggify: bool,

@@ -53,6 +53,8 @@ fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event
         "drain",
         "replicas",
         "shard-cut",
+        "alarm",
+        "needed-damage",
     ] {
         assert!(json.contains(&format!("\"kind\": \"{kind}\"")), "{kind}");
     }

@@ -137,7 +137,11 @@ impl World {
     }
 
     /// Repeats a request until the node in `slot` executes or refuses it. The oracles judge the result.
-    async fn insist_on_call(self: &Arc<Self>, slot: NodeId, request: ApiRequest) -> OracleResult {
+    pub(super) async fn insist_on_call(
+        self: &Arc<Self>,
+        slot: NodeId,
+        request: ApiRequest,
+    ) -> OracleResult {
         let deadline = self.deadline();
         loop {
             let node = self.node_in_slot(slot);

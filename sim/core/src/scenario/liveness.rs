@@ -36,7 +36,8 @@ impl World {
     pub(super) async fn judge(self: Arc<Self>) -> OracleResult {
         let limit_ms = DEADLINES_MAX * self.plan.liveness_ms + self.plan.safety_ms;
         let checks = Box::pin(self.clone().heal_and_check());
-        let verdict = tokio::time::timeout(Duration::from_millis(limit_ms), checks).await;
+        let limit = Duration::from_millis(limit_ms) + self.idle_time();
+        let verdict = tokio::time::timeout(limit, checks).await;
         verdict.unwrap_or_else(|_| Err(self.stuck("the final checks do not end")))
     }
 
@@ -61,9 +62,16 @@ impl World {
         counted(self.await_removed(deadline).await)?;
         self.await_placement().await?;
         self.await_convergence().await?;
+        self.await_right_value().await?;
         counted(self.await_backup(healed_us).await)?;
+        Box::pin(self.check_outage()).await?;
         self.finish_calls().await?;
         self.check_redis().await?;
+        if self.plan.idle_hours > 0 {
+            self.stay_idle().await?;
+            self.check_service(None).await?;
+            self.finish_calls().await?;
+        }
         self.await_idle_shards().await?;
         let deadline = self.deadline();
         self.await_agreement(deadline).await?;

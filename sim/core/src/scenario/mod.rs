@@ -5,13 +5,16 @@
 //! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
+//!    In some runs it then has an [outage](outages), or is [idle](idle_hours).
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
 //!
 //! [`waiting`] bounds the waits of the last two phases.
 
 mod audit;
 mod calls;
+mod idle_hours;
 mod liveness;
+mod outages;
 mod partial_heal;
 mod placement;
 mod waiting;

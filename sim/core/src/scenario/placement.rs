@@ -44,7 +44,7 @@ impl World {
     pub(super) async fn await_placement(&self) -> OracleResult {
         let is_split = |phase: fn(ShardPhase) -> bool| self.servers().any(|it| phase(it.phase()));
         self.await_shards("an operator's request is not accepted", || {
-            !self.is_operating_shards()
+            !self.is_operating()
         })
         .await?;
         self.await_shards("the split does not complete", || {

@@ -22,12 +22,17 @@ use crate::{
     stored_state::{LOG_DIR, store_dir},
 };
 
+/// The most sectors at the end of a log that are damaged, each in an image of its own.
+const LATEST_SECTORS: usize = 2;
+
 /// A disk image that waits for its recovery.
 pub(super) struct CrashImage {
     node: NodeId,
     /// The demands on each replica, beginning with the system group.
     expected: Vec<(ShardId, Box<dyn RecoveryCheck>)>,
     drive: Drive,
+    /// True if one of the last sectors of its log is damaged too. Only term and vote are stored twice.
+    is_damaged: bool,
 }
 
 impl World {
@@ -51,8 +56,19 @@ impl World {
             node,
             expected: shards.iter().map(demand).collect(),
             drive: drive.image(number),
+            is_damaged: false,
         });
-        let images = images.collect();
+        let damaged = (0..LATEST_SECTORS.min(self.plan.images as usize)).map(|nth| {
+            let drive = drive.image(0);
+            drive.invert_latest(LOG_DIR, nth);
+            CrashImage {
+                node,
+                expected: shards.iter().map(demand).collect(),
+                drive,
+                is_damaged: true,
+            }
+        });
+        let images = images.chain(damaged).collect();
         drop(monitor);
         self.nemesis.recover_images(images, self.now_us());
     }
@@ -63,13 +79,33 @@ impl World {
             node,
             expected,
             drive,
+            is_damaged,
         } = image;
-        let recovered = recover(drive.boot(), &self.limits(node), &expected).await;
+        let limits = self.limits(node);
+        let recovered = match is_damaged {
+            true => recover_votes(drive.boot(), &limits, &expected).await,
+            false => recover(drive.boot(), &limits, &expected).await,
+        };
         if let Err(why) = recovered {
             let what = format!("in a possible disk image of {node} after a power loss: {why}");
             self.report(Violation::new("PROM", what));
         }
     }
+}
+
+/// Checks that a damaged log has every term and vote, unless it refuses to open.
+async fn recover_votes(
+    disk: Arc<dyn Disk>,
+    limits: &Limits,
+    expected: &[(ShardId, Box<dyn RecoveryCheck>)],
+) -> Result<(), String> {
+    let Ok((_store, mut logs)) = LogStore::open(disk, LOG_DIR, limits.segment_bytes).await else {
+        return Ok(());
+    };
+    expected.iter().try_for_each(|(shard, expected)| {
+        let checked = expected.check_vote(&logs.remove(shard).unwrap_or_default());
+        checked.map_err(|why| format!("{shard}, with one damaged sector: {why}"))
+    })
 }
 
 async fn recover(

@@ -34,14 +34,18 @@ impl World {
 
     fn wipe(&self, node: NodeId) {
         self.drives[&node].wipe();
+        self.forget_promises(node);
+        let detail = || json!({ "text": format!("the disk of {node} is wiped") });
+        self.note(EventSource::World, "disk-wiped", &[node.0], detail);
+    }
+
+    /// Records that the drive of `node` shows nothing of what the node has promised.
+    pub(super) fn forget_promises(&self, node: NodeId) {
         let mut monitor = self.monitor.lock();
         monitor.oracles.drive_emptied(node);
         for group in monitor.groups.values_mut() {
             group.holders.remove(&node);
         }
-        drop(monitor);
-        let detail = || json!({ "text": format!("the disk of {node} is wiped") });
-        self.note(EventSource::World, "disk-wiped", &[node.0], detail);
     }
 
     /// Returns whether `node` is on a machine whose disk was emptied and where no member votes yet.

@@ -20,6 +20,9 @@ pub(crate) struct GroupRecord {
     /// The highest index that any replica has executed, and the members after it.
     pub executed: Index,
     pub membership: Membership,
+    /// The cluster version after it, and whether it has data shards.
+    pub version: u32,
+    pub is_split: bool,
     /// The nodes that have started a replica, and have not begun to remove it.
     pub holders: BTreeSet<NodeId>,
 }

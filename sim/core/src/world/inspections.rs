@@ -32,6 +32,9 @@ const STORE_IMAGE: u64 = 0;
 /// The events after which a disk is inspected.
 const INSPECTED: Stream = Stream::new("look");
 
+/// The number of votes, the first of a run, after which a disk is inspected in any case.
+const VOTES_MAX: u64 = 3;
+
 /// The rate of disk inspections.
 struct InspectionRate {
     /// One promise of so many is compared with the disk, at most `logs_max` in a run.
@@ -71,7 +74,8 @@ pub(super) struct Sampler {
     rate: InspectionRate,
     /// Candidates so far.
     events: u64,
-    /// Inspected logs and stores.
+    /// Inspected votes, logs and stores.
+    votes: u64,
     logs: u64,
     stores: u64,
 }
@@ -89,6 +93,7 @@ impl Sampler {
         Sampler {
             rate: if closely { DENSE } else { SPARSE },
             events: 0,
+            votes: 0,
             logs: 0,
             stores: 0,
         }
@@ -98,6 +103,11 @@ impl Sampler {
     pub fn selects(&mut self, seed: u64, event: &Event<'_>) -> Option<DiskPart> {
         let (part, one_in) = match event {
             Event::Sent { message } => match message.body {
+                // Only now is the vote at the end of the log.
+                Body::VoteReply { granted: true } if self.votes < VOTES_MAX => {
+                    self.votes += 1;
+                    return Some(DiskPart::Log);
+                }
                 Body::Vote { .. }
                 | Body::VoteReply { granted: true }
                 | Body::AppendAccepted { .. } => (DiskPart::Log, self.rate.logs_one_in),

@@ -17,7 +17,7 @@
 //! * [`failure_policy`] decides which faults may destroy data, and which failures of a server are allowed.
 //! * [`fleet`]: the machines, the node on each, and how it is launched.
 //! * [`processes`] stops and starts processes; [`server`] is the process itself; [`peer_links`] filters frames
-//!   between peers, whose addresses may change; [`strangers`] imitate peers.
+//!   between peers, whose addresses may change; [`strangers`] imitate peers; [`outsiders`] are clones and foreign clusters.
 //! * [`membership`] adds, removes and replaces members; [`disk_loss`] empties a disk and waits for the node's return.
 //! * [`shards`]: the operators who split the cluster and place its replicas; [`groups`]: what is known of each Raft group.
 //! * [`inspections`] check the resources and the disks of nodes while they run; [`crash_images`] recovers disk
@@ -47,6 +47,7 @@ mod membership;
 mod monitor;
 mod nemesis;
 mod outcome;
+mod outsiders;
 mod peer_links;
 mod processes;
 mod redis;
@@ -75,6 +76,7 @@ use sisyphus_checker::history::Recorder;
 pub(crate) use self::{
     api_client::{ApiClient, ApiState},
     redis::StringClient,
+    shards::NO_FAULT,
 };
 use self::{
     fleet::Fleet, inspections::StoreImage, monitor::Monitor, nemesis::Nemesis,
@@ -211,6 +213,12 @@ impl World {
     /// Returns the microseconds since the run began.
     pub fn now_us(&self) -> u64 {
         (self.clock.elapsed() - self.started).as_micros() as u64
+    }
+
+    /// Skips so much time, as if all machines were suspended.
+    pub fn leap(&self, by: Duration) {
+        self.monitor.lock().leapt_us += by.as_micros() as u64;
+        self.clock.advance(by);
     }
 
     /// Records an event that does not come from a replica.

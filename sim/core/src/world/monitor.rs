@@ -2,17 +2,19 @@
 //! faults.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
-    machine::{EntryOutcome, Machine, Txn},
+    machine::{EntryOutcome, Machine, TEST_VERSION, Txn},
     node::{Event, Observer},
+    raft::ReplicaStatus,
     types::{Certainty, Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 
@@ -25,7 +27,7 @@ use super::{
 };
 use crate::{
     api::current_call,
-    coverage,
+    coverage::{self, StateTransition},
     disk::{DiskEvent, Hook},
     oracle::{
         OracleResult, Oracles, Violation,
@@ -33,13 +35,16 @@ use crate::{
         exchange::{Exchange, NodeProgress},
         executions::Execution,
     },
-    plan::Plan,
+    plan::{Fault, FaultKind, Plan},
     rare,
-    trace::{EventSource, Journal, Lines, ReplicaEvent},
+    trace::{EventSource, Journal, Lines, ReplicaEvent, describe_difference},
 };
 
 /// The interval at which a task looks whether the oracles have caught up.
 const ORACLES_POLL: Duration = Duration::from_millis(10);
+
+/// The derived memory of a replica is built anew and compared at the multiples of this index, and after each start and snapshot.
+const REBUILD_EVERY: Index = 64;
 
 /// The record of a run, its oracles, and its event counters.
 pub(crate) struct Monitor {
@@ -55,16 +60,21 @@ pub(crate) struct Monitor {
     pub rare: coverage::CoverageObserver,
     /// Faults that wait for an event.
     pub triggers: EventTriggers,
+    /// The time that was skipped, in microseconds.
+    pub leapt_us: u64,
     sampler: Sampler,
     seed: u64,
     /// The Raft groups that have had a replica.
     pub groups: BTreeMap<ShardId, GroupRecord>,
     /// Faults may destroy more than the cluster tolerates, so the oracles see neither events nor replies.
     beyond: bool,
+    /// One of those faults is a rollback, after which a second history may begin.
+    may_fork: bool,
 }
 
 impl Monitor {
     pub fn new(plan: &Plan, lines: Option<Lines>, oracles: Box<dyn Oracles>) -> Self {
+        let is_rollback = |fault: &Fault| matches!(fault.what, FaultKind::Rollback { .. });
         Monitor {
             journal: Journal::new(lines),
             oracles,
@@ -73,10 +83,12 @@ impl Monitor {
             tally: OperationCounts::default(),
             rare: coverage::CoverageObserver::default(),
             triggers: EventTriggers::new(plan),
+            leapt_us: 0,
             sampler: Sampler::new(plan.closely),
             seed: plan.seed,
             groups: BTreeMap::new(),
             beyond: plan.beyond,
+            may_fork: plan.beyond && plan.faults.iter().any(is_rollback),
         }
     }
 
@@ -98,7 +110,21 @@ impl Monitor {
         (self.journal).note(now_us, source, told.kind, &told.numbers, detail);
         self.groups.entry(shard).or_default().observe(node, event);
         self.rare.event(node, shard, event);
+        match *event {
+            Event::Restored { applied, .. } if shard == SHARD && applied.index > 0 => {
+                self.passes(StateTransition::Restart, applied.index);
+            }
+            Event::Installed { at, .. } if shard == SHARD => {
+                self.passes(StateTransition::Snapshot, at.index);
+            }
+            _ => {}
+        }
         self.check(now_us, |oracles| oracles.event(now_us, node, shard, event));
+        if self.may_fork
+            && let Err(violation) = self.oracles.check_lineage(node, shard, event)
+        {
+            self.report(now_us, violation);
+        }
         let mut triggered = Vec::new();
         for kind in events_of_replica(event).into_iter().flatten() {
             triggered.extend(self.triggers.count(now_us, node, kind));
@@ -133,6 +159,12 @@ impl Monitor {
         }
     }
 
+    /// Records the kinds of state that a transition carries over: those after this entry of the system group.
+    pub fn passes(&mut self, transition: StateTransition, index: Index) {
+        let kinds = self.oracles.state_kinds(index);
+        self.rare.matrix.record(transition, kinds);
+    }
+
     /// Records a violation. The first one is the verdict.
     pub fn report(&mut self, now_us: u64, violation: Violation) {
         if !violation.counts() {
@@ -151,6 +183,8 @@ pub(super) struct ProcessObserver {
     world: Weak<World>,
     node: NodeId,
     incarnation: u64,
+    /// The replicas that have not executed an entry since their start or their last snapshot.
+    fresh: Mutex<BTreeSet<ShardId>>,
 }
 
 impl ProcessObserver {
@@ -159,6 +193,7 @@ impl ProcessObserver {
             world: Arc::downgrade(world),
             node,
             incarnation,
+            fresh: Mutex::default(),
         }
     }
 
@@ -191,6 +226,16 @@ impl Observer for ProcessObserver {
         let Some(world) = self.world() else {
             return;
         };
+        let is_due =
+            self.fresh.lock().remove(&shard) || after.applied().index.is_multiple_of(REBUILD_EVERY);
+        if let Some(part) = is_due.then(|| after.outdated_part()).flatten() {
+            let what = format!(
+                "after {} of {shard}, a restart would give {} other {part} than it has",
+                after.applied(),
+                self.node
+            );
+            world.check(|_| Err(Violation::new("AUD", what)));
+        }
         let mut monitor = world.monitor.lock();
         let group = monitor.groups.entry(shard).or_default();
         if after.applied().index <= group.executed {
@@ -199,8 +244,28 @@ impl Observer for ProcessObserver {
         let execution = Execution::new(shard, data, outcome, after);
         group.executed = execution.at.index;
         group.membership.clone_from(&execution.membership);
+        let is_split = execution.shards.is_some();
+        let was_split = std::mem::replace(&mut group.is_split, is_split);
+        let version = std::mem::replace(&mut group.version, after.version());
+        if is_split && !was_split {
+            monitor.passes(StateTransition::Split, execution.at.index);
+        }
+        if shard == SHARD && version < TEST_VERSION && after.version() == TEST_VERSION {
+            monitor.passes(StateTransition::Upgrade, execution.at.index);
+        }
         let now_us = world.now_us();
         monitor.check(now_us, |oracles| oracles.executed(now_us, execution));
+    }
+
+    fn outdated(&self, shard: ShardId, before: &ReplicaStatus, after: &ReplicaStatus) {
+        if let Some(world) = self.world().filter(|_| before != after) {
+            let what = format!(
+                "in {shard}, a message of an older term changes {}: {}",
+                self.node,
+                describe_difference(before, after)
+            );
+            world.check(|_| Err(Violation::new("MONO", what)));
+        }
     }
 
     fn reserved(&self, at: LogPosition, commands: Vec<Bytes>) {
@@ -218,6 +283,7 @@ impl Observer for ProcessObserver {
         world.note(EventSource::Node(node), "replica-removed", &[], detail);
         world.check(|oracles| oracles.replica_removed(node, shard));
         let mut monitor = world.monitor.lock();
+        monitor.passes(StateTransition::Move, Index::MAX);
         monitor
             .groups
             .entry(shard)
@@ -230,6 +296,9 @@ impl Observer for ProcessObserver {
         let Some(world) = self.world() else {
             return;
         };
+        if matches!(event, Event::Restored { .. } | Event::Installed { .. }) {
+            self.fresh.lock().insert(shard);
+        }
         world.net.observe(node, &event);
         let now = world.now_us();
         let (triggered, inspected) = {

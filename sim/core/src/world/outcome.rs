@@ -141,7 +141,7 @@ impl World {
             coverage: monitor.rare.coverage(rare::seen().into_keys()),
             begun,
             strikes,
-            simulated_ms: self.now_us() / 1_000,
+            simulated_ms: (self.now_us() - monitor.leapt_us) / 1_000,
             cpu_us: 0,
             process_starts: self.process_starts() + self.earlier_process_starts(),
             warnings: 0,

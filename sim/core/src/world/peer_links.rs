@@ -62,9 +62,25 @@ pub(super) async fn open_streams(
     }
 }
 
+/// Opens a stream from a process to the one of node `to`, given their directories.
+pub(super) fn open_stream(
+    sender: &Directory,
+    to: NodeId,
+    receiver: &Directory,
+) -> Result<AcceptedStream, PeerRejected> {
+    let stream = receiver.accept(sender.hello(to))?;
+    let origin = sender.origin().borrow().stated();
+    let admitted = receiver.admit(stream.from(), sender.claim_about(to), origin);
+    admitted.map_err(|reason| PeerRejected {
+        reason,
+        is_permanent: false,
+    })?;
+    Ok(stream)
+}
+
 impl World {
     /// Returns the URL of the latest process of `node` for peers, or `None` if it has never started.
-    fn peer_url(&self, node: NodeId) -> Option<Endpoint> {
+    pub(super) fn peer_url(&self, node: NodeId) -> Option<Endpoint> {
         self.nodes.lock().get(&node)?.peer_url.clone()
     }
 }
@@ -86,7 +102,12 @@ impl Transport for PeerSender {
 
 impl PeerReceiver {
     /// Checks the sender of a frame, which is process number `process` of `from`.
-    fn accept(&self, from: NodeId, process: u64, sender: &Directory) -> Result<(), PeerRejected> {
+    pub fn accept(
+        &self,
+        from: NodeId,
+        process: u64,
+        sender: &Directory,
+    ) -> Result<(), PeerRejected> {
         let mut streams = self.streams.lock();
         let origin = sender.origin().borrow().stated();
         let opener = (process, sender.watch().borrow().data_dir_id, origin);
@@ -98,14 +119,7 @@ impl PeerReceiver {
         }
         // The sender opens another stream, with its present knowledge.
         streams.remove(&from);
-        let stream = self.directory.accept(sender.hello(self.node))?;
-        let admitted = self
-            .directory
-            .admit(from, sender.claim_about(self.node), origin);
-        admitted.map_err(|reason| PeerRejected {
-            reason,
-            is_permanent: false,
-        })?;
+        let stream = open_stream(sender, self.node, &self.directory)?;
         streams.insert(from, (opener, stream));
         Ok(())
     }

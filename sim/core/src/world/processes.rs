@@ -35,6 +35,8 @@ pub(super) struct ManagedNode {
     pub awaits_drive: bool,
     /// Set after the node reported damaged data: it is to be replaced.
     pub unusable: bool,
+    /// Set after a fault has changed its data in a way that nothing on its drive shows.
+    pub is_misled: bool,
     /// Set if its operator enters the addresses of the other nodes in `join` for its next start.
     pub needs_addresses: bool,
     /// Limits that a fault gave it instead of the plan's.
@@ -63,6 +65,7 @@ impl ManagedNode {
             drive_failed: false,
             awaits_drive: false,
             unusable: false,
+            is_misled: false,
             needs_addresses: false,
             limits: None,
             clock_error: (0, 0),

@@ -1,4 +1,4 @@
-//! The operators who split the cluster and place its replicas, and the loss of the frames of one group.
+//! The operators who split the cluster, place its replicas and raise alarms, and the loss of the frames of one group.
 //!
 //! An operator repeats a request at one node after the other, until it is accepted or impossible. That may outlast the faults.
 
@@ -28,6 +28,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause between two attempts or polls.
 const PAUSE: Duration = Duration::from_millis(40);
 
+/// Stands for the index of a fault, in a cut that a check makes.
+pub(crate) const NO_FAULT: usize = usize::MAX;
+
 /// The state of the operators and of the cuts.
 #[derive(Default)]
 pub(super) struct ShardOperators {
@@ -41,7 +44,7 @@ pub(super) struct ShardOperators {
 
 impl World {
     /// Starts the operator of the fault with this index, which has struck `nodes`.
-    pub(super) fn operate_shards(self: Arc<Self>, index: usize, nodes: Vec<NodeId>) {
+    pub(super) fn operate(self: Arc<Self>, index: usize, nodes: Vec<NodeId>) {
         self.shards.lock().busy += 1;
         madsim::task::spawn(async move {
             match self.plan.faults[index].what {
@@ -52,6 +55,11 @@ impl World {
                 FaultKind::CancelSplit => self.split(1).await,
                 FaultKind::Move { from, to } => self.move_replica(index, from, to).await,
                 FaultKind::Drain { .. } => self.drain(index, nodes[0]).await,
+                FaultKind::Alarm => {
+                    self.set_alarm(true).await;
+                    self.outlast(index).await;
+                    self.set_alarm(false).await;
+                }
                 FaultKind::Replicas { count } => {
                     self.place(PlacementCommand::Replicas(count)).await
                 }
@@ -62,7 +70,7 @@ impl World {
     }
 
     /// Returns true while an operator is at work.
-    pub(crate) fn is_operating_shards(&self) -> bool {
+    pub(crate) fn is_operating(&self) -> bool {
         self.shards.lock().busy > 0
     }
 
@@ -118,6 +126,17 @@ impl World {
         self.place(PlacementCommand::Drain(node, true)).await;
         self.outlast(index).await;
         self.place(PlacementCommand::Drain(node, false)).await;
+    }
+
+    async fn set_alarm(&self, is_active: bool) {
+        let set = move |gateway: Gateway, context: RequestContext| async move {
+            let all_members = NodeId(0);
+            let set = gateway.set_alarm(all_members, is_active, &context);
+            set.await.map(drop)
+        };
+        let what = if is_active { "raises" } else { "ends" };
+        self.insist_on_request(format!("{what} an alarm"), set)
+            .await;
     }
 
     /// Waits until the fault with this index has ended.
@@ -190,13 +209,13 @@ impl World {
     }
 
     /// Drops the frames of a group to and from `nodes`, on behalf of the fault with this index.
-    pub(super) fn cut_shard(&self, index: usize, shard: ShardId, nodes: &[NodeId]) {
+    pub(crate) fn cut_shard(&self, index: usize, shard: ShardId, nodes: &[NodeId]) {
         let cut = (shard, nodes.iter().copied().collect());
         self.shards.lock().cuts.insert(index, cut);
     }
 
     /// Lets them pass again.
-    pub(super) fn mend_shard(&self, index: usize) {
+    pub(crate) fn mend_shard(&self, index: usize) {
         self.shards.lock().cuts.remove(&index);
     }
 

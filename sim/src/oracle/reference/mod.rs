@@ -6,10 +6,12 @@
 //! * [`entries`]: the execution of an entry of the system group, with the writes of the data shards at its revisions.
 //! * [`moment`]: the state after one entry, and the result that a request has there.
 //! * `txn`, `users`, `sessions`: the rules of transactions, of users, and of repeated requests.
+//! * `state_kinds`: the features that a state uses.
 
 mod entries;
 mod moment;
 mod sessions;
+mod state_kinds;
 #[cfg(test)]
 pub(super) mod tests;
 mod txn;

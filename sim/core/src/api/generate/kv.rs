@@ -22,6 +22,11 @@ pub fn has_unique_values(key: &[u8]) -> bool {
     !matches!(key, [KEY_PREFIX | b'%' | b'_', ..])
 }
 
+/// Returns true for the key of a caller in the queue of the lock or of the election.
+pub fn is_in_queue(key: &[u8]) -> bool {
+    matches!(key, [KEY_PREFIX, b'l', ..])
+}
+
 /// The keys after the prefix. Some begin with others, or are next to them.
 const KEYS: [&[u8]; 9] = [b"a", b"a\0", b"ab", b"b", b"c", b"c\xff", b"d", b"e", b"f"];
 

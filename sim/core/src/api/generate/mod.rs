@@ -17,7 +17,7 @@ use sisyphus::{machine::ROOT, rng::Rng, rpc::proto::etcdserverpb as pb};
 
 pub(crate) use self::memory::ClientMemory;
 pub use self::{
-    kv::has_unique_values,
+    kv::{has_unique_values, is_in_queue},
     leases::SHORT_LEASE_S,
     users::{HASHED_PASSWORDS, ROOT_PASSWORD},
 };

@@ -17,6 +17,9 @@ const USERS: f64 = 0.45;
 /// The share of those with Redis clients.
 const REDIS: f64 = 0.35;
 
+/// The share of those with an alarm around a transition, among the ones that have one.
+const ALARM: f64 = 0.15;
+
 /// A limit that the keys of Redis clients stay below, in bytes.
 const REDIS_KEY_BYTES: usize = 48;
 
@@ -67,6 +70,31 @@ pub(super) fn add_redis_clients(plan: &mut Plan, rng: &mut Rng) {
     plan.api.roles.extend([ClientRole::Redis].repeat(clients));
     plan.workload.think_ms_max *= 2;
     plan.limits.key_bytes_max = plan.limits.key_bytes_max.max(REDIS_KEY_BYTES);
+}
+
+/// Has an operator raise an alarm around a transition, in some runs. That of the role `operator` hardly ever meets one.
+pub(super) fn add_alarm(plan: &mut Plan, rng: &mut Rng) {
+    let time_of_transition = |fault: &Fault| match (&fault.what, &fault.when) {
+        (
+            FaultKind::Split { .. }
+            | FaultKind::Move { .. }
+            | FaultKind::Drain { .. }
+            | FaultKind::Reconfigure { .. }
+            | FaultKind::Drill { .. },
+            Trigger::At { ms },
+        ) => Some(*ms),
+        _ => None,
+    };
+    let times = Vec::from_iter(plan.faults.iter().filter_map(time_of_transition));
+    if times.is_empty() || plan.beyond || plan.api.roles.is_empty() || !rng.chance(ALARM) {
+        return;
+    }
+    let ms = rng.pick(&times).saturating_sub(rng.between(50, 400));
+    let until = Until::After {
+        ms: rng.between(500, 1_500),
+    };
+    let alarm = Fault::new(Trigger::At { ms }, FaultKind::Alarm, until);
+    plan.faults.push(alarm);
 }
 
 /// Keeps a founder from starting until the faults end, in some runs. The others must offer every feature without it.

@@ -1,6 +1,17 @@
-//! Parts of the generator that can be disabled, to measure which bugs only they find.
+//! Parts of the generator that can be disabled, to measure which bugs only they find, and those that have to be enabled.
 
 use std::sync::OnceLock;
+
+/// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
+pub const OFF_BY_DEFAULT: [&str; 7] = [
+    "lost-files",
+    "rollbacks",
+    "clones",
+    "foreign-clusters",
+    "wrong-values",
+    "shard-links",
+    "lost-shards",
+];
 
 /// A part of the generator. Its name is that of the switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,11 +53,29 @@ pub enum Feature {
     Shards,
     /// Some clients speak the Redis protocol.
     Redis,
+    /// Synced data is damaged while another node lags.
+    NeededDamage,
+    /// A file is lost or truncated.
+    LostFiles,
+    /// A node returns on an earlier copy of its directory.
+    Rollbacks,
+    /// A copy of a directory is started beside its original.
+    Clones,
+    /// Another cluster calls a node as its own member.
+    ForeignClusters,
+    /// A stored value is wrong under a valid checksum.
+    WrongValues,
+    /// A link stays cut in a cluster with shards.
+    ShardLinks,
+    /// A data shard stays without a majority.
+    LostShards,
+    /// The healed cluster is idle for hours.
+    IdleHours,
 }
 
 impl Feature {
     /// All features with their names.
-    const ALL: [(&'static str, Feature); 18] = [
+    const ALL: [(&'static str, Feature); 27] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -65,23 +94,44 @@ impl Feature {
         ("small-bounds", Feature::SmallBounds),
         ("shards", Feature::Shards),
         ("redis", Feature::Redis),
+        ("needed-damage", Feature::NeededDamage),
+        ("lost-files", Feature::LostFiles),
+        ("rollbacks", Feature::Rollbacks),
+        ("clones", Feature::Clones),
+        ("foreign-clusters", Feature::ForeignClusters),
+        ("wrong-values", Feature::WrongValues),
+        ("shard-links", Feature::ShardLinks),
+        ("lost-shards", Feature::LostShards),
+        ("idle-hours", Feature::IdleHours),
     ];
 
-    /// Returns true unless the feature is disabled.
+    /// Returns true if plans may have the feature.
     pub(super) fn is_enabled(self) -> bool {
-        !DISABLED
-            .get()
-            .is_some_and(|disabled| disabled.contains(&self))
+        let (name, _) = (Feature::ALL.iter())
+            .find(|(_, feature)| *feature == self)
+            .expect("every feature has a name");
+        let is_in = |names: &OnceLock<Vec<String>>| {
+            (names.get()).is_some_and(|names| names.iter().any(|it| it == name))
+        };
+        !is_in(&DISABLED) && (!OFF_BY_DEFAULT.contains(name) || is_in(&ENABLED))
     }
 }
 
-static DISABLED: OnceLock<Vec<Feature>> = OnceLock::new();
+static DISABLED: OnceLock<Vec<String>> = OnceLock::new();
+static ENABLED: OnceLock<Vec<String>> = OnceLock::new();
 
 /// Disables the features with these names in all plans that this process generates. Other names are ignored. Only the
 /// first call has an effect.
 pub fn disable_features(names: &[String]) {
-    let named = Feature::ALL
-        .iter()
-        .filter(|(name, _)| names.iter().any(|n| n == name));
-    DISABLED.get_or_init(|| named.map(|(_, feature)| *feature).collect());
+    DISABLED.get_or_init(|| names.to_vec());
+}
+
+/// Enables some of those that are [off by default](OFF_BY_DEFAULT), in the same way.
+pub fn enable_features(names: &[String]) {
+    ENABLED.get_or_init(|| names.to_vec());
+}
+
+/// Returns true if a seed may have another plan in this process than by default.
+pub fn are_features_enabled() -> bool {
+    ENABLED.get().is_some_and(|names| !names.is_empty())
 }

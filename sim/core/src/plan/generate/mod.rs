@@ -8,7 +8,7 @@
 //! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
 //!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
 //!   [`api`]: the clients of the whole API; [`shards`]: the split and the placement; [`disasters`]: backups, restores and the loss of the cluster;
-//!   [`features`]: switches for measurements.
+//!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages and idle hours; [`features`]: switches.
 
 mod api;
 mod disasters;
@@ -17,6 +17,8 @@ mod faults;
 mod features;
 mod held_messages;
 mod leader_churn;
+mod one_node;
+mod quiet_phase;
 mod shards;
 
 use sisyphus::{
@@ -24,7 +26,7 @@ use sisyphus::{
     rng::Rng,
 };
 
-pub use self::features::disable_features;
+pub use self::features::{OFF_BY_DEFAULT, are_features_enabled, disable_features, enable_features};
 use self::{
     faults::{FaultGenerator, victim},
     features::Feature,
@@ -169,6 +171,8 @@ pub(super) fn plan(seed: u64) -> Plan {
         images: *part(12).pick(&[0, 0, 0, 0, 1, 1, 2, 4]),
         closely: false,
         faults: Vec::new(),
+        outage: None,
+        idle_hours: 0,
         // A quarter of the buggify sites are active in such a run.
         buggify: part(11).chance(0.5),
         reseed: None,
@@ -216,7 +220,10 @@ pub(super) fn plan(seed: u64) -> Plan {
         upgrade(&mut plan, &mut part(62));
     }
     disasters::add_disasters(&mut plan, part(90));
+    one_node::add_faults(&mut plan, part(92));
     shards::add_operators(&mut plan, part(73));
+    api::add_alarm(&mut plan, &mut part(94));
+    quiet_phase::choose(&mut plan, &mut part(93));
     let is_temporary = |fault: &Fault| is_temporary(&fault.what);
     plan.late_founder =
         nodes >= 3 && plan.faults.iter().all(is_temporary) && part(68).chance(LATE_FOUNDER);

@@ -25,6 +25,7 @@ use super::{
     sources::{RestoreData, RestoreInput},
 };
 use crate::{
+    coverage::StateTransition,
     disk::Drive,
     oracle::{OracleResult, Violation, backups::RestoredImage},
     stored_state::{STORE_DIR, read_log},
@@ -171,6 +172,8 @@ impl World {
         origin.await_oracles().await;
         let through =
             origin.ask_oracles(|oracles| oracles.check_restored(&input.wanted, &image))?;
+        let kinds = origin.ask_oracles(|oracles| oracles.state_kinds(through));
+        (self.monitor.lock().rare.matrix).record(StateTransition::Restore, kinds);
         self.saw(match (&input.data, image.index) {
             (RestoreData::Stored { until: None, .. }, _) => "a backup was restored",
             (RestoreData::Stored { .. }, _) => "an archived log was replayed",

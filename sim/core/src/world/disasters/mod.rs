@@ -4,11 +4,12 @@
 //! world continues the plan ([`succession`]). It has the same trace and the same place of backups. Its oracles are fresh,
 //! except that their reference store is the old one up to the restored entry.
 //!
-//! [`divergence`] is a smaller disaster: the state of one replica is wrong.
+//! [`divergence`] and [`wrong_value`] are smaller disasters: the hash or the data of one replica is wrong.
 
 mod divergence;
 mod remedies;
 mod succession;
+mod wrong_value;
 
 use std::{sync::Arc, time::Duration};
 
@@ -51,6 +52,8 @@ pub(super) struct Disasters {
     strikes: Notify,
     /// The node whose state was falsified.
     diverged: Mutex<Option<NodeId>>,
+    /// The node on which a value was falsified.
+    wrong_value: Mutex<Option<NodeId>>,
     /// The number of events that the clients of lost clusters have recorded.
     pub earlier_events: Mutex<usize>,
 }

@@ -45,7 +45,28 @@ impl World {
 
     /// Returns whether no fault has changed the synced data of `node`.
     fn is_intact(&self, node: NodeId) -> bool {
-        self.drives[&node].damaged().is_empty() && self.diverged() != Some(node)
+        self.drives[&node].damaged().is_empty()
+            && self.diverged() != Some(node)
+            && !self.with_node(node, |state| state.is_misled)
+    }
+
+    /// Returns whether a fault may take data from `node` that a majority needs. Another voter of each group then has all of it.
+    pub(in crate::world) fn may_lose_needed(&self, node: NodeId) -> bool {
+        let has_holder = |shard: ShardId| {
+            let has_holder = |voters: &BTreeSet<NodeId>| {
+                let others = voters - &BTreeSet::from([node]);
+                voters.len() >= NODES_MIN && self.is_committed_on(shard, &others, 1)
+            };
+            self.group(shard, GroupRecord::voter_sets)
+                .iter()
+                .all(has_holder)
+        };
+        self.plan.beyond
+            || !self.is_changing_members()
+                && self.impaired().is_empty()
+                && self.has_spares(1)
+                && has_holder(SHARD)
+                && self.data_shards().into_iter().all(has_holder)
     }
 
     /// Returns whether a fault may damage synced data of `node`.

@@ -5,7 +5,8 @@
 //! So destructive faults strike only where the cluster tolerates them, and every failure after them is a bug.
 //! Invariants:
 //! * Fewer than half of the voters are *impaired*: damaged, or being replaced.
-//! * Everything committed is durable on a majority of the voters that are not impaired.
+//! * Everything committed is durable on a majority of the voters that are not impaired. Only a fault that is the first to impair a
+//!   node, and that ends all others for a while, may leave it on a single voter.
 //! * The same holds for each data shard. In a run with shards at most one node is impaired.
 //! * At most one membership change is in progress.
 //! * Each impaired node can be replaced by a spare machine.

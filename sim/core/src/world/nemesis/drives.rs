@@ -48,9 +48,13 @@ impl World {
 
     /// Damages synced data of `node` on behalf of the fault `index`, if the fault budget allows it.
     pub(super) fn damage(&self, index: usize, node: NodeId, how: Corruption, prefix: &str) {
-        if !self.may_damage(node) {
-            return;
+        if self.may_damage(node) {
+            self.corrupt(index, node, how, prefix);
         }
+    }
+
+    /// Does so in any case.
+    pub(super) fn corrupt(&self, index: usize, node: NodeId, how: Corruption, prefix: &str) {
         let files = self.drives[&node].damage(how, prefix, index as u64);
         if files.is_empty() {
             return;

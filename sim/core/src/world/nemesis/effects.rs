@@ -52,6 +52,11 @@ impl World {
                 }
             }
             FaultKind::Damage { how, prefix, .. } => self.damage(index, nodes[0], *how, prefix),
+            FaultKind::Rollback { .. } | FaultKind::Clone { .. } => {
+                self.copy_directory(index, nodes[0]);
+            }
+            // It strikes at its end.
+            FaultKind::NeededDamage { .. } => {}
             FaultKind::Resign { .. } => each(&|node| self.resign(node)),
             FaultKind::Replace { .. } => {
                 if self.try_lose(nodes[0]) {
@@ -68,6 +73,7 @@ impl World {
             FaultKind::Grow
             | FaultKind::Split { .. }
             | FaultKind::CancelSplit
+            | FaultKind::Alarm
             | FaultKind::Move { .. }
             | FaultKind::Drain { .. }
             | FaultKind::Replicas { .. }
@@ -78,6 +84,8 @@ impl World {
             | FaultKind::Drill { .. }
             | FaultKind::Disaster { .. }
             | FaultKind::Diverge { .. }
+            | FaultKind::WrongValue { .. }
+            | FaultKind::ForeignCluster { .. }
             | FaultKind::Burst { .. } => self.nemesis.schedule(Task::Begin(index), self.now_us()),
             FaultKind::Clock {
                 offset_ms,
@@ -119,11 +127,16 @@ impl World {
                     world.diverge(index, nodes[0]),
                 )));
             }
+            FaultKind::WrongValue { .. } => {
+                drop(madsim::task::spawn(world.falsify_value(index, nodes[0])));
+            }
+            FaultKind::ForeignCluster { .. } => world.start_foreign_cluster(index, nodes[0]),
             FaultKind::Split { .. }
             | FaultKind::CancelSplit
+            | FaultKind::Alarm
             | FaultKind::Move { .. }
             | FaultKind::Drain { .. }
-            | FaultKind::Replicas { .. } => world.operate_shards(index, nodes),
+            | FaultKind::Replicas { .. } => world.operate(index, nodes),
             FaultKind::Burst {
                 clients,
                 operations,
@@ -163,8 +176,14 @@ impl World {
             }),
             FaultKind::ObjectStore { .. } => drop(self.backups.lock().faults.remove(&index)),
             FaultKind::ShardCut { .. } => self.mend_shard(index),
+            FaultKind::Rollback { .. }
+            | FaultKind::NeededDamage { .. }
+            | FaultKind::Clone { .. } => {
+                let strike = Task::Strike(index, active.nodes[0]);
+                self.nemesis.schedule(strike, self.now_us());
+            }
             // An operator sees the end of the fault by itself.
-            FaultKind::Move { .. } | FaultKind::Drain { .. } => {}
+            FaultKind::Move { .. } | FaultKind::Drain { .. } | FaultKind::Alarm => {}
             FaultKind::Damage { .. }
             | FaultKind::Split { .. }
             | FaultKind::CancelSplit
@@ -172,6 +191,8 @@ impl World {
             | FaultKind::Drill { .. }
             | FaultKind::Disaster { .. }
             | FaultKind::Diverge { .. }
+            | FaultKind::WrongValue { .. }
+            | FaultKind::ForeignCluster { .. }
             | FaultKind::Resign { .. }
             | FaultKind::Replace { .. }
             | FaultKind::Grow

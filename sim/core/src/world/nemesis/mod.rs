@@ -3,13 +3,14 @@
 //! * This file: the agenda of faults and follow-up tasks.
 //! * [`effects`]: the effect of each kind of fault, and how it is undone.
 //! * [`partitions`]: the links that a partition cuts; [`drives`]: faults of drives; [`operations`]: restarts
-//!   with new limits, and bursts of clients.
+//!   with new limits, and bursts of clients; [`earlier_copies`]: faults that strike at their end, in a *calm*.
 //!
 //! A fault that waits for an event strikes within the event, on the task that caused it. Work that is
 //! impossible there, such as dropping the values of the calling process or sending a request to a server, goes
 //! on the agenda. The nemesis runs on a machine that never fails.
 
 mod drives;
+mod earlier_copies;
 mod effects;
 mod operations;
 mod partitions;
@@ -29,8 +30,10 @@ use sisyphus::{
 };
 use tokio::sync::Notify;
 
+pub(super) use self::earlier_copies::CALM;
 use super::{World, crash_images::CrashImage, outcome::FaultStart};
 use crate::{
+    disk::Drive,
     plan::{Fault, FaultTarget, Plan, Reseed, Trigger, Until},
     trace::EventSource,
 };
@@ -52,6 +55,10 @@ struct Agenda {
     /// Faults in force, by their indices in the plan.
     active: BTreeMap<usize, ActiveFault>,
     is_healed: bool,
+    /// The time before which no fault begins, in microseconds.
+    calm_until_us: u64,
+    /// The copies of directories, by the indices of their faults.
+    copies: BTreeMap<usize, Drive>,
     /// Disk images that wait for their recovery.
     images: Vec<CrashImage>,
     /// Values of ended processes, to be dropped where no process is running.
@@ -81,6 +88,8 @@ enum Task {
     Flap(usize),
     /// An operator or a burst of clients starts its work.
     Begin(usize),
+    /// A fault that has ended takes effect on a node.
+    Strike(usize, NodeId),
     /// A process ended because of a drive that is repaired already.
     RepairDrive(NodeId),
     /// A machine was lost.
@@ -213,6 +222,7 @@ impl World {
             Task::End(fault) => self.end_fault(fault),
             Task::Flap(fault) => self.flap(fault),
             Task::Begin(fault) => self.begin_operation(fault),
+            Task::Strike(fault, node) => self.strike(fault, node),
             Task::RepairDrive(node) => self.repair_drive(node),
             Task::RecoverImages => {
                 for image in self.nemesis.take_images() {
@@ -244,7 +254,8 @@ impl World {
         });
         {
             let mut state = self.nemesis.state.lock();
-            if state.is_healed || (target.is_some() && nodes.is_empty()) {
+            let is_calm = state.is_healed || self.now_us() < state.calm_until_us;
+            if is_calm || (target.is_some() && nodes.is_empty()) {
                 return;
             }
             let active = ActiveFault {
@@ -286,16 +297,20 @@ impl World {
     /// Ends all faults, and injects no more.
     pub(crate) fn heal(&self) {
         self.disarm_triggers();
-        let active: Vec<usize> = {
-            let mut state = self.nemesis.state.lock();
-            state.is_healed = true;
-            let is_kept = |task: &Task| {
-                use Task::{Begin, End, Flap, Inject};
-                !matches!(task, Inject(_) | End(_) | Flap(_) | Begin(_))
-            };
-            state.agenda.retain(|(_, task)| is_kept(task));
-            state.active.keys().copied().collect()
+        let mut state = self.nemesis.state.lock();
+        state.is_healed = true;
+        let is_kept = |task: &Task| {
+            use Task::{Begin, End, Flap, Inject};
+            !matches!(task, Inject(_) | End(_) | Flap(_) | Begin(_))
         };
+        state.agenda.retain(|(_, task)| is_kept(task));
+        drop(state);
+        self.end_faults();
+    }
+
+    /// Ends the faults that are in force.
+    fn end_faults(&self) {
+        let active = Vec::from_iter(self.nemesis.state.lock().active.keys().copied());
         for fault in active {
             self.end_fault(fault);
         }

@@ -12,7 +12,7 @@ use sisyphus::{
 use tokio::time::sleep;
 
 use super::{client::StringClient, errands::RedisErrand};
-use crate::oracle::OracleResult;
+use crate::{oracle::OracleResult, world::NO_FAULT};
 
 /// The user, and its role.
 const GUEST: &str = "guest";
@@ -90,11 +90,10 @@ impl StringClient {
     async fn let_node_lag(&mut self) {
         let world = self.world.clone();
         let node = self.node().await;
-        let index = world.plan.faults.len();
-        world.cut_shard(index, SHARD, &[node]);
+        world.cut_shard(NO_FAULT, SHARD, &[node]);
         madsim::task::spawn(async move {
             sleep(LAG).await;
-            world.mend_shard(index);
+            world.mend_shard(NO_FAULT);
         });
     }
 

@@ -1,0 +1,159 @@
+//! The generation of faults of one node's data and identity, which the others must outlast even while one of them lags.
+//!
+//! Each is an *episode*: the *lagger* is away while the *victim* and the *holder* commit, and the fault strikes when it returns.
+
+use sisyphus::{rng::Rng, types::NodeId};
+
+use super::Feature;
+use crate::{
+    draw::log_uniform,
+    plan::{Corruption, Cut, Fault, FaultKind, FaultTarget, Plan, Trigger, Until},
+};
+
+/// The share of runs with each kind of episode, among those that can have it.
+const EPISODE: f64 = 0.04;
+
+/// The share of rollbacks that exceed the fault budget.
+const BEYOND: f64 = 0.4;
+
+/// The kinds of damage to the contents of a file.
+const CORRUPTIONS: [Corruption; 4] = [
+    Corruption::Flip,
+    Corruption::Garbage,
+    Corruption::Lost,
+    Corruption::Misdirected,
+];
+
+/// The kinds of damage that shorten or remove a file.
+const FILE_LOSSES: [Corruption; 2] = [Corruption::Removed, Corruption::Truncated];
+
+/// Adds an episode to a plan.
+struct EpisodeGenerator<'a> {
+    plan: &'a mut Plan,
+    rng: Rng,
+    victim: NodeId,
+    /// The beginning and the end of the episode, in milliseconds.
+    from_ms: u64,
+    to_ms: u64,
+}
+
+/// Adds at most one episode to a share of the plans.
+pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
+    let features = [
+        Feature::NeededDamage,
+        Feature::LostFiles,
+        Feature::Rollbacks,
+        Feature::Clones,
+        Feature::ForeignClusters,
+        Feature::WrongValues,
+    ];
+    let feature = *rng.pick(&features);
+    let has_room = plan.nodes >= 3 || feature == Feature::ForeignClusters;
+    if !rng.chance(EPISODE * features.len() as f64) || !has_room || !feature.is_enabled() {
+        return;
+    }
+    // Among many faults the cluster seldom commits, and another one has often impaired a node before.
+    let share = *rng.pick(&[0.0, 0.2, 1.0]);
+    plan.faults.retain(|_| rng.chance(share));
+    let from_ms = rng.between(1_000, plan.safety_ms / 2);
+    let mut generator = EpisodeGenerator {
+        victim: NodeId(rng.between(1, plan.nodes)),
+        from_ms,
+        to_ms: from_ms + log_uniform(&mut rng, 100, 1_200),
+        plan,
+        rng,
+    };
+    generator.episode(feature);
+}
+
+impl EpisodeGenerator<'_> {
+    fn episode(&mut self, feature: Feature) {
+        let who = self.after_victim(0);
+        match feature {
+            Feature::NeededDamage => self.damage(&CORRUPTIONS),
+            Feature::LostFiles => self.damage(&FILE_LOSSES),
+            Feature::Rollbacks => self.rollback(),
+            Feature::Clones => self.add(self.from_ms, self.to_ms, FaultKind::Clone { who }),
+            Feature::WrongValues => self.wrong_value(),
+            _ => self.add(self.from_ms, self.to_ms, FaultKind::ForeignCluster { who }),
+        }
+    }
+
+    fn add(&mut self, from_ms: u64, to_ms: u64, what: FaultKind) {
+        let until = Until::After {
+            ms: to_ms - from_ms,
+        };
+        let fault = Fault::new(Trigger::At { ms: from_ms }, what, until);
+        self.plan.faults.push(fault);
+    }
+
+    /// Returns the node that follows the victim by so many places.
+    fn after_victim(&self, places: u64) -> FaultTarget {
+        FaultTarget::Nodes(vec![self.node_after_victim(places)])
+    }
+
+    fn node_after_victim(&self, places: u64) -> NodeId {
+        NodeId((self.victim.0 - 1 + places) % self.plan.nodes + 1)
+    }
+
+    /// Keeps the largest minority away during the episode: the nodes that follow the holder.
+    fn lag(&mut self) {
+        let places = 2..2 + (self.plan.nodes - 1) / 2;
+        let who = FaultTarget::Nodes(places.map(|it| self.node_after_victim(it)).collect());
+        let what = match self.rng.chance(0.7) {
+            true => FaultKind::Crash { who },
+            false => FaultKind::Partition {
+                cut: Cut::Split { side: who },
+            },
+        };
+        self.add(self.from_ms, self.to_ms + 1, what);
+    }
+
+    /// Crashes the holder just before the end of the episode, so that an election follows. Returns the time of its return.
+    fn depose(&mut self) -> u64 {
+        let back_ms = self.to_ms + log_uniform(&mut self.rng, 200, 1_200);
+        let who = self.after_victim(1);
+        self.add(self.to_ms - 1, back_ms, FaultKind::Crash { who });
+        back_ms
+    }
+
+    fn damage(&mut self, kinds: &[Corruption]) {
+        let what = FaultKind::NeededDamage {
+            who: self.after_victim(0),
+            how: *self.rng.pick(kinds),
+            prefix: (*self.rng.pick(&["log/", "log/", "shard-", ""])).to_owned(),
+        };
+        self.add(self.from_ms, self.to_ms, what);
+        self.lag();
+        self.depose();
+    }
+
+    /// Adds a rollback. Beyond the budget the victim and the laggers go on without the holder, perhaps in its term.
+    fn rollback(&mut self) {
+        let who = self.after_victim(0);
+        self.add(self.from_ms, self.to_ms, FaultKind::Rollback { who });
+        self.lag();
+        let back_ms = self.depose();
+        if self.rng.chance(BEYOND) && self.plan.backups.is_none() && !self.plan.has_redis() {
+            self.plan.beyond = true;
+            for ms in [self.from_ms + 1, back_ms - 1] {
+                let who = FaultTarget::All;
+                self.add(ms, ms + 5, FaultKind::Crash { who });
+            }
+        }
+    }
+
+    /// Adds a wrong value, whose node may lead when a lagger needs a snapshot.
+    fn wrong_value(&mut self) {
+        // Others than the final check would read the value, which a node may serve until it has verified its data.
+        if self.plan.backups.is_some() || !self.plan.api.roles.is_empty() {
+            return;
+        }
+        self.to_ms = self.rng.between(self.to_ms, self.plan.safety_ms);
+        let who = self.after_victim(0);
+        self.add(self.from_ms + 1, self.to_ms, FaultKind::WrongValue { who });
+        self.lag();
+        let who = self.after_victim(0);
+        self.add(self.to_ms - 50, self.to_ms, FaultKind::Lead { who });
+    }
+}

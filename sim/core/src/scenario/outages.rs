@@ -1,0 +1,169 @@
+//! Outages: one link, or the majority of one shard, stays away from a healed cluster. Whatever does not need it must work.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use sisyphus::{
+    gateway::{Consistency, Gateway, RequestContext, SHARD},
+    machine::{Caller, KeyRange, Op, Query, Txn, owner_of, slot_of},
+    node::RequestError,
+    rng::Rng,
+    rpc::proto::etcdserverpb::LeaseGrantRequest,
+    types::{NodeId, ShardId},
+};
+use tokio::time::sleep;
+
+use crate::{
+    api::ApiRequest,
+    draw::{Stream, draw},
+    oracle::OracleResult,
+    plan::Outage,
+    world::{NO_FAULT, World},
+};
+
+/// The choice of the link or the shard.
+const OUTAGE: Stream = Stream::new("outage");
+
+/// The time that a node has for one request.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The time for which an outage lasts before the first request, in election timeouts.
+const SETTLING_TIMEOUTS: u64 = 4;
+
+/// The number of transactions beside a lost shard. It exceeds every small bound on what waits for that shard.
+const TRANSACTIONS: usize = 20;
+
+impl World {
+    /// Checks the services during the outage of the plan, if all members are intact.
+    pub(super) async fn check_outage(self: &Arc<Self>) -> OracleResult {
+        let nodes = self.node_ids();
+        let rng = &mut draw(self.plan.seed, OUTAGE, 0);
+        match self.plan.outage {
+            _ if !self.may_leave_out_minority(&BTreeSet::from_iter(nodes.clone())) => Ok(()),
+            Some(Outage::Link) if nodes.len() >= 3 => self.check_cut_link(nodes, rng).await,
+            Some(Outage::Shard) if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
+                self.check_lost_shard(&nodes, rng).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks writes to every shard, lists and watches, at each node that reaches the leader of the system group.
+    async fn check_cut_link(&self, mut nodes: Vec<NodeId>, rng: &mut Rng) -> OracleResult {
+        let ends = [(); 2].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
+        let links = [(ends[0], ends[1]), (ends[1], ends[0])];
+        links.iter().for_each(|(from, to)| self.net.cut(*from, *to));
+        let outage = format!("the link between {} and {} is cut", ends[0], ends[1]);
+        self.begin_outage(&outage).await;
+        for node in nodes.into_iter().chain(ends) {
+            let is_excused = || {
+                let leader = self.group(SHARD, |group| group.leader());
+                leader.is_some_and(|leader| links.contains(&(node, leader)))
+            };
+            if is_excused() {
+                continue;
+            }
+            let served = self.check_all_keys(node, &outage).await;
+            served.or_else(|violation| is_excused().then_some(()).ok_or(violation))?;
+        }
+        links
+            .iter()
+            .for_each(|(from, to)| self.net.mend(*from, *to));
+        self.saw("a cluster served while a link stayed cut");
+        Ok(())
+    }
+
+    async fn check_all_keys(&self, node: NodeId, outage: &str) -> OracleResult {
+        for shard in (1..=self.plan.shards).map(ShardId) {
+            self.owe_write(node, &[shard], outage).await?;
+        }
+        let list = |gateway: Gateway, context: RequestContext| async move {
+            let query = Query::of(KeyRange::all());
+            let read = gateway.read(query, Consistency::Linearizable, &context);
+            let revision = read.await?.revision;
+            let events = gateway.event_reader(&Caller::Cluster)?;
+            while events.resolved() < revision {
+                sleep(super::waiting::POLL).await;
+            }
+            Ok(())
+        };
+        let what = format!("while {outage}, {node} does not list and watch all keys");
+        self.owe(node, &what, list).await
+    }
+
+    /// Checks writes, transactions and leases beside a shard whose replicas do not reach each other.
+    async fn check_lost_shard(self: &Arc<Self>, nodes: &[NodeId], rng: &mut Rng) -> OracleResult {
+        let mut shards = self.data_shards();
+        let lost = shards.swap_remove(rng.below(shards.len() as u64) as usize);
+        self.cut_shard(NO_FAULT, lost, nodes);
+        let outage = format!("{lost} has no majority");
+        self.begin_outage(&outage).await;
+        let slot = *rng.pick(&self.slots());
+        let node = self.node_in_slot(slot);
+        let grant = ApiRequest::LeaseGrant(LeaseGrantRequest { ttl: 1_000, id: 0 });
+        self.insist_on_call(slot, grant.clone()).await?;
+        for shard in &shards {
+            self.owe_write(node, &[*shard], &outage).await?;
+        }
+        for _ in 0..TRANSACTIONS {
+            self.owe_write(node, &shards[..2], &outage).await?;
+        }
+        self.insist_on_call(slot, grant).await?;
+        self.mend_shard(NO_FAULT);
+        Ok(())
+    }
+
+    /// Waits until the cluster has noticed an outage.
+    async fn begin_outage(&self, outage: &str) {
+        let detail = || serde_json::json!({ "text": outage });
+        self.note(crate::trace::EventSource::World, "outage", &[], detail);
+        let limits = &self.plan.limits;
+        let election_ms = limits.tick_ms * u64::from(limits.election_ticks);
+        sleep(Duration::from_millis(SETTLING_TIMEOUTS * election_ms)).await;
+    }
+
+    /// Checks that `node` takes a transaction with a key of each of these shards.
+    async fn owe_write(&self, node: NodeId, shards: &[ShardId], outage: &str) -> OracleResult {
+        let put = |shard: &ShardId| Op::put(self.key_in(*shard), "written".into());
+        let txn = Txn {
+            success: shards.iter().map(put).collect(),
+            ..Txn::default()
+        };
+        let write = |gateway: Gateway, context: RequestContext| {
+            let txn = txn.clone();
+            async move { gateway.write(txn, &context).await.map(drop) }
+        };
+        let names = Vec::from_iter(shards.iter().map(ShardId::to_string)).join(" and ");
+        let what = format!("while {outage}, {node} does not write keys of {names}");
+        self.owe(node, &what, write).await
+    }
+
+    /// Repeats a request at `node` until it is executed, or refused for what it is.
+    async fn owe<F>(
+        &self,
+        node: NodeId,
+        what: &str,
+        request: impl Fn(Gateway, RequestContext) -> F,
+    ) -> OracleResult
+    where
+        F: Future<Output = Result<(), RequestError>> + Send + 'static,
+    {
+        let deadline = self.deadline();
+        loop {
+            let error = match self.ask_gateway(node, REQUEST_TIMEOUT, &request).await {
+                Some(Ok(()) | Err(RequestError::Refused(_))) => return Ok(()),
+                Some(Err(error)) => error.to_string(),
+                None => "no response".to_owned(),
+            };
+            self.pause_owed(deadline, format!("{what}: {error}"))
+                .await?;
+        }
+    }
+
+    /// Returns a key that a data shard has after the split.
+    fn key_in(&self, shard: ShardId) -> Bytes {
+        let mut keys = (0_u64..).map(|number| Bytes::from(format!("%outage{number}")));
+        let key = keys.find(|key| owner_of(slot_of(key), self.plan.shards) == shard);
+        key.expect("every shard has slots")
+    }
+}

@@ -1,0 +1,64 @@
+//! Faults that take from a node what the others may still need: rollbacks, clones, and damage while another node lags.
+//!
+//! Writes are then safe only if a node that has them is reachable when the victim starts. So such a fault begins a *calm*: all
+//! others end, and none begins for a while.
+
+use std::{sync::Arc, time::Duration};
+
+use serde_json::json;
+use sisyphus::{gateway::SHARD, types::NodeId};
+
+use crate::{disk::Drive, plan::FaultKind, trace::EventSource, world::World};
+
+/// The length of a calm: a start, the wait for all voters, and an election.
+pub(in crate::world) const CALM: Duration = Duration::from_secs(2);
+
+impl World {
+    /// Takes a snapshot of the volume of `node` for the fault with this index, if the node has ever started.
+    pub(super) fn copy_directory(&self, index: usize, node: NodeId) {
+        if self.group(SHARD, |group| group.holders.contains(&node)) && self.is_sound(node) {
+            let copy = self.drives[&node].image(index as u64);
+            self.nemesis.state.lock().copies.insert(index, copy);
+        }
+    }
+
+    /// Lets the fault with this index take effect, if the fault budget allows it.
+    pub(super) fn strike(self: &Arc<Self>, index: usize, node: NodeId) {
+        let copy = self.nemesis.state.lock().copies.remove(&index);
+        if self.is_healed() || !self.is_present(node) || !self.may_lose_needed(node) {
+            return;
+        }
+        match (&self.plan.faults[index].what, copy) {
+            (FaultKind::Clone { .. }, Some(copy)) => self.start_clone(index, node, copy),
+            (FaultKind::Rollback { .. }, Some(copy)) => {
+                self.restart_after(node, || self.roll_back(node, &copy));
+            }
+            (FaultKind::NeededDamage { how, prefix, .. }, _) => {
+                if !self.may_damage(node) {
+                    self.saw("a copy was damaged that a majority needed");
+                }
+                self.restart_after(node, || self.corrupt(index, node, *how, prefix));
+            }
+            _ => return,
+        }
+        if !self.plan.beyond {
+            self.nemesis.state.lock().calm_until_us = self.now_us() + CALM.as_micros() as u64;
+            self.end_faults();
+        }
+    }
+
+    /// Changes the drive of `node` while its process is down.
+    fn restart_after(&self, node: NodeId, change: impl FnOnce()) {
+        self.hold_down(node);
+        change();
+        self.release(node);
+    }
+
+    fn roll_back(&self, node: NodeId, copy: &Drive) {
+        self.drives[&node].load(copy);
+        self.with_node(node, |state| state.is_misled = true);
+        self.forget_promises(node);
+        let detail = || json!({ "text": format!("the directory of {node} is rolled back") });
+        self.note(EventSource::World, "disk-rolled-back", &[node.0], detail);
+    }
+}
