@@ -39,7 +39,11 @@ impl State {
             }
             HistoryLimit::Duration { ms } => {
                 let since_ms = log_time_ms.checked_sub(ms)?;
-                self.revision_times.revision_at(since_ms)
+                match self.log_time_ms <= since_ms {
+                    // The last revisions of an idle store may have no sample.
+                    true => Some(self.revision),
+                    false => self.revision_times.revision_at(since_ms),
+                }
             }
         };
         // With shards a compaction takes a revision, which alone must not cause the next one.
