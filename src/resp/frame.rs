@@ -148,6 +148,10 @@ impl From<RequestError> for RespFrame {
             RequestError::Unavailable(reason) => {
                 coded(format_args!("TRYAGAIN the command had no effect: {reason}"))
             }
+            // No command names a revision, so this one was chosen for it and then compacted.
+            RequestError::Refused(refusal @ Refusal::BadRevision { .. }) => coded(format_args!(
+                "TRYAGAIN the command had no effect: {refusal}"
+            )),
             other => error(other),
         }
     }
