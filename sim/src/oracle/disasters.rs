@@ -82,7 +82,7 @@ impl DisasterOracles for OracleSet {
     ) -> OracleResult {
         let checks = &mut self.disasters;
         let promises = (checks.backups).check((now_us, &checks.times), author, place, event);
-        counted(promises).and(counted(checks.pruning.check(author, place, event)))
+        counted(promises).and(counted(checks.pruning.check(now_us, author, place, event)))
     }
 
     fn check_restored(

@@ -97,9 +97,8 @@ use sisyphus::{
     types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 use sisyphus_checker::history::{self, History};
-use sisyphus_sim_core::coverage::StateKind;
 use sisyphus_sim_core::oracle::{
-    OracleResult, Oracles, RecoveryCheck, Resources,
+    OracleResult, Oracles, RecoveryCheck, Resources, StateKind,
     ablation::counted,
     calls::{CallEvent, CallId, LiveLease},
     exchange::{Exchange, NodeProgress, RedisValue},

@@ -3,7 +3,7 @@
 //! * A complete backup does not change. It is deleted manifest first, and only by its author before it was verified, or if a
 //!   later one is verified and intact, and the configured number of later ones was made.
 //! * The log that it had when that one was verified stays restorable.
-//! * A backup in progress is deleted by its author alone.
+//! * A backup in progress is deleted by its author alone, until it is a day old.
 //! * After pruning, no more than the configured number is left.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +20,9 @@ use sisyphus_sim_core::{
     },
     plan::Plan,
 };
+
+/// The age from which an incomplete backup counts as interrupted, in microseconds: a day, less the errors of two clocks.
+const INTERRUPTED_US: u64 = (24 * 3_600 - 60) * 1_000_000;
 
 /// The oracle with the history of the cluster's backups.
 #[derive(Debug, Default)]
@@ -39,6 +42,7 @@ pub(super) struct Pruning {
 #[derive(Debug)]
 struct BackupAttempt {
     author: NodeId,
+    began_us: u64,
     was_complete: bool,
     is_verified: bool,
 }
@@ -52,9 +56,10 @@ impl Pruning {
         }
     }
 
-    /// Checks a step of `author`.
+    /// Checks a step of `author`, at this time in microseconds.
     pub fn check(
         &mut self,
+        now_us: u64,
         author: NodeId,
         place: &PlaceContents,
         event: BackupEvent<'_>,
@@ -68,11 +73,11 @@ impl Pruning {
             }
             BackupEvent::Writes(file, new) => {
                 let at = new.manifest.as_ref().map(|it| it.contents.at);
-                self.attempt_in(file.0, author, place).was_complete |= at.is_some();
+                self.attempt_in(now_us, file.0, author, place).was_complete |= at.is_some();
                 self.completed.extend(at.map(|at| (file.0.to_owned(), at)));
                 check_write(place, file)
             }
-            BackupEvent::Deletes(file) => self.check_deletion(author, place, file),
+            BackupEvent::Deletes(file) => self.check_deletion(now_us, author, place, file),
             BackupEvent::Verified(name) => {
                 if let Some(attempt) = self.attempts.get_mut(name) {
                     attempt.is_verified = true;
@@ -90,6 +95,7 @@ impl Pruning {
     /// Returns the attempt that a write of `author` belongs to: a new one if the cluster has only claims in the folder.
     fn attempt_in(
         &mut self,
+        now_us: u64,
         folder: &str,
         author: NodeId,
         place: &PlaceContents,
@@ -103,6 +109,7 @@ impl Pruning {
             .entry(folder.to_owned())
             .or_insert(BackupAttempt {
                 author,
+                began_us: now_us,
                 was_complete: false,
                 is_verified: false,
             })
@@ -114,6 +121,7 @@ impl Pruning {
 
     fn check_deletion(
         &self,
+        now_us: u64,
         author: NodeId,
         place: &PlaceContents,
         (folder, name): BackupFile<'_>,
@@ -121,6 +129,7 @@ impl Pruning {
         let attempt = self.attempts.get(folder);
         let is_author = attempt.is_some_and(|it| it.author == author);
         let was_complete = attempt.is_some_and(|it| it.was_complete);
+        let is_old = attempt.is_some_and(|it| now_us >= it.began_us + INTERRUPTED_US);
         let is_unverified = !self.is_verified(folder);
         let why = match place.manifest(folder) {
             _ if !place.get((folder, name)).is_some_and(|it| place.is_own(it)) => {
@@ -130,7 +139,7 @@ impl Pruning {
             Some(_) if name == MANIFEST && !(is_author && is_unverified) => {
                 return self.check_pruned(author, place, folder);
             }
-            None if !is_author && folder != ABANDONED && !was_complete => {
+            None if !is_author && folder != ABANDONED && !was_complete && !is_old => {
                 "of a backup that may be in progress"
             }
             _ => return Ok(()),

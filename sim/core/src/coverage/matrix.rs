@@ -2,24 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-/// A kind of replicated state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum StateKind {
-    /// A user.
-    Users,
-    /// A lease.
-    Leases,
-    /// A key with a deadline.
-    Deadlines,
-    /// An alarm.
-    Alarms,
-    /// The session of a client.
-    Sessions,
-    /// Earlier revisions, after a compaction.
-    History,
-    /// A holder of a lock, or a candidate of an election.
-    Locks,
-}
+use crate::oracle::StateKind;
 
 /// A step after which the state is elsewhere, or in another form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,19 +19,6 @@ pub enum StateTransition {
     Upgrade,
     /// A replica starts with its stored state.
     Restart,
-}
-
-impl StateKind {
-    /// All kinds.
-    pub const ALL: [StateKind; 7] = [
-        StateKind::Users,
-        StateKind::Leases,
-        StateKind::Deadlines,
-        StateKind::Alarms,
-        StateKind::Sessions,
-        StateKind::History,
-        StateKind::Locks,
-    ];
 }
 
 impl StateTransition {

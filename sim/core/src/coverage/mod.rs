@@ -16,7 +16,7 @@ mod observer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use matrix::{StateKind, StateTransition, TransitionMatrix};
+pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.

@@ -16,6 +16,7 @@ pub mod calls;
 pub mod exchange;
 pub mod executions;
 pub mod place;
+mod state_kind;
 pub mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,12 +32,13 @@ use sisyphus::{
 };
 use sisyphus_checker::history::{self, History};
 
+pub use self::state_kind::StateKind;
 use self::{
     calls::{CallEvent, CallId, LiveLease},
     exchange::{Exchange, NodeProgress, RedisValue},
     executions::Execution,
 };
-use crate::{coverage::StateKind, disk::Usage};
+use crate::disk::Usage;
 
 /// A property that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]

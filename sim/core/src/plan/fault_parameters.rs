@@ -98,7 +98,7 @@ pub enum Corruption {
 /// A part of a healed cluster that fails for as long as the rest takes to show that it works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outage {
+pub enum PartialOutage {
     /// The link between two nodes. Each node that reaches the leader of the system group owes all services.
     Link,
     /// The majority of a data shard. Every node owes the keys of the other shards, transactions on them, and leases.

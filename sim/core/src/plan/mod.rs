@@ -52,7 +52,7 @@ pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
 pub use fault_kind::FaultKind;
-pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind, Outage};
+pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind, PartialOutage};
 pub use file::{from_json, read_plan};
 pub use generate::{OFF_BY_DEFAULT, are_features_enabled, disable_features, enable_features};
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
@@ -153,7 +153,7 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// The outage after the faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outage: Option<Outage>,
+    pub outage: Option<PartialOutage>,
     /// The time for which the healed cluster is left alone before its last checks, in hours.
     #[serde(default, skip_serializing_if = "is_default")]
     pub idle_hours: u64,

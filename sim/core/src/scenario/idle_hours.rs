@@ -18,7 +18,7 @@ const TICKS: u64 = 4;
 impl World {
     /// Returns the idle time of the plan.
     pub(super) fn idle_time(&self) -> Duration {
-        Duration::from_hours(self.plan.idle_hours)
+        Duration::from_secs(3_600 * self.plan.idle_hours)
     }
 
     /// Lets that time pass, and checks that a history with a limited age is gone afterwards.

@@ -17,7 +17,7 @@ use crate::{
     api::ApiRequest,
     draw::{Stream, draw},
     oracle::OracleResult,
-    plan::Outage,
+    plan::PartialOutage,
     world::{NO_FAULT, World},
 };
 
@@ -40,8 +40,8 @@ impl World {
         let rng = &mut draw(self.plan.seed, OUTAGE, 0);
         match self.plan.outage {
             _ if !self.may_leave_out_minority(&BTreeSet::from_iter(nodes.clone())) => Ok(()),
-            Some(Outage::Link) if nodes.len() >= 3 => self.check_cut_link(nodes, rng).await,
-            Some(Outage::Shard) if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
+            Some(PartialOutage::Link) if nodes.len() >= 3 => self.check_cut_link(nodes, rng).await,
+            Some(PartialOutage::Shard) if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
                 self.check_lost_shard(&nodes, rng).await
             }
             _ => Ok(()),

@@ -23,13 +23,14 @@ pub(super) struct CausedEntry {
     pub is_preliminary: bool,
 }
 
-/// Returns true if a leader may propose the same command by itself, to compact the history or to end a lease.
+/// Returns true if the same command may come from no call: from a leader that compacts the history or ends a lease, or from the
+/// operator of the fault `alarm`.
 pub(super) fn may_be_upkeep(command: &Bytes) -> bool {
     let is_upkeep = |command: Command| {
         command.caller == Caller::Anonymous
             && matches!(
                 command.request,
-                Request::Compact(_) | Request::LeaseRevoke(_)
+                Request::Compact(_) | Request::LeaseRevoke(_) | Request::Alarm { .. }
             )
     };
     tag_of_command(command).is_none() && Command::decode(command.clone()).is_ok_and(is_upkeep)

@@ -1,7 +1,7 @@
 //! The kinds of replicated state that exist at a moment, for the coverage of transitions.
 
 use sisyphus::machine::{Expiry, KeyRange};
-use sisyphus_sim_core::{api::is_in_queue, coverage::StateKind};
+use sisyphus_sim_core::{api::is_in_queue, oracle::StateKind};
 
 use super::{FIRST, StoreMoment};
 
