@@ -56,9 +56,7 @@ impl Evaluation<'_> {
             let mut hidden = self.mutant.blinds.iter();
             return hidden.try_for_each(|other| self.hides(other, program, result));
         }
-        let started = now();
         self.hunt_repeatedly(program, result)?;
-        result.hunt_seconds = started.elapsed().as_secs_f64();
         if self.mutant.class == Class::Simulator {
             return Ok(());
         }

@@ -11,7 +11,10 @@ use super::{
 };
 use crate::seed::AnyPlan;
 
-/// The results of all mutants that were tested in this working tree, by id.
+/// The file with the results of the repository's mutants, from which the score is generated.
+pub(super) const RESULTS: &str = "sim/mutants/results.json";
+
+/// The last result of each mutant, by id.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Results(pub BTreeMap<String, MutantResult>);
 
@@ -21,6 +24,7 @@ pub struct MutantResult {
     /// The mutant's id.
     pub id: String,
     /// The mutant's title.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
     /// The mutant's class.
     pub class: Class,
@@ -48,10 +52,8 @@ pub struct MutantResult {
     /// The reason why the mutant could not be tested.
     pub error: Option<String>,
     /// The total wall time, in seconds.
+    #[serde(skip)]
     pub seconds: f64,
-    /// The wall time of the hunts, in seconds.
-    #[serde(default)]
-    pub hunt_seconds: f64,
 }
 
 /// The size of a plan.
@@ -104,7 +106,6 @@ impl MutantResult {
             needed_faults: Vec::new(),
             error: None,
             seconds: 0.0,
-            hunt_seconds: 0.0,
         }
     }
 
@@ -151,9 +152,23 @@ impl Results {
         serde_json::from_slice(&bytes).unwrap_or_default()
     }
 
-    /// Saves the results.
+    /// Replaces the result of a mutant, without the texts that the score does not show.
+    pub fn insert(&mut self, mut result: MutantResult) {
+        result.title.clear();
+        result.first_find = (result.first_find).map(|first| SeedResult {
+            seed: first.seed,
+            ..SeedResult::default()
+        });
+        self.0.insert(result.id.clone(), result);
+    }
+
+    /// Saves the results, each in a line.
     pub fn save(&self, path: &Path) -> Result<(), String> {
-        let json = serde_json::to_string_pretty(self).map_err(|error| error.to_string())?;
+        let lines = self.0.iter().map(|(id, result)| {
+            let result = serde_json::to_string(result).expect("a result is plain data");
+            format!("{}: {result}", serde_json::Value::from(id.as_str()))
+        });
+        let json = format!("{{\n{}\n}}\n", Vec::from_iter(lines).join(",\n"));
         files::write(path, json.as_bytes())
     }
 }

@@ -15,7 +15,7 @@ use super::{
     files,
     first_sight::FirstSight,
     planting::{self, COMBINED_PROGRAM, Combined},
-    results::Results,
+    results::{RESULTS, Results},
     score_page,
     scratch_tree::{Build, ScratchTree, commit},
 };
@@ -98,7 +98,7 @@ impl ScoreOptions {
             self.print_progress(&results, count);
             // Saved after each mutant, because the process may be ended at any time.
             let mut saved = Results::load(&path);
-            saved.0.insert(result.id.clone(), result.clone());
+            saved.insert(result.clone());
             saved.save(&path)?;
             if !self.updates_repository {
                 return Ok(());
@@ -135,10 +135,10 @@ impl ScoreOptions {
     /// The file with the results. Those of another directory of mutants have a file of their own.
     fn results_path(&self) -> PathBuf {
         let name = self.mutants.file_name().unwrap_or_default();
-        self.work_dir.join(match self.updates_repository {
-            true => "results.json".to_owned(),
-            false => format!("results-{}.json", name.to_string_lossy()),
-        })
+        match self.updates_repository {
+            true => self.root.join(RESULTS),
+            false => (self.work_dir).join(format!("results-{}.json", name.to_string_lossy())),
+        }
     }
 
     /// Prints the progress and an estimate of the remaining time.

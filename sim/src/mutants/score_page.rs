@@ -8,7 +8,7 @@ use super::{
 };
 
 /// The page, relative to the repository.
-const PAGE: &str = "sim/SCORE.md";
+pub(super) const PAGE: &str = "sim/SCORE.md";
 
 /// The sections of the page.
 const CLASSES: [(Class, &str); 5] = [
@@ -19,53 +19,46 @@ const CLASSES: [(Class, &str); 5] = [
     (Class::Simulator, "Bugs of the simulator itself"),
 ];
 
-/// Writes the page, unless that would drop a mutant from it: results are not kept in the repository.
+/// Writes the page.
 pub(super) fn write(
     root: &Path,
     mutants: &[Mutant],
     results: &Results,
     first_sight: &FirstSight,
 ) -> Result<(), String> {
-    let present = std::fs::read_to_string(root.join(PAGE)).unwrap_or_default();
-    if drops_a_row(&present, mutants, results) {
-        return Ok(());
-    }
     let page = page(mutants, results, first_sight);
     files::write(&root.join(PAGE), page.as_bytes())
 }
 
-/// Returns true if a page lists one of these mutants for which there is no result.
-fn drops_a_row(page: &str, mutants: &[Mutant], results: &Results) -> bool {
-    let is_listed = |id: &str| page.contains(&format!("\n| {id} |"));
-    (mutants.iter()).any(|mutant| !results.0.contains_key(&mutant.id) && is_listed(&mutant.id))
-}
-
-/// Generates the page from the results of these mutants.
-fn page(mutants: &[Mutant], results: &Results, first_sight: &FirstSight) -> String {
+/// Generates the page, with a row for each of these mutants.
+pub(super) fn page(mutants: &[Mutant], results: &Results, first_sight: &FirstSight) -> String {
     let known: Vec<&MutantResult> = mutants
         .iter()
         .filter_map(|mutant| results.0.get(&mutant.id))
         .collect();
-    let mut out = String::from(INTRODUCTION);
-    out += &first_sight.text(mutants);
-    out += "## Known mutants\n\n";
+    let mut out = String::from(HEADING);
     out += &totals(mutants.len(), &known);
+    out += INTRODUCTION;
+    out += first_sight.text(mutants).trim_end();
+    out += "\n";
     for (class, heading) in CLASSES {
-        let mut rows: Vec<&MutantResult> =
-            known.iter().copied().filter(|r| r.class == class).collect();
-        rows.sort_by(|a, b| a.id.cmp(&b.id));
+        let mut rows = Vec::from_iter(mutants.iter().filter(|mutant| mutant.class == class));
+        rows.sort_by_key(|mutant| &mutant.id);
         if !rows.is_empty() {
-            out += &table(heading, &rows);
+            out += &table(heading, &rows, results);
         }
     }
     out += &ablation::tables(&known);
     out
 }
 
-const INTRODUCTION: &str = "\
+const HEADING: &str = "\
 <!-- Written by `cargo sim mutants`. Do not edit by hand. -->
 # Mutation score of the simulator
 
+";
+
+const INTRODUCTION: &str = "
 Each mutant is one bug, planted in the server (`sim/mutants/*.toml`) and searched for with random seeds. All mutants are
 model-written. The simulator was improved after known mutants had survived, so only the results at first sight estimate
 what it finds of new bugs. Each result holds for the commit and the seeds that are listed with it.
@@ -85,7 +78,7 @@ fn totals(all: usize, known: &[&MutantResult]) -> String {
     let found = |results: &[&MutantResult]| results.iter().filter(|r| r.is_found()).count();
     let medians = server.iter().filter_map(|result| result.median());
     let mut out = format!(
-        "**Of the known list, {} of {} mutants of the server are found",
+        "**{} of {} mutants of the server are found",
         found(&server),
         server.len()
     );
@@ -112,47 +105,50 @@ fn totals(all: usize, known: &[&MutantResult]) -> String {
             "{untested} mutants could not be tested, and count as not found unless a hunt had found them."
         );
     }
-    let mut commits: BTreeMap<&str, u64> = BTreeMap::new();
-    for result in known {
-        *commits.entry(&result.commit).or_default() += 1;
+    let mut letters = BTreeMap::<Option<char>, Vec<&MutantResult>>::new();
+    for result in server {
+        letters
+            .entry(result.id.chars().next())
+            .or_default()
+            .push(result);
     }
-    let commits: Vec<String> = commits.iter().map(|(c, n)| format!("{c} ({n})")).collect();
-    let seeds: u64 = known.iter().map(|result| result.seeds()).sum();
+    let letters = letters.iter().filter_map(|(letter, results)| {
+        Some(format!(
+            "{} {}/{}",
+            (*letter)?,
+            found(results),
+            results.len()
+        ))
+    });
     let _ = writeln!(
         out,
-        "\nSeeds in total: {seeds}{}. Tested commits, with the number of mutants: {}.",
-        speed(known),
-        commits.join(", ")
+        "\nBy [component](mutants/README.md#file-format): {}.",
+        Vec::from_iter(letters).join(", ")
     );
     out
 }
 
-/// The speed of the hunts; empty if none was timed.
-fn speed(known: &[&MutantResult]) -> String {
-    let timed = known.iter().filter(|result| result.hunt_seconds > 0.0);
-    let (seeds, seconds) = timed.fold((0, 0.0), |(seeds, seconds), result| {
-        (seeds + result.seeds(), seconds + result.hunt_seconds)
-    });
-    match seeds {
-        0 => String::new(),
-        _ => format!(", {:.1} per second and job", seeds as f64 / seconds),
-    }
-}
-
-fn table(heading: &str, rows: &[&MutantResult]) -> String {
-    let found = rows.iter().filter(|result| result.is_found()).count();
+fn table(heading: &str, rows: &[&Mutant], results: &Results) -> String {
+    let result_of = |mutant: &Mutant| results.0.get(&mutant.id);
+    let found = rows.iter().filter_map(|mutant| result_of(mutant));
+    let found = found.filter(|result| result.is_found()).count();
     let mut out = format!("\n## {heading}: {found} of {} found\n\n", rows.len());
-    out += "| id | bug | hunts that found it | seeds | oracles | smallest plan (faults / operations) | first failing seed |\n";
-    out += "|---|---|---|---|---|---|---|\n";
-    rows.iter().for_each(|result| out += &row(result));
+    out += "| id | bug | hunts that found it | seeds | oracles | smallest plan (faults / operations) | first failing seed | commit |\n";
+    out += "|---|---|---|---|---|---|---|---|\n";
+    for mutant in rows {
+        let cells = result_of(mutant).map_or("not hunted yet | | | | |".to_owned(), |result| {
+            format!("{} | {}", cells(result), result.commit)
+        });
+        let _ = writeln!(out, "| {} | {} | {cells} |", mutant.id, mutant.title);
+    }
     out
 }
 
-fn row(result: &MutantResult) -> String {
-    let MutantResult { id, title, .. } = result;
+/// Returns the cells of a row between the title and the commit.
+fn cells(result: &MutantResult) -> String {
     if let Some(error) = &result.error {
         let error = error.lines().next().unwrap_or_default();
-        return format!("| {id} | {title} | could not be tested: {error} | | | | |\n");
+        return format!("could not be tested: {error} | | | |");
     }
     let size = result.size.as_ref();
     let size = size.map_or(String::new(), |size| match &size.side {
@@ -162,10 +158,7 @@ fn row(result: &MutantResult) -> String {
     let (Some(first), Some(median), Some((low, high))) =
         (&result.first_find, result.median(), result.interval())
     else {
-        return format!(
-            "| {id} | {title} | **survives {} seeds** | | | {size} | |\n",
-            result.seeds()
-        );
+        return format!("**survives {} seeds** | | | {size} |", result.seeds());
     };
     let finds = result.hunts.iter().filter(|(_, is_found)| *is_found);
     let oracles: Vec<String> = result
@@ -174,7 +167,7 @@ fn row(result: &MutantResult) -> String {
         .map(|(oracle, count)| format!("{oracle} {count}"))
         .collect();
     format!(
-        "| {id} | {title} | {} of {} | {median} ({low}–{high}) | {} | {size} | {} |\n",
+        "{} of {} | {median} ({low}–{high}) | {} | {size} | {}",
         finds.count(),
         result.hunts.len(),
         oracles.join(", "),
@@ -207,13 +200,10 @@ mod tests {
             results.0.insert(mutant.id.clone(), result);
         }
         let page = page(&mutants, &results, &FirstSight::default());
-        let total =
-            "**Of the known list, 1 of 2 mutants of the server are found, with a median of 9 seeds";
+        let total = "**1 of 2 mutants of the server are found, with a median of 9 seeds";
         assert!(page.contains(total), "{page}");
         assert!(page.contains("| B | t | **survives 9 seeds**"));
         assert!(page.contains("1 mutants have not been tested yet"));
-        assert!(!drops_a_row(&page, &mutants, &results));
-        results.0.remove("B");
-        assert!(drops_a_row(&page, &mutants, &results));
+        assert!(page.contains("| C | t | not hunted yet |"));
     }
 }

@@ -181,6 +181,7 @@ pub(super) fn commit(root: &Path) -> String {
         // Written by the score itself.
         ":!sim/mutants/witness",
         ":!sim/mutants/first-sight.json",
+        ":!sim/mutants/results.json",
     ];
     let changed = commit::git(root, &words).unwrap_or_default();
     let mark = if changed.is_empty() { "" } else { "+" };

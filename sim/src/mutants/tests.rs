@@ -5,7 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Class, Mutant, planting};
+use super::{
+    Class, Mutant, files,
+    first_sight::FirstSight,
+    planting,
+    results::{RESULTS, Results},
+    score_page,
+};
 
 /// The mutants that must exist: those of the specification, and the known defects of the prototype.
 const REQUIRED: &str = "\
@@ -30,6 +36,25 @@ fn every_mutant_applies() {
         let changed = planting::plant_one(&root(), &mutant).unwrap();
         assert!(!changed.is_empty(), "{} changes nothing", mutant.id);
     }
+}
+
+#[test]
+fn the_score_shows_a_result_of_every_mutant() {
+    let mutants = mutants();
+    let results = Results::load(&root().join(RESULTS));
+    let ids = mutants.iter().map(|mutant| &*mutant.id);
+    let missing = Vec::from_iter(ids.filter(|id| !results.0.contains_key(*id)));
+    assert!(
+        missing.is_empty(),
+        "run `cargo sim mutants --only {}`",
+        missing.join(",")
+    );
+    let page = score_page::page(&mutants, &results, &FirstSight::load(&root()).unwrap());
+    let written = files::bytes(&root().join(score_page::PAGE)).unwrap();
+    assert!(
+        written == page.as_bytes(),
+        "SCORE.md is outdated: run `cargo sim mutants --only ID` for a changed mutant"
+    );
 }
 
 #[test]
