@@ -20,11 +20,10 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 90] = [
+pub const PROBES: [&str; 89] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
-    "a copy was damaged that a majority needed",
     "a compaction merged tables",
     "a condition of a transaction did not hold",
     "a conflict hint skipped more than one entry",

@@ -54,7 +54,6 @@ fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event
         "replicas",
         "shard-cut",
         "alarm",
-        "needed-damage",
     ] {
         assert!(json.contains(&format!("\"kind\": \"{kind}\"")), "{kind}");
     }

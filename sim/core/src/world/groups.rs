@@ -1,6 +1,6 @@
 //! What the events of its replicas have shown of a Raft group. Faults find their targets and their budget by it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     node::Event,
@@ -23,15 +23,18 @@ pub(crate) struct GroupRecord {
     /// The cluster version after it, and whether it has data shards.
     pub version: u32,
     pub is_split: bool,
-    /// The nodes that have started a replica, and have not begun to remove it.
-    pub holders: BTreeSet<NodeId>,
+    /// The nodes that have started a replica, and have not begun to remove it. Each has the last entry of the state that it
+    /// has started with, or has installed.
+    pub holders: BTreeMap<NodeId, Index>,
 }
 
 impl GroupRecord {
     /// Records an event of the replica on `node`.
     pub fn observe(&mut self, node: NodeId, event: &Event<'_>) {
         match *event {
-            Event::Restored { .. } => drop(self.holders.insert(node)),
+            Event::Restored { applied: at, .. } | Event::Installed { at, .. } => {
+                self.holders.insert(node, at.index);
+            }
             Event::Committed { index } => self.committed = self.committed.max(index),
             Event::Leader { term } if Some((term, node)) > self.leader => {
                 let before = self.leader.replace((term, node)).map(|(_, before)| before);

@@ -376,7 +376,7 @@ impl World {
     /// Returns the system group, and the data shards of which `node` has a replica.
     pub fn shards_on(&self, node: NodeId) -> Vec<ShardId> {
         let mut shards = self.data_shards();
-        shards.retain(|shard| self.group(*shard, |group| group.holders.contains(&node)));
+        shards.retain(|shard| self.group(*shard, |group| group.holders.contains_key(&node)));
         shards.insert(0, SHARD);
         shards
     }

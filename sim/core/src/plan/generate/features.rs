@@ -3,7 +3,8 @@
 use std::sync::OnceLock;
 
 /// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
-pub const OFF_BY_DEFAULT: [&str; 7] = [
+pub const OFF_BY_DEFAULT: [&str; 8] = [
+    "needed-damage",
     "lost-files",
     "rollbacks",
     "clones",

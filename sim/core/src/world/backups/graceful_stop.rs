@@ -3,10 +3,15 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use parking_lot::Mutex;
-use sisyphus::{gateway::SHARD, lifecycle::AssembledNode, types::NodeId};
+use sisyphus::{
+    gateway::SHARD,
+    lifecycle::AssembledNode,
+    node::Node,
+    types::{Index, NodeId},
+};
 use tokio::sync::oneshot;
 
-use crate::{oracle::backups::BackupEvent, world::World};
+use crate::{oracle::backups::BackupEvent, rare, world::World};
 
 /// The time that the last requests of clients have.
 const DRAIN: Duration = Duration::from_millis(10);
@@ -29,6 +34,23 @@ impl World {
             true => self.hold(node),
             false => self.hold_down(node),
         }
+    }
+
+    /// Returns the first entry that a node with shards can archive, or 0 without shards. An entry needs the changes at its
+    /// revisions, which the node knows for the last entries that its process has applied, unless they are compacted.
+    fn first_with_changes(&self, host: &Node) -> Index {
+        let (Some(_), Ok(reader)) = (host.data_shards(), host.stale(SHARD)) else {
+            return 0;
+        };
+        let applied = self.progress(host.id()).applied;
+        let known = rare::bound("entries with known revisions", usize::MAX, 64) as Index;
+        let began = self.group(SHARD, |group| group.holders.get(&host.id()).copied());
+        let mut indexes = began.unwrap_or(0).max(applied.saturating_sub(known - 1))..applied;
+        let compacted = reader.compacted();
+        let is_readable = |index: &Index| {
+            self.ask_oracles(|oracles| oracles.revision_after(*index)) + 1 >= compacted
+        };
+        indexes.find(is_readable).unwrap_or(applied) + 1
     }
 
     /// Stops the calling process of `node` in the product's order. `close_clients` ends its service.
@@ -61,7 +83,7 @@ impl World {
                 let stopped = BackupEvent::Stopped {
                     drained_us,
                     applied,
-                    first: raft.first,
+                    first: raft.first.max(self.first_with_changes(&host)),
                     ids: &ids,
                 };
                 self.backup_event(node, stopped);

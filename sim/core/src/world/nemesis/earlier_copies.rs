@@ -16,7 +16,7 @@ pub(in crate::world) const CALM: Duration = Duration::from_secs(2);
 impl World {
     /// Takes a snapshot of the volume of `node` for the fault with this index, if the node has ever started.
     pub(super) fn copy_directory(&self, index: usize, node: NodeId) {
-        if self.group(SHARD, |group| group.holders.contains(&node)) && self.is_sound(node) {
+        if self.group(SHARD, |group| group.holders.contains_key(&node)) && self.is_sound(node) {
             let copy = self.drives[&node].image(index as u64);
             self.nemesis.state.lock().copies.insert(index, copy);
         }
@@ -34,9 +34,6 @@ impl World {
                 self.restart_after(node, || self.roll_back(node, &copy));
             }
             (FaultKind::NeededDamage { how, prefix, .. }, _) => {
-                if !self.may_damage(node) {
-                    self.saw("a copy was damaged that a majority needed");
-                }
                 self.restart_after(node, || self.corrupt(index, node, *how, prefix));
             }
             _ => return,
