@@ -71,6 +71,7 @@ impl ApiOracles {
         if !defects.is_empty() {
             // The state machine finds some defects itself, after it has checked the caller.
             expected.extend(written(&check, call).into_iter().filter(Result::is_err));
+            expected.extend(lease_denials(window));
         } else if window.may_admit() || response.is_none() {
             let mut served = written(&check, call);
             served.extend(lease_denials(window));
