@@ -172,6 +172,7 @@ impl RestoredState {
     #[doc(hidden)]
     pub fn end_at(&mut self, revision: Revision) {
         self.last = revision.max(self.revision());
+        self.machine.writer.last = self.last;
     }
 
     /// The hash of all applied entries and their outcomes.
