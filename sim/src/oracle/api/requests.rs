@@ -49,6 +49,11 @@ pub(super) fn command(facts: &CallFacts, logged: &Request) -> Option<Request> {
     request.filter(|_| translation.defects.is_empty())
 }
 
+/// Returns the command that a request stands for, even if it has defects.
+pub(super) fn intended(facts: &CallFacts) -> Option<Request> {
+    Translation::new(facts).request(&facts.request, None)
+}
+
 /// Converts a revision or a limit. A negative one stands for 0.
 pub(super) fn natural(number: i64) -> u64 {
     number.max(0) as u64

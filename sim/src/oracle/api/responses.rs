@@ -165,7 +165,7 @@ fn check_header(
 
 /// Returns the errors with which a node may refuse a request because of the keys of its leases, before it asks a shard.
 fn lease_denials(window: &CallWindow<'_>) -> Vec<RightAnswer> {
-    let request = requests::command(window.facts, &Request::Test(0));
+    let request = requests::intended(window.facts);
     let Some(request) = request.filter(|_| window.facts.may_have_shards) else {
         return Vec::new();
     };
