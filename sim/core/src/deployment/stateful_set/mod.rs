@@ -123,7 +123,7 @@ impl ReleaseOperator<'_> {
                 self.controller.lose_volume(ordinal % self.replicas());
             }
             SetStep::LoseVolume { .. } => {}
-            SetStep::PartialOutage(outage) => self.begin(outage),
+            SetStep::Outage(outage) => self.begin(outage),
             SetStep::Fault(ref fault) => site.inject(fault),
             SetStep::Settle => self.settle().await?,
             SetStep::AwaitDeletion { ordinal } => {

@@ -75,7 +75,7 @@ pub(in crate::deployment) enum SetStep {
     /// The loss of one volume of a settled cluster.
     LoseVolume { ordinal: usize },
     /// A failure of the Kubernetes API.
-    PartialOutage(ApiOutage),
+    Outage(ApiOutage),
     /// A fault of a pod's machine.
     Fault(MachineFault),
     /// A wait until the cluster is settled.
@@ -187,7 +187,7 @@ fn episode(rng: &mut Rng, replicas: &mut usize, secret: &str) -> Vec<SetStep> {
             steps.push(SetStep::Rollout);
             steps.extend(
                 rng.chance(0.4)
-                    .then(|| SetStep::PartialOutage(ApiOutage::draw(rng, count))),
+                    .then(|| SetStep::Outage(ApiOutage::draw(rng, count))),
             );
             steps
         }
@@ -239,7 +239,7 @@ fn episode(rng: &mut Rng, replicas: &mut usize, secret: &str) -> Vec<SetStep> {
                 .chain(cut)
                 .collect()
         }
-        17 => vec![SetStep::PartialOutage(ApiOutage::draw(rng, count))],
+        17 => vec![SetStep::Outage(ApiOutage::draw(rng, count))],
         _ => vec![SetStep::Fault(MachineFault::draw(rng, count))],
     }
 }
