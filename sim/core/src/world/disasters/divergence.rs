@@ -7,7 +7,12 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use sisyphus::{gateway::SHARD, types::NodeId};
+use sisyphus::{
+    gateway::SHARD,
+    machine::{Command, Request},
+    raft::{Entry, Payload},
+    types::NodeId,
+};
 
 use super::PAUSE;
 use crate::{
@@ -19,6 +24,17 @@ use crate::{
 
 /// The part of a failure's reason that names a quarantine because of the hash.
 const WRONG_HASH: &str = "that of a majority";
+
+/// Returns true if a millisecond more in an entry changes no deadline of a key, neither in it nor in the next one.
+fn is_timeless(entry: &Entry, next: &Entry) -> bool {
+    let Payload::Command { log_time_ms, data } = &entry.payload else {
+        return false;
+    };
+    let may_put = Command::decode(data.clone()).is_ok_and(|command| {
+        matches!(&command.request, Request::Txn(txn) | Request::Sequence(txn) if txn.may_put())
+    });
+    !may_put && *log_time_ms < next.payload.log_time_ms()
+}
 
 impl World {
     /// Falsifies the state of `node`, on behalf of the fault with this index, as soon as the cluster can do without it.
@@ -36,7 +52,11 @@ impl World {
         self.hold_down(node);
         self.drives[&node].lose_power();
         let (limits, drive) = (self.limits(node), &self.drives[&node]);
-        let tail = committed_tail(drive, &limits, raft.term, raft.applied).await;
+        let mut tail = committed_tail(drive, &limits, raft.term, raft.applied).await;
+        if self.plan.has_redis() {
+            let last = tail.windows(2).rposition(|it| is_timeless(&it[0], &it[1]));
+            tail.truncate(last.map_or(0, |at| at + 1));
+        }
         let bench = Workbench::new(node, &mut self.operator_rng(fault));
         bench.drive.load(drive);
         let falsified = bench
