@@ -12,7 +12,8 @@
 //!    faults. From here on only the plan counts.
 //! 2. [`run`]: each run gets a fresh thread, a fresh madsim runtime and a watchdog. Panics become verdicts.
 //! 3. [`world`]: the product's node, gateway and gRPC services on a simulated [`disk`] and [`net`], one process
-//!    per node, with or without shards and Redis clients. A nemesis injects faults at given times and at events ("the third sync of n2").
+//!    per node, with or without shards and Redis clients, started by hand or by Kubernetes.
+//!    A nemesis injects faults at given times and at events ("the third sync of n2").
 //! 4. [`oracle`]: the properties, one file each.
 //! 5. [`trace`]: the hash of all events, which identifies a run, and the events as lines on demand.
 //! 6. [`shrink`]: from a failing plan to the smallest one that fails in the same way.
@@ -21,7 +22,7 @@
 //!
 //! Besides:
 //! * A [`seed`] also has [side runs](side_run) with plans of their own: [`engine`] runs the storage engine alone, on a
-//!   failing drive, through many restarts. [`sisyphus_sim_core::deployment`] runs the ways into and out of a cluster.
+//!   failing drive, through many restarts. [`sisyphus_sim_core::migration`] converts directories of release 0.1 and of etcd.
 //! * [`coverage`] counts the rare events that runs reach, and [`uncalled`] lists the functions that they never call.
 //! * [`mutants`] counts the planted bugs that the simulator finds.
 //!

@@ -4,7 +4,7 @@
 //! that plan, and the plan of the cluster plays no part in it. A new kind is a variant of [`SideKind`] and [`SidePlan`].
 
 use serde::{Deserialize, Serialize};
-use sisyphus_sim_core::deployment::{self, DeploymentPlan};
+use sisyphus_sim_core::migration::MigrationPlan;
 
 use crate::{
     draw::fingerprint,
@@ -24,8 +24,8 @@ const SHRINK_RUNS_MAX: usize = 1_000;
 pub enum SideKind {
     /// The storage engine alone, in every seed.
     Engine,
-    /// A deployment, in one seed of three.
-    Deployment,
+    /// The conversion of data from elsewhere, in one seed of 25.
+    Migration,
 }
 
 /// The plan of a side run. As JSON it is an object whose only field names the kind.
@@ -34,8 +34,9 @@ pub enum SideKind {
 pub enum SidePlan {
     /// The storage engine alone.
     Engine(EnginePlan),
-    /// A deployment.
-    Deployment(DeploymentPlan),
+    /// The conversion of data from elsewhere.
+    #[serde(alias = "deployment")]
+    Migration(MigrationPlan),
 }
 
 /// The outcome of a side run.
@@ -56,7 +57,7 @@ impl SideKind {
     pub fn name(self) -> &'static str {
         match self {
             SideKind::Engine => "engine",
-            SideKind::Deployment => "deployment",
+            SideKind::Migration => "migration",
         }
     }
 
@@ -64,7 +65,7 @@ impl SideKind {
     pub fn subject(self) -> &'static str {
         match self {
             SideKind::Engine => "the storage engine alone",
-            SideKind::Deployment => "a deployment",
+            SideKind::Migration => "a migration",
         }
     }
 
@@ -72,7 +73,7 @@ impl SideKind {
     pub fn draw(self, seed: u64) -> SidePlan {
         match self {
             SideKind::Engine => SidePlan::Engine(EnginePlan::draw(seed)),
-            SideKind::Deployment => SidePlan::Deployment(DeploymentPlan::draw_always(seed)),
+            SideKind::Migration => SidePlan::Migration(MigrationPlan::draw_always(seed)),
         }
     }
 }
@@ -81,7 +82,7 @@ impl SidePlan {
     /// Generates the side runs of a seed.
     pub fn of_seed(seed: u64) -> Vec<SidePlan> {
         let mut plans = vec![SideKind::Engine.draw(seed)];
-        plans.extend(DeploymentPlan::draw(seed).map(SidePlan::Deployment));
+        plans.extend(MigrationPlan::draw(seed).map(SidePlan::Migration));
         plans
     }
 
@@ -89,7 +90,7 @@ impl SidePlan {
     pub fn kind(&self) -> SideKind {
         match self {
             SidePlan::Engine(_) => SideKind::Engine,
-            SidePlan::Deployment(_) => SideKind::Deployment,
+            SidePlan::Migration(_) => SideKind::Migration,
         }
     }
 
@@ -97,7 +98,7 @@ impl SidePlan {
     pub fn seed(&self) -> u64 {
         match self {
             SidePlan::Engine(plan) => plan.seed,
-            SidePlan::Deployment(plan) => plan.seed,
+            SidePlan::Migration(plan) => plan.seed,
         }
     }
 
@@ -105,7 +106,7 @@ impl SidePlan {
     pub fn check(&self) -> Result<(), String> {
         match self {
             SidePlan::Engine(plan) => check_ranges(plan, &[("writers", 1..=CLIENTS_MAX)]),
-            SidePlan::Deployment(plan) => plan.check(),
+            SidePlan::Migration(_) => Ok(()),
         }
     }
 
@@ -116,10 +117,10 @@ impl SidePlan {
                 let plans = engine::shrink::simpler(plan).into_iter();
                 plans.map(SidePlan::Engine).collect()
             }
-            SidePlan::Deployment(plan) => plan
+            SidePlan::Migration(plan) => plan
                 .smaller()
                 .into_iter()
-                .map(SidePlan::Deployment)
+                .map(SidePlan::Migration)
                 .collect(),
         }
     }
@@ -134,12 +135,12 @@ impl SidePlan {
                     ..SideOutcome::default()
                 }
             }
-            SidePlan::Deployment(plan) => {
-                let outcome = ServerLog::default().during(|| deployment::run_traced(plan));
+            SidePlan::Migration(plan) => {
+                let (violation, lines) = ServerLog::default().during(|| plan.run());
                 SideOutcome {
-                    violation: outcome.violation,
-                    hash: outcome.hash,
-                    lines: outcome.lines,
+                    violation,
+                    hash: fingerprint(lines.concat().as_bytes()),
+                    lines,
                     ..SideOutcome::default()
                 }
             }

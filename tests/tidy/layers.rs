@@ -56,7 +56,7 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 16] = [
+const SIM_LAYERS: [(&str, u32); 18] = [
     ("draw", 0),
     ("rare", 1),
     ("plan", 1),
@@ -67,8 +67,10 @@ const SIM_LAYERS: [(&str, u32); 16] = [
     ("net", 4),
     ("oracle", 5),
     ("stored_state", 5),
+    ("workbench", 5),
     ("coverage", 6),
-    ("deployment", 7),
+    ("server", 6),
+    ("migration", 7),
     ("scaling", 7),
     ("world", 7),
     ("client", 8),

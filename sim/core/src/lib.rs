@@ -8,23 +8,24 @@
 //! * [`runtime`], [`rare`]: madsim and the hooks for rare paths, as the server's crates see them.
 //! * [`disk`], [`net`]: a disk and a network that fail in every way their interfaces allow.
 //! * `stored_state`: the data of a stopped node, read and falsified.
+//! * `workbench`: a machine for one program, which crashes at an event of its disk; `server`: the start of a server.
 //! * [`trace`]: the hash of all events, and the events as JSON lines.
 //! * [`coverage`]: the rare events that a run reached.
 //! * [`oracle`]: the interface to the oracles, and the values that pass through it.
 //! * [`world`]: servers, the nemesis and operators.
 //! * `client`: the workload. It depends on `world`, never the other way round.
 //! * [`api`]: the clients that call every method of the API.
-//! * [`deployment`]: runs of their own, for the ways in which nodes enter and leave a cluster.
 //! * [`scenario`]: the phases of a run: safety under faults, healing, liveness, audits.
+//! * [`migration`]: a side run that converts directories of other releases and of etcd.
 
 pub mod api;
 #[cfg(madsim)]
 mod client;
 pub mod coverage;
-#[cfg(madsim)]
-pub mod deployment;
 pub mod disk;
 pub mod draw;
+#[cfg(madsim)]
+pub mod migration;
 pub mod net;
 pub mod oracle;
 pub mod plan;
@@ -36,7 +37,11 @@ pub mod scaling;
 #[cfg(madsim)]
 pub mod scenario;
 #[cfg(madsim)]
+mod server;
+#[cfg(madsim)]
 mod stored_state;
 pub mod trace;
+#[cfg(madsim)]
+mod workbench;
 #[cfg(madsim)]
 pub mod world;

@@ -1,6 +1,6 @@
 //! The log and the state machine on the drive of a stopped node: reading them, and falsifying the state.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -8,9 +8,9 @@ use sisyphus::{
     env::Disk,
     gateway::SHARD,
     machine::Machine,
-    node::LogStore,
+    node::{LogStore, RaftStatus},
     raft::{Entry, Payload, Restored},
-    types::{Index, NodeId, ShardId, Term},
+    types::{Index, NodeId, ShardId},
 };
 
 use crate::disk::Drive;
@@ -22,6 +22,38 @@ pub(crate) const STORE_DIR: &str = "shard-0";
 /// Returns the directory of a replica's state machine.
 pub(crate) fn store_dir(shard: ShardId) -> String {
     format!("shard-{}", shard.0)
+}
+
+/// The contents of a drive, by path.
+pub(crate) type DriveFiles = BTreeMap<String, Bytes>;
+
+/// Returns the files on a drive without faults and without a process, by path.
+pub(crate) async fn files_of(drive: &Drive) -> DriveFiles {
+    let disk = drive.boot();
+    let mut files = DriveFiles::new();
+    let mut dirs = vec![String::new()];
+    while let Some(dir) = dirs.pop() {
+        for name in disk
+            .list(dir.trim_end_matches('/'))
+            .await
+            .expect("the drive works")
+        {
+            let path = format!("{dir}{name}");
+            if path.ends_with('/') {
+                dirs.push(path);
+                continue;
+            }
+            let file = disk.open(&path).await.expect("the drive works");
+            let length = file.length().await.expect("the drive works");
+            files.insert(
+                path,
+                file.read_at(0, length as usize)
+                    .await
+                    .expect("the drive works"),
+            );
+        }
+    }
+    files
 }
 
 /// The log of a data directory.
@@ -66,22 +98,25 @@ pub(crate) async fn read_log(drive: &Drive, limits: &Limits) -> Result<StoredLog
     })
 }
 
-/// Returns the committed entries that the flushed state on a drive lacks. Its node had applied `applied` in `term`.
+/// Returns the committed entries that the flushed state on a drive lacks. `raft` is the last status of its node. They end with
+/// an entry that `may_be_last`, given the next one.
 pub(crate) async fn committed_tail(
     drive: &Drive,
     limits: &Limits,
-    term: Term,
-    applied: Index,
+    raft: RaftStatus,
+    may_be_last: impl Fn(&Entry, Option<&Entry>) -> bool,
 ) -> Vec<Entry> {
     let log = Box::pin(read_log(&drive.image(0), limits)).await;
     let log = log.ok().filter(|log| log.applied > 0);
     let mut tail = log.map(|log| log.tail).unwrap_or_default();
     // An applied entry of the present term is committed, and so are all before it.
     let is_committed = |entry: &Entry| {
-        let is_applied = entry.at.term == term && entry.at.index <= applied;
+        let is_applied = entry.at.term == raft.term && entry.at.index <= raft.applied;
         is_applied && entry.payload.membership().is_none()
     };
     tail.truncate(tail.iter().rposition(is_committed).map_or(0, |at| at + 1));
+    let last = (0..tail.len()).rfind(|at| may_be_last(&tail[*at], tail.get(at + 1)));
+    tail.truncate(last.map_or(0, |at| at + 1));
     tail
 }
 

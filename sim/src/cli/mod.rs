@@ -27,6 +27,7 @@ mod replay;
 mod report;
 mod run;
 mod scaling;
+mod scenarios;
 mod shrink;
 mod side;
 mod totals;
@@ -44,7 +45,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::{
     mutants::{HuntArgs, MutantArgs, WitnessArgs},
-    plan::{OFF_BY_DEFAULT, enable_features},
+    plan::{enable_features, off_by_default},
 };
 
 pub(crate) use run::range;
@@ -70,7 +71,7 @@ struct Cli {
     #[command(subcommand)]
     command: SimCommand,
     /// Also generate these faults, which the server does not survive yet.
-    #[arg(long, global = true, value_delimiter = ',', value_name = "FAULTS", value_parser = OFF_BY_DEFAULT)]
+    #[arg(long, global = true, value_delimiter = ',', value_name = "FAULTS", value_parser = Vec::from_iter(off_by_default()))]
     with: Vec<String>,
 }
 

@@ -9,12 +9,11 @@ use std::{
 
 use indicatif::ProgressBar;
 
-use sisyphus_sim_core::deployment::DeploymentPlan;
-
 use super::{
     OutputFormat,
     interrupt::Interrupt,
     plan_choice::PlanChoice,
+    scenarios::Scenario,
     side::{SideArgs, run_seeds, shrink_and_save},
     totals::Totals,
 };
@@ -26,6 +25,7 @@ use crate::{
     plan::Plan,
     report::{seed_report, seed_summary},
     seed::{Repetition, SeedOutcome, run_seed},
+    side_run::SideKind,
 };
 
 /// The number of failures that are reported in full. Further ones get a short summary.
@@ -64,9 +64,9 @@ pub(super) struct RunArgs {
     no_shrink: bool,
     #[command(flatten)]
     side: SideArgs,
-    /// Only the seeds whose deployments have this scenario.
-    #[arg(long, requires = "deployment", value_parser = DeploymentPlan::SCENARIOS)]
-    scenario: Option<String>,
+    /// Only the seeds that have this scenario.
+    #[arg(long, value_enum, conflicts_with = "engine")]
+    scenario: Option<Scenario>,
     /// Output format: JSON has one line per failure, and one with the totals.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text, conflicts_with = "side")]
     output: OutputFormat,
@@ -103,15 +103,13 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
     let started = Instant::now();
     let (interrupt, first) = (Interrupt::catch()?, seeds.start);
     let goes_on = || !interrupt.is_raised() && limit.is_none_or(|limit| started.elapsed() < limit);
-    if let Some(kind) = args.side.kind() {
-        let run = run_seeds(
-            kind,
-            seeds,
-            jobs,
-            args.twice,
-            args.scenario.as_deref(),
-            goes_on,
-        );
+    let side_scenario = args.scenario.and_then(Scenario::of_migration);
+    let side = match args.scenario {
+        Some(_) => side_scenario.map(|_| SideKind::Migration),
+        None => args.side.kind(),
+    };
+    if let Some(kind) = side {
+        let run = run_seeds(kind, seeds, jobs, args.twice, side_scenario, goes_on);
         let interrupted = interrupt.release(first + run.seeds);
         let Some((plan, violation)) = &run.first_failure else {
             return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));
@@ -136,9 +134,15 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
         true => Repetition::Twice,
         false => Repetition::Sampled,
     };
-    let runner = |plan: &Plan| run_seed(plan, repetition);
+    let is_selected = |plan: &Plan| args.scenario.is_none_or(|scenario| scenario.is_in(plan));
+    let runner = |plan: &Plan| is_selected(plan).then(|| run_seed(plan, repetition));
+    let mut next = first;
     campaign(seeds, jobs, Plan::draw, runner, |plan, outcome| {
-        run.add(plan, &outcome);
+        next = plan.seed + 1;
+        match outcome {
+            Some(outcome) => run.add(plan, &outcome),
+            None => run.bar.inc(1),
+        }
         goes_on()
     });
     run.bar.finish_and_clear();
@@ -146,7 +150,7 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
         true => outln!("{}", run.totals.summary(run.started.elapsed(), jobs)),
         false => outln!("{}", run.totals.json()),
     }
-    let interrupted = interrupt.release(first + run.totals.seeds);
+    let interrupted = interrupt.release(next);
     let Some(seed) = run.first_failure else {
         return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));
     };

@@ -20,16 +20,16 @@ pub(super) struct SideArgs {
     /// Only the storage engine, on a disk with crashes, power losses, errors and damage.
     #[arg(long)]
     engine: bool,
-    /// Only deployments: StatefulSets, etcd's bootstrap rules, migrations and restored directories.
-    #[arg(long)]
-    deployment: bool,
+    /// Only migrations: directories of release 0.1, and of etcd's restore.
+    #[arg(long, alias = "deployment")]
+    migration: bool,
 }
 
 impl SideArgs {
     /// The selected kind; `None` for all runs of a seed.
     pub fn kind(self) -> Option<SideKind> {
-        let deployment = self.deployment.then_some(SideKind::Deployment);
-        self.engine.then_some(SideKind::Engine).or(deployment)
+        let migration = self.migration.then_some(SideKind::Migration);
+        self.engine.then_some(SideKind::Engine).or(migration)
     }
 }
 
@@ -60,7 +60,7 @@ pub(super) fn run_seeds(
         false => SidePlan::run,
     };
     let run = |plan: &SidePlan| {
-        let has = |name| matches!(plan, SidePlan::Deployment(plan) if plan.scenario() == name);
+        let has = |name| matches!(plan, SidePlan::Migration(plan) if plan.scenario() == name);
         scenario.is_none_or(has).then(|| run(plan))
     };
     campaign(seeds, jobs, draw, run, |plan, outcome| {

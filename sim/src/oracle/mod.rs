@@ -31,6 +31,10 @@
 //! | PRUN | [`pruning`] keeps the configured number, the last good backup, and all that is not the cluster's | at every change of the place |
 //! | REST | [`restores`] lead to the wanted state of the lost cluster, or fail | after every restore |
 //! | QUAR | [`quarantine`]: a replica with a false state is rebuilt | at every start; at the end |
+//! | TURN, STAY, ROLL | pods stop in turn, keep their members, and roll out only what can complete; the simulated Kubernetes checks it | five times a second |
+//! | BOOT | a server refuses a wrong start, and there is no second cluster | at such starts |
+//! | ROT | the damage of an acknowledged entry is noticed, and no other one is lost | in a finale |
+//! | MIGR | [a conversion](sisyphus_sim_core::migration) can be repeated, and yields the known contents | after the run |
 //! | VAL | [`value_integrity`]: no client reads a value that was never written; the only oracle of runs beyond the fault budget | at the end |
 //! | LIVE | liveness: the healed cluster serves and agrees within the plan's bound | at the end |
 //! | ENG | [the storage engine alone](crate::engine) keeps every acknowledged write, and its batches are atomic | after the run |

@@ -48,7 +48,7 @@ pub fn save_side_report(plan: &SidePlan, violation: &Violation, name: &str) -> i
     let file = format!("{}-{name}.json", plan.kind().name());
     let path = save_file(&plan.seed().to_string(), &file, &plan.to_json())?;
     let _ = writeln!(text, "  Reproduce: cargo sim replay {}", path.display());
-    if plan.kind() == SideKind::Deployment {
+    if plan.kind() == SideKind::Migration {
         text += "  Add --log to see what the servers log, or --trace for all events.\n";
     }
     Ok(text)
@@ -79,7 +79,7 @@ fn show_fields(text: &mut String, object: &Value) {
     }
 }
 
-/// Removes the fields that are 0, false, null or empty. The number of a machine, a member or a pod stays.
+/// Removes the fields that are 0, false, null or empty. The number of a member stays.
 fn without_defaults(value: &Value) -> Value {
     let Value::Object(fields) = value else {
         return value.clone();
@@ -89,10 +89,7 @@ fn without_defaults(value: &Value) -> Value {
         is_empty || value.is_null() || *value == false || *value == 0
     };
     let fields = (fields.iter()).map(|(name, value)| (name.clone(), without_defaults(value)));
-    let stays = |(name, value): &(String, Value)| {
-        !is_default(value)
-            || value.is_number() && ["machine", "member", "ordinal"].contains(&name.as_str())
-    };
+    let stays = |(name, value): &(String, Value)| !is_default(value) || name == "member";
     Value::Object(fields.filter(stays).collect())
 }
 
@@ -101,25 +98,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_step_of_a_deployment_has_a_line() {
-        let mut steps = 0;
-        for plan in (0..20).map(|seed| SideKind::Deployment.draw(seed)) {
+    fn every_attempt_of_a_migration_has_a_line() {
+        for plan in (0..20).map(|seed| SideKind::Migration.draw(seed)) {
             let text = show_side(&plan);
-            let lines = text.lines().filter(|line| line.starts_with("steps "));
-            let expected = plan.to_json().matches("after_ms").count();
-            if text.contains("stateful-set") {
-                assert_eq!(lines.count(), expected, "{text}");
-                steps += expected;
-            }
+            let lines = text.lines().filter(|line| line.starts_with("attempts "));
+            let expected = plan.to_json().matches("\"member\"").count();
+            assert!(expected > 0);
+            assert_eq!(lines.count(), expected, "{text}");
         }
-        assert!(steps > 1);
     }
 
     #[test]
-    fn a_step_on_the_first_pod_is_shown() {
-        let step =
-            serde_json::json!({ "after_ms": 0, "what": { "lose-volume": { "ordinal": 0 } } });
-        let text = plain_text(&without_defaults(&step));
-        assert_eq!(text, "what: lose-volume: ordinal: 0");
+    fn an_attempt_of_the_first_member_is_shown() {
+        let attempt = serde_json::json!({ "member": 0, "failed_sync_ppm": 0 });
+        assert_eq!(plain_text(&without_defaults(&attempt)), "member: 0");
     }
 }

@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 89] = [
+pub const PROBES: [&str; 94] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -83,6 +83,11 @@ pub const PROBES: [&str; 89] = [
     "a backup took over an unchanged part",
     "a backup was restored",
     "a cluster began again on empty disks",
+    "a majority of the pods lost its volumes",
+    "a node noticed the damage of an acknowledged entry",
+    "a rival cluster called the founders",
+    "a wrong start was refused",
+    "replicas without a majority raised an alarm",
     "a cluster was restored",
     "a diverged replica was quarantined",
     "a new cluster was forced",

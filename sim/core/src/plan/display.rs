@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use sisyphus::config::Limits;
 
-use super::{Condition, Fault, FaultKind, Plan, Trigger, Until};
+use super::{Condition, Deployment, Fault, FaultKind, Plan, Trigger, Until};
 
 /// Returns the name of a kind of fault, as in a plan's JSON: `power-loss`.
 pub fn kind(what: &FaultKind) -> String {
@@ -59,6 +59,15 @@ pub fn show(plan: &Plan) -> String {
     }
     if plan.shards > 1 {
         line("shards", format!("{}, {} zones", plan.shards, plan.zones));
+    }
+    if plan.deployment != Deployment::Listed {
+        line("deployed", fields(&value(&plan.deployment)));
+    }
+    if plan.edits_lists {
+        line("lists", "edited before some restarts".to_owned());
+    }
+    if let Some(finale) = plan.finale {
+        line("finale", fields(&value(&finale)));
     }
     if let Some(outage) = plan.outage {
         line("outage", plain(&value(&outage)));
@@ -198,9 +207,9 @@ fn fields(object: &Value) -> String {
         return plain(object);
     };
     // The targets come first.
-    let (whom, how): (Vec<_>, Vec<_>) = map
-        .iter()
-        .partition(|(name, _)| ["cut", "shape", "who", "side"].contains(&name.as_str()));
+    let (whom, how): (Vec<_>, Vec<_>) = map.iter().partition(|(name, _)| {
+        ["cut", "shape", "who", "side", "kind", "verb"].contains(&name.as_str())
+    });
     let told = whom.into_iter().rev().chain(how);
     let told: Vec<String> = told
         .filter_map(|(name, value)| field(name, value))
@@ -221,8 +230,9 @@ fn field(name: &str, value: &Value) -> Option<String> {
         (_, Value::Null | Value::Bool(false)) => return None,
         (_, Value::String(text)) if text.is_empty() => return None,
         (_, Value::Bool(true)) => words.clone(),
+        ("ordinal", _) => format!("pod {}", plain(value)),
         (_, Value::Number(n)) if n.as_f64() == Some(0.0) => return None,
-        ("who" | "side" | "shape", value) => plain(value),
+        ("who" | "side" | "shape" | "kind" | "verb", value) => plain(value),
         ("nodes", Value::Array(_)) => plain(value),
         (_, Value::Object(_)) => fields(value),
         (name, _) if name.ends_with("_ppm") => ppm(name.trim_end_matches("_ppm")),

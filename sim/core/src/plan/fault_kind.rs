@@ -5,7 +5,7 @@ use sisyphus::config::Limits;
 
 use super::{
     Corruption, Cut, Direction, DisasterRemedy, DiskModel, FaultTarget, FileKind, LinkModel,
-    RestorePlan, StoreFaults,
+    RestorePlan, SetStep, StoreFaults,
 };
 
 /// A kind of fault with its parameters. The field `who` names the nodes that it strikes.
@@ -138,6 +138,8 @@ pub enum FaultKind {
         /// The node; the first one if there are several.
         who: FaultTarget,
     },
+    /// An operator lists more new nodes than the cluster has, and they bootstrap a second one. The founders restart with that list.
+    RivalCluster,
     /// A value that no client reads changes in the tables of a node, under valid checksums, and the node restarts.
     WrongValue {
         /// The node; the first one if there are several.
@@ -173,6 +175,17 @@ pub enum FaultKind {
     Shrink {
         /// The node; the first one if there are several.
         who: FaultTarget,
+    },
+    /// An operator runs etcd's `member update`, and restarts the node at another port. The fault has no effect during a
+    /// membership change.
+    UpdateMember {
+        /// The node; the first one if there are several.
+        who: FaultTarget,
+    },
+    /// The operator of a StatefulSet takes a step, after the earlier ones.
+    Kubectl {
+        /// The step.
+        step: SetStep,
     },
     /// An operator transfers the leadership to a node.
     Lead {
@@ -294,6 +307,7 @@ impl FaultKind {
             | FaultKind::Resign { who }
             | FaultKind::Replace { who }
             | FaultKind::Shrink { who }
+            | FaultKind::UpdateMember { who }
             | FaultKind::Lead { who }
             | FaultKind::Stop { who }
             | FaultKind::Diverge { who }
@@ -312,6 +326,8 @@ impl FaultKind {
             | FaultKind::Split { .. }
             | FaultKind::CancelSplit
             | FaultKind::Alarm
+            | FaultKind::RivalCluster
+            | FaultKind::Kubectl { .. }
             | FaultKind::Move { .. }
             | FaultKind::Replicas { .. }
             | FaultKind::ObjectStore { .. }

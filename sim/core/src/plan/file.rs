@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 use sisyphus::machine::SHARDS_MAX;
 
 use super::{
-    CLIENTS_MAX, Fault, FaultKind, NODES_MAX, Plan, SPARES, Trigger, VERSION, api::ROLES_MAX,
-    check_ranges,
+    CLIENTS_MAX, Fault, FaultKind, Finale, NODES_MAX, PODS_MAX, Plan, ROT_WRITES_MAX, SPARES,
+    Trigger, VERSION, api::ROLES_MAX, check_ranges, kind,
 };
 
 /// The largest accepted file, in bytes.
@@ -112,6 +112,10 @@ impl Plan {
                 ("node", slots),
                 ("shards", 1..=SHARDS_MAX.into()),
                 ("idle_hours", 0..=IDLE_HOURS_MAX),
+                ("replicas", 1..=PODS_MAX as u64),
+                ("ordinal", 0..=PODS_MAX as u64 - 1),
+                ("writes", 0..=ROT_WRITES_MAX),
+                ("cut_starts", 0..=ROT_WRITES_MAX),
                 ("tick_ms", 1..=PHASE_MS_MAX),
                 ("safety_ms", phase.clone()),
                 ("liveness_ms", phase),
@@ -130,7 +134,33 @@ impl Plan {
                 "`limits.lease_reads` trusts clocks, and there is one that leaps".to_owned(),
             );
         }
+        self.check_deployment()?;
         self.check_faults()
+    }
+
+    /// Checks that the other fields fit the way of deployment and the finale.
+    fn check_deployment(&self) -> Result<(), String> {
+        let has_pods = self.deployment.chart().is_some();
+        let defect = match self.finale {
+            _ if has_pods && self.nodes > PODS_MAX as u64 => {
+                format!(
+                    "`nodes` is {}: a StatefulSet has at most {PODS_MAX} pods",
+                    self.nodes
+                )
+            }
+            _ if has_pods && (self.late_founder || self.beyond) => {
+                "`late_founder` and `beyond` must be false for a StatefulSet".to_owned()
+            }
+            Some(finale) if (finale == Finale::LostVolumes) != has_pods => {
+                "`finale` must be `lost-volumes` for a StatefulSet, and another one otherwise"
+                    .to_owned()
+            }
+            Some(Finale::Divergence | Finale::Rot(_)) if self.shards > 1 => {
+                "`finale` changes the data of the system group: `shards` must be 1".to_owned()
+            }
+            _ => return Ok(()),
+        };
+        Err(defect)
     }
 
     /// Checks that all faults can strike.
@@ -142,6 +172,12 @@ impl Plan {
                 }
                 (_, FaultKind::Wipe { directory, .. }) if !DIRECTORIES.contains(&&**directory) => {
                     format!("what.directory` is {directory:?}: it must be one of {DIRECTORIES:?}")
+                }
+                (_, what) if !self.deployment.permits(what) => {
+                    format!(
+                        "what.kind` is {}: remove it, or choose another `deployment`",
+                        kind(what)
+                    )
                 }
                 _ => continue,
             };

@@ -9,6 +9,7 @@
 //! * [`model`]: the behaviour of disks, links and clients without faults.
 //! * [`api`]: the clients of the whole API.
 //! * [`backups`]: the schedule of backups, restores, and the remedies for disasters.
+//! * [`deployment`]: the way in which servers are started; [`finale`]: a last fault beyond the budget.
 //! * [`generate`]: the generation of a plan from a seed.
 //! * [`script`]: the operations that clients run, and their times, if they are not the whole workload. A shrunk
 //!   plan has one, so that the remaining operations keep their times.
@@ -23,12 +24,14 @@
 
 mod api;
 mod backups;
+mod deployment;
 mod difference;
 mod display;
 mod fault;
 mod fault_kind;
 mod fault_parameters;
 mod file;
+mod finale;
 mod generate;
 mod model;
 mod node_event;
@@ -48,13 +51,18 @@ use sisyphus::{
 
 pub use api::{ApiWorkload, ClientRole};
 pub use backups::{BackupPlan, DisasterRemedy, RestorePlan, RestoreSource, StoreFaults};
+pub use deployment::{
+    ApiOutage, ChartValues, Deployment, GENERATED_SECRET, NO_SECRET, PODS_MAX, PauseKind,
+    PodTemplate, SetStep,
+};
 pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
 pub use fault_kind::FaultKind;
 pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind, PartialOutage};
 pub use file::{from_json, read_plan};
-pub use generate::{OFF_BY_DEFAULT, are_features_enabled, disable_features, enable_features};
+pub use finale::{Finale, LogRot, ROT_WRITES_MAX};
+pub use generate::{are_features_enabled, disable_features, enable_features, off_by_default};
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
 pub use node_event::NodeEvent;
 pub use ranges::{FieldRange, check_ranges};
@@ -94,6 +102,12 @@ pub struct Plan {
     /// The number of zones over which the machines are spread; 0 for none.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: u64,
+    /// The way in which the servers are started.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deployment: Deployment,
+    /// Lets the operator change the list of members in the settings of a node that has data, before some of its starts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub edits_lists: bool,
     /// The limits of the servers.
     pub limits: Limits,
     /// The history of keys that leaders keep; `None` stands for the default, which outlasts every run.
@@ -157,6 +171,9 @@ pub struct Plan {
     /// The time for which the healed cluster is left alone before its last checks, in hours.
     #[serde(default, skip_serializing_if = "is_default")]
     pub idle_hours: u64,
+    /// The fault after the last checks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finale: Option<Finale>,
     /// Enables rare but legal behaviour of servers at some places.
     #[serde(default)]
     pub buggify: bool,
@@ -264,6 +281,16 @@ impl Plan {
             1.. if self.shards > 1 => ShardId(1 + (number - 1) % self.shards),
             _ => ShardId(0),
         }
+    }
+
+    /// Returns the election timeout, in milliseconds.
+    pub fn election_ms(&self) -> u64 {
+        self.limits.tick_ms * u64::from(self.limits.election_ticks)
+    }
+
+    /// Adds a fault that refers to the system group.
+    fn add_fault(&mut self, when: Trigger, what: FaultKind, until: Until) {
+        self.faults.push(Fault::new(when, what, until));
     }
 
     /// Returns true if some clients speak the Redis protocol.

@@ -66,10 +66,12 @@ pub enum NodeEvent {
     ObjectWritten,
     /// The node has deleted a file there.
     ObjectDeleted,
+    /// The controller of the StatefulSet has deleted its pod.
+    PodDeleted,
 }
 
 impl NodeEvent {
-    /// All kinds that occur in runs without backups and without a quarantine.
+    /// All kinds that occur in runs without backups, a quarantine or pods.
     pub const ALL: [NodeEvent; 26] = [
         NodeEvent::Leader,
         NodeEvent::VoteSent,

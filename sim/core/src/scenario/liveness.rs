@@ -81,7 +81,8 @@ impl World {
         // Meanwhile a node may have proposed an entry of its own.
         self.await_agreement(self.deadline()).await?;
         self.check_history(&last)?;
-        counted(self.audit().await)
+        counted(self.audit().await)?;
+        Box::pin(self.run_finale()).await
     }
 
     /// Checks that every node that was not left out takes a write before the deadline.

@@ -7,11 +7,13 @@
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //!    In some runs it then has an [outage](outages), or is [idle](idle_hours).
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
+//! 5. **Finale** ([`finale`]), in some runs: a fault beyond the budget, with a demand of its own.
 //!
-//! [`waiting`] bounds the waits of the last two phases.
+//! [`waiting`] bounds the waits after the faults.
 
 mod audit;
 mod calls;
+mod finale;
 mod idle_hours;
 mod liveness;
 mod outages;

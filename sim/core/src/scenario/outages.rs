@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Consistency, Gateway, RequestContext, SHARD},
-    machine::{Caller, KeyRange, Op, Query, Txn, owner_of, slot_of},
+    machine::{Caller, KeyRange, Op, Query, Refusal, Txn, owner_of, slot_of},
     node::RequestError,
     rng::Rng,
     rpc::proto::etcdserverpb::LeaseGrantRequest,
@@ -36,20 +36,27 @@ const TRANSACTIONS: usize = 20;
 impl World {
     /// Checks the services during the outage of the plan, if all members are intact.
     pub(super) async fn check_outage(self: &Arc<Self>) -> OracleResult {
+        let Some(outage) = self.plan.outage else {
+            return Ok(());
+        };
         let nodes = self.node_ids();
         let rng = &mut draw(self.plan.seed, OUTAGE, 0);
-        match self.plan.outage {
+        match outage {
             _ if !self.may_leave_out_minority(&BTreeSet::from_iter(nodes.clone())) => Ok(()),
-            Some(PartialOutage::Link) if nodes.len() >= 3 => self.check_cut_link(nodes, rng).await,
-            Some(PartialOutage::Shard) if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
+            PartialOutage::Link if nodes.len() >= 3 => self.check_cut_link(nodes, rng).await,
+            PartialOutage::Shard if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
                 self.check_lost_shard(&nodes, rng).await
             }
-            _ => Ok(()),
+            PartialOutage::Link | PartialOutage::Shard => Ok(()),
         }
     }
 
     /// Checks writes to every shard, lists and watches, at each node that reaches the leader of the system group.
-    async fn check_cut_link(&self, mut nodes: Vec<NodeId>, rng: &mut Rng) -> OracleResult {
+    async fn check_cut_link(
+        self: &Arc<Self>,
+        mut nodes: Vec<NodeId>,
+        rng: &mut Rng,
+    ) -> OracleResult {
         let ends = [(); 2].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
         let links = [(ends[0], ends[1]), (ends[1], ends[0])];
         links.iter().for_each(|(from, to)| self.net.cut(*from, *to));
@@ -73,7 +80,7 @@ impl World {
         Ok(())
     }
 
-    async fn check_all_keys(&self, node: NodeId, outage: &str) -> OracleResult {
+    async fn check_all_keys(self: &Arc<Self>, node: NodeId, outage: &str) -> OracleResult {
         for shard in (1..=self.plan.shards).map(ShardId) {
             self.owe_write(node, &[shard], outage).await?;
         }
@@ -115,15 +122,20 @@ impl World {
 
     /// Waits until the cluster has noticed an outage.
     async fn begin_outage(&self, outage: &str) {
-        let detail = || serde_json::json!({ "text": outage });
-        self.note(crate::trace::EventSource::World, "outage", &[], detail);
-        let limits = &self.plan.limits;
-        let election_ms = limits.tick_ms * u64::from(limits.election_ticks);
-        sleep(Duration::from_millis(SETTLING_TIMEOUTS * election_ms)).await;
+        self.tell("outage", || outage.to_owned());
+        sleep(Duration::from_millis(
+            SETTLING_TIMEOUTS * self.plan.election_ms(),
+        ))
+        .await;
     }
 
     /// Checks that `node` takes a transaction with a key of each of these shards.
-    async fn owe_write(&self, node: NodeId, shards: &[ShardId], outage: &str) -> OracleResult {
+    async fn owe_write(
+        self: &Arc<Self>,
+        node: NodeId,
+        shards: &[ShardId],
+        outage: &str,
+    ) -> OracleResult {
         let put = |shard: &ShardId| Op::put(self.key_in(*shard), "written".into());
         let txn = Txn {
             success: shards.iter().map(put).collect(),
@@ -138,9 +150,9 @@ impl World {
         self.owe(node, &what, write).await
     }
 
-    /// Repeats a request at `node` until it is executed, or refused for what it is.
+    /// Repeats a request at `node` until it is executed.
     async fn owe<F>(
-        &self,
+        self: &Arc<Self>,
         node: NodeId,
         what: &str,
         request: impl Fn(Gateway, RequestContext) -> F,
@@ -151,7 +163,11 @@ impl World {
         let deadline = self.deadline();
         loop {
             let error = match self.ask_gateway(node, REQUEST_TIMEOUT, &request).await {
-                Some(Ok(()) | Err(RequestError::Refused(_))) => return Ok(()),
+                Some(Ok(())) => return Ok(()),
+                Some(Err(error @ RequestError::Refused(Refusal::NoSpace))) => {
+                    self.end_alarm(node).await;
+                    error.to_string()
+                }
                 Some(Err(error)) => error.to_string(),
                 None => "no response".to_owned(),
             };

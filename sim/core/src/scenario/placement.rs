@@ -14,6 +14,7 @@ use crate::{
     draw::{Stream, draw},
     oracle::OracleResult,
     plan::FaultKind,
+    stored_state::store_dir,
     world::World,
 };
 
@@ -95,7 +96,30 @@ impl World {
         let has_no_keys = |status: &Status| status.shards[0].lsm.table_entries == 0;
         let what = "the system group keeps the keys from before the split";
         self.await_shards(what, || self.statuses().iter().all(has_no_keys))
-            .await
+            .await?;
+        let what = "the memtables of a node exceed its limit for one";
+        self.await_shards(what, || {
+            self.statuses().iter().all(|it| self.memtables_fit(it))
+        })
+        .await?;
+        let what = "a node keeps files of a replica that it has removed";
+        self.await_shards(what, || {
+            !self.statuses().iter().any(|it| self.has_stale_files(it))
+        })
+        .await
+    }
+
+    /// Returns true if the memtables of a node's replicas together are no larger than its limit.
+    fn memtables_fit(&self, status: &Status) -> bool {
+        let bytes: u64 = status.shards.iter().map(|it| it.lsm.memtable_bytes).sum();
+        bytes <= self.limits(status.node).memtable_bytes as u64
+    }
+
+    /// Returns true if a node has files of a data shard without running its replica.
+    fn has_stale_files(&self, status: &Status) -> bool {
+        let runs = |shard| status.shards.iter().any(|replica| replica.shard == shard);
+        let has_files = |shard| self.drive(status.node).usage(&store_dir(shard)).files > 0;
+        (self.data_shards().into_iter()).any(|shard| !runs(shard) && has_files(shard))
     }
 
     /// Waits for a state, during which the members may be replaced. Errors: `what` is still so at the deadline.

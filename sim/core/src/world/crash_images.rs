@@ -39,10 +39,13 @@ impl World {
     /// Takes images that the drive of `node` might hold after a power loss at this moment. A damaged or emptied
     /// drive is left out, because its contents are not determined.
     pub(super) fn take_crash_images(&self, node: NodeId) {
-        let drive = &self.drives[&node];
-        let is_leaving = self.fleet.lock().leaving.contains(&node);
+        if self.plan.images == 0 || self.is_beyond() {
+            return;
+        }
+        let drive = self.drive(node);
+        let is_leaving = self.fleet.lock().leaving.contains(&node) || self.is_removed_pod(node);
         let is_determined = drive.damaged().is_empty() && !is_leaving && self.diverged().is_none();
-        if self.plan.images == 0 || self.plan.beyond || !is_determined {
+        if !is_determined {
             return;
         }
         // A restored drive has contents that no event has reported before the first start.

@@ -32,8 +32,9 @@ impl World {
         self.nemesis.await_return(node, self.now_us());
     }
 
-    fn wipe(&self, node: NodeId) {
-        self.drives[&node].wipe();
+    /// Empties the disk of `node`, which is down.
+    pub(super) fn wipe(&self, node: NodeId) {
+        self.drive(node).wipe();
         self.forget_promises(node);
         let detail = || json!({ "text": format!("the disk of {node} is wiped") });
         self.note(EventSource::World, "disk-wiped", &[node.0], detail);
@@ -57,9 +58,7 @@ impl World {
     /// Empties the disk of `node` once more, and starts it.
     pub(super) fn empty_again(&self, node: NodeId) {
         if self.is_present(node) && self.is_returning(node) {
-            self.hold_down(node);
-            self.wipe(node);
-            self.release(node);
+            self.restart_after(node, || self.wipe(node));
         }
     }
 

@@ -1,4 +1,4 @@
-//! The machines of a run: the node on each of them, and the configuration that it starts with.
+//! The machines of a run: the node on each of them, and what it was launched with.
 //!
 //! * A *machine* keeps its name and address, whatever happens to its disk. It is named after its first node.
 //! * A *node* is a member of the cluster. It lives on one machine.
@@ -8,24 +8,29 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    path::PathBuf,
 };
 
 use serde_json::json;
 use sisyphus::{
     client::{ClientSecurity, Login},
     cluster::Roster,
-    config::{Advertise, Config, InitialMember, Limits, Listen, Tls},
+    config::{InitialMember, Limits},
     gateway::SHARD,
     machine::ROOT,
     types::NodeId,
 };
 
 use super::World;
-use crate::{api::ROOT_PASSWORD, oracle::Violation, trace::EventSource};
+use crate::{
+    api::ROOT_PASSWORD,
+    disk::Drive,
+    plan::{Plan, SPARES},
+    server::PeerList,
+    trace::EventSource,
+};
 
-/// The name of every simulated cluster.
-const CLUSTER: &str = "simulated";
+/// The port of all machines for clients.
+pub(super) const CLIENT_PORT: u16 = 2_379;
 
 /// The launch parameters of a node, besides its limits.
 #[derive(Clone, Debug, Default)]
@@ -34,14 +39,16 @@ pub(super) struct LaunchSpec {
     pub name: String,
     /// The addresses of members that it asks to be added; empty for a founder that is not late.
     pub join: Vec<String>,
+    /// The list that etcd's `member add` has printed for it.
+    pub peers: Option<PeerList>,
 }
 
 impl LaunchSpec {
-    /// The parameters of a founder.
-    pub fn founder(node: NodeId) -> Self {
+    /// The parameters of a node that is told of no other one.
+    pub fn named(name: String) -> Self {
         LaunchSpec {
-            name: node.to_string(),
-            join: Vec::new(),
+            name,
+            ..LaunchSpec::default()
         }
     }
 }
@@ -63,6 +70,8 @@ pub(super) struct Fleet {
     pub moves: BTreeMap<NodeId, u16>,
     /// The only node of the run at whose address something else may answer, and true while it does.
     pub impersonated: Option<(NodeId, bool)>,
+    /// The nodes of a rival cluster, which the configurations of the founders list.
+    pub rivals: Vec<InitialMember>,
     /// Spare machines in use.
     pub spares_taken: u64,
     /// Set while a membership change is in progress.
@@ -79,9 +88,14 @@ impl Fleet {
     }
 }
 
+/// Returns the machines of the founders, and the spare ones.
+pub(super) fn machine_ids(plan: &Plan) -> impl Iterator<Item = NodeId> + Clone + use<> {
+    (1..=plan.nodes + SPARES).map(NodeId)
+}
+
 /// Returns the address of a machine.
 pub(super) fn address_of(machine: NodeId) -> SocketAddr {
-    SocketAddr::from(([10, 0, 0, machine.0 as u8], 9_000))
+    SocketAddr::from(([10, 0, 0, machine.0 as u8], CLIENT_PORT))
 }
 
 /// Returns whether `node` votes and no membership change is in progress.
@@ -119,6 +133,17 @@ impl World {
         fleet.occupants.get(&machine).copied().unwrap_or(machine)
     }
 
+    /// Returns the node that is on the machine of `node` now.
+    pub(super) fn successor(&self, node: NodeId) -> NodeId {
+        self.occupant(self.with_node(node, |state| state.machine))
+    }
+
+    /// Returns the drive in the machine of `node`.
+    pub(crate) fn drive(&self, node: NodeId) -> &Drive {
+        let machine = self.nodes.lock().get(&node).map(|state| state.machine);
+        &self.drives[&machine.unwrap_or(node)]
+    }
+
     /// Returns the address at which clients reach `node`.
     pub(crate) fn address(&self, node: NodeId) -> SocketAddr {
         address_of(self.with_node(node, |state| state.machine))
@@ -136,13 +161,7 @@ impl World {
         zone.map_or_else(String::new, |zone| format!("zone-{zone}"))
     }
 
-    /// Returns the present address of a machine for peers. `name` is that of its first node.
-    fn peer_address(&self, machine: NodeId, name: &str) -> String {
-        let moves = self.fleet.lock().moves.get(&machine).copied();
-        format!("{name}:{}", 1 + moves.unwrap_or(0))
-    }
-
-    /// Gives another address for peers to the machine of `node`, which is down.
+    /// Gives another address for peers to the machine of `node`, from its next start on.
     pub(super) fn relocate(&self, node: NodeId) {
         let machine = self.with_node(node, |state| state.machine);
         *self.fleet.lock().moves.entry(machine).or_default() += 1;
@@ -154,17 +173,6 @@ impl World {
         self.fleet.lock().moves.contains_key(&machine)
     }
 
-    /// Returns the entry of a founder in a configuration that is written now.
-    fn founder(&self, node: NodeId) -> InitialMember {
-        let LaunchSpec { name, .. } = LaunchSpec::founder(node);
-        InitialMember {
-            id: node,
-            peer: self.peer_address(node, &name),
-            client: address_of(node).to_string(),
-            name,
-        }
-    }
-
     /// Returns the addresses of all other nodes, for a node that joins them.
     pub(super) fn addresses_for(&self, node: NodeId) -> Vec<String> {
         let nodes = self.node_ids().into_iter();
@@ -174,6 +182,9 @@ impl World {
 
     /// Returns whether a membership change is in progress or due.
     pub(crate) fn is_changing_members(&self) -> bool {
+        if self.is_set_changing() {
+            return true;
+        }
         let fleet = self.fleet.lock();
         let is_unusable = |node: &NodeId| self.with_node(*node, |state| state.unusable);
         fleet.is_changing || fleet.slots.values().any(is_unusable)
@@ -182,14 +193,27 @@ impl World {
     /// Returns the membership as each running server knows it.
     pub(crate) fn rosters(&self) -> Vec<Roster> {
         let nodes = self.node_ids().into_iter();
-        let servers = nodes.filter_map(|node| self.server(node));
-        let rosters = servers.filter_map(|server| server.roster(SHARD).ok());
-        rosters.map(|roster| roster.borrow().clone()).collect()
+        nodes.filter_map(|node| self.roster_at(node)).collect()
+    }
+
+    /// Returns the membership as `node` knows it; `None` until it serves.
+    pub(super) fn roster_at(&self, node: NodeId) -> Option<Roster> {
+        let roster = self.server(node)?.roster(SHARD).ok()?;
+        Some(roster.borrow().clone())
+    }
+
+    /// Returns the membership after the last entry that any node has executed; an empty one before the first.
+    pub(super) fn agreed_roster(&self) -> Roster {
+        self.group(SHARD, |group| Roster {
+            membership: group.membership.clone(),
+            members: group.members.clone(),
+            ..Roster::default()
+        })
     }
 
     /// Returns the voters, or `None` while the membership is changing.
     pub(crate) fn settled_voters(&self) -> Option<BTreeSet<NodeId>> {
-        if self.fleet.lock().is_changing {
+        if self.fleet.lock().is_changing || self.is_set_changing() {
             return None;
         }
         let rosters = self.rosters().into_iter();
@@ -200,14 +224,14 @@ impl World {
     }
 
     /// Returns the limits that `node` runs with.
-    pub(super) fn limits(&self, node: NodeId) -> Limits {
+    pub(crate) fn limits(&self, node: NodeId) -> Limits {
         let own = self.with_node(node, |state| state.limits.clone());
         own.unwrap_or_else(|| self.plan.limits.clone())
     }
 
-    /// Returns the id of the cluster.
-    pub(crate) fn cluster_id(&self) -> u64 {
-        self.config(self.node_ids()[0]).cluster_id()
+    /// Gives other limits to the next processes of `node`.
+    pub(crate) fn set_limits(&self, node: NodeId, limits: Limits) {
+        self.with_node(node, |state| state.limits = Some(limits));
     }
 
     /// Returns the means of a client that logs in as the administrator, if there are users.
@@ -222,55 +246,9 @@ impl World {
         }
     }
 
-    /// Returns the configuration that `node` starts with.
-    pub(super) fn config(&self, node: NodeId) -> Config {
-        let (machine, launch) = self.with_node(node, |state| (state.machine, state.launch.clone()));
-        self.config_on(machine, launch, self.limits(node))
-    }
-
-    /// Returns the configuration with which a founder starts for the first time.
-    pub(super) fn founder_config(&self, node: NodeId) -> Config {
-        self.config_on(node, LaunchSpec::founder(node), self.plan.limits.clone())
-    }
-
-    fn config_on(&self, machine: NodeId, launch: LaunchSpec, limits: Limits) -> Config {
-        let LaunchSpec { name, join } = launch;
-        let is_founder = join.is_empty();
-        let is_late = self.plan.is_late_founder(machine);
-        let founders = self.plan.node_ids().filter(|_| is_founder || is_late);
-        let founders = founders.map(|node| self.founder(node));
-        Config {
-            cluster: CLUSTER.to_owned(),
-            node: if is_founder { machine } else { NodeId(0) },
-            advertise: Some(Advertise {
-                peer: self.peer_address(machine, &name),
-                client: address_of(machine).to_string(),
-            }),
-            data_dir: PathBuf::from(&name),
-            name: Some(name),
-            join,
-            log: String::new(),
-            listen: Listen::default(),
-            tls: Tls::default(),
-            auth: self.plan.api.auth(),
-            cluster_secret_file: None,
-            stateful_set: None,
-            join_user_file: None,
-            members: founders.collect(),
-            backup: self.backup_schedule(),
-            history: self.plan.history.unwrap_or_default(),
-            limits,
-        }
-    }
-
     /// Gives the machine and the running process of `old` to the node `new`: the process has learned that this
-    /// is its id. Returns false if the run has no drive for that id.
-    pub(super) fn hand_over(&self, old: NodeId, new: NodeId) -> bool {
-        if !self.drives.contains_key(&new) {
-            let what = format!("{old} returned with the id {new}, for which there is no machine");
-            self.report(Violation::new("LIVE", what));
-            return false;
-        }
+    /// is its id.
+    pub(super) fn hand_over(&self, old: NodeId, new: NodeId) {
         let state = self.with_node(old, super::processes::ManagedNode::hand_over);
         let machine = state.machine;
         self.nodes.lock().insert(new, state);
@@ -287,6 +265,5 @@ impl World {
             &[old.0, new.0],
             || json!({ "text": format!("{new} replaces {old}") }),
         );
-        true
     }
 }

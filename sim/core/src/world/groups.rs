@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
+    cluster::Members,
+    machine::Machine,
     node::Event,
     raft::Membership,
     types::{Index, NodeId, Term},
@@ -20,9 +22,9 @@ pub(crate) struct GroupRecord {
     /// The highest index that any replica has executed, and the members after it.
     pub executed: Index,
     pub membership: Membership,
-    /// The cluster version after it, and whether it has data shards.
-    pub version: u32,
-    pub is_split: bool,
+    pub members: Members,
+    /// The last entry that each replica has applied, and the hash of its state then.
+    pub states: BTreeMap<NodeId, (Index, u64)>,
     /// The nodes that have started a replica, and have not begun to remove it. Each has the last entry of the state that it
     /// has started with, or has installed.
     pub holders: BTreeMap<NodeId, Index>,
@@ -35,12 +37,24 @@ impl GroupRecord {
             Event::Restored { applied: at, .. } | Event::Installed { at, .. } => {
                 self.holders.insert(node, at.index);
             }
+            Event::Applied { at, hash, .. } => {
+                self.states.insert(node, (at.index, hash));
+            }
             Event::Committed { index } => self.committed = self.committed.max(index),
             Event::Leader { term } if Some((term, node)) > self.leader => {
                 let before = self.leader.replace((term, node)).map(|(_, before)| before);
                 self.former_leader = before.filter(|it| *it != node).or(self.former_leader);
             }
             _ => {}
+        }
+    }
+
+    /// Records the state after an entry that no other replica has executed yet.
+    pub fn record_execution(&mut self, after: &Machine) {
+        self.executed = after.applied().index;
+        if self.membership != *after.membership() || self.members != *after.members() {
+            self.membership = after.membership().clone();
+            self.members = after.members().clone();
         }
     }
 

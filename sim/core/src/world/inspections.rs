@@ -135,7 +135,7 @@ impl World {
         match part {
             DiskPart::Log => self.take_crash_images(node),
             DiskPart::Store if self.is_sound(node) => {
-                let drive = self.drives[&node].image(STORE_IMAGE);
+                let drive = self.drive(node).image(STORE_IMAGE);
                 self.store_images
                     .lock()
                     .push(StoreImage { node, shard, drive });
@@ -146,8 +146,11 @@ impl World {
 
     /// Inspects all nodes until the run ends. Runs on a machine that never fails.
     pub(super) async fn inspect_periodically(self: Arc<Self>) {
-        while !self.has_failed() && !self.plan.beyond {
+        loop {
             tokio::time::sleep(Duration::from_millis(INTERVAL_MS)).await;
+            if self.has_failed() || self.is_beyond() {
+                return;
+            }
             if let Err(violation) = self.inspect().await {
                 self.report(violation);
             }
@@ -179,7 +182,7 @@ impl World {
     fn resources(&self, server: &Node, replica: &ShardStatus) -> Resources {
         let node = server.id();
         let shard = replica.shard;
-        let drive = &self.drives[&node];
+        let drive = self.drive(node);
         let tables = replica.lsm.num_sstables;
         let mut inspected = self.inspected_tables.lock();
         let most = inspected.entry((node, shard)).or_default();
@@ -208,7 +211,7 @@ impl World {
         let shards = self.shards_on(node);
         self.stop(node);
         for shard in shards {
-            self.verify_files(node, shard, &self.drives[&node], "in the end")
+            self.verify_files(node, shard, self.drive(node), "in the end")
                 .await?;
         }
         Ok(())

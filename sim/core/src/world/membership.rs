@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 use sisyphus::{
-    cluster::{AdminCommand, Member, Roster},
+    cluster::{AdminCommand, Roster},
     gateway::{Gateway, SHARD},
     node::RequestError,
     types::{Endpoint, NodeId},
@@ -59,13 +59,7 @@ impl World {
     /// Puts a node on a new machine in the place of `old`, after [`World::try_lose`]. Runs on a machine that
     /// never fails.
     pub(super) async fn replace(self: Arc<Self>, old: NodeId) {
-        let name = format!("replacement-of-{old}");
-        let order = AdminCommand::Replace {
-            old,
-            name: name.clone(),
-            peer: peer_url(&name),
-        };
-        let Some(new) = self.create_member(&order, &name).await else {
+        let Some((new, launch)) = Box::pin(self.request_replacement(old)).await else {
             return;
         };
         {
@@ -80,7 +74,7 @@ impl World {
             &[old.0, new.0],
             || json!({ "text": format!("{new} replaces {old}") }),
         );
-        self.start_member(new, name).await;
+        self.start_member(new, launch).await;
         self.fleet.lock().leaving.remove(&old);
     }
 
@@ -90,24 +84,55 @@ impl World {
             return;
         }
         let name = format!("new-at-{}", self.now_us());
-        let order = AdminCommand::Add {
-            name: name.clone(),
-            peer: peer_url(&name),
-            learner: false,
-        };
-        let Some(new) = self.create_member(&order, &name).await else {
+        let Some((new, launch)) = Box::pin(self.request_addition(name)).await else {
             return;
         };
         self.fleet.lock().slots.insert(new.0, new);
         let detail = || json!({ "text": format!("{new} is added") });
         self.note(EventSource::World, "member-added", &[new.0], detail);
-        self.start_member(new, name).await;
+        self.start_member(new, launch).await;
+    }
+
+    /// Requests a member in the place of `old`. Returns its id and its launch, or `None` if the run has no machine for it.
+    async fn request_replacement(self: &Arc<Self>, old: NodeId) -> Option<(NodeId, LaunchSpec)> {
+        if self.has_etcd_flags() {
+            return self.replace_by_url(old).await;
+        }
+        let name = format!("replacement-of-{old}");
+        let order = AdminCommand::Replace {
+            old,
+            name: name.clone(),
+            peer: peer_url(&name),
+        };
+        Some((
+            self.create_member(&order, &name).await?,
+            LaunchSpec::named(name),
+        ))
+    }
+
+    /// Does the same for a further member.
+    async fn request_addition(self: &Arc<Self>, name: String) -> Option<(NodeId, LaunchSpec)> {
+        if self.has_etcd_flags() {
+            return self.add_by_url(name).await;
+        }
+        let order = AdminCommand::Add {
+            name: name.clone(),
+            peer: peer_url(&name),
+            learner: false,
+        };
+        Some((
+            self.create_member(&order, &name).await?,
+            LaunchSpec::named(name),
+        ))
     }
 
     /// Starts a new member, and waits until it votes.
-    async fn start_member(self: &Arc<Self>, new: NodeId, name: String) {
+    async fn start_member(self: &Arc<Self>, new: NodeId, launch: LaunchSpec) {
         let join = self.addresses_for(new);
-        server::start(self, new, LaunchSpec { name, join });
+        server::start(self, new, LaunchSpec { join, ..launch });
+        if self.has_etcd_flags() {
+            self.insist_on(&AdminCommand::Promote(new)).await;
+        }
         // If a reply was lost, the node has joined a second time, in its own place.
         self.wait_for(|roster| votes(roster, self.occupant(new)))
             .await;
@@ -120,6 +145,7 @@ impl World {
             return;
         }
         self.fleet.lock().leaving.insert(node);
+        let is_known = self.is_known_everywhere(node);
         let order = AdminCommand::Remove(node);
         self.insist_on(&order).await;
         self.fleet.lock().slots.retain(|_, id| *id != node);
@@ -128,6 +154,9 @@ impl World {
         let lingers = draw(self.plan.seed, LINGERS, node.0).chance(0.5);
         if !lingers {
             self.hold_down(node);
+        }
+        if self.has_etcd_flags() && is_known {
+            Box::pin(self.start_removed_wrongly(node)).await;
         }
         let mut fleet = self.fleet.lock();
         if lingers {
@@ -142,8 +171,7 @@ impl World {
         let lingering = self.fleet.lock().lingering.clone();
         for node in lingering {
             if draw(self.plan.seed, WAKES, node.0).chance(0.5) {
-                self.hold_down(node);
-                self.release(node);
+                self.restart_after(node, || {});
             }
         }
     }
@@ -192,10 +220,10 @@ impl World {
     }
 
     /// Requests a new member. Returns its id, or `None` if the run has no machine for that id.
-    async fn create_member(&self, order: &AdminCommand, name: &str) -> Option<NodeId> {
+    pub(super) async fn create_member(&self, order: &AdminCommand, name: &str) -> Option<NodeId> {
         self.insist_on(order).await;
-        let rosters = self.rosters();
-        let new = rosters.iter().find_map(|roster| named(roster, name))?.id;
+        let (url, members) = (peer_url(name), self.agreed_roster().members);
+        let new = members.iter().find(|it| it.peer.as_ref() == Some(&url))?.id;
         if !self.drives.contains_key(&new) {
             let what =
                 format!("the member {name:?} got the id {new}, for which there is no machine");
@@ -205,22 +233,17 @@ impl World {
         Some(new)
     }
 
-    /// Repeats an admin command until some server knows that it was carried out.
-    async fn insist_on(&self, order: &AdminCommand) {
+    /// Repeats an admin command until some server has carried it out.
+    pub(super) async fn insist_on(&self, order: &AdminCommand) {
+        let is_carried_out = || order.is_fulfilled(&self.agreed_roster());
         for attempt in 0_usize.. {
             // The reply to an earlier attempt may have been lost.
-            let rosters = self.rosters();
-            if rosters.iter().any(|roster| order.is_fulfilled(roster)) {
+            if is_carried_out() {
                 return;
             }
             let nodes = self.node_ids();
             let result = self.send_command(nodes[attempt % nodes.len()], order).await;
             // Only this attempt can have carried it out.
-            let is_carried_out = || {
-                self.rosters()
-                    .iter()
-                    .any(|roster| order.is_fulfilled(roster))
-            };
             if attempt == 0
                 && let Some(Err(RequestError::Admin(error))) = result
                 && is_carried_out()
@@ -258,11 +281,7 @@ impl World {
     }
 }
 
-fn named<'a>(roster: &'a Roster, name: &str) -> Option<&'a Member> {
-    roster.members.iter().find(|member| member.name == name)
-}
-
-/// Returns the peer URL of the node `name`. The simulated network does not use it.
-fn peer_url(name: &str) -> Endpoint {
+/// Returns the first peer URL of the node `name`.
+pub(super) fn peer_url(name: &str) -> Endpoint {
     format!("{name}:1").parse().expect("a valid server name")
 }

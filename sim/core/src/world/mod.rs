@@ -15,9 +15,11 @@
 //! * [`nemesis`] injects faults and ends them. A fault that waits for an event strikes *within* that event: the
 //!   node is dead before it runs on.
 //! * [`failure_policy`] decides which faults may destroy data, and which failures of a server are allowed.
-//! * [`fleet`]: the machines, the node on each, and how it is launched.
+//! * [`fleet`]: the machines, and the node on each; [`command_lines`]: its settings.
+//! * [`kubernetes`], [`etcd_flags`]: the other ways of deployment, with their operators and oracles.
 //! * [`processes`] stops and starts processes; [`server`] is the process itself; [`peer_links`] filters frames
-//!   between peers, whose addresses may change; [`strangers`] imitate peers; [`outsiders`] are clones and foreign clusters.
+//!   between peers, whose addresses may change; [`peer_ports`] list the members;
+//!   [`strangers`] imitate peers; [`outsiders`] are clones and foreign clusters.
 //! * [`membership`] adds, removes and replaces members; [`disk_loss`] empties a disk and waits for the node's return.
 //! * [`shards`]: the operators who split the cluster and place its replicas; [`groups`]: what is known of each Raft group.
 //! * [`inspections`] check the resources and the disks of nodes while they run; [`crash_images`] recovers disk
@@ -36,19 +38,23 @@ mod api_client;
 mod api_handler;
 mod backups;
 pub(crate) mod client_link;
+mod command_lines;
 mod crash_images;
 mod disasters;
 mod disk_loss;
+mod etcd_flags;
 mod failure_policy;
 mod fleet;
 mod groups;
 pub(crate) mod inspections;
+mod kubernetes;
 mod membership;
 mod monitor;
 mod nemesis;
 mod outcome;
 mod outsiders;
 mod peer_links;
+mod peer_ports;
 mod processes;
 mod redis;
 mod server;
@@ -75,19 +81,24 @@ use sisyphus_checker::history::Recorder;
 
 pub(crate) use self::{
     api_client::{ApiClient, ApiState},
+    disasters::WHOLE_CLUSTER,
     redis::StringClient,
     shards::NO_FAULT,
 };
 use self::{
-    fleet::Fleet, inspections::StoreImage, monitor::Monitor, nemesis::Nemesis,
-    processes::ManagedNode, triggers::StateTriggers,
+    fleet::{Fleet, machine_ids},
+    inspections::StoreImage,
+    monitor::Monitor,
+    nemesis::Nemesis,
+    processes::ManagedNode,
+    triggers::StateTriggers,
 };
 use crate::{
     disk::Drive,
     draw::Seed,
     net::SimNet,
     oracle::{Oracles, Violation},
-    plan::{Plan, SPARES},
+    plan::Plan,
     trace::EventSource,
 };
 
@@ -108,6 +119,7 @@ pub(crate) struct World {
     started: Duration,
     pub net: SimNet,
     pub recorder: Recorder,
+    /// The drives by machine.
     drives: BTreeMap<NodeId, Drive>,
     monitor: Mutex<Monitor>,
     nodes: Mutex<BTreeMap<NodeId, ManagedNode>>,
@@ -128,6 +140,7 @@ pub(crate) struct World {
     shards: Mutex<shards::ShardOperators>,
     backups: Mutex<backups::Backups>,
     disasters: disasters::Disasters,
+    kubernetes: kubernetes::Kubernetes,
     bursts: Mutex<Bursts>,
     /// Simulated machines other than servers: they never fail, and are stopped at the end.
     helpers: Mutex<Vec<SimNode>>,
@@ -174,7 +187,10 @@ impl World {
                 clock,
                 net: SimNet::new(seed.clone(), plan.link),
                 recorder: earlier.map_or_else(Recorder::in_memory, |world| world.recorder.clone()),
-                drives: (1..=plan.nodes + SPARES).map(NodeId).map(drive).collect(),
+                drives: machine_ids(&plan)
+                    .chain(kubernetes::later_machines(&plan))
+                    .map(drive)
+                    .collect(),
                 fleet: Mutex::new(Fleet::founders(plan.node_ids())),
                 monitor: Mutex::new(Monitor::new(&plan, notes.lines.clone(), oracles)),
                 nodes: Mutex::default(),
@@ -183,6 +199,7 @@ impl World {
                 shards: Mutex::default(),
                 backups: Mutex::default(),
                 disasters: disasters::Disasters::default(),
+                kubernetes: kubernetes::Kubernetes::default(),
                 bursts: Mutex::default(),
                 burst_client,
                 helpers: Mutex::default(),
@@ -199,7 +216,10 @@ impl World {
 
     /// Starts the servers, and the tasks that deliver frames, inject faults and inspect nodes.
     pub(crate) fn start(self: &Arc<Self>) {
-        server::start_founders(self);
+        match self.plan.deployment.chart() {
+            Some(_) => self.start_kubernetes(),
+            None => server::start_founders(self),
+        }
         self.start_background();
     }
 
@@ -213,6 +233,11 @@ impl World {
     /// Returns the microseconds since the run began.
     pub fn now_us(&self) -> u64 {
         (self.clock.elapsed() - self.started).as_micros() as u64
+    }
+
+    /// Returns the same in milliseconds.
+    pub fn now_ms(&self) -> u64 {
+        self.now_us() / 1_000
     }
 
     /// Skips so much time, as if all machines were suspended.
@@ -236,6 +261,12 @@ impl World {
             .note(now, source, kind, numbers, detail);
     }
 
+    /// Records an event of the world that a sentence describes.
+    pub fn tell(&self, kind: &str, text: impl FnOnce() -> String) {
+        let detail = || serde_json::json!({ "text": text() });
+        self.note(EventSource::World, kind, &[], detail);
+    }
+
     /// Reports a violation; the first one is the run's verdict.
     pub fn report(&self, violation: Violation) {
         let now = self.now_us();
@@ -249,7 +280,7 @@ impl World {
 
     /// Records the start of a client's operation.
     pub fn begin(&self, client: u64, operation: u64) {
-        let at_ms = self.now_us() / 1_000;
+        let at_ms = self.now_ms();
         self.notes.record.lock().begun.push(OperationStart {
             client,
             operation,

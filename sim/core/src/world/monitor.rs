@@ -35,7 +35,7 @@ use crate::{
         exchange::{Exchange, NodeProgress},
         executions::Execution,
     },
-    plan::{Fault, FaultKind, Plan},
+    plan::{Fault, FaultKind, NodeEvent, Plan},
     rare,
     trace::{EventSource, Journal, Lines, ReplicaEvent, describe_difference},
 };
@@ -66,6 +66,8 @@ pub(crate) struct Monitor {
     seed: u64,
     /// The Raft groups that have had a replica.
     pub groups: BTreeMap<ShardId, GroupRecord>,
+    /// The transitions that a cluster passes once, and that this one has passed.
+    passed: BTreeSet<StateTransition>,
     /// Faults may destroy more than the cluster tolerates, so the oracles see neither events nor replies.
     beyond: bool,
     /// One of those faults is a rollback, after which a second history may begin.
@@ -87,6 +89,7 @@ impl Monitor {
             sampler: Sampler::new(plan.closely),
             seed: plan.seed,
             groups: BTreeMap::new(),
+            passed: BTreeSet::new(),
             beyond: plan.beyond,
             may_fork: plan.beyond && plan.faults.iter().any(is_rollback),
         }
@@ -242,16 +245,17 @@ impl Observer for ProcessObserver {
             return;
         }
         let execution = Execution::new(shard, data, outcome, after);
-        group.executed = execution.at.index;
-        group.membership.clone_from(&execution.membership);
-        let is_split = execution.shards.is_some();
-        let was_split = std::mem::replace(&mut group.is_split, is_split);
-        let version = std::mem::replace(&mut group.version, after.version());
-        if is_split && !was_split {
-            monitor.passes(StateTransition::Split, execution.at.index);
-        }
-        if shard == SHARD && version < TEST_VERSION && after.version() == TEST_VERSION {
-            monitor.passes(StateTransition::Upgrade, execution.at.index);
+        group.record_execution(after);
+        if shard == SHARD {
+            let reached = [
+                (StateTransition::Split, execution.shards.is_some()),
+                (StateTransition::Upgrade, after.version() == TEST_VERSION),
+            ];
+            for (transition, is_reached) in reached {
+                if is_reached && monitor.passed.insert(transition) {
+                    monitor.passes(transition, execution.at.index);
+                }
+            }
         }
         let now_us = world.now_us();
         monitor.check(now_us, |oracles| oracles.executed(now_us, execution));
@@ -316,13 +320,13 @@ impl Observer for ProcessObserver {
     }
 }
 
-/// The hook of a node's disk. A process that has ended does not reach the disk, so it causes no event.
-pub(super) fn disk_hook(world: Weak<World>, node: NodeId) -> Hook {
+/// The hook of a machine's disk. A process that has ended does not reach the disk, so it causes no event.
+pub(super) fn disk_hook(world: Weak<World>, machine: NodeId) -> Hook {
     Arc::new(move |event, path| {
         let Some(world) = world.upgrade() else {
             return;
         };
-        let now = world.now_us();
+        let (now, node) = (world.now_us(), world.occupant(machine));
         let triggered = world.monitor.lock().disk_event(now, node, event, path);
         for fault in triggered {
             world.inject(fault, Some(node));
@@ -331,6 +335,24 @@ pub(super) fn disk_hook(world: Weak<World>, node: NodeId) -> Hook {
 }
 
 impl World {
+    /// Counts an event that neither a replica nor a disk reports, and injects the faults that wait for it.
+    pub(super) fn count_event(&self, node: NodeId, event: NodeEvent) {
+        let triggered = (self.monitor.lock().triggers).count(self.now_us(), node, event);
+        for fault in triggered {
+            self.inject(fault, Some(node));
+        }
+    }
+
+    /// Returns true if faults may have destroyed more than the cluster tolerates.
+    pub fn is_beyond(&self) -> bool {
+        self.monitor.lock().beyond
+    }
+
+    /// Ends the checks that hold only within the fault budget.
+    pub fn exceed_budget(&self) {
+        self.monitor.lock().beyond = true;
+    }
+
     /// Returns the greatest revision that any client has received.
     pub fn revision_replied(&self) -> Revision {
         self.monitor.lock().oracles.revision_replied()

@@ -35,8 +35,12 @@ pub(super) struct ManagedNode {
     pub awaits_drive: bool,
     /// Set after the node reported damaged data: it is to be replaced.
     pub unusable: bool,
-    /// Set after a fault has changed its data in a way that nothing on its drive shows.
-    pub is_misled: bool,
+    /// The change of its data that nothing on its drive shows.
+    pub falsified: Option<Falsification>,
+    /// Set when its process has stopped gracefully, until a kubelet has seen that.
+    pub has_obeyed_signal: bool,
+    /// The secrets that its process accepts from peers. It sends the first one. `None` stands for a peer without one.
+    pub secrets: Vec<Option<String>>,
     /// Set if its operator enters the addresses of the other nodes in `join` for its next start.
     pub needs_addresses: bool,
     /// Limits that a fault gave it instead of the plan's.
@@ -47,10 +51,23 @@ pub(super) struct ManagedNode {
     pub server: Option<Node>,
     /// The services that direct calls of clients reach.
     pub service: Option<Arc<Services>>,
+    /// The same for as long as its port for peers is open.
+    pub peer_service: Option<Arc<Services>>,
     /// The directory of peers of the latest process.
     pub directory: Option<Directory>,
     /// The URL of the latest process for peers.
     pub peer_url: Option<Endpoint>,
+}
+
+/// A change of a node's data under valid checksums.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Falsification {
+    /// The hash of its state differs from that of the others.
+    Hash,
+    /// A stored value is wrong.
+    Value,
+    /// Its directory is an earlier copy.
+    Rollback,
 }
 
 impl ManagedNode {
@@ -65,13 +82,16 @@ impl ManagedNode {
             drive_failed: false,
             awaits_drive: false,
             unusable: false,
-            is_misled: false,
+            falsified: None,
+            has_obeyed_signal: false,
+            secrets: vec![None],
             needs_addresses: false,
             limits: None,
             clock_error: (0, 0),
             clock: None,
             server: None,
             service: None,
+            peer_service: None,
             directory: None,
             peer_url: None,
         }
@@ -81,15 +101,15 @@ impl ManagedNode {
         self.incarnation % 2 == 1
     }
 
-    /// Moves the running process to another node id, and returns the state of that node. This node never starts
-    /// again.
+    /// Moves the running process to another node id, and returns the state of that node.
     pub fn hand_over(&mut self) -> ManagedNode {
         self.incarnation += 1;
-        self.holds += 1;
         self.awaits_drive = false;
         ManagedNode {
             sim_node: self.sim_node,
             incarnation: self.incarnation + 1,
+            holds: self.holds,
+            secrets: self.secrets.clone(),
             drive_failed: self.drive_failed,
             limits: self.limits.clone(),
             clock_error: self.clock_error,
@@ -140,6 +160,18 @@ impl World {
         })
     }
 
+    /// Returns whether `node` has a process.
+    pub(crate) fn is_running(&self, node: NodeId) -> bool {
+        self.with_node(node, |state| state.is_up())
+    }
+
+    /// Returns the first node whose data was falsified in this way.
+    pub(super) fn falsified(&self, how: Falsification) -> Option<NodeId> {
+        let nodes = self.nodes.lock();
+        let found = nodes.iter().find(|(_, state)| state.falsified == Some(how));
+        found.map(|(node, _)| *node)
+    }
+
     /// Returns the number of the running process of `node`.
     pub(crate) fn incarnation(&self, node: NodeId) -> u64 {
         self.with_node(node, |state| state.incarnation)
@@ -154,13 +186,14 @@ impl World {
             let remains = (
                 state.server.take(),
                 state.service.take(),
+                state.peer_service.take(),
                 state.clock.take(),
             );
             (was_up, state.sim_node, remains)
         });
         if was_up {
             self.note(EventSource::Node(node), "stopped", &[], || json!({}));
-            self.drives[&node].stop();
+            self.drive(node).stop();
             let inbound = self.net.stop(node);
             // Values of the process must not be dropped while the process is the caller.
             self.nemesis.drop_later(Box::new((remains, inbound)));
@@ -175,14 +208,22 @@ impl World {
         self.hold(node);
     }
 
-    /// Keeps `node` down once its process has ended, until as many calls of [`World::release`].
+    /// Keeps the machine of `node` down once its process has ended, until as many calls of [`World::release`].
     pub(super) fn hold(&self, node: NodeId) {
-        self.with_node(node, |state| state.holds += 1);
+        self.with_node(self.successor(node), |state| state.holds += 1);
     }
 
-    /// Starts `node` again, unless another fault keeps it down.
+    /// Changes the drive of `node` while its process is down.
+    pub(crate) fn restart_after(&self, node: NodeId, change: impl FnOnce()) {
+        self.hold_down(node);
+        change();
+        self.release(node);
+    }
+
+    /// Starts the process on the machine of `node` again, unless another fault keeps it down.
     pub(crate) fn release(&self, node: NodeId) {
-        let drive = &self.drives[&node];
+        let node = self.successor(node);
+        let drive = self.drive(node);
         let (starts, sim_node) = self.with_node(node, |state| {
             state.holds = state.holds.saturating_sub(1);
             let starts = state.holds == 0 && !state.is_up();
@@ -223,11 +264,20 @@ impl World {
         A: Send + 'static,
         F: Future<Output = A> + Send + 'static,
     {
-        let occupant = self.occupant(self.with_node(node, |state| state.machine));
-        let (sim_node, service) =
-            self.with_node(occupant, |state| state.sim_node.zip(state.service.clone()))?;
+        let occupant = self.successor(node);
+        let service = self.with_node(occupant, |state| state.service.clone())?;
+        self.spawn_request(occupant, is_cancellable, serve(occupant, service))
+    }
+
+    /// Does the same with work that needs no port for clients.
+    pub(super) fn spawn_request<A: Send + 'static>(
+        &self,
+        node: NodeId,
+        is_cancellable: bool,
+        work: impl Future<Output = A> + Send + 'static,
+    ) -> Option<oneshot::Receiver<A>> {
+        let sim_node = self.with_node(node, |state| state.sim_node.filter(|_| state.is_up()))?;
         let (mut sender, receiver) = oneshot::channel();
-        let work = serve(occupant, service);
         self.handle.get_node(sim_node)?.spawn(async move {
             tokio::select! {
                 biased;

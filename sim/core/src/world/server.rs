@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::Mutex;
 use sisyphus::{
     api::{
         auth::{Authenticator, Passwords, Tokens},
@@ -15,15 +14,15 @@ use sisyphus::{
     },
     cluster::Directory,
     config::Config,
-    env::{Clock, task::watch},
-    gateway::{Gateway, SHARD},
-    lifecycle::{
-        AssembledNode, Dialer, LocalMember, NodeAssembly, StartError, bootstrap, cluster_view,
-        is_stranded, node_config,
+    env::{
+        Clock,
+        task::{Tasks, watch},
     },
+    gateway::{Gateway, SHARD},
+    lifecycle::{AssembledNode, Dialer, StartError, is_stranded},
     machine,
     machine::{Command, Request, TEST_VERSION},
-    node::{Environment, Node, NodeConfig, look},
+    node::{Node, look},
     rng::Rng,
     rpc::proto::etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -36,11 +35,13 @@ use super::{
     World,
     fleet::{LaunchSpec, address_of},
     monitor::ProcessObserver,
-    peer_links::{PeerReceiver, PeerSender, open_streams},
+    peer_links::{PeerReceiver, PeerSender},
+    peer_ports::PeerPortClient,
 };
 use crate::{
     api::{RedisFrontEnd, Services},
     draw::{Stream, draw},
+    server::{AcceptedStreams, EnteredNode, forked, open_streams},
 };
 
 /// The randomness of a process.
@@ -55,7 +56,7 @@ const STRANDED_TIME: Duration = Duration::from_secs(1);
 /// Starts the founders of the cluster.
 pub(super) fn start_founders(world: &Arc<World>) {
     for node in world.plan.node_ids() {
-        let mut launch = LaunchSpec::founder(node);
+        let mut launch = world.founder_launch(node);
         if world.plan.is_late_founder(node) {
             launch.join = world.addresses_for(node);
         }
@@ -111,136 +112,154 @@ async fn run(world: Arc<World>, machine: NodeId) {
 }
 
 impl Process {
-    /// Returns the means to ask other members. The label selects the random numbers.
-    fn dialer(&self, label: &str) -> Dialer {
+    /// Returns the means to ask other members.
+    fn dialer(&self) -> Dialer {
         Dialer {
             security: self.world.security(),
             clock: self.clock.clone(),
-            rng: self.rng.fork(label),
+            rng: self.rng.clone(),
         }
     }
 
     async fn run(mut self) {
-        let (world, node) = (&self.world, self.node);
-        let mut config = world.config(node);
-        if world.with_node(node, |state| std::mem::take(&mut state.needs_addresses)) {
-            config.join = world.addresses_for(node);
-        }
-        let disk = self.world.drives[&self.node].boot();
+        let (world, node) = (self.world.clone(), self.node);
+        let (line, drive) = (world.next_command_line(node), world.drive(node));
+        let peer_url = world.listening_url(node);
         // On an empty disk it would join again. The operator who removed it does not want that.
-        if !self.world.is_present(self.node) && matches!(look(disk.as_ref()).await, Ok(None)) {
+        if !world.is_present(node) && matches!(look(drive.boot().as_ref()).await, Ok(None)) {
             return;
         }
-        let local = bootstrap(&config, &disk, &self.dialer("entry")).await;
-        if !self.world.is_alive(self.node, self.incarnation) {
+        let ports = PeerPortClient::new(&world, Some(node));
+        let ask =
+            |address: &str, is_linearizable| ports.clone().ask(address.to_owned(), is_linearizable);
+        let entered = Box::pin(line.enter(drive, self.dialer(), ask)).await;
+        if !world.is_alive(node, self.incarnation) {
             return;
         }
-        match local {
-            Ok(local) => {
-                self.become_member(local.node);
-                self.serve(config, local).await;
+        match entered {
+            Ok(entered) => {
+                self.become_member(entered.local.node);
+                world.with_node(self.node, |state| {
+                    state.directory = Some(entered.directory.clone());
+                    state.peer_url = Some(peer_url);
+                });
+                self.serve(entered).await;
             }
-            Err(StartError::Join { .. }) => {
-                self.world.start_later(self.node);
-            }
+            Err(StartError::Join { .. }) => world.start_later(node),
             Err(error) => self.fail(&format!("refuses to start: {error}")),
         }
     }
 
     /// Takes over the machine for the member that the process turns out to be.
     fn become_member(&mut self, node: NodeId) {
-        if node != self.node && self.world.hand_over(self.node, node) {
+        if node != self.node {
+            self.world.hand_over(self.node, node);
             self.node = node;
             self.incarnation = self.world.incarnation(node);
         }
     }
 
-    async fn serve(self, config: Config, local: LocalMember) {
+    /// Serves until a failure or the signal to stop.
+    async fn serve(self, entered: EnteredNode) {
         let (world, node) = (&self.world, self.node);
-        let data_dir_id = local.data_dir_id;
-        let directory = NodeAssembly::directory(&config, &local, false, &self.clock);
-        let peer_url = cluster_view(&config, &local).peer_url;
+        let data_dir_id = entered.local.data_dir_id;
+        let (config, directory) = (entered.config.clone(), entered.directory.clone());
+        let assembled = match Box::pin(self.assemble(entered)).await {
+            Ok(Some(assembled)) => assembled,
+            Ok(None) => return,
+            Err(error) => return self.fail(&format!("refuses to start: {error}")),
+        };
+        let (closes, stopping) = watch::channel(false);
+        let client_port = self
+            .listen(&config, &assembled.gateway, directory, stopping)
+            .await;
+        let failure = assembled.host.failure();
+        let reason = tokio::select! {
+            biased;
+            reason = failure.wait() => format!("has stopped serving: {reason}"),
+            Ok(()) = world.stop_signal(node) => {
+                let close_clients = || {
+                    closes.send_replace(true);
+                    drop(client_port);
+                    world.with_node(node, |state| state.service.take());
+                };
+                return world.stop_gracefully((node, data_dir_id), assembled, close_clients).await;
+            }
+        };
         world.with_node(node, |state| {
-            (state.directory, state.peer_url) = (Some(directory.clone()), peer_url);
+            (state.service.take(), state.peer_service.take())
         });
+        match failure.is_repairable() {
+            true => world.process_repairs(node, &reason),
+            false => self.fail(&reason),
+        }
+    }
+
+    /// Starts the node, and connects it to its peers. Returns `None` if a fault has ended the process during the last step.
+    async fn assemble(&self, entered: EnteredNode) -> Result<Option<AssembledNode>, StartError> {
+        let (world, node, clock) = (&self.world, self.node, &self.clock);
+        let directory = entered.directory.clone();
         let transport = Arc::new(PeerSender {
             world: Arc::downgrade(world),
             directory: directory.clone(),
             port: world.net.boot(node),
         });
-        let assembly = NodeAssembly {
-            node_config: NodeConfig {
-                supported_version: self.supported_version(),
-                ..node_config(&config, &local)
-            },
-            config: config.clone(),
-            zone: world.zone(node),
-            local,
-            directory: directory.clone(),
-            environment: Environment {
-                disk: world.drives[&node].boot(),
-                transport: transport.clone(),
-                clock: self.clock.clone(),
-                rng: self.rng.fork("host"),
-                observer: Some(Arc::new(ProcessObserver::new(
-                    world,
-                    node,
-                    self.incarnation,
-                ))),
-            },
-            dialer: self.dialer("presence"),
-            listed_url: None,
-            operations_max: None,
-            backups: Some(world.backup_target(node)),
-            orchestrator: None,
-        };
-        let mut assembled = match assembly.start().await {
-            Ok(assembled) => assembled,
-            Err(error) => return self.fail(&format!("refuses to start: {error}")),
-        };
-        // A fault may have struck during the last step of the start.
+        let observer = ProcessObserver::new(world, node, self.incarnation);
+        let mut assembly = entered.assembly(transport.clone());
+        assembly.node_config.supported_version = self.supported_version();
+        assembly.environment.observer = Some(Arc::new(observer));
+        assembly.zone = world.zone(node);
+        assembly.backups = Some(world.backup_target(node));
+        assembly.orchestrator = world.orchestrator(node, forked(&self.dialer(), "turns"));
+        let mut assembled = assembly.start().await?;
         if !world.is_alive(node, self.incarnation) {
-            return;
+            return Ok(None);
         }
-        let AssembledNode {
-            host,
-            gateway,
-            tasks,
-            ..
-        } = &mut assembled;
+        let AssembledNode { host, tasks, .. } = &mut assembled;
         world.with_node(node, |state| state.server = Some(host.clone()));
         let receiver = PeerReceiver {
             world: Arc::downgrade(world),
             node,
-            directory: directory.clone(),
             server: host.clone(),
-            streams: Mutex::default(),
+            secrets: world.with_node(node, |state| state.secrets.clone()),
+            streams: AcceptedStreams::new(node, directory.clone()),
         };
         world.net.attach(node, Arc::new(receiver));
-        let clock = &self.clock;
         tasks.spawn(open_streams(directory.clone(), transport, clock.clone()));
-        if world.has_moved(node) && is_stranded(host, &directory) {
-            let world = Arc::downgrade(world);
-            tasks.spawn(help_stranded(world, host.clone(), directory.clone()));
+        if world.has_moved(node) && !world.has_etcd_flags() && is_stranded(host, &directory) {
+            tasks.spawn(help_stranded(
+                Arc::downgrade(world),
+                host.clone(),
+                directory,
+            ));
         }
         if host.supported_version() == TEST_VERSION {
             let world = Arc::downgrade(world);
             tasks.spawn(send_test_commands(world, host.clone(), clock.clone()));
         }
-        let (closes, stopping) = watch::channel(false);
-        let auth = self.authenticator(&config, gateway).await;
+        Ok(Some(assembled))
+    }
+
+    /// Offers the services to clients and peers. Returns the task of the port for clients.
+    async fn listen(
+        &self,
+        config: &Config,
+        gateway: &Gateway,
+        directory: Directory,
+        stopping: watch::Receiver<bool>,
+    ) -> Tasks {
+        let (world, node) = (&self.world, self.node);
+        let auth = self.authenticator(config, gateway).await;
         let redis = (world.plan.has_redis())
-            .then(|| RedisFrontEnd::new(gateway, auth.clone(), clock, &self.rng));
-        let frontend = Frontend::new(
-            gateway.clone(),
-            auth,
-            config.cluster_id(),
-            node,
-            &config.limits,
-        );
+            .then(|| RedisFrontEnd::new(gateway, auth.clone(), &self.clock, &self.rng));
+        let cluster = config.cluster_id();
+        let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits);
         let services = Services::new(gateway.clone(), frontend, directory, stopping, redis);
         let services = Arc::new(services);
-        world.with_node(node, |state| state.service = Some(services.clone()));
+        world.with_node(node, |state| {
+            state.service = Some(services.clone());
+            state.peer_service = Some(services.clone());
+        });
         world.api.serves(node);
         let serving = tonic::transport::Server::builder()
             .add_service(KvServer::new(services.kv.clone()))
@@ -248,24 +267,9 @@ impl Process {
             .add_service(MaintenanceServer::new(services.maintenance.clone()))
             .add_service(ClusterServer::new(services.cluster.clone()))
             .serve(world.address(node));
-        let failure = host.failure();
-        let reason = tokio::select! {
-            biased;
-            reason = failure.wait() => format!("has stopped serving: {reason}"),
-            Err(error) = serving => format!("cannot serve: {error}"),
-            Ok(()) = world.stop_signal(node) => {
-                let close_clients = || {
-                    closes.send_replace(true);
-                    world.with_node(node, |state| state.service.take());
-                };
-                return world.stop_gracefully((node, data_dir_id), assembled, close_clients).await;
-            }
-        };
-        world.with_node(node, |state| state.service.take());
-        match failure.is_repairable() {
-            true => world.process_repairs(node, &reason),
-            false => self.fail(&reason),
-        }
+        let mut port = Tasks::default();
+        port.spawn(async move { serving.await.expect("the port is free") });
+        port
     }
 
     async fn authenticator(&self, config: &Config, gateway: &Gateway) -> Authenticator {

@@ -93,8 +93,7 @@ pub(super) fn add_alarm(plan: &mut Plan, rng: &mut Rng) {
     let until = Until::After {
         ms: rng.between(500, 1_500),
     };
-    let alarm = Fault::new(Trigger::At { ms }, FaultKind::Alarm, until);
-    plan.faults.push(alarm);
+    plan.add_fault(Trigger::At { ms }, FaultKind::Alarm, until);
 }
 
 /// Keeps a founder from starting until the faults end, in some runs. The others must offer every feature without it.

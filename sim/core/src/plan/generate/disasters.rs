@@ -1,12 +1,12 @@
 //! The generation of backups, restore drills, disasters and diverged replicas.
 
-use sisyphus::{rng::Rng, types::NodeId};
+use sisyphus::{config::Limits, rng::Rng, types::NodeId};
 
 use super::Feature;
 use crate::{
     draw::log_uniform,
     plan::{
-        BackupPlan, DisasterRemedy, Fault, FaultKind, FaultTarget, NodeEvent, Plan, RestorePlan,
+        BackupPlan, DisasterRemedy, FaultKind, FaultTarget, NodeEvent, Plan, RestorePlan,
         RestoreSource, StoreFaults, Trigger, Until,
     },
 };
@@ -88,10 +88,6 @@ impl DisasterGenerator<'_> {
         }
     }
 
-    fn add(&mut self, when: Trigger, what: FaultKind, until: Until) {
-        self.plan.faults.push(Fault::new(when, what, until));
-    }
-
     /// Draws a time after the first backup, in milliseconds.
     fn time(&mut self) -> u64 {
         self.rng.between(600, self.plan.safety_ms - 100)
@@ -119,7 +115,8 @@ impl DisasterGenerator<'_> {
             _ => faults.delay_ms_max = log_uniform(rng, 10, 500),
         }
         let (ms, until) = (self.time() - 600, self.after(300, 4_000));
-        self.add(Trigger::At { ms }, FaultKind::ObjectStore { faults }, until);
+        self.plan
+            .add_fault(Trigger::At { ms }, FaultKind::ObjectStore { faults }, until);
     }
 
     /// Ends or suspends a process between two of its changes to the object store.
@@ -137,7 +134,7 @@ impl DisasterGenerator<'_> {
             false => FaultKind::Pause { who },
         };
         let until = self.after(20, 1_500);
-        self.add(when, what, until);
+        self.plan.add_fault(when, what, until);
     }
 
     fn stop(&mut self) {
@@ -147,7 +144,8 @@ impl DisasterGenerator<'_> {
             _ => FaultTarget::Nodes(vec![self.node()]),
         };
         let (ms, until) = (self.time(), self.after(100, 800));
-        self.add(Trigger::At { ms }, FaultKind::Stop { who }, until);
+        self.plan
+            .add_fault(Trigger::At { ms }, FaultKind::Stop { who }, until);
     }
 
     fn restore(&mut self) -> RestorePlan {
@@ -178,7 +176,7 @@ impl DisasterGenerator<'_> {
             shards: *self.rng.pick(&[None, None, Some(2), Some(3)]),
         };
         let ms = self.time();
-        self.add(Trigger::At { ms }, what, Until::Healed);
+        self.plan.add_fault(Trigger::At { ms }, what, Until::Healed);
     }
 
     /// Adds a disaster, and in one run of three another one.
@@ -212,13 +210,25 @@ impl DisasterGenerator<'_> {
             remedy,
             power_losses,
         };
-        self.add(Trigger::At { ms }, what, Until::Healed);
+        self.plan.add_fault(Trigger::At { ms }, what, Until::Healed);
         if let DisasterRemedy::ForceNewCluster { .. } = remedy {
             for _ in 0..self.rng.below(3) {
                 let ms = ms + self.rng.between(100, 1_000);
-                self.add(Trigger::At { ms }, FaultKind::Grow, Until::Healed);
+                self.plan
+                    .add_fault(Trigger::At { ms }, FaultKind::Grow, Until::Healed);
             }
         }
+    }
+
+    /// Keeps whole logs, and replaces a founder before `ms`. A quarantined replica then applies entries of other members again.
+    fn rebuild_from_log(&mut self, ms: u64) {
+        let usual = Limits::default();
+        self.plan.limits.log_entries_kept = usual.log_entries_kept;
+        self.plan.limits.log_bytes_kept = usual.log_bytes_kept;
+        let who = FaultTarget::Nodes(vec![self.node()]);
+        let when = Trigger::At { ms: ms / 2 };
+        self.plan
+            .add_fault(when, FaultKind::Replace { who }, Until::Healed);
     }
 
     /// Adds a diverged replica, and power losses during its quarantine.
@@ -227,8 +237,11 @@ impl DisasterGenerator<'_> {
             self.rng.between(1_000, self.plan.safety_ms - 500),
             self.node(),
         );
+        if self.rng.chance(0.4) {
+            self.rebuild_from_log(ms);
+        }
         let who = FaultTarget::Nodes(vec![node]);
-        self.add(
+        self.plan.add_fault(
             Trigger::At { ms },
             FaultKind::Diverge { who },
             Until::Healed,
@@ -247,7 +260,8 @@ impl DisasterGenerator<'_> {
                 from_ms: ms,
             };
             let (who, until) = (FaultTarget::Struck, self.after(2, 100));
-            self.add(when, FaultKind::PowerLoss { who }, until);
+            self.plan
+                .add_fault(when, FaultKind::PowerLoss { who }, until);
         }
     }
 }

@@ -3,16 +3,21 @@
 use std::sync::OnceLock;
 
 /// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
-pub const OFF_BY_DEFAULT: [&str; 8] = [
-    "needed-damage",
-    "lost-files",
-    "rollbacks",
-    "clones",
-    "foreign-clusters",
-    "wrong-values",
-    "shard-links",
-    "lost-shards",
+const OFF: [(&str, Feature); 8] = [
+    ("needed-damage", Feature::NeededDamage),
+    ("lost-files", Feature::LostFiles),
+    ("rollbacks", Feature::Rollbacks),
+    ("clones", Feature::Clones),
+    ("foreign-clusters", Feature::ForeignClusters),
+    ("wrong-values", Feature::WrongValues),
+    ("shard-links", Feature::ShardLinks),
+    ("lost-shards", Feature::LostShards),
 ];
+
+/// Returns the names of the features that a plan has only after [`enable_features`].
+pub fn off_by_default() -> impl Iterator<Item = &'static str> {
+    OFF.into_iter().map(|(name, _)| name)
+}
 
 /// A part of the generator. Its name is that of the switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,11 +77,15 @@ pub enum Feature {
     LostShards,
     /// The healed cluster is idle for hours.
     IdleHours,
+    /// Servers have etcd's flags or are pods, and operators edit lists of members.
+    Deployments,
+    /// A fault beyond the budget strikes after the last checks.
+    Finales,
 }
 
 impl Feature {
-    /// All features with their names.
-    const ALL: [(&'static str, Feature); 27] = [
+    /// The other features with their names.
+    const ON: [(&'static str, Feature); 21] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -95,26 +104,20 @@ impl Feature {
         ("small-bounds", Feature::SmallBounds),
         ("shards", Feature::Shards),
         ("redis", Feature::Redis),
-        ("needed-damage", Feature::NeededDamage),
-        ("lost-files", Feature::LostFiles),
-        ("rollbacks", Feature::Rollbacks),
-        ("clones", Feature::Clones),
-        ("foreign-clusters", Feature::ForeignClusters),
-        ("wrong-values", Feature::WrongValues),
-        ("shard-links", Feature::ShardLinks),
-        ("lost-shards", Feature::LostShards),
+        ("deployments", Feature::Deployments),
+        ("finales", Feature::Finales),
         ("idle-hours", Feature::IdleHours),
     ];
 
     /// Returns true if plans may have the feature.
     pub(super) fn is_enabled(self) -> bool {
-        let (name, _) = (Feature::ALL.iter())
+        let (name, _) = (Feature::ON.iter().chain(&OFF))
             .find(|(_, feature)| *feature == self)
             .expect("every feature has a name");
         let is_in = |names: &OnceLock<Vec<String>>| {
             (names.get()).is_some_and(|names| names.iter().any(|it| it == name))
         };
-        !is_in(&DISABLED) && (!OFF_BY_DEFAULT.contains(name) || is_in(&ENABLED))
+        !is_in(&DISABLED) && (!OFF.contains(&(name, self)) || is_in(&ENABLED))
     }
 }
 
@@ -127,7 +130,7 @@ pub fn disable_features(names: &[String]) {
     DISABLED.get_or_init(|| names.to_vec());
 }
 
-/// Enables some of those that are [off by default](OFF_BY_DEFAULT), in the same way.
+/// Enables some of those that are [off by default](off_by_default), in the same way.
 pub fn enable_features(names: &[String]) {
     ENABLED.get_or_init(|| names.to_vec());
 }

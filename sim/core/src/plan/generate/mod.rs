@@ -8,9 +8,11 @@
 //! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
 //!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
 //!   [`api`]: the clients of the whole API; [`shards`]: the split and the placement; [`disasters`]: backups, restores and the loss of the cluster;
-//!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages and idle hours; [`features`]: switches.
+//!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages, idle hours and finales;
+//!   [`deployments`], [`stateful_sets`]: the way of deployment, and its operator; [`features`]: switches.
 
 mod api;
+mod deployments;
 mod disasters;
 mod effects;
 mod faults;
@@ -20,20 +22,21 @@ mod leader_churn;
 mod one_node;
 mod quiet_phase;
 mod shards;
+mod stateful_sets;
 
 use sisyphus::{
     config::{HistoryLimit, Limits},
     rng::Rng,
 };
 
-pub use self::features::{OFF_BY_DEFAULT, are_features_enabled, disable_features, enable_features};
+pub use self::features::{are_features_enabled, disable_features, enable_features, off_by_default};
 use self::{
     faults::{FaultGenerator, victim},
     features::Feature,
 };
 use super::{
-    ApiWorkload, DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan, Trigger, Until,
-    VERSION, Workload,
+    ApiWorkload, Deployment, DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan, Trigger,
+    Until, VERSION, Workload,
 };
 use crate::draw::{Stream, draw, log_uniform};
 
@@ -151,6 +154,8 @@ pub(super) fn plan(seed: u64) -> Plan {
         nodes,
         shards: 1,
         zones: 0,
+        deployment: Deployment::Listed,
+        edits_lists: false,
         limits: limits(&mut part(1)),
         history: history(&mut part(60)),
         upgrade_ms: None,
@@ -173,6 +178,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         faults: Vec::new(),
         outage: None,
         idle_hours: 0,
+        finale: None,
         // A quarter of the buggify sites are active in such a run.
         buggify: part(11).chance(0.5),
         reseed: None,
@@ -180,6 +186,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     api::add_clients(&mut plan, &mut part(64));
     api::add_redis_clients(&mut plan, &mut part(71));
     shards::choose_shards(&mut plan, &mut part(72));
+    let steps = deployments::choose(&mut plan, &mut part(95));
     let nodes = plan.nodes;
     let safety_ms = plan.safety_ms;
     let victim = victim(&mut part(6), nodes);
@@ -199,7 +206,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         kinds.retain(|kind| !DESTRUCTIVE.contains(kind));
         kinds.extend(DESTRUCTIVE);
     }
-    let election_ms = plan.limits.tick_ms * u64::from(plan.limits.election_ticks);
+    let election_ms = plan.election_ms();
     let holds = nodes >= 3
         && !kinds.is_empty()
         && part(90).chance(HELD_MESSAGES)
@@ -216,17 +223,26 @@ pub(super) fn plan(seed: u64) -> Plan {
     if part(9).chance(0.5) {
         read_by_leases(&mut plan);
     }
-    if !plan.faults.is_empty() && part(61).chance(0.3) && Feature::Upgrades.is_enabled() {
+    // Pods restart by rollouts alone.
+    let has_pods = plan.deployment.chart().is_some();
+    if !plan.faults.is_empty()
+        && !has_pods
+        && part(61).chance(0.3)
+        && Feature::Upgrades.is_enabled()
+    {
         upgrade(&mut plan, &mut part(62));
     }
     disasters::add_disasters(&mut plan, part(90));
     one_node::add_faults(&mut plan, part(92));
+    deployments::add_faults(&mut plan, steps, &mut part(96));
     shards::add_operators(&mut plan, part(73));
     api::add_alarm(&mut plan, &mut part(94));
     quiet_phase::choose(&mut plan, &mut part(93));
     let is_temporary = |fault: &Fault| is_temporary(&fault.what);
-    plan.late_founder =
-        nodes >= 3 && plan.faults.iter().all(is_temporary) && part(68).chance(LATE_FOUNDER);
+    plan.late_founder = nodes >= 3
+        && !has_pods
+        && plan.faults.iter().all(is_temporary)
+        && part(68).chance(LATE_FOUNDER);
     api::delay_founder(&mut plan, &mut part(70));
     plan
 }

@@ -7,7 +7,7 @@ use sisyphus::{rng::Rng, types::NodeId};
 use super::Feature;
 use crate::{
     draw::log_uniform,
-    plan::{Corruption, Cut, Fault, FaultKind, FaultTarget, Plan, Trigger, Until},
+    plan::{Corruption, Cut, Deployment, FaultKind, FaultTarget, Plan, Trigger, Until},
 };
 
 /// The share of runs with each kind of episode, among those that can have it.
@@ -48,7 +48,15 @@ pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
         Feature::WrongValues,
     ];
     let feature = *rng.pick(&features);
-    let has_room = plan.nodes >= 3 || feature == Feature::ForeignClusters;
+    let has_room = match feature {
+        Feature::ForeignClusters => true,
+        // Others than the final check would read the value, which a node may serve until it has verified its data.
+        Feature::WrongValues => {
+            plan.nodes >= 3 && plan.backups.is_none() && plan.api.roles.is_empty()
+        }
+        _ => plan.nodes >= 3,
+    };
+    let has_room = has_room && plan.deployment == Deployment::Listed;
     if !rng.chance(EPISODE * features.len() as f64) || !has_room || !feature.is_enabled() {
         return;
     }
@@ -83,8 +91,8 @@ impl EpisodeGenerator<'_> {
         let until = Until::After {
             ms: to_ms - from_ms,
         };
-        let fault = Fault::new(Trigger::At { ms: from_ms }, what, until);
-        self.plan.faults.push(fault);
+        self.plan
+            .add_fault(Trigger::At { ms: from_ms }, what, until);
     }
 
     /// Returns the node that follows the victim by so many places.
@@ -145,10 +153,6 @@ impl EpisodeGenerator<'_> {
 
     /// Adds a wrong value, whose node may lead when a lagger needs a snapshot.
     fn wrong_value(&mut self) {
-        // Others than the final check would read the value, which a node may serve until it has verified its data.
-        if self.plan.backups.is_some() || !self.plan.api.roles.is_empty() {
-            return;
-        }
         self.to_ms = self.rng.between(self.to_ms, self.plan.safety_ms);
         let who = self.after_victim(0);
         self.add(self.from_ms + 1, self.to_ms, FaultKind::WrongValue { who });

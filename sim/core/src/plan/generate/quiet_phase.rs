@@ -1,11 +1,11 @@
-//! The generation of what happens to the healed cluster: an outage, and idle hours.
+//! The generation of what happens to the healed cluster: an outage, idle hours, and a finale.
 
 use sisyphus::rng::Rng;
 
 use super::Feature;
 use crate::{
     draw::log_uniform,
-    plan::{PartialOutage, Plan},
+    plan::{Finale, LogRot, PartialOutage, Plan, ROT_WRITES_MAX},
 };
 
 /// The share of runs with each kind of outage, among those that can have it.
@@ -14,7 +14,14 @@ const OUTAGE: f64 = 0.15;
 /// The share of runs with idle hours.
 const IDLE: f64 = 0.08;
 
-/// Gives an outage and idle hours to their shares of the plans.
+/// The share of runs with a damaged log in the end, and with diverged replicas, among those that can have them.
+const ROT: f64 = 0.05;
+const DIVERGENCE: f64 = 0.01;
+
+/// The share of StatefulSets that lose most of their volumes in the end.
+const LOST_VOLUMES: f64 = 0.15;
+
+/// Gives an outage, idle hours and a finale to their shares of the plans.
 pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
     let cuts_link = rng.chance(OUTAGE) && plan.nodes >= 3;
     let loses_shard = rng.chance(OUTAGE) && plan.nodes >= 2 && plan.shards >= 3;
@@ -25,5 +32,34 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
     }
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {
         plan.idle_hours = log_uniform(rng, 2, 72);
+    }
+    plan.finale = finale(plan, rng).filter(|_| Feature::Finales.is_enabled());
+}
+
+fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {
+    if plan.deployment.chart().is_some() {
+        return rng.chance(LOST_VOLUMES).then_some(Finale::LostVolumes);
+    }
+    // The tools of an operator know no newer cluster version, and no single disk has all shards.
+    if plan.beyond || plan.upgrade_ms.is_some() || plan.shards > 1 {
+        return None;
+    }
+    match rng.chance(ROT) {
+        true => Some(Finale::Rot(log_rot(rng))),
+        false => rng.chance(DIVERGENCE).then_some(Finale::Divergence),
+    }
+}
+
+fn log_rot(rng: &mut Rng) -> LogRot {
+    let writes = rng.between(1, ROT_WRITES_MAX);
+    let is_last = rng.chance(0.5);
+    LogRot {
+        writes,
+        pause_ms: log_uniform(rng, 1, 200),
+        stops_cleanly: rng.chance(0.5),
+        later_writes: if is_last { 0 } else { rng.below(writes) },
+        loses_block: rng.chance(0.5),
+        strikes_all: rng.chance(0.3),
+        cut_starts: rng.below(4),
     }
 }

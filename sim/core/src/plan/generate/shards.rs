@@ -111,7 +111,7 @@ impl OperatorGenerator<'_> {
         }
         let mut ms = self.split_ms;
         for what in steps {
-            (self.plan.faults).push(Fault::new(Trigger::At { ms }, what, Until::Healed));
+            self.plan.add_fault(Trigger::At { ms }, what, Until::Healed);
             ms += log_uniform(&mut self.rng, 10, 500);
         }
     }

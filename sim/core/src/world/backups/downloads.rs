@@ -189,7 +189,7 @@ impl World {
                 writer.add_piece(piece).await?;
             }
         }
-        let cluster = self.founder_config(NodeId(1)).cluster_id();
+        let cluster = self.cluster_id();
         writer.finish().await?.commit(cluster, None).await
     }
 }

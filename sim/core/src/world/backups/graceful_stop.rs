@@ -27,12 +27,11 @@ impl World {
         receiver
     }
 
-    /// Asks `node` to stop, and keeps it down until [`World::release`]. A process that does not serve yet ends at once.
-    pub(in crate::world) fn terminate(&self, node: NodeId) {
+    /// Asks `node` to stop. A process that does not serve yet ends at once.
+    pub(crate) fn signal_stop(&self, node: NodeId) {
         let signal = self.backups.lock().stop_signals.remove(&node);
-        match signal.is_some_and(|signal| signal.send(()).is_ok()) {
-            true => self.hold(node),
-            false => self.hold_down(node),
+        if signal.is_none_or(|signal| signal.send(()).is_err()) {
+            self.stop(node);
         }
     }
 
@@ -70,7 +69,10 @@ impl World {
             let ids: BTreeSet<u64> = gateway.members().data_dir_ids().collect();
             *drained.lock() = Some((self.now_us(), applied, ids, failures()));
         };
-        let check = async {
+        let close_peers = async {
+            let port = self.with_node(node, |state| state.peer_service.take());
+            self.nemesis
+                .drop_later(Box::new((port, self.net.stop(node))));
             let Some((drained_us, applied, ids, failed)) = drained.lock().take() else {
                 return;
             };
@@ -89,8 +91,9 @@ impl World {
                 self.backup_event(node, stopped);
             }
         };
-        Box::pin(running.stop(|_| drain, |_| check)).await;
+        Box::pin(running.stop(|_| drain, |_| close_peers)).await;
         self.saw("a node stopped gracefully");
+        self.with_node(node, |state| state.has_obeyed_signal = true);
         self.stop(node);
     }
 }

@@ -4,7 +4,7 @@
 //! * [`neighbours`]: files and backups at the place that do not belong to the cluster.
 //! * [`reports`]: the reports of the servers; [`graceful_stop`]: a stop that archives the last writes.
 //! * [`sources`], [`downloads`]: the data of a restore, from the place or from a running node.
-//! * [`workbench`]: a machine on which a tool runs and loses power; [`restores`]: the tools, and the check of their result.
+//! * [`restores`]: the tools, and the check of their result.
 //! * [`lone_node`]: a cluster of one node that starts on such a result.
 
 mod downloads;
@@ -15,7 +15,6 @@ mod object_store;
 mod reports;
 mod restores;
 mod sources;
-mod workbench;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -26,7 +25,6 @@ pub(super) use self::{
     lone_node::{LoneNode, lone_config},
     restores::RestoredFounder,
     sources::RestoreInput,
-    workbench::Workbench,
 };
 use super::World;
 use crate::{

@@ -76,7 +76,7 @@ impl World {
         while let Some(piece) = snapshot.next_piece(1 << 16).await? {
             writer.add_piece(piece).await?;
         }
-        let cluster = self.founder_config(NodeId(1)).cluster_id();
+        let cluster = self.cluster_id();
         writer.finish().await?.commit(cluster, None).await.map(drop)
     }
 

@@ -161,11 +161,8 @@ impl ObjectStoreClient {
 impl World {
     /// Counts an event of a running node, and injects the faults that wait for it. Returns false if they end its process.
     fn trigger(&self, node: NodeId, event: NodeEvent) -> bool {
-        let (now, incarnation) = (self.now_us(), self.incarnation(node));
-        let triggered = self.monitor.lock().triggers.count(now, node, event);
-        for fault in triggered {
-            self.inject(fault, Some(node));
-        }
+        let incarnation = self.incarnation(node);
+        self.count_event(node, event);
         self.is_alive(node, incarnation)
     }
 }

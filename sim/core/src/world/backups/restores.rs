@@ -20,7 +20,7 @@ use sisyphus::{
 };
 
 use super::{
-    LoneNode, Workbench, lone_config,
+    LoneNode, lone_config,
     object_store::PlaceCopy,
     sources::{RestoreData, RestoreInput},
 };
@@ -30,6 +30,7 @@ use crate::{
     oracle::{OracleResult, Violation, backups::RestoredImage},
     stored_state::{STORE_DIR, read_log},
     trace::EventSource,
+    workbench::{DiskCut, Workbench},
     world::World,
 };
 
@@ -134,13 +135,11 @@ impl World {
         let mut attempt = 0;
         let reported = loop {
             if attempt < power_losses {
-                bench.arm(&mut rng);
+                bench.arm(Some(DiskCut::draw_for_recovery(&mut rng)));
             }
             let local = founding_member(&config, &Rng::new(rng.next_u64()));
             let (data, node) = (input.data.clone(), node_config(&config, &local));
-            let result = bench
-                .run(self, |disk| run_tool(data, node, disk, bump, 1))
-                .await;
+            let result = bench.run(|disk| run_tool(data, node, disk, bump, 1)).await;
             let text = || json!({ "text": format!("{founder} restores {description}") });
             self.note(EventSource::World, "data-restored", &[attempt], text);
             let failure = match result {

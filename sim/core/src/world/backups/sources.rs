@@ -117,7 +117,7 @@ impl World {
             return Box::pin(self.choose_backup(place, source, &mut rng)).await;
         }
         for node in self.survivors(&mut rng) {
-            let drive = self.drives[&node].image(rng.next_u64());
+            let drive = self.drive(node).image(rng.next_u64());
             if let Some(input) = Box::pin(self.save_survivor(node, &drive)).await? {
                 return Ok(Some(input));
             }

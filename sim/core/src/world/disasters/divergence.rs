@@ -14,26 +14,27 @@ use sisyphus::{
     types::NodeId,
 };
 
-use super::PAUSE;
+use super::{PAUSE, WHOLE_CLUSTER};
 use crate::{
-    oracle::OracleResult,
+    oracle::{OracleResult, Violation},
     stored_state::{committed_tail, falsify},
     trace::EventSource,
-    world::{World, backups::Workbench},
+    workbench::Workbench,
+    world::{World, processes::Falsification},
 };
 
 /// The part of a failure's reason that names a quarantine because of the hash.
 const WRONG_HASH: &str = "that of a majority";
 
 /// Returns true if a millisecond more in an entry changes no deadline of a key, neither in it nor in the next one.
-fn is_timeless(entry: &Entry, next: &Entry) -> bool {
+fn is_timeless(entry: &Entry, next: Option<&Entry>) -> bool {
     let Payload::Command { log_time_ms, data } = &entry.payload else {
         return false;
     };
     let may_put = Command::decode(data.clone()).is_ok_and(|command| {
         matches!(&command.request, Request::Txn(txn) | Request::Sequence(txn) if txn.may_put())
     });
-    !may_put && *log_time_ms < next.payload.log_time_ms()
+    !may_put && next.is_some_and(|next| *log_time_ms < next.payload.log_time_ms())
 }
 
 impl World {
@@ -50,22 +51,19 @@ impl World {
             }
         };
         self.hold_down(node);
-        self.drives[&node].lose_power();
-        let (limits, drive) = (self.limits(node), &self.drives[&node]);
-        let mut tail = committed_tail(drive, &limits, raft.term, raft.applied).await;
-        if self.plan.has_redis() {
-            let last = tail.windows(2).rposition(|it| is_timeless(&it[0], &it[1]));
-            tail.truncate(last.map_or(0, |at| at + 1));
-        }
+        self.drive(node).lose_power();
+        let (limits, drive) = (self.limits(node), self.drive(node));
+        let may_be_last = |entry: &Entry, next: Option<&Entry>| {
+            !self.plan.has_redis() || is_timeless(entry, next)
+        };
+        let tail = committed_tail(drive, &limits, raft, may_be_last).await;
         let bench = Workbench::new(node, &mut self.operator_rng(fault));
         bench.drive.load(drive);
-        let falsified = bench
-            .run(&self, |disk| falsify(disk, limits, tail, 1))
-            .await;
+        let falsified = bench.run(|disk| falsify(disk, limits, tail, 1)).await;
         let is_untouched = self.is_sound(node) && self.impaired().is_empty();
         if falsified.flatten().is_some() && is_untouched {
             drive.load(&bench.drive);
-            *self.disasters.diverged.lock() = Some(node);
+            self.with_node(node, |state| state.falsified = Some(Falsification::Hash));
             let detail = || json!({ "text": format!("the state of {node} is falsified") });
             self.note(EventSource::World, "state-diverged", &[node.0], detail);
             self.monitor.lock().oracles.diverged();
@@ -75,7 +73,13 @@ impl World {
 
     /// Returns the node whose state was falsified.
     pub(in crate::world) fn diverged(&self) -> Option<NodeId> {
-        *self.disasters.diverged.lock()
+        self.falsified(Falsification::Hash)
+    }
+
+    /// Returns true if `node` serves, and knows an alarm that the replicas differ without a majority.
+    pub(crate) fn has_corruption_alarm(&self, node: NodeId) -> bool {
+        let services = self.with_node(node, |state| state.service.clone());
+        services.is_some_and(|it| it.gateway.corruption_alarms().contains(&WHOLE_CLUSTER))
     }
 
     /// Returns true if a node may end its service for this reason because states differ. A snapshot may have spread the false
@@ -95,9 +99,19 @@ impl World {
         self.start_later(node);
     }
 
-    /// Waits until all replicas have the same state again, if one was falsified.
+    /// Waits until all replicas have the same state again, if one was falsified. Otherwise there must be no alarm.
     pub(crate) async fn await_convergence(&self) -> OracleResult {
         let deadline = self.deadline();
+        let alarmed = self
+            .node_ids()
+            .into_iter()
+            .find(|node| self.has_corruption_alarm(*node));
+        if let Some(node) =
+            alarmed.filter(|_| self.impaired().is_empty() && self.diverged().is_none())
+        {
+            let what = format!("{node} has an alarm, although all replicas agree");
+            return Err(Violation::new("QUAR", what));
+        }
         while self.diverged().is_some() && !self.has_failed() {
             let nodes = self.node_ids();
             match self.ask_oracles(|oracles| oracles.check_converged(&nodes)) {

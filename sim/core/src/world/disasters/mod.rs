@@ -32,6 +32,9 @@ use crate::{
     plan::{DisasterRemedy, FaultKind},
 };
 
+/// The member of an alarm for the whole cluster.
+pub(crate) const WHOLE_CLUSTER: NodeId = NodeId(0);
+
 /// The travel times of the operator's logins.
 const LOGIN: Stream = Stream::new("operator login");
 
@@ -50,10 +53,6 @@ pub(super) struct Disasters {
     struck: Mutex<Option<Disaster>>,
     /// Notified when one strikes.
     strikes: Notify,
-    /// The node whose state was falsified.
-    diverged: Mutex<Option<NodeId>>,
-    /// The node on which a value was falsified.
-    wrong_value: Mutex<Option<NodeId>>,
     /// The number of events that the clients of lost clusters have recorded.
     pub earlier_events: Mutex<usize>,
 }

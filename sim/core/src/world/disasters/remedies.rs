@@ -18,10 +18,8 @@ use crate::{
     oracle::{OracleResult, Violation, backups::Inheritance},
     plan::{DisasterRemedy, FaultKind, Plan, RestorePlan, RestoreSource},
     stored_state::read_log,
-    world::{
-        World,
-        backups::{RestoredFounder, Workbench},
-    },
+    workbench::{DiskCut, Workbench},
+    world::{World, backups::RestoredFounder},
 };
 
 /// The restore for which an operator settles if the planned remedy is impossible.
@@ -79,7 +77,7 @@ impl World {
     ) -> Result<Option<Arc<World>>, Violation> {
         let wrong = |what: String| Violation::new("REST", format!("forcing {node}: {what}"));
         let (config, bench) = (self.config(node), Workbench::new(node, rng));
-        let (image, clock) = (self.drives[&node].image(0), Clock::system());
+        let (image, clock) = (self.drive(node).image(0), Clock::system());
         match Box::pin(force_new_cluster(
             image.boot(),
             &config.limits,
@@ -91,20 +89,20 @@ impl World {
             Err(error) if Self::is_unfit_survivor(&error) => return Ok(None),
             planned => drop(planned.map_err(|error| wrong(error.to_string()))?),
         }
-        let before = Box::pin(read_log(&self.drives[&node].image(0), &config.limits)).await;
+        let before = Box::pin(read_log(&self.drive(node).image(0), &config.limits)).await;
         let before = before.map_err(wrong)?;
         // The flag leaves an empty directory and a single voter as they are.
         let is_idle = by_flag && !before.has_other_voters(node);
         if is_idle || self.with_node(node, |state| state.machine) != node {
             return Ok(None);
         }
-        bench.drive.load(&self.drives[&node]);
+        bench.drive.load(self.drive(node));
         for attempt in 0.. {
             if attempt < power_losses {
-                bench.arm(rng);
+                bench.arm(Some(DiskCut::draw_for_recovery(rng)));
             }
             let (config, clock) = (config.clone(), Clock::system());
-            let forced = bench.run(self, |disk| async move {
+            let forced = bench.run(|disk| async move {
                 match by_flag {
                     true => Box::pin(remove_other_members(&config, &disk, &clock)).await,
                     false => {
@@ -237,7 +235,7 @@ impl World {
 
     fn load_drives(&self, founders: &[RestoredFounder]) {
         for (node, founder) in self.plan.node_ids().zip(founders) {
-            self.drives[&node].load(&founder.drive);
+            self.drive(node).load(&founder.drive);
         }
     }
 
@@ -258,7 +256,7 @@ impl World {
         let mixed = self.succeed(plan, self, None);
         let first = NodeId(1);
         mixed.load_drives(founders);
-        mixed.drives[&first].load(odd);
+        mixed.drive(first).load(odd);
         mixed.saw("founders with different data were started");
         mixed.start();
         let watch = async {

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, mem::swap, sync::Arc};
 
-use madsim::net::NetSim;
 use serde_json::json;
 use sisyphus::types::NodeId;
 use sisyphus_checker::history::{self, Call, Outcome};
@@ -14,7 +13,8 @@ use crate::{
     oracle::{OracleResult, backups::Inheritance},
     plan::{CLIENTS_MAX, Plan, Trigger},
     trace::EventSource,
-    world::{World, fleet::LaunchSpec, server},
+    workbench::assign_unused_address,
+    world::{World, server},
 };
 
 /// A time that no run reaches, in milliseconds.
@@ -62,12 +62,7 @@ impl World {
         machines.dedup();
         self.abandon_faults();
         self.shut_down().await;
-        for machine in machines {
-            // The numbers of machines are unique within the run.
-            let number: u16 = machine.to_string().parse().expect("a run has few machines");
-            let [high, low] = number.to_be_bytes();
-            NetSim::current().set_ip(machine, [10, 1, high, low].into());
-        }
+        machines.into_iter().for_each(assign_unused_address);
     }
 
     /// Returns the plan of the next cluster: the faults that are still to come, and further operations.
@@ -139,14 +134,14 @@ impl World {
 
     /// Starts a cluster whose only member is `survivor` of the world `lost`, on this drive.
     pub(super) fn start_survivor(self: &Arc<Self>, lost: &World, survivor: NodeId, drive: &Drive) {
-        self.drives[&survivor].load(drive);
+        self.drive(survivor).load(drive);
         {
             let (before, mut fleet) = (lost.fleet.lock(), self.fleet.lock());
             fleet.slots = BTreeMap::from([(1, survivor)]);
             fleet.spares_taken = before.spares_taken;
         }
         for node in self.plan.node_ids().filter(|node| *node != survivor) {
-            self.register_lost(node, LaunchSpec::founder(node));
+            self.register_lost(node, self.founder_launch(node));
             self.note(EventSource::Node(node), "stopped", &[], || json!({}));
         }
         let launch = lost.with_node(survivor, |state| state.launch.clone());

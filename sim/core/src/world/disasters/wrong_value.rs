@@ -18,7 +18,7 @@ use super::{PAUSE, REQUEST_TIMEOUT};
 use crate::{
     oracle::{OracleResult, Violation},
     trace::EventSource,
-    world::World,
+    world::{World, processes::Falsification},
 };
 
 /// The key, which is outside the ranges of all clients.
@@ -39,13 +39,11 @@ impl World {
                         gateway.write(put, &context).await.is_ok()
                     });
                 is_written = written.await == Some(true);
-            } else if self.may_lose_needed(node) && self.drives[&node].falsify("shard-", VALUE) {
-                self.with_node(node, |state| state.is_misled = true);
-                *self.disasters.wrong_value.lock() = Some(node);
+            } else if self.may_lose_needed(node) && self.drive(node).falsify("shard-", VALUE) {
+                self.with_node(node, |state| state.falsified = Some(Falsification::Value));
                 let detail = || json!({ "text": format!("a value of {node} is falsified") });
                 self.note(EventSource::World, "value-falsified", &[node.0], detail);
-                self.hold_down(node);
-                return self.release(node);
+                return self.restart_after(node, || {});
             }
             sleep(PAUSE).await;
         }
@@ -53,7 +51,7 @@ impl World {
 
     /// Waits until every node has the right value, if one was falsified.
     pub(crate) async fn await_right_value(&self) -> OracleResult {
-        let Some(victim) = *self.disasters.wrong_value.lock() else {
+        let Some(victim) = self.falsified(Falsification::Value) else {
             return Ok(());
         };
         let deadline = self.deadline();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use sisyphus::{
+    cluster::Roster,
     gateway::SHARD,
     types::{NodeId, ShardId},
 };
@@ -27,6 +28,8 @@ pub(in crate::world) enum MemberChange {
     Replace(NodeId),
     /// A node is removed.
     Remove,
+    /// A node gets another URL.
+    Update,
 }
 
 /// Returns whether a cluster of so many nodes has a majority of intact ones.
@@ -36,7 +39,7 @@ fn has_intact_majority(nodes: usize, impaired: usize) -> bool {
 
 impl World {
     /// Returns the nodes whose drives are damaged, and those that are being replaced or removed.
-    pub(in crate::world) fn impaired(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn impaired(&self) -> BTreeSet<NodeId> {
         let mut nodes: BTreeSet<NodeId> = self.node_ids().into_iter().collect();
         let leaving = self.fleet.lock().leaving.clone();
         nodes.retain(|node| leaving.contains(node) || !self.is_intact(*node));
@@ -45,28 +48,34 @@ impl World {
 
     /// Returns whether no fault has changed the synced data of `node`.
     fn is_intact(&self, node: NodeId) -> bool {
-        self.drives[&node].damaged().is_empty()
-            && self.diverged() != Some(node)
-            && !self.with_node(node, |state| state.is_misled)
+        self.drive(node).damaged().is_empty() && self.with_node(node, |it| it.falsified.is_none())
     }
 
     /// Returns whether a fault may take data from `node` that a majority needs. Another voter of each group then has all of it.
     pub(in crate::world) fn may_lose_needed(&self, node: NodeId) -> bool {
-        let has_holder = |shard: ShardId| {
-            let has_holder = |voters: &BTreeSet<NodeId>| {
-                let others = voters - &BTreeSet::from([node]);
-                voters.len() >= NODES_MIN && self.is_committed_on(shard, &others, 1)
-            };
-            self.group(shard, GroupRecord::voter_sets)
-                .iter()
-                .all(has_holder)
-        };
+        let is_held = |shard| self.is_committed_beside(shard, &BTreeSet::from([node]), |_| 1);
         self.plan.beyond
             || !self.is_changing_members()
                 && self.impaired().is_empty()
                 && self.has_spares(1)
-                && has_holder(SHARD)
-                && self.data_shards().into_iter().all(has_holder)
+                && is_held(SHARD)
+                && self.data_shards().into_iter().all(is_held)
+    }
+
+    /// Returns whether each set of voters of a group has at least three, and enough beside `nodes` that hold everything committed.
+    /// `needed` gives their number for the size of a set.
+    fn is_committed_beside(
+        &self,
+        shard: ShardId,
+        nodes: &BTreeSet<NodeId>,
+        needed: fn(usize) -> usize,
+    ) -> bool {
+        self.group(shard, GroupRecord::voter_sets)
+            .iter()
+            .all(|voters| {
+                voters.len() >= NODES_MIN
+                    && self.is_committed_on(shard, &(voters - nodes), needed(voters.len()))
+            })
     }
 
     /// Returns whether a fault may damage synced data of `node`.
@@ -98,15 +107,7 @@ impl World {
 
     /// Returns whether every data shard has a majority with all its entries beside these nodes, wherever its replicas move.
     pub(crate) fn shards_can_do_without(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        let is_tolerated = |shard: ShardId| {
-            let has_majority = |voters: &BTreeSet<NodeId>| {
-                voters.len() >= NODES_MIN
-                    && self.is_committed_on(shard, &(voters - nodes), voters.len() / 2 + 1)
-            };
-            self.group(shard, GroupRecord::voter_sets)
-                .iter()
-                .all(has_majority)
-        };
+        let is_tolerated = |shard| self.is_committed_beside(shard, nodes, |voters| voters / 2 + 1);
         // Any two nodes may come to be two of the three of a shard.
         self.plan.shards == 1
             || nodes.len() <= 1 && self.data_shards().into_iter().all(is_tolerated)
@@ -137,25 +138,25 @@ impl World {
     /// of a cluster, nothing distinguishes a founder's second disk from its first, in any system whose nodes
     /// found it by themselves.
     pub(in crate::world) fn may_empty(&self, node: NodeId) -> bool {
-        !self.plan.beyond && self.is_known_everywhere(node) && self.can_return(node)
+        let votes = self.settled_voters().is_some_and(|it| it.contains(&node));
+        !self.plan.beyond && votes && self.is_known_everywhere(node) && self.can_return(node)
     }
 
-    /// Returns whether every other voter runs and knows the id of the data directory of `node`.
-    fn is_known_everywhere(&self, node: NodeId) -> bool {
-        let Some(voters) = self.settled_voters() else {
-            return false;
-        };
-        let knows = |voter: NodeId| {
-            let roster = self.server(voter)?.roster(SHARD).ok()?;
-            let roster = roster.borrow();
+    /// Returns whether every other node runs and knows the id of the data directory of `node`.
+    pub(in crate::world) fn is_known_everywhere(&self, node: NodeId) -> bool {
+        let mut others = self.node_ids().into_iter().filter(|other| *other != node);
+        self.is_present(node) && others.all(|other| self.knows_directory(other, node))
+    }
+
+    /// Returns whether `observer` runs and knows the id of the data directory of `node`.
+    pub(in crate::world) fn knows_directory(&self, observer: NodeId, node: NodeId) -> bool {
+        let knows = |roster: Roster| {
             roster
                 .members
                 .get(node)
-                .filter(|member| member.data_dir_id != 0)?;
-            Some(())
+                .is_some_and(|it| it.data_dir_id != 0)
         };
-        let mut others = voters.iter().filter(|voter| **voter != node);
-        voters.contains(&node) && others.all(|voter| knows(*voter).is_some())
+        self.roster_at(observer).is_some_and(knows)
     }
 
     /// Returns whether `node` reaches a member that refuses its old id, and an unused id is left for it.
@@ -172,7 +173,7 @@ impl World {
         let rosters = self.rosters();
         let members = rosters.iter().flat_map(|roster| roster.members.iter());
         let last_used = members.map(|member| member.id.0).max().unwrap_or(0);
-        let last = self.drives.keys().next_back().map_or(0, |id| id.0);
+        let last = self.plan.nodes + SPARES;
         !is_unusable && nodes.iter().any(is_asked) && last_used + IDS_LEFT_MIN <= last
     }
 
@@ -203,7 +204,10 @@ impl World {
     /// another change is in progress, or if the spares are needed for nodes that are impaired.
     pub(in crate::world) fn begin_change(&self, change: MemberChange) -> bool {
         let mut impaired = self.impaired();
-        let spares = u64::from(change != MemberChange::Remove);
+        let spares = u64::from(matches!(
+            change,
+            MemberChange::Add | MemberChange::Replace(_)
+        ));
         if let MemberChange::Replace(node) = change {
             impaired.remove(&node);
         }

@@ -15,6 +15,8 @@ const EMPTY_IT: &str = "empty its data directory";
 enum Excuse {
     /// It was removed: it stays down.
     Removed,
+    /// It is a pod whose member was removed: it starts again, and joins anew.
+    RemovedPod,
     /// It names damaged data: it is replaced.
     DamagedData,
     /// Its state differs from a majority's, after one was falsified: it starts again.
@@ -77,12 +79,15 @@ impl World {
             is_leaving,
             is_returning: self.is_returning(node),
             drive_failed: self.with_node(node, |state| state.drive_failed),
-            damaged: self.drives[&node].damaged(),
-            is_beyond: self.plan.beyond,
+            damaged: self.drive(node).damaged(),
+            is_beyond: self.is_beyond(),
         }
     }
 
     fn excuse(&self, node: NodeId, reason: &str) -> Option<Excuse> {
+        if self.is_removed_pod(node) {
+            return Some(Excuse::RemovedPod);
+        }
         match self.is_quarantine(reason) && self.is_present(node) {
             true => Some(Excuse::Quarantine),
             false => self.facts(node).excuse(reason),
@@ -94,7 +99,7 @@ impl World {
         match self.excuse(node, reason) {
             Some(Excuse::Removed) => {}
             Some(Excuse::DamagedData) => self.retire(node),
-            Some(Excuse::Quarantine) => self.start_later(node),
+            Some(Excuse::Quarantine | Excuse::RemovedPod) => self.start_later(node),
             Some(Excuse::FailingDrive) => self.await_drive(node),
             Some(Excuse::EmptiedDisk) => {
                 self.saw("messages of a node that lost its disk were ignored");
@@ -126,6 +131,7 @@ impl World {
 
     /// Handles an error that `node` answered to a client: a node that names damaged data is replaced.
     pub(crate) fn request_failed(&self, node: NodeId, error: &str) {
+        let node = self.successor(node);
         if self.facts(node).names_damage(error) {
             self.retire(node);
         }
@@ -151,7 +157,7 @@ impl World {
         if is_first {
             self.hold_down(node);
         }
-        if !self.drives[&node].has_faults() {
+        if !self.drive(node).has_faults() {
             self.nemesis.repair_drive(node, self.now_us());
         }
     }
@@ -164,7 +170,7 @@ impl World {
                 || json!({ "text": format!("{node} cannot use its data and must be replaced") });
             self.note(EventSource::World, "data-unusable", &[node.0], detail);
             self.hold_down(node);
-            if !self.plan.beyond {
+            if !self.is_beyond() {
                 self.nemesis.replace_in_turn(node, self.now_us());
             }
         }

@@ -13,7 +13,7 @@
 //!
 //! # Excuses ([`excuses`])
 //! A server that cannot start, continue or answer is a violation, unless the world itself caused the failure:
-//! * It was removed, or its machine is lost. It stays down.
+//! * It was removed, or its machine is lost. It stays down, unless it is a pod.
 //! * Its reason *names a file* that was damaged. It starts again if it says that this repairs it. Otherwise it is
 //!   replaced, as its operator would do. Damage that the
 //!   reason does not name is no excuse, and a wrong answer never has one.

@@ -25,7 +25,7 @@ impl World {
         else {
             return;
         };
-        let drive = &self.drives[&node];
+        let drive = self.drive(node);
         let used = drive.used_bytes();
         drive.set_faults(DiskFaults {
             failed_sync_ppm,
@@ -40,7 +40,7 @@ impl World {
 
     /// Repairs the drive of `node`, and starts the process if it stopped because of the drive.
     pub(super) fn repair_drive(&self, node: NodeId) {
-        self.drives[&node].set_faults(DiskFaults::default());
+        self.drive(node).set_faults(DiskFaults::default());
         if self.with_node(node, |state| std::mem::take(&mut state.awaits_drive)) {
             self.release(node);
         }
@@ -55,7 +55,7 @@ impl World {
 
     /// Does so in any case.
     pub(super) fn corrupt(&self, index: usize, node: NodeId, how: Corruption, prefix: &str) {
-        let files = self.drives[&node].damage(how, prefix, index as u64);
+        let files = self.drive(node).damage(how, prefix, index as u64);
         if files.is_empty() {
             return;
         }

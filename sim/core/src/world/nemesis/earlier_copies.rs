@@ -8,7 +8,12 @@ use std::{sync::Arc, time::Duration};
 use serde_json::json;
 use sisyphus::{gateway::SHARD, types::NodeId};
 
-use crate::{disk::Drive, plan::FaultKind, trace::EventSource, world::World};
+use crate::{
+    disk::Drive,
+    plan::FaultKind,
+    trace::EventSource,
+    world::{World, processes::Falsification},
+};
 
 /// The length of a calm: a start, the wait for all voters, and an election.
 pub(in crate::world) const CALM: Duration = Duration::from_secs(2);
@@ -17,7 +22,7 @@ impl World {
     /// Takes a snapshot of the volume of `node` for the fault with this index, if the node has ever started.
     pub(super) fn copy_directory(&self, index: usize, node: NodeId) {
         if self.group(SHARD, |group| group.holders.contains_key(&node)) && self.is_sound(node) {
-            let copy = self.drives[&node].image(index as u64);
+            let copy = self.drive(node).image(index as u64);
             self.nemesis.state.lock().copies.insert(index, copy);
         }
     }
@@ -39,21 +44,27 @@ impl World {
             _ => return,
         }
         if !self.plan.beyond {
-            self.nemesis.state.lock().calm_until_us = self.now_us() + CALM.as_micros() as u64;
-            self.end_faults();
+            self.begin_calm(Some(CALM));
         }
     }
 
-    /// Changes the drive of `node` while its process is down.
-    fn restart_after(&self, node: NodeId, change: impl FnOnce()) {
-        self.hold_down(node);
-        change();
-        self.release(node);
+    /// Ends all faults, and lets none begin for so long, or until [`World::end_calm`].
+    pub(in crate::world) fn begin_calm(&self, length: Option<Duration>) {
+        let end_us = length.map_or(u64::MAX, |length| self.now_us() + length.as_micros() as u64);
+        self.nemesis.state.lock().calm_until_us = end_us;
+        self.end_faults();
+    }
+
+    /// Lets faults begin again.
+    pub(in crate::world) fn end_calm(&self) {
+        self.nemesis.state.lock().calm_until_us = 0;
     }
 
     fn roll_back(&self, node: NodeId, copy: &Drive) {
-        self.drives[&node].load(copy);
-        self.with_node(node, |state| state.is_misled = true);
+        self.drive(node).load(copy);
+        self.with_node(node, |state| {
+            state.falsified = Some(Falsification::Rollback)
+        });
         self.forget_promises(node);
         let detail = || json!({ "text": format!("the directory of {node} is rolled back") });
         self.note(EventSource::World, "disk-rolled-back", &[node.0], detail);

@@ -7,6 +7,7 @@ use sisyphus::types::NodeId;
 use super::{ActiveFault, Task};
 use crate::{
     plan::{Corruption, FaultKind},
+    workbench::as_process,
     world::World,
 };
 
@@ -22,7 +23,7 @@ impl World {
             FaultKind::PowerLoss { .. } => each(&|node| {
                 self.take_crash_images(node);
                 self.hold_down(node);
-                self.drives[&node].lose_power();
+                self.drive(node).lose_power();
             }),
             FaultKind::Relocate { .. } => each(&|node| {
                 self.hold_down(node);
@@ -39,10 +40,10 @@ impl World {
                     self.net.degrade(from, to, index as u64, *link);
                 }
             }
-            FaultKind::Disks { disk, .. } => each(&|node| self.drives[&node].set_model(*disk)),
+            FaultKind::Disks { disk, .. } => each(&|node| self.drive(node).set_model(*disk)),
             FaultKind::Failing { .. } => each(&|node| self.fail_drive(node, fault)),
             FaultKind::Stuck { syncs_only, .. } => {
-                each(&|node| self.drives[&node].stick(*syncs_only));
+                each(&|node| self.drive(node).stick(*syncs_only));
             }
             FaultKind::Wipe { directory, .. } => {
                 self.hold_down(nodes[0]);
@@ -64,7 +65,11 @@ impl World {
                     self.nemesis.replace(nodes[0], self.now_us());
                 }
             }
-            FaultKind::Stop { .. } => each(&|node| self.terminate(node)),
+            FaultKind::Stop { .. } => each(&|node| {
+                self.hold(node);
+                self.signal_stop(node);
+            }),
+            FaultKind::Kubectl { .. } => self.request_step(index),
             FaultKind::ObjectStore { faults } => {
                 self.backups.lock().faults.insert(index, *faults);
             }
@@ -86,6 +91,8 @@ impl World {
             | FaultKind::Diverge { .. }
             | FaultKind::WrongValue { .. }
             | FaultKind::ForeignCluster { .. }
+            | FaultKind::RivalCluster
+            | FaultKind::UpdateMember { .. }
             | FaultKind::Burst { .. } => self.nemesis.schedule(Task::Begin(index), self.now_us()),
             FaultKind::Clock {
                 offset_ms,
@@ -130,7 +137,18 @@ impl World {
             FaultKind::WrongValue { .. } => {
                 drop(madsim::task::spawn(world.falsify_value(index, nodes[0])));
             }
-            FaultKind::ForeignCluster { .. } => world.start_foreign_cluster(index, nodes[0]),
+            FaultKind::ForeignCluster { .. } => {
+                let cluster = world.run_foreign_cluster(index, nodes[0]);
+                drop(madsim::task::spawn(as_process(cluster)));
+            }
+            FaultKind::RivalCluster => {
+                drop(madsim::task::spawn(as_process(
+                    world.run_rival_cluster(index),
+                )));
+            }
+            FaultKind::UpdateMember { .. } => {
+                drop(madsim::task::spawn(world.update_member(nodes[0])));
+            }
             FaultKind::Split { .. }
             | FaultKind::CancelSplit
             | FaultKind::Alarm
@@ -147,7 +165,12 @@ impl World {
 
     /// Undoes the effect of a fault.
     pub(super) fn undo(&self, index: usize, fault: &FaultKind, active: &ActiveFault) {
-        let each = |act: &dyn Fn(NodeId)| active.nodes.iter().for_each(|node| act(*node));
+        let each = |act: &dyn Fn(NodeId)| {
+            active
+                .nodes
+                .iter()
+                .for_each(|node| act(self.successor(*node)))
+        };
         match fault {
             FaultKind::Crash { .. } | FaultKind::PowerLoss { .. } | FaultKind::Relocate { .. } => {
                 each(&|node| self.release(node));
@@ -164,10 +187,10 @@ impl World {
                     self.net.restore(from, to, index as u64);
                 }
             }
-            FaultKind::Disks { .. } => each(&|node| self.drives[&node].set_model(self.plan.disk)),
+            FaultKind::Disks { .. } => each(&|node| self.drive(node).set_model(self.plan.disk)),
             FaultKind::Failing { .. } => each(&|node| self.repair_drive(node)),
             FaultKind::Stuck { syncs_only, .. } => {
-                each(&|node| self.drives[&node].unstick(*syncs_only));
+                each(&|node| self.drive(node).unstick(*syncs_only));
             }
             FaultKind::Clock { .. } => each(&|node| self.bend_clock(node, 0, 0)),
             FaultKind::Stop { .. } => each(&|node| {
@@ -193,6 +216,9 @@ impl World {
             | FaultKind::Diverge { .. }
             | FaultKind::WrongValue { .. }
             | FaultKind::ForeignCluster { .. }
+            | FaultKind::RivalCluster
+            | FaultKind::UpdateMember { .. }
+            | FaultKind::Kubectl { .. }
             | FaultKind::Resign { .. }
             | FaultKind::Replace { .. }
             | FaultKind::Grow

@@ -34,7 +34,7 @@ pub(super) use self::earlier_copies::CALM;
 use super::{World, crash_images::CrashImage, outcome::FaultStart};
 use crate::{
     disk::Drive,
-    plan::{Fault, FaultTarget, Plan, Reseed, Trigger, Until},
+    plan::{Fault, FaultKind, FaultTarget, Plan, Reseed, Trigger, Until},
     trace::EventSource,
 };
 
@@ -237,10 +237,7 @@ impl World {
                 drop(madsim::task::spawn(self.clone().await_return(node)));
             }
             Task::Empty(node) => self.empty_again(node),
-            Task::Restart(node) => {
-                self.hold_down(node);
-                self.release(node);
-            }
+            Task::Restart(node) => self.restart_after(node, || {}),
             Task::Reseed(salt) => self.reseed(salt),
         }
     }
@@ -254,7 +251,8 @@ impl World {
         });
         {
             let mut state = self.nemesis.state.lock();
-            let is_calm = state.is_healed || self.now_us() < state.calm_until_us;
+            let is_step = matches!(fault.what, FaultKind::Kubectl { .. });
+            let is_calm = state.is_healed || self.now_us() < state.calm_until_us && !is_step;
             if is_calm || (target.is_some() && nodes.is_empty()) {
                 return;
             }
@@ -287,6 +285,12 @@ impl World {
     /// Returns whether the fault with this index is in force.
     pub(super) fn is_active(&self, index: usize) -> bool {
         self.nemesis.state.lock().active.contains_key(&index)
+    }
+
+    /// Returns whether a fault of such a kind is in force.
+    pub(super) fn has_active_fault(&self, is_such: fn(&FaultKind) -> bool) -> bool {
+        let state = self.nemesis.state.lock();
+        (state.active.keys()).any(|index| is_such(&self.plan.faults[*index].what))
     }
 
     /// Returns whether the fault phase is over.
@@ -343,7 +347,7 @@ impl World {
     fn record_strike(&self, place: usize) {
         let strike = FaultStart {
             place,
-            at_ms: self.now_us() / 1_000,
+            at_ms: self.now_ms(),
             nth: self.monitor.lock().triggers.nth(place).unwrap_or(1),
         };
         self.notes.record.lock().strikes.push(strike);

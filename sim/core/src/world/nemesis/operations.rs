@@ -19,7 +19,7 @@ impl World {
             if self.is_healed() || !self.is_present(node) {
                 return;
             }
-            self.with_node(node, |state| state.limits = Some(limits.clone()));
+            self.set_limits(node, limits.clone());
             self.hold_down(node);
             tokio::time::sleep(Duration::from_millis(DOWN_MS)).await;
             self.release(node);

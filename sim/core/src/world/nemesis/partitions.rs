@@ -7,7 +7,7 @@ use sisyphus::types::NodeId;
 use super::{ActiveFault, Task};
 use crate::{
     plan::{Cut, Direction, FaultKind},
-    world::World,
+    world::{World, fleet::machine_ids},
 };
 
 /// A link, from one node to another.
@@ -90,7 +90,7 @@ impl World {
     }
 
     fn pairs(&self) -> impl Iterator<Item = DirectedLink> + use<'_> {
-        let nodes = || self.drives.keys().copied();
+        let nodes = || machine_ids(&self.plan);
         nodes()
             .flat_map(move |from| nodes().map(move |to| (from, to)))
             .filter(|(from, to)| from != to)

@@ -1,0 +1,106 @@
+//! Replicas whose states differ so that no majority agrees, as when disks lose synced data and a term is used twice.
+//!
+//! No replica can tell that it is wrong, so the cluster must raise an alarm, and raise it again after an operator has ended it. A
+//! snapshot may give one state a majority; the other replicas are then rebuilt, and no alarm is owed any more.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use sisyphus::{gateway::SHARD, types::NodeId};
+use tokio::time::sleep;
+
+use super::REQUEST_TIMEOUT;
+use crate::{
+    draw::{Stream, draw},
+    oracle::{OracleResult, Violation},
+    stored_state::{committed_tail, falsify},
+    workbench::as_process,
+    world::{WHOLE_CLUSTER, World},
+};
+
+/// The crash of a node while the replicas differ.
+const CRASH: Stream = Stream::new("crash of a diverged replica");
+
+/// The time within which a cluster without faults must raise the alarm, in microseconds.
+const ALARM_US: u64 = 15_000_000;
+
+impl World {
+    /// Falsifies the states of these nodes, and checks the alarm.
+    pub(super) async fn check_divergence(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
+        self.restart(nodes);
+        self.await_writes(nodes).await?;
+        self.falsify_all(nodes).await;
+        let mut rng = draw(self.plan.seed, CRASH, 0);
+        sleep(Duration::from_millis(rng.below(2_000))).await;
+        self.restart(&[*rng.pick(nodes)]);
+        self.expect_alarm(nodes, "the replicas differ").await?;
+        self.end_corruption_alarm(nodes[0]).await?;
+        let cause = "the replicas still differ after it was ended";
+        self.expect_alarm(nodes, cause).await
+    }
+
+    /// Restarts all nodes with states of which none has a majority. A state that has no entry to apply stays.
+    async fn falsify_all(&self, nodes: &[NodeId]) {
+        let status = |node: &NodeId| self.server(*node)?.standing(SHARD);
+        let statuses = Vec::from_iter(nodes.iter().map(status));
+        self.switch_off(nodes);
+        for (place, (node, raft)) in nodes.iter().zip(statuses).enumerate() {
+            let skew_ms = (place / (nodes.len() / 2)) as u64;
+            let (drive, limits) = (self.drive(*node), self.limits(*node));
+            if let Some(raft) = raft.filter(|_| skew_ms > 0) {
+                let tail = committed_tail(drive, &limits, raft, |_, _| true).await;
+                as_process(falsify(drive.boot(), limits, tail, skew_ms)).await;
+            }
+        }
+        nodes.iter().for_each(|node| self.release(*node));
+    }
+
+    /// Checks that all nodes soon know the alarm, unless their states come to agree.
+    async fn expect_alarm(&self, nodes: &[NodeId], cause: &str) -> OracleResult {
+        let deadline = self.now_us() + ALARM_US;
+        let agree = || {
+            self.group(SHARD, |group| {
+                let states = BTreeSet::from_iter(nodes.iter().map(|node| group.states.get(node)));
+                states.len() == 1
+            })
+        };
+        self.await_writes_or_alarm(nodes, deadline).await;
+        while !nodes.iter().all(|node| self.has_corruption_alarm(*node)) {
+            if agree() {
+                return Ok(());
+            }
+            let what = format!("there is no alarm, although {cause}");
+            self.pause_until(deadline, || Violation::new("QUAR", what))
+                .await?;
+        }
+        self.saw("replicas without a majority raised an alarm");
+        Ok(())
+    }
+
+    /// Has an entry applied on top of each falsified state, so that the reported states are the present ones.
+    async fn await_writes_or_alarm(&self, nodes: &[NodeId], deadline: u64) {
+        for node in nodes {
+            while !self.has_corruption_alarm(*node)
+                && !self.put_own_name(*node, "%finale".into()).await
+                && self.now_us() < deadline
+            {
+                sleep(super::POLL).await;
+            }
+        }
+    }
+
+    /// Ends the alarm, and repeats that until `node` has applied it. An alarm on that node is then a new one.
+    async fn end_corruption_alarm(&self, node: NodeId) -> OracleResult {
+        let deadline = self.deadline();
+        loop {
+            let ended = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
+                let ended = gateway.set_corruption_alarm(WHOLE_CLUSTER, false, &context);
+                ended.await.is_ok()
+            });
+            if ended.await == Some(true) {
+                return Ok(());
+            }
+            self.pause_owed(deadline, "the alarm cannot be ended")
+                .await?;
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The [finale](Finale) of a run: a fault beyond the budget, after all other checks. The usual oracles have ended by then.
+//!
+//! * [`divergence`]: replicas that differ without a majority (QUAR).
+//! * [`rot`]: a damaged log whose entries are known (ROT).
+//! * This file: the loss of most volumes of a StatefulSet (BOOT).
+
+mod divergence;
+mod rot;
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use sisyphus::{
+    gateway::SHARD,
+    machine::{Op, Txn},
+    types::NodeId,
+};
+use tokio::time::sleep;
+
+use super::waiting::POLL;
+use crate::{
+    oracle::{OracleResult, Violation},
+    plan::Finale,
+    world::World,
+};
+
+/// The time in which pods without a majority could found a second cluster, in microseconds.
+const FOUNDING_US: u64 = 3_000_000;
+
+/// The time that a node has for one request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl World {
+    /// Runs the finale of the plan on the audited cluster, whose nodes have stopped.
+    pub(super) async fn run_finale(self: &Arc<Self>) -> OracleResult {
+        let Some(finale) = self.plan.finale else {
+            return Ok(());
+        };
+        let nodes = self.node_ids();
+        if !self.impaired().is_empty() || !nodes.iter().all(|node| self.is_sound(*node)) {
+            return Ok(());
+        }
+        self.exceed_budget();
+        self.tell("finale", || "the last fault begins".to_owned());
+        match finale {
+            Finale::Divergence if nodes.len() > 1 => self.check_divergence(&nodes).await,
+            Finale::Divergence => Ok(()),
+            Finale::Rot(rot) => Box::pin(self.check_rot(&nodes, rot)).await,
+            Finale::LostVolumes => self.check_lost_volumes(&nodes).await,
+        }
+    }
+
+    /// Checks that no pod leads after a majority has lost its volumes.
+    async fn check_lost_volumes(&self, nodes: &[NodeId]) -> OracleResult {
+        (0..=nodes.len() / 2).for_each(|ordinal| self.lose_volume(ordinal));
+        self.restart(nodes);
+        let end_us = self.now_us() + FOUNDING_US;
+        while self.now_us() < end_us {
+            if let Some(leader) = self.servers().find(|it| it.leader(SHARD) == Some(it.id())) {
+                let what = format!("{} leads a second cluster", leader.id());
+                return Err(Violation::new("BOOT", what));
+            }
+            sleep(POLL).await;
+        }
+        self.saw("a majority of the pods lost its volumes");
+        Ok(())
+    }
+
+    fn restart(&self, nodes: &[NodeId]) {
+        for node in nodes {
+            self.restart_after(*node, || {});
+        }
+    }
+
+    /// Cuts the power of these nodes, and keeps them down.
+    fn switch_off(&self, nodes: &[NodeId]) {
+        for node in nodes {
+            self.hold_down(*node);
+            self.drive(*node).lose_power();
+        }
+    }
+
+    /// Writes a key through `node`, with itself as its value. Returns true if that is acknowledged.
+    async fn put_own_name(&self, node: NodeId, key: Bytes) -> bool {
+        let put = Txn::of(Op::put(key.clone(), key));
+        let written = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
+            gateway.write(put, &context).await.is_ok()
+        });
+        written.await == Some(true)
+    }
+
+    /// Waits until each of these nodes has taken a write.
+    async fn await_writes(&self, nodes: &[NodeId]) -> OracleResult {
+        let deadline = self.deadline();
+        for node in nodes {
+            while !self.put_own_name(*node, "%finale".into()).await {
+                let what = format!("{node} takes no write after its restart");
+                self.pause_owed(deadline, what).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! The settings with which the node on a machine starts, in each way of deployment.
+
+use std::path::PathBuf;
+
+use sisyphus::{
+    config::{Advertise, Config, InitialMember, Limits, Listen, Tls},
+    gateway::SHARD,
+    types::{Endpoint, NodeId},
+};
+
+use super::{
+    World,
+    fleet::{CLIENT_PORT, LaunchSpec, address_of},
+    kubernetes::{SET, host_name, pod_name},
+};
+use crate::{
+    draw::{Stream, draw},
+    plan::Deployment,
+    server::{CommandLine, EtcdFlags},
+};
+
+/// The name of a cluster whose founders are listed.
+const CLUSTER: &str = "simulated";
+
+/// The starts before which the operator has edited a list of members.
+const EDITS: Stream = Stream::new("edited list");
+
+impl World {
+    /// Returns the launch parameters of a founder.
+    pub(super) fn founder_launch(&self, node: NodeId) -> LaunchSpec {
+        LaunchSpec::named(match self.plan.deployment {
+            Deployment::Kubernetes(_) => pod_name(node.0 as usize - 1),
+            Deployment::Listed | Deployment::EtcdFlags => node.to_string(),
+        })
+    }
+
+    /// Returns the present addresses of a machine. `name` is that of its first node.
+    fn addresses(&self, machine: NodeId, name: &str) -> Advertise {
+        if let Deployment::Kubernetes(_) = self.plan.deployment {
+            let host = host_name(name);
+            return Advertise {
+                peer: format!("{host}:2380"),
+                client: format!("{host}:{CLIENT_PORT}"),
+            };
+        }
+        let moves = self.fleet.lock().moves.get(&machine).copied();
+        Advertise {
+            peer: format!("{name}:{}", 1 + moves.unwrap_or(0)),
+            client: address_of(machine).to_string(),
+        }
+    }
+
+    /// Returns the URL at which the next process of `node` listens for peers.
+    pub(super) fn listening_url(&self, node: NodeId) -> Endpoint {
+        let (machine, name) = self.with_node(node, |it| (it.machine, it.launch.name.clone()));
+        let peer = self.addresses(machine, &name).peer;
+        peer.parse().expect("a valid address")
+    }
+
+    /// Returns the entry of a founder in a configuration that is written now.
+    fn founder(&self, id: NodeId) -> InitialMember {
+        let name = self.founder_launch(id).name;
+        let Advertise { peer, client } = self.addresses(id, &name);
+        InitialMember {
+            id,
+            name,
+            peer,
+            client,
+        }
+    }
+
+    /// Returns the id of the cluster.
+    pub(crate) fn cluster_id(&self) -> u64 {
+        self.founder_config(NodeId(1)).cluster_id()
+    }
+
+    /// Returns the configuration of `node`, without edits.
+    pub(super) fn config(&self, node: NodeId) -> Config {
+        self.command_line(node).config
+    }
+
+    /// Returns the configuration with which a founder starts for the first time.
+    pub(super) fn founder_config(&self, node: NodeId) -> Config {
+        let line = self.first_command_line(node, self.founder_launch(node));
+        self.completed(line, self.plan.limits.clone()).config
+    }
+
+    /// Returns the settings of `node`, without edits.
+    pub(crate) fn command_line(&self, node: NodeId) -> CommandLine {
+        let (machine, launch) = self.with_node(node, |state| (state.machine, state.launch.clone()));
+        self.completed(self.first_command_line(machine, launch), self.limits(node))
+    }
+
+    /// Returns the settings of the process that `node` starts now. A node with data must not depend on its list of members, so
+    /// its operator may have edited that.
+    pub(super) fn next_command_line(&self, node: NodeId) -> CommandLine {
+        let mut line = self.command_line(node);
+        if self.with_node(node, |state| std::mem::take(&mut state.needs_addresses)) {
+            line.config.join = self.addresses_for(node);
+        }
+        let has_data = self.group(SHARD, |group| group.holders.contains_key(&node))
+            && self.progress(node).applied > 0
+            && self.is_sound(node);
+        if !has_data {
+            return line;
+        }
+        let config = &mut line.config;
+        config.members.extend_from_slice(&self.fleet.lock().rivals);
+        let mut rng = draw(self.seed.get(), EDITS.of(node), self.incarnation(node));
+        if !self.plan.edits_lists || rng.chance(0.5) {
+            return line;
+        }
+        if self.has_etcd_flags() {
+            let (own, peer) = (config.member(), self.listening_url(node).authority());
+            let flags = EtcdFlags {
+                is_faulty: rng.chance(0.5),
+                ..EtcdFlags::alone(&own.name, peer, own.client)
+            };
+            return self.completed(flags.command_line(), self.limits(node));
+        }
+        let (own, removed) = (config.node, self.agreed_roster().members);
+        (config.members).retain(|member| member.id == own || !removed.was_removed(member.id));
+        line
+    }
+
+    /// Adds the settings that do not depend on the deployment.
+    fn completed(&self, mut line: CommandLine, limits: Limits) -> CommandLine {
+        line.config = Config {
+            auth: self.plan.api.auth(),
+            backup: self.backup_schedule(),
+            history: self.plan.history.unwrap_or_default(),
+            limits,
+            ..line.config
+        };
+        line
+    }
+
+    /// Returns the settings that describe the members.
+    fn first_command_line(&self, machine: NodeId, launch: LaunchSpec) -> CommandLine {
+        let is_pod = match self.plan.deployment {
+            Deployment::EtcdFlags => return self.etcd_flags(machine, launch).command_line(),
+            Deployment::Kubernetes(_) => true,
+            Deployment::Listed => false,
+        };
+        let LaunchSpec { name, join, .. } = launch;
+        let join = if is_pod { self.recorded_join() } else { join };
+        let is_founder = join.is_empty() && machine.0 <= self.plan.nodes;
+        let lists_founders = is_pod || is_founder || self.plan.is_late_founder(machine);
+        let founders = self.plan.node_ids().filter(|_| lists_founders);
+        CommandLine::from(Config {
+            cluster: if is_pod { SET } else { CLUSTER }.to_owned(),
+            node: if is_founder { machine } else { NodeId(0) },
+            advertise: Some(self.addresses(machine, &name)),
+            data_dir: PathBuf::from(&name),
+            name: Some(name),
+            join,
+            log: String::new(),
+            listen: Listen::default(),
+            tls: Tls::default(),
+            auth: Default::default(),
+            cluster_secret_file: None,
+            stateful_set: is_pod.then(|| SET.to_owned()),
+            join_user_file: None,
+            members: founders.map(|node| self.founder(node)).collect(),
+            backup: None,
+            history: Default::default(),
+            limits: Limits::default(),
+        })
+    }
+}

@@ -1,0 +1,239 @@
+//! Wrong starts of servers with etcd's flags. Each runs beside the cluster, on a drive of its own.
+//!
+//! BOOT: a server refuses a start that its data or the lists of the members contradict, and changes no file then. One that reaches
+//! nobody may found a cluster, but no member accepts it (IDEN).
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use sisyphus::{rng::Rng, rpc::proto::etcdserverpb::Member, types::NodeId};
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    disk::Drive,
+    draw::{Stream, draw},
+    oracle::Violation,
+    server::{EtcdFlags, LocalPeers, unless_refused},
+    workbench::{Workbench, as_process},
+    world::{World, fleet::address_of, peer_ports::PeerPortClient},
+};
+
+/// The choice of the mistakes.
+const MISTAKES: Stream = Stream::new("operator's mistakes");
+
+/// The time after which the operator ends a wrong start that has neither succeeded nor failed.
+const PATIENCE: Duration = Duration::from_millis(1_500);
+
+/// The time for which a server runs that could not know better.
+const STRAY_TIME: Duration = Duration::from_millis(500);
+
+/// A machine that no plan uses.
+const STRAY_MACHINE: NodeId = NodeId(250);
+
+/// A wrong start.
+struct WrongStart {
+    flags: EtcdFlags,
+    drive: Drive,
+    /// The reason why it is wrong.
+    mistake: &'static str,
+    /// The lists that show this; `None` if it must be refused in any case.
+    evidence: Option<Evidence>,
+}
+
+/// A fact in a list of members.
+#[derive(Clone, Copy)]
+enum Evidence {
+    /// The member was added.
+    Listed(NodeId),
+    /// It has started.
+    Started(NodeId),
+    /// It was removed.
+    Removed(NodeId),
+}
+
+impl Evidence {
+    fn is_in(self, members: &[Member]) -> bool {
+        let find = |id: NodeId| members.iter().find(|member| member.id == id.0);
+        match self {
+            Evidence::Listed(id) => find(id).is_some(),
+            Evidence::Started(id) => find(id).is_some_and(|member| member.started),
+            Evidence::Removed(id) => !members.is_empty() && find(id).is_none(),
+        }
+    }
+}
+
+impl WrongStart {
+    /// A start on an empty disk that must be refused in any case.
+    fn new(flags: EtcdFlags, mistake: &'static str, rng: &mut Rng) -> Self {
+        WrongStart {
+            flags,
+            drive: Workbench::new(STRAY_MACHINE, rng).drive.clone(),
+            mistake,
+            evidence: None,
+        }
+    }
+}
+
+impl World {
+    /// Sometimes starts a new node before `member add`.
+    pub(super) async fn start_before_addition(self: &Arc<Self>, name: &str) {
+        let rng = &mut self.mistake_rng();
+        if rng.chance(0.2) {
+            let start = WrongStart::new(self.added_flags(name), "it was not added", rng);
+            self.try_wrong_start(start, rng).await;
+        }
+    }
+
+    /// Often starts the added member `new` with wrong flags.
+    pub(super) async fn start_added_wrongly(self: &Arc<Self>, new: NodeId, name: &str) {
+        let (rng, mut flags) = (&mut self.mistake_rng(), self.added_flags(name));
+        let roster = self.agreed_roster();
+        let named = roster.members.iter().find(|member| member.started);
+        let start = match (rng.below(5), named) {
+            (0, Some(other)) if flags.peers.len() > 2 => {
+                let own = flags.peers.remove(name).expect("it lists itself");
+                flags.name.clone_from(&other.name);
+                flags.peers.insert(other.name.clone(), own);
+                WrongStart::new(flags, "another member has its name", rng)
+            }
+            (1, _) => {
+                flags = EtcdFlags::alone(name, flags.peers[name].clone(), flags.client);
+                flags.is_faulty = true;
+                WrongStart::new(flags, "its list is invalid", rng)
+            }
+            // With the list of the founders, the state `new` is no mistake.
+            (2 | 3, _) if flags.peers != self.founder_flags(NodeId(1)).peers => {
+                flags.is_existing = false;
+                WrongStart {
+                    evidence: Some(Evidence::Listed(new)),
+                    ..WrongStart::new(flags, "it is listed as added", rng)
+                }
+            }
+            _ => return,
+        };
+        self.try_wrong_start(start, rng).await;
+    }
+
+    /// Starts a member that is down under another name, or on an empty disk.
+    pub(super) async fn start_member_wrongly(self: &Arc<Self>, node: NodeId) {
+        if !self.is_known_everywhere(node) {
+            return;
+        }
+        let (rng, mut flags) = (&mut self.mistake_rng(), self.first_flags(node));
+        let start = match rng.below(4) {
+            0 if self.is_sound(node) => {
+                flags = EtcdFlags::alone("renamed", flags.peers[&flags.name].clone(), flags.client);
+                WrongStart {
+                    drive: self.drive(node).image(0),
+                    ..WrongStart::new(flags, "its data has another name", rng)
+                }
+            }
+            1 => {
+                flags.is_existing = true;
+                WrongStart::new(flags, "it has lost its disk", rng)
+            }
+            _ if flags.peers.len() > 1 => {
+                flags.is_existing = false;
+                WrongStart {
+                    evidence: Some(Evidence::Started(node)),
+                    ..WrongStart::new(flags, "it is listed as started", rng)
+                }
+            }
+            _ => return,
+        };
+        self.try_wrong_start(start, rng).await;
+    }
+
+    /// Starts a removed founder on an empty disk. All other members must have known its data directory.
+    pub(in crate::world) async fn start_removed_wrongly(self: &Arc<Self>, node: NodeId) {
+        if node.0 <= self.plan.nodes && self.plan.nodes > 1 {
+            let rng = &mut self.mistake_rng();
+            let start = WrongStart {
+                evidence: Some(Evidence::Removed(node)),
+                ..WrongStart::new(self.founder_flags(node), "it was removed", rng)
+            };
+            self.try_wrong_start(start, rng).await;
+        }
+    }
+
+    fn mistake_rng(&self) -> Rng {
+        draw(self.seed.get(), MISTAKES, self.now_us())
+    }
+
+    /// Returns the flags that `member add` prints.
+    fn added_flags(&self, name: &str) -> EtcdFlags {
+        EtcdFlags {
+            name: name.to_owned(),
+            client: address_of(STRAY_MACHINE).to_string(),
+            peers: self.peers_with(name),
+            is_existing: true,
+            is_faulty: false,
+        }
+    }
+
+    fn first_flags(&self, node: NodeId) -> EtcdFlags {
+        self.etcd_flags(node, self.with_node(node, |state| state.launch.clone()))
+    }
+
+    fn founder_flags(&self, node: NodeId) -> EtcdFlags {
+        self.etcd_flags(node, self.founder_launch(node))
+    }
+
+    /// Runs a wrong start on a machine of its own, which in some cases reaches no member at first.
+    async fn try_wrong_start(self: &Arc<Self>, start: WrongStart, rng: &mut Rng) {
+        let (name, mistake) = (start.flags.name.clone(), start.mistake);
+        self.tell("operator", || format!("starts {name}, although {mistake}"));
+        let is_cut_off = start.evidence.is_some() && rng.chance(0.3);
+        let attempt = Box::pin(
+            self.clone()
+                .run_wrong_start(start, is_cut_off, rng.fork("start")),
+        );
+        if let Ok(Err(what)) = timeout(PATIENCE + STRAY_TIME, as_process(attempt)).await {
+            self.report(Violation::new("BOOT", what));
+        }
+    }
+
+    /// Errors: the wrong action of the server.
+    async fn run_wrong_start(
+        self: Arc<Self>,
+        start: WrongStart,
+        is_cut_off: bool,
+        rng: Rng,
+    ) -> Result<(), String> {
+        let evidence = start.evidence;
+        let is_informed = Arc::new(AtomicBool::new(evidence.is_none()));
+        let ask = |address: &str, is_linearizable| {
+            let answer = PeerPortClient::new(&self, None).ask(address.to_owned(), is_linearizable);
+            let is_informed = is_informed.clone();
+            async move {
+                if is_cut_off {
+                    return Err("no route to host".to_owned());
+                }
+                let list = answer.await?;
+                let shows_mistake = evidence.is_some_and(|it| it.is_in(&list.members));
+                is_informed.fetch_or(shows_mistake, Ordering::Relaxed);
+                Ok(list)
+            }
+        };
+        let mut line = start.flags.command_line();
+        line.config.limits = self.plan.limits.clone();
+        let entering = Box::pin(line.enter(&start.drive, LocalPeers::dialer(rng), ask));
+        let Some(entered) = unless_refused(&start.drive, entering).await? else {
+            self.saw("a wrong start was refused");
+            return Ok(());
+        };
+        let name = &start.flags.name;
+        if is_informed.load(Ordering::Relaxed) {
+            return Err(format!("{name} starts, although {}", start.mistake));
+        }
+        let outsiders = self.outsiders(format!("{name} on an empty disk"), Arc::default());
+        let _stray = outsiders.assemble(entered).await;
+        sleep(STRAY_TIME).await;
+        Ok(())
+    }
+}

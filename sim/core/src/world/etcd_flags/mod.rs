@@ -1,0 +1,100 @@
+//! A cluster that an operator runs with etcd's flags and commands.
+//!
+//! Such a server never changes the membership by itself. Its operator adds a member by its URL before the first start, and
+//! replaces one by a removal and an addition. Before the right start the operator often tries a wrong one ([`mistakes`]).
+
+mod mistakes;
+
+use std::sync::Arc;
+
+use sisyphus::{cluster::AdminCommand, types::NodeId};
+
+use super::{
+    World,
+    failure_policy::MemberChange,
+    fleet::{LaunchSpec, address_of},
+    membership::peer_url,
+};
+use crate::{
+    draw::{Stream, draw},
+    plan::Deployment,
+    server::{EtcdFlags, PeerList},
+};
+
+/// The members that are added as learners, and promoted by the operator.
+const LEARNERS: Stream = Stream::new("added as a learner");
+
+impl World {
+    /// Returns true if the servers have etcd's flags.
+    pub(super) fn has_etcd_flags(&self) -> bool {
+        self.plan.deployment == Deployment::EtcdFlags
+    }
+
+    /// Returns the flags with which the node on a machine first started. They keep the URLs of that time.
+    pub(super) fn etcd_flags(&self, machine: NodeId, launch: LaunchSpec) -> EtcdFlags {
+        let founders = self
+            .plan
+            .node_ids()
+            .map(|node| self.founder_launch(node).name);
+        let founders = founders.map(|name| (name.clone(), peer_url(&name).authority()));
+        EtcdFlags {
+            name: launch.name,
+            client: address_of(machine).to_string(),
+            peers: launch.peers.unwrap_or_else(|| founders.collect()),
+            is_existing: !launch.join.is_empty(),
+            is_faulty: false,
+        }
+    }
+
+    /// Returns the list that `member add` prints for a new member of this name.
+    fn peers_with(&self, name: &str) -> PeerList {
+        let roster = self.agreed_roster();
+        let entry = |node: NodeId| {
+            let peer = roster.members.get(node)?.peer.as_ref()?.authority();
+            Some((self.with_node(node, |it| it.launch.name.clone()), peer))
+        };
+        let own = (name.to_owned(), peer_url(name).authority());
+        let others = self.node_ids().into_iter().filter_map(entry);
+        others.chain([own]).collect()
+    }
+
+    /// Runs `member add` for a node of this name. Returns its id and its launch, or `None` if the run has no machine for it.
+    pub(super) async fn add_by_url(self: &Arc<Self>, name: String) -> Option<(NodeId, LaunchSpec)> {
+        self.start_before_addition(&name).await;
+        let order = AdminCommand::Add {
+            name: String::new(),
+            peer: peer_url(&name),
+            learner: draw(self.plan.seed, LEARNERS, self.now_us()).chance(0.5),
+        };
+        let new = self.create_member(&order, &name).await?;
+        self.start_added_wrongly(new, &name).await;
+        let launch = LaunchSpec {
+            peers: Some(self.peers_with(&name)),
+            ..LaunchSpec::named(name)
+        };
+        Some((new, launch))
+    }
+
+    /// Runs `member remove` for a node that is down for good, and `member add` for one with its name.
+    pub(super) async fn replace_by_url(
+        self: &Arc<Self>,
+        old: NodeId,
+    ) -> Option<(NodeId, LaunchSpec)> {
+        self.start_member_wrongly(old).await;
+        self.insist_on(&AdminCommand::Remove(old)).await;
+        let name = self.with_node(old, |state| state.launch.name.clone());
+        self.add_by_url(name).await
+    }
+
+    /// Runs `member update`, and restarts `node` at the new port. Its flags keep the old URL.
+    pub(super) async fn update_member(self: Arc<Self>, node: NodeId) {
+        if !self.is_known_everywhere(node) || !self.begin_change(MemberChange::Update) {
+            return;
+        }
+        self.relocate(node);
+        let peer = self.listening_url(node);
+        self.insist_on(&AdminCommand::Move { id: node, peer }).await;
+        self.restart_after(node, || {});
+        self.fleet.lock().is_changing = false;
+    }
+}

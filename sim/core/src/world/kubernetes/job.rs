@@ -1,0 +1,109 @@
+//! The Job before each installation, upgrade and rollback, and `ROLL`: it permits exactly the rollouts that can complete.
+
+use std::{sync::Arc, time::Duration};
+
+use sisyphus::lifecycle::{PlannedRollout, PrepareError};
+use tokio::time::sleep;
+
+use super::{
+    api_server::ApiConnection,
+    objects::{KubernetesObjects, SET},
+};
+use crate::{
+    oracle::{OracleResult, Violation},
+    plan::{GENERATED_SECRET, PodTemplate},
+    world::World,
+};
+
+/// The time between two attempts of the Job.
+const BACKOFF: Duration = Duration::from_secs(1);
+
+/// The most attempts. They outlast every outage.
+const ATTEMPTS_MAX: u32 = 60;
+
+impl World {
+    /// Runs the Job for a template, with the arguments that the chart gives it. Returns true if it permits the rollout.
+    pub(super) async fn prepare_rollout(
+        self: &Arc<Self>,
+        new: &PodTemplate,
+    ) -> Result<bool, Violation> {
+        let objects = &self.kubernetes.objects;
+        let mut failure = String::new();
+        for _ in 0..ATTEMPTS_MAX {
+            let had_secret = objects.lock().generated.is_some();
+            let rollout = PlannedRollout {
+                set: SET.to_owned(),
+                generated: (new.uses_generated_secret()).then(|| GENERATED_SECRET.to_owned()),
+                secrets: Some(new.secrets.as_str().into()),
+                releases_replicas: true,
+            };
+            let api = Arc::new(ApiConnection::new(self, None));
+            let refusal = match Box::pin(rollout.prepare_on(api, [7; 32])).await {
+                Ok(_) => None,
+                Err(PrepareError::Refused(reason)) => Some(reason),
+                Err(error) => {
+                    failure = error.to_string();
+                    sleep(BACKOFF).await;
+                    continue;
+                }
+            };
+            self.tell("kubernetes", || match &refusal {
+                Some(reason) => format!("the Job refuses the rollout: {reason}"),
+                None => "the Job permits the rollout".to_owned(),
+            });
+            objects
+                .lock()
+                .check_verdict(new, had_secret, refusal.as_deref())?;
+            return Ok(refusal.is_none());
+        }
+        let what = format!("the Job keeps failing: {failure}");
+        Err(Violation::new("ROLL", what))
+    }
+}
+
+impl KubernetesObjects {
+    /// Compares the verdict of the Job with the pods, as it has seen them.
+    fn check_verdict(
+        &self,
+        new: &PodTemplate,
+        had_secret: bool,
+        refusal: Option<&str>,
+    ) -> OracleResult {
+        let seen = self.read_by_job;
+        let wrong = |what: String| Err(Violation::new("ROLL", what));
+        let old = self.templates.get(seen.current);
+        let is_legacy = old.is_some_and(|old| old.is_legacy) && seen.pods > 0;
+        // Pods of release 0.2 cannot accept a secret beside their own, so they must get none unasked.
+        if new.uses_generated_secret() && !had_secret && self.generated != Some(!is_legacy) {
+            let what = match is_legacy {
+                true => "the Job generates a secret for pods of release 0.2",
+                false => "the Job generates no secret",
+            };
+            return wrong(what.to_owned());
+        }
+        let is_compatible = old.filter(|_| seen.ready > 0).is_none_or(|old| {
+            let [old, new] = [old, new].map(|template| self.resolve(template));
+            old.contains(&new[0]) && new.contains(&old[0])
+        });
+        let is_majority = |pods: usize| 2 * pods > seen.pods;
+        let costs_majority =
+            is_legacy && seen.pods >= 3 && is_majority(seen.ready) && !is_majority(seen.ready - 1);
+        let change = format!(
+            "the change of the secrets from {} to {}, with {} of {} pods ready",
+            old.map_or("none", |old| &old.secrets),
+            new.secrets,
+            seen.ready,
+            seen.pods
+        );
+        match refusal {
+            None if !is_compatible || costs_majority => wrong(format!("the Job permits {change}")),
+            None if self.is_scaled_by_hand => {
+                wrong("`kubectl scale` still owns the number of replicas".to_owned())
+            }
+            Some(reason) if is_compatible && !costs_majority => {
+                wrong(format!("the Job refuses {change}: {reason}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The scenarios by which `cargo sim run` selects seeds.
+
+use crate::plan::{Deployment, Fault, FaultKind, Finale, Plan};
+
+/// A part that only some seeds have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Scenario {
+    /// The servers are pods.
+    StatefulSet,
+    /// They have etcd's flags.
+    InitialCluster,
+    /// The cluster has shards.
+    #[value(name = "shards", alias = "groups")]
+    Shards,
+    /// A second cluster lists its founders.
+    Rival,
+    /// One replica is quarantined and rebuilt.
+    Rebuilt,
+    /// In the end the replicas differ without a majority.
+    Diverged,
+    /// In the end an acknowledged entry is damaged.
+    Rot,
+    /// The side run converts directories of release 0.1.
+    Migration,
+    /// It adopts directories of etcd's restore.
+    Adoption,
+}
+
+impl Scenario {
+    /// Returns its name in the plan of a migration; `None` for a scenario of the cluster.
+    pub fn of_migration(self) -> Option<&'static str> {
+        match self {
+            Scenario::Migration => Some("migration"),
+            Scenario::Adoption => Some("adoption"),
+            _ => None,
+        }
+    }
+
+    /// Returns true if the plan of a cluster has it.
+    pub fn is_in(self, plan: &Plan) -> bool {
+        let has_fault = |is_such: fn(&Fault) -> bool| plan.faults.iter().any(is_such);
+        match self {
+            Scenario::StatefulSet => plan.deployment.chart().is_some(),
+            Scenario::InitialCluster => plan.deployment == Deployment::EtcdFlags,
+            Scenario::Shards => plan.shards > 1,
+            Scenario::Rival => has_fault(|fault| fault.what == FaultKind::RivalCluster),
+            Scenario::Rebuilt => has_fault(|fault| matches!(fault.what, FaultKind::Diverge { .. })),
+            Scenario::Diverged => plan.finale == Some(Finale::Divergence),
+            Scenario::Rot => matches!(plan.finale, Some(Finale::Rot(_))),
+            Scenario::Migration | Scenario::Adoption => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum;
+
+    use super::*;
+
+    #[test]
+    fn each_scenario_of_the_cluster_is_in_some_of_the_seeds_of_a_commit() {
+        let plans = Vec::from_iter((0..2_000).map(Plan::draw));
+        for scenario in Scenario::value_variants() {
+            let count = plans.iter().filter(|plan| scenario.is_in(plan)).count();
+            let is_side_run = scenario.of_migration().is_some();
+            assert!(is_side_run || count >= 5, "{scenario:?}: {count}");
+        }
+    }
+}
