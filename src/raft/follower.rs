@@ -145,7 +145,7 @@ impl Follower {
             }
             Body::RecoverReply { id, last } if shared.recovering == Some(id) => {
                 self.recovery_target = self.recovery_target.or(Some(last));
-                self.recover(shared);
+                self.send_pending_replies(shared);
             }
             _ => {}
         }
@@ -299,6 +299,9 @@ impl Follower {
         let (Some(index), Some(leader)) = (self.pending_ack, self.leader) else {
             return;
         };
+        if self.withholds_acks(shared) {
+            return;
+        }
         let matched = self.verified.min(shared.disk.durable());
         let is_durable = matched >= index;
         if is_durable {
@@ -313,6 +316,14 @@ impl Follower {
             };
             shared.send(leader, body);
         }
+    }
+
+    /// Returns whether an acknowledgement could have this learner promoted while it refuses to vote. The leader
+    /// must first have answered its recovery request, and then awaits the index of that answer. The
+    /// acknowledgement of that index waits until the end of the recovery is durable.
+    fn withholds_acks(&self, shared: &SharedState) -> bool {
+        let is_unannounced = shared.recovering.is_some() && self.recovery_target.is_none();
+        (is_unannounced || shared.disk.is_ending_damage()) && !shared.is_voter()
     }
 
     fn reads_confirmed(&mut self, shared: &mut SharedState, nonce: u64, index: Index) {

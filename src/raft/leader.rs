@@ -193,6 +193,8 @@ impl Leader {
             }
             Body::Recover { id, last } => {
                 peer.lost_after(last);
+                // A learner can vote only when it has this log, so its catch-up round must not end earlier.
+                self.rounds.remove(&from);
                 let last = shared.log.last().index;
                 shared.send(from, Body::RecoverReply { id, last });
             }

@@ -104,7 +104,8 @@
 //!
 //! **Learners** (thesis §4.2.1) receive all entries, serve reads, and are not counted. A new voter without a
 //! log would only weaken the quorum, so it starts as a learner. When a catch-up round has taken less than an
-//! election timeout the leader promotes it, if that is its [`Aim`].
+//! election timeout the leader promotes it, if that is its [`Aim`]. A learner that has lost entries must have
+//! recovered first, because it would refuse to vote.
 //!
 //! **Removal** (thesis §4.2.2). A leader that is removed keeps leading until its removal is committed,
 //! without counting itself, and then transfers leadership. A removed replica is still sent entries for an

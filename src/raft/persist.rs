@@ -39,6 +39,8 @@ struct OpenBatch {
     hard_state: HardState,
     /// The last index up to which the disk will equal the log in memory once this batch is durable.
     valid_to: Index,
+    /// It records that the log is complete again.
+    ends_damage: bool,
     /// The ticks since it was handed out.
     ticks: u32,
 }
@@ -74,6 +76,11 @@ impl PersistedLog {
     /// Schedules a record that the log is damaged, or that everything it had lost is durable again.
     pub fn set_damaged(&mut self, damaged: bool) {
         self.damaged = Some(damaged);
+    }
+
+    /// Returns whether the record that the log is complete again is scheduled, and not durable yet.
+    pub fn is_ending_damage(&self) -> bool {
+        self.damaged == Some(false) || self.open.as_ref().is_some_and(|batch| batch.ends_damage)
     }
 
     /// Records that the log in memory replaced its entries from `from` on.
@@ -123,6 +130,7 @@ impl PersistedLog {
             ticket: self.tickets,
             hard_state: wanted,
             valid_to: last,
+            ends_damage: self.damaged == Some(false),
             ticks: 0,
         });
         Some(Persist {

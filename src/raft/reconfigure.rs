@@ -10,6 +10,10 @@
 //! that the log held at its beginning. If a round takes less than an election timeout, the rest will take no
 //! longer, and the group will hardly wait for its new voter. The number of rounds is not limited: a learner
 //! that stays slow stays a learner, which costs no other replica anything.
+//!
+//! A learner that recovers from a loss of entries is not promoted either. It refuses every vote until a leader
+//! has ended its recovery, so a group that needs its vote could never elect one. Its recovery request begins a
+//! new round, and it acknowledges nothing before that request is answered.
 
 use std::collections::BTreeSet;
 

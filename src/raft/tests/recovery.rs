@@ -1,6 +1,6 @@
 //! Disks that have lost entries, with and without reporting it.
 
-use super::super::{Body, Message, RoleName};
+use super::super::{Aim, Body, MembershipChange, Message, RoleName};
 use super::group::Group;
 use crate::types::NodeId;
 
@@ -147,4 +147,33 @@ fn an_old_entry_in_place_of_a_committed_one_is_detected() {
         (status.recovering, status.commit),
         (false, replaced.len() as u64)
     );
+}
+
+/// Returns three replicas whose first one leads, and adds a fourth with an empty, damaged log that is to vote.
+fn returning_learner(lose: fn(&Message) -> bool) -> Group {
+    let mut group = Group::new(3, 1);
+    group.restart(4, 0, true);
+    group.elect(1);
+    group.lose = lose;
+    group.change(1, &[MembershipChange::AddLearner(NodeId(4), Aim::Vote)]);
+    group
+}
+
+#[test]
+fn a_learner_is_promoted_only_after_its_recovery() {
+    let losses: [fn(&Message) -> bool; 2] = [
+        |m| matches!(m.body, Body::Recover { .. }),
+        |m| matches!(m.body, Body::RecoverReply { .. }),
+    ];
+    for lose in losses {
+        let mut group = returning_learner(lose);
+        group.tick(LONG);
+        assert_eq!(group.entries(4), group.entries(1));
+        assert!(group.status(4).recovering);
+        assert!(!group.membership(1).is_voter(NodeId(4)));
+        group.lose = |_| false;
+        group.tick(LONG);
+        assert!(!group.status(4).recovering);
+        assert!(group.membership(1).is_voter(NodeId(4)));
+    }
 }
