@@ -35,8 +35,8 @@ struct CallTable {
     /// The id of the last query.
     last: u64,
     pending: BTreeMap<u64, PendingCall>,
-    /// The id from which on the next query of each shard looks for a replica: the last one that has answered, or the id after
-    /// one whose answer a caller has stopped waiting for.
+    /// The id from which on the next query of each shard looks for a replica: the last one that has answered, or the
+    /// [next one to ask](PendingCall::next_to_ask) of a query that was given up.
     preferred: BTreeMap<ShardId, NodeId>,
     /// The shards for which a query was repeated since the last answer.
     silent: BTreeSet<ShardId>,
@@ -198,6 +198,19 @@ impl Calls {
     }
 }
 
+impl PendingCall {
+    /// Returns the id from which on another query should look for a replica if this one is given up; `None` if no replica has been
+    /// silent for a tick.
+    fn next_to_ask(&self) -> Option<NodeId> {
+        let asked = self.asked?;
+        if self.attempts > 1 {
+            // The earlier ones were silent. This one has had only the rest of the caller's time.
+            return Some(asked);
+        }
+        (self.idle_ticks > 0).then(|| successor(asked))
+    }
+}
+
 fn successor(node: NodeId) -> NodeId {
     NodeId(node.0.saturating_add(1))
 }
@@ -224,13 +237,48 @@ impl SentQuery {
 impl Drop for SentQuery {
     fn drop(&mut self) {
         let mut table = self.calls.0.lock();
-        // Callers that give up before a repetition would all ask the same silent replica.
+        // Callers that give up early would all ask the same silent replica.
         if let Some(pending) = table.pending.remove(&self.id)
-            && let Some(asked) = pending.asked
-            && pending.idle_ticks > 0
+            && let Some(next) = pending.next_to_ask()
             && !is_for_leader(&pending.call)
         {
-            table.preferred.insert(pending.call.shard, successor(asked));
+            table.preferred.insert(pending.call.shard, next);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The ticks for which a query waits before it is repeated.
+    const PATIENCE: u32 = 3;
+
+    fn holders() -> Holders {
+        Holders {
+            nodes: vec![NodeId(1), NodeId(2)],
+            first: 0,
+            is_local: false,
+        }
+    }
+
+    /// Gives a query up after so many ticks, and returns the node that the next one asks.
+    fn asked_after(ticks: u32) -> Option<NodeId> {
+        let calls = Calls::default();
+        let begin = || calls.begin(ShardId(1), ShardQuery::Events(0), &holders());
+        let first = begin();
+        (0..ticks).for_each(|_| calls.tick(PATIENCE, |_, _| holders()));
+        drop(first);
+        let second = begin();
+        let table = calls.0.lock();
+        table.pending[&second.id].asked
+    }
+
+    #[test]
+    fn a_query_that_is_given_up_leaves_a_silent_replica_before_and_after_its_repetition() {
+        assert_eq!(asked_after(0), Some(NodeId(1)), "it had no time to answer");
+        for ticks in 1..=2 * PATIENCE {
+            assert_eq!(asked_after(ticks), Some(NodeId(2)), "after {ticks} ticks");
         }
     }
 }
