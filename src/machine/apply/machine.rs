@@ -45,6 +45,8 @@ pub struct Machine {
     pub(crate) memory: MemoryShare,
     /// The data shards on this node, if this is the machine of the system group.
     pub(crate) shards: Arc<LocalShards>,
+    /// The last revision whose changes are stored. Only a restore sets one, which may lie within an entry.
+    pub(crate) last_stored: Revision,
 }
 
 impl Drop for Machine {

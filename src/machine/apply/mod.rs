@@ -1,6 +1,6 @@
 //! The application of log entries. [`Machine`](crate::Machine) decodes an entry, admits and authorises its request, and executes it.
 //!
-//! The machine only coordinates. Beside the replicated `State`, each of its fields is a part that owns its data:
+//! The machine only coordinates. Beside the replicated `State` and the end of a restore, each of its fields is a part that owns its data:
 //!
 //! | part | folder | data |
 //! |---|---|---|

@@ -19,6 +19,7 @@ use crate::{
         engine_options::{options, use_formats},
         resources::MemoryShare,
     },
+    types::Revision,
 };
 
 impl Machine {
@@ -76,6 +77,7 @@ impl Machine {
             memory,
             shards,
             state,
+            last_stored: Revision::MAX,
         })
     }
 }

@@ -73,17 +73,24 @@ impl Machine {
             .writer
             .plan_steps(self.db(), &self.state, self.rules.bounds(), &timed)
             .await;
-        let steps = match planned {
+        let mut steps = match planned {
             Ok(Some(steps)) => steps,
             Ok(None) => return Ok(Ok(self.conditions_failed())),
             Err(Stop::Refused(refusal)) => return Ok(Err(refusal)),
             Err(Stop::Failed(error)) => return Err(error),
         };
+        let end = self.state.revision + steps.len() as Revision;
+        let stored = end
+            .min(self.last_stored)
+            .saturating_sub(self.state.revision);
+        steps.truncate(stored as usize);
         let db = self.storage.db();
         let count = txn.success.len();
         self.writer
             .write_steps(db, &mut self.state, &self.publisher, &steps, count)
             .await;
+        // Steps that are left out keep their revisions, so the entry has the same outcome and hash.
+        self.state.revision = end;
         Ok(Ok(self.nothing_done()))
     }
 

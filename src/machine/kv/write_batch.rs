@@ -32,8 +32,6 @@ pub(crate) struct KeyWriter {
     latest: LatestKeys,
     /// The number of changes that were written since the applier has yielded for them.
     unyielded: usize,
-    /// The last revision that a sequence may write. Only a restore ends within one.
-    pub last: Revision,
 }
 
 impl KeyWriter {
@@ -42,7 +40,6 @@ impl KeyWriter {
         KeyWriter {
             latest: LatestKeys::new(),
             unyielded: 0,
-            last: Revision::MAX,
         }
     }
 
@@ -128,11 +125,6 @@ impl KeyWriter {
         }
         for changes in steps {
             let revision = state.revision + 1;
-            if revision > self.last {
-                // The entry keeps its outcome, and so its hash.
-                state.revision = revision;
-                continue;
-            }
             for (key, change) in changes {
                 put_change(db, key, change, revision);
                 put_place(db, key, change, revision);

@@ -56,8 +56,6 @@ pub struct RestoredState {
     machine: Machine,
     /// The shards that have the keys, with the checksum of all keys in the stream.
     shards: Option<(ShardSeeds, u32)>,
-    /// The last revision to restore. An entry of a system group may assign later ones as well.
-    last: Revision,
 }
 
 /// The logs with which a restored cluster begins.
@@ -158,21 +156,19 @@ impl RestoredState {
         RestoredState {
             machine,
             shards: None,
-            last: Revision::MAX,
         }
     }
 
     /// The last revision.
     pub fn revision(&self) -> Revision {
-        self.machine.revision().min(self.last)
+        self.machine.revision().min(self.machine.last_stored)
     }
 
     /// Leaves out the changes after a revision, or after the present one if that is later. No entry may follow the one that reaches
     /// it.
     #[doc(hidden)]
     pub fn end_at(&mut self, revision: Revision) {
-        self.last = revision.max(self.revision());
-        self.machine.writer.last = self.last;
+        self.machine.last_stored = revision.max(self.revision());
     }
 
     /// The hash of all applied entries and their outcomes.
@@ -208,7 +204,7 @@ impl RestoredState {
             return Err(MachineError::BadSnapshot { chunk: 0, what });
         }
         let revisions = changes.chunk_by(|a, b| a.revision == b.revision);
-        for changes in revisions.take_while(|it| it[0].revision <= self.last) {
+        for changes in revisions.take_while(|it| it[0].revision <= self.revision()) {
             for (operation, change) in (0..).zip(changes) {
                 self.write(operation, change).await?;
             }
