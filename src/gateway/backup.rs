@@ -57,7 +57,6 @@ impl Gateway {
                 self.host.stale(SHARD)?,
                 self.context(self.request_timeout()),
             );
-            let began_us = self.clock.now_us();
             let added = Box::pin(reader.add_changes(&mut applied.entries, bytes_max));
             match self
                 .await_shards(&reader, &KeyRange::all(), &context, added)
@@ -67,12 +66,15 @@ impl Gateway {
                 Ok(false) => return Ok(None),
                 Err(error) => return Err(self.read_error(error, &Caller::Cluster).await),
             }
-            // The caller dates the entries by this time, which the wait for the shards has outdated.
-            applied.log_time_ms += (self.clock.now_us() - began_us) / 1_000;
             let last = after.index + applied.entries.len() as u64;
             applied.states.retain(|state| state.index <= last);
         }
-        Ok(applied)
+        // Read after the last wait, because the caller pairs it with the wall time.
+        let log_time_ms = self.log_time_ms();
+        Ok(applied.map(|applied| AppliedEntries {
+            log_time_ms,
+            ..applied
+        }))
     }
 }
 
