@@ -85,14 +85,12 @@ impl ViewPublisher {
     /// Returns true if readers see this state.
     pub fn shows(&self, state: &State) -> bool {
         let view = self.view.borrow();
-        view.revision == state.revision
-            && view.compacted == state.compacted
-            && view.version == state.version
-            && view.settings == state.settings
-            && view.origin == state.origin
-            && view.corrupt == state.corrupt
-            && view.has_deadlines == state.leases.has_deadlines()
-            && view.phase == state.role.phase()
+        let installs = view.installs;
+        *view
+            == View {
+                installs,
+                ..View::of(state)
+            }
     }
 
     /// Gives the recent events and the large caches another size.

@@ -64,7 +64,7 @@ impl ReadCaches {
 }
 
 /// The state that readers see.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct View {
     /// The latest revision all of whose changes are in the engine.
     pub revision: Revision,

@@ -29,6 +29,13 @@ pub struct GatheredShards {
     replicas: Vec<(ShardId, Revision, GatheredReplica)>,
 }
 
+/// Each read gathers its own replicas, so a value equals only itself.
+impl PartialEq for GatheredShards {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+}
+
 enum GatheredReplica {
     /// One on this node, with its number of installs.
     Local(Arc<Reader>, u64),
