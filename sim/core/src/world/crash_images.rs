@@ -11,7 +11,7 @@ use sisyphus::{
     config::Limits,
     env::Disk,
     machine::Machine,
-    node::{LogStore, look},
+    node::{LogStore, LogStoreError, look},
     types::{NodeId, ShardId},
 };
 
@@ -96,14 +96,16 @@ impl World {
     }
 }
 
-/// Checks that a damaged log has every term and vote, unless it refuses to open.
+/// Checks that a damaged log has every term and vote, unless it refuses to open because one may be lost.
 async fn recover_votes(
     disk: Arc<dyn Disk>,
     limits: &Limits,
     expected: &[(ShardId, Box<dyn RecoveryCheck>)],
 ) -> Result<(), String> {
-    let Ok((_store, mut logs)) = LogStore::open(disk, LOG_DIR, limits.segment_bytes).await else {
-        return Ok(());
+    let (_store, mut logs) = match LogStore::open(disk, LOG_DIR, limits.segment_bytes).await {
+        Ok(opened) => opened,
+        Err(LogStoreError::Lost { .. }) => return Ok(()),
+        Err(error) => return Err(format!("with one damaged sector: {error}")),
     };
     expected.iter().try_for_each(|(shard, expected)| {
         let checked = expected.check_vote(&logs.remove(shard).unwrap_or_default());
