@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     machine::{EntryOutcome, Machine},
-    raft::{Entry, HardState, Membership, Message, ReplicaStatus},
+    raft::{Entry, HardState, Membership, Message},
     types::{Index, LogPosition, NodeId, ShardId, Term},
 };
 
@@ -29,9 +29,9 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn reserved(&self, _at: LogPosition, _commands: Vec<Bytes>) {}
 
-    /// Shows the status of a replica before and after a message of an older term.
+    /// Shows the state of a replica, as text, before and after a message of an older term.
     #[doc(hidden)]
-    fn outdated(&self, _: ShardId, _before: &ReplicaStatus, _after: &ReplicaStatus) {}
+    fn outdated(&self, _: ShardId, _before: &str, _after: &str) {}
 
     /// Records that this node is about to give up the entries and the state of its replica of a data shard.
     #[doc(hidden)]

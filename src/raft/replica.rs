@@ -355,6 +355,23 @@ impl Raft {
         }
     }
 
+    /// Returns a text with the status, the timers, the answered reads and all state of the role. It omits the
+    /// clock and the messages to send.
+    #[doc(hidden)]
+    pub fn describe(&self) -> String {
+        let SharedState {
+            elapsed,
+            promised_until_us,
+            out,
+            ..
+        } = &self.shared;
+        let (status, role, reads) = (self.brief(), &self.role, &out.reads);
+        format!(
+            "Raft {{ status: {status:?}, role: {role:?}, elapsed: {elapsed}, \
+             promised_until_us: {promised_until_us}, reads: {reads:?} }}"
+        )
+    }
+
     /// Returns the status.
     pub fn status(&self) -> ReplicaStatus {
         let progress = match &self.role {

@@ -303,11 +303,11 @@ impl Replica {
         let is_outdated =
             message.term < group.raft.term() && !matches!(message.body, Body::PreVote { .. });
         let observer = group.outbox.observer.as_ref().filter(|_| is_outdated);
-        let observed = observer.map(|observer| (observer, group.raft.status()));
+        let observed = observer.map(|observer| (observer, group.raft.describe()));
         // The time is read here, not at the start of the loop: lease promises begin now.
         group.raft.step(message, group.clock.now_us());
         if let Some((observer, before)) = observed {
-            observer.outdated(group.outbox.shard, &before, &group.raft.status());
+            observer.outdated(group.outbox.shard, &before, &group.raft.describe());
         }
         self.proposer.write_times.record_commit(group, from);
         if group.raft.leader() == Some(from) {

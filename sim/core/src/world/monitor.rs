@@ -14,7 +14,6 @@ use sisyphus::{
     gateway::SHARD,
     machine::{EntryOutcome, Machine, TEST_VERSION, Txn},
     node::{Event, Observer},
-    raft::ReplicaStatus,
     types::{Certainty, Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 
@@ -261,12 +260,12 @@ impl Observer for ProcessObserver {
         monitor.check(now_us, |oracles| oracles.executed(now_us, execution));
     }
 
-    fn outdated(&self, shard: ShardId, before: &ReplicaStatus, after: &ReplicaStatus) {
+    fn outdated(&self, shard: ShardId, before: &str, after: &str) {
         if let Some(world) = self.world().filter(|_| before != after) {
             let what = format!(
                 "in {shard}, a message of an older term changes {}: {}",
                 self.node,
-                describe_difference(before, after)
+                describe_difference(&format_args!("{after}"), &format_args!("{before}"))
             );
             world.check(|_| Err(Violation::new("MONO", what)));
         }
