@@ -16,6 +16,15 @@ pub(crate) fn read(path: &Path) -> Result<String, String> {
     fs::read_to_string(path).map_err(|error| named(path, &error))
 }
 
+/// Reads a file as text; `None` if it does not exist.
+pub(crate) fn read_if_present(path: &Path) -> Result<Option<String>, String> {
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(named(path, &error)),
+    }
+}
+
 /// Reads a file that a user may have edited, in any encoding and with any line ends.
 pub(crate) fn read_typed(path: &Path) -> Result<String, String> {
     let text = |bytes: Vec<u8>| sisyphus_input::text(&bytes).map_err(io::Error::other);

@@ -146,10 +146,16 @@ impl MutantResult {
 }
 
 impl Results {
-    /// Loads the results of earlier scores; empty if there are none or the file cannot be read.
-    pub fn load(path: &Path) -> Results {
-        let bytes = files::bytes(path).unwrap_or_default();
-        serde_json::from_slice(&bytes).unwrap_or_default()
+    /// Loads the results of earlier scores; empty without a file. Errors: the file is unreadable or damaged.
+    pub fn load(path: &Path) -> Result<Results, String> {
+        let with_remedy = |cause: String| {
+            format!("{cause}: restore the file, or delete it to begin without earlier results")
+        };
+        let Some(text) = files::read_if_present(path).map_err(with_remedy)? else {
+            return Ok(Results::default());
+        };
+        serde_json::from_str(&text)
+            .map_err(|error| with_remedy(format!("{} is damaged ({error})", path.display())))
     }
 
     /// Replaces the result of a mutant, without the texts that the score does not show.
@@ -176,6 +182,19 @@ impl Results {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_file_is_empty_and_a_damaged_one_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("results.json");
+        assert_eq!(Results::load(&path), Ok(Results::default()));
+        files::write(&path, b"{\n<<<<<<< HEAD\n").unwrap();
+        let error = Results::load(&path).unwrap_err();
+        for part in ["results.json is damaged", "line 2", "restore the file"] {
+            assert!(error.contains(part), "{error}");
+        }
+        assert!(Results::load(dir.path()).is_err(), "it cannot be read");
+    }
 
     #[test]
     fn hunts_without_a_find_add_seeds_and_no_find() {

@@ -77,15 +77,16 @@ impl ScoreOptions {
     }
 
     /// Evaluates the mutants, and calls `each` for each result as soon as it is known. Errors: a mutant does not apply,
-    /// or the scratch tree cannot be built.
+    /// the file of results is damaged, or the scratch tree cannot be built.
     pub fn score(&self, each: impl Fn(&MutantResult) + Sync) -> Result<Vec<MutantResult>, String> {
         let all = Mutant::load_all(&self.mutants)?;
         let mut selected = self.selected(&all)?;
 
         let commit = self.hunted_commit()?;
         let path = self.results_path();
+        // Also without `resume`: a damaged file must stop the score before its builds and hunts.
+        let known = Results::load(&path)?.0;
         if self.resume {
-            let known = Results::load(&path).0;
             let is_new = |mutant: &Mutant| known.get(&mutant.id).is_none_or(|r| r.commit != commit);
             selected.retain(is_new);
         }
@@ -97,7 +98,7 @@ impl ScoreOptions {
             results.push(result.clone());
             self.print_progress(&results, count);
             // Saved after each mutant, because the process may be ended at any time.
-            let mut saved = Results::load(&path);
+            let mut saved = Results::load(&path)?;
             saved.insert(result.clone());
             saved.save(&path)?;
             if !self.updates_repository {

@@ -41,7 +41,7 @@ fn every_mutant_applies() {
 #[test]
 fn the_score_shows_a_result_of_every_mutant() {
     let mutants = mutants();
-    let results = Results::load(&root().join(RESULTS));
+    let results = Results::load(&root().join(RESULTS)).unwrap();
     let ids = mutants.iter().map(|mutant| &*mutant.id);
     let missing = Vec::from_iter(ids.filter(|id| !results.0.contains_key(*id)));
     assert!(
