@@ -47,7 +47,7 @@ impl Evaluation<'_> {
         let started = now();
         let evaluated = program.and_then(|program| self.evaluate(&program, &mut result));
         result.error = evaluated.err();
-        result.seconds = started.elapsed().as_secs_f64();
+        result.times.get_or_insert_default().seconds = started.elapsed().as_secs_f64();
         result
     }
 
@@ -56,7 +56,9 @@ impl Evaluation<'_> {
             let mut hidden = self.mutant.blinds.iter();
             return hidden.try_for_each(|other| self.hides(other, program, result));
         }
+        let started = now();
         self.hunt_repeatedly(program, result)?;
+        result.times.get_or_insert_default().hunt_seconds = started.elapsed().as_secs_f64();
         if self.mutant.class == Class::Simulator {
             return Ok(());
         }

@@ -51,9 +51,18 @@ pub struct MutantResult {
     pub needed_faults: Vec<String>,
     /// The reason why the mutant could not be tested.
     pub error: Option<String>,
-    /// The total wall time, in seconds.
-    #[serde(skip)]
+    /// The wall times. They are not stored, because they differ between machines.
+    #[serde(flatten)]
+    pub times: Option<WallTimes>,
+}
+
+/// The wall times of the evaluation of a mutant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct WallTimes {
+    /// The total, in seconds.
     pub seconds: f64,
+    /// The time of the hunts, in seconds.
+    pub hunt_seconds: f64,
 }
 
 /// The size of a plan.
@@ -105,7 +114,7 @@ impl MutantResult {
             needed_oracle: None,
             needed_faults: Vec::new(),
             error: None,
-            seconds: 0.0,
+            times: None,
         }
     }
 
@@ -158,9 +167,10 @@ impl Results {
             .map_err(|error| with_remedy(format!("{} is damaged ({error})", path.display())))
     }
 
-    /// Replaces the result of a mutant, without the texts that the score does not show.
+    /// Replaces the result of a mutant, without the texts and times that the score does not show.
     pub fn insert(&mut self, mut result: MutantResult) {
         result.title.clear();
+        result.times = None;
         result.first_find = (result.first_find).map(|first| SeedResult {
             seed: first.seed,
             ..SeedResult::default()
@@ -196,12 +206,33 @@ mod tests {
         assert!(Results::load(dir.path()).is_err(), "it cannot be read");
     }
 
-    #[test]
-    fn hunts_without_a_find_add_seeds_and_no_find() {
+    fn empty_result() -> MutantResult {
         let text = "id='a'\ntitle=''\nclass='easy'\nsource=''\nstory=''\noracles=[]\n\
                     [[replace]]\nfile='f'\nfind='x'\nreplace='y'";
         let mutant = Mutant::parse("a", text).unwrap();
-        let mut result = MutantResult::new(&mutant, "abc");
+        MutantResult::new(&mutant, "abc")
+    }
+
+    #[test]
+    fn wall_times_are_printed_and_not_stored() {
+        let mut result = empty_result();
+        result.times = Some(WallTimes {
+            seconds: 2.5,
+            hunt_seconds: 1.5,
+        });
+        let printed = serde_json::to_value(&result).unwrap();
+        assert_eq!(printed["seconds"], 2.5);
+        assert_eq!(printed["hunt_seconds"], 1.5);
+        let mut results = Results::default();
+        results.insert(result);
+        let stored = serde_json::to_string(&results).unwrap();
+        assert!(!stored.contains("seconds"), "{stored}");
+        assert_eq!(serde_json::from_str::<Results>(&stored).unwrap(), results);
+    }
+
+    #[test]
+    fn hunts_without_a_find_add_seeds_and_no_find() {
+        let mut result = empty_result();
         let hunt = |seeds, oracle: Option<&str>| HuntResult {
             seeds,
             failure: oracle.map(|oracle| SeedResult {

@@ -144,7 +144,8 @@ impl ScoreOptions {
 
     /// Prints the progress and an estimate of the remaining time.
     fn print_progress(&self, done: &[MutantResult], count: usize) {
-        let seconds: f64 = done.iter().map(|result| result.seconds).sum();
+        let times = done.iter().filter_map(|result| result.times);
+        let seconds: f64 = times.map(|times| times.seconds).sum();
         let mean = seconds / done.len() as f64 / self.jobs.max(1) as f64;
         let minutes = mean * (count - done.len()) as f64 / 60.0;
         eprintln!(
