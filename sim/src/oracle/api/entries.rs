@@ -24,14 +24,15 @@ pub(super) struct CausedEntry {
 }
 
 /// Returns true if the same command may come from no call: from a leader that compacts the history or ends a lease, or from the
-/// operator of the fault `alarm`.
-pub(super) fn may_be_upkeep(command: &Bytes) -> bool {
+/// operator of the fault `alarm`, who sets the alarm of all members.
+pub(super) fn may_be_upkeep(command: &Bytes, has_alarm_fault: bool) -> bool {
     let is_upkeep = |command: Command| {
         command.caller == Caller::Anonymous
-            && matches!(
-                command.request,
-                Request::Compact(_) | Request::LeaseRevoke(_) | Request::Alarm { .. }
-            )
+            && match command.request {
+                Request::Compact(_) | Request::LeaseRevoke(_) => true,
+                Request::Alarm { member, .. } => has_alarm_fault && member.0 == 0,
+                _ => false,
+            }
     };
     tag_of_command(command).is_none() && Command::decode(command.clone()).is_ok_and(is_upkeep)
 }
@@ -115,4 +116,25 @@ fn may_have_been_permitted(window: &CallWindow<'_>, command: &Command) -> bool {
             .check_leases(&command.caller, &command.request)
             .is_ok()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use sisyphus::types::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn only_the_alarm_that_the_operator_of_a_fault_sets_may_be_upkeep() {
+        let alarm = |member| {
+            let request = Request::Alarm {
+                member: NodeId(member),
+                is_active: true,
+            };
+            Command::anonymous(request).encode()
+        };
+        assert!(may_be_upkeep(&alarm(0), true));
+        assert!(!may_be_upkeep(&alarm(0), false));
+        assert!(!may_be_upkeep(&alarm(2), true));
+    }
 }

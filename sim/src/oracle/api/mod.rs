@@ -72,6 +72,8 @@ pub(super) struct ApiOracles {
     retention: RetainedHistory,
     /// True if nothing keeps a node from learning an outcome: the plan has neither faults nor small bounds.
     is_calm: bool,
+    /// True if the plan has an operator who raises an alarm.
+    has_alarm_fault: bool,
     /// True if a disk may be full.
     may_be_full: bool,
 }
@@ -120,6 +122,7 @@ impl ApiOracles {
             locks: Locks::default(),
             retention: RetainedHistory::new(plan),
             is_calm: plan.faults.is_empty() && !plan.small_bounds,
+            has_alarm_fault: plan.faults.iter().any(|it| it.what == FaultKind::Alarm),
             may_be_full: plan
                 .faults
                 .iter()
@@ -193,7 +196,7 @@ impl ApiOracles {
         if !senders.contains(&id) {
             senders.push(id);
         }
-        let is_ambiguous = senders.len() > 1 || may_be_upkeep(command);
+        let is_ambiguous = senders.len() > 1 || may_be_upkeep(command, self.has_alarm_fault);
         for sender in senders.iter().filter(|_| is_ambiguous) {
             self.calls
                 .entry(*sender)
