@@ -82,7 +82,8 @@ pub(super) fn caused_entry(
     // Members of release 0.2 read the whole of a range that is sorted afterwards.
     let is_for_older = !has_tag || !window.facts.has_whole_ranges;
     let is_too_large = is_for_older && matches!(entry.outcome, Err(Refusal::ReplyTooLarge { .. }));
-    match requests::command(window.facts, &command.request) {
+    let translated = requests::translate(window.facts, Some(&command.request));
+    match translated.command.filter(|_| translated.defects.is_empty()) {
         _ if has_steps || is_too_large => {}
         Some(Request::Txn(meant))
             if meant.writes() && matches!(&command.request, Request::Txn(txn) if !txn.writes()) =>

@@ -35,23 +35,21 @@ pub(super) struct Translation<'a> {
     pub defects: Vec<ExpectedError>,
 }
 
-/// Returns the defects of a request. A server reports any of them.
-pub(super) fn defects(facts: &CallFacts) -> Vec<ExpectedError> {
-    let mut translation = Translation::new(facts);
-    translation.request(&facts.request, None);
-    translation.defects
+/// The meaning of a request.
+pub(super) struct TranslatedRequest {
+    /// The command that it stands for, even if it has defects; `None` if it needs none.
+    pub command: Option<Request>,
+    /// Its defects. A server reports any of them.
+    pub defects: Vec<ExpectedError>,
 }
 
-/// Returns the command of a valid request; `None` if it needs none. The server's choices are taken from `logged`.
-pub(super) fn command(facts: &CallFacts, logged: &Request) -> Option<Request> {
+/// Translates the request of a call. The server's choices are taken from `logged`.
+pub(super) fn translate(facts: &CallFacts, logged: Option<&Request>) -> TranslatedRequest {
     let mut translation = Translation::new(facts);
-    let request = translation.request(&facts.request, Some(logged));
-    request.filter(|_| translation.defects.is_empty())
-}
-
-/// Returns the command that a request stands for, even if it has defects.
-pub(super) fn intended(facts: &CallFacts) -> Option<Request> {
-    Translation::new(facts).request(&facts.request, None)
+    TranslatedRequest {
+        command: translation.request(&facts.request, logged),
+        defects: translation.defects,
+    }
 }
 
 /// Converts a revision or a limit. A negative one stands for 0.

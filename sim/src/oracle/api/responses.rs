@@ -32,7 +32,8 @@ impl ApiOracles {
         result: &Result<ApiResponse, Status>,
         roster: Option<&Roster>,
     ) -> OracleResult {
-        let (facts, defects) = (window.facts, requests::defects(window.facts));
+        let facts = window.facts;
+        let requests::TranslatedRequest { command, defects } = requests::translate(facts, None);
         // While only a data shard lacks its leader, a call that needs no wait may still succeed.
         let lacks_leader = facts.requires_leader && facts.is_leader_absent && !facts.has_leader;
         let mut expected: Vec<RightAnswer> = defects.iter().cloned().map(Err).collect();
@@ -71,10 +72,10 @@ impl ApiOracles {
         if !defects.is_empty() {
             // The state machine finds some defects itself, after it has checked the caller.
             expected.extend(written(&check, call).into_iter().filter(Result::is_err));
-            expected.extend(lease_denials(window));
+            expected.extend(lease_denials(window, command.as_ref()));
         } else if window.may_admit() || response.is_none() {
             let mut served = written(&check, call);
-            served.extend(lease_denials(window));
+            served.extend(lease_denials(window, command.as_ref()));
             served.extend(check.expected());
             served.extend(self.leases.expected(&check, call)?);
             served.extend(self.locks.expected(&check, call));
@@ -164,13 +165,12 @@ fn check_header(
 }
 
 /// Returns the errors with which a node may refuse a request because of the keys of its leases, before it asks a shard.
-fn lease_denials(window: &CallWindow<'_>) -> Vec<RightAnswer> {
-    let request = requests::intended(window.facts);
-    let Some(request) = request.filter(|_| window.facts.may_have_shards) else {
+fn lease_denials(window: &CallWindow<'_>, command: Option<&Request>) -> Vec<RightAnswer> {
+    let Some(request) = command.filter(|_| window.facts.may_have_shards) else {
         return Vec::new();
     };
     let cases = window.cases(window.start.fresh);
-    let denials = cases.filter_map(|(moment, caller)| moment.check_leases(caller, &request).err());
+    let denials = cases.filter_map(|(moment, caller)| moment.check_leases(caller, request).err());
     denials.map(|error| Err(error.into())).collect()
 }
 
