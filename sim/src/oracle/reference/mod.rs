@@ -32,7 +32,7 @@ pub use self::{
     txn::{Changes, is_written_twice, stored_bytes},
     users::{ReferenceUser, ReferenceUsers},
 };
-use self::{moment::StateAfter, sessions::ReferenceSessions};
+use self::{moment::StateAfter, sessions::ReferenceSessions, state_kinds::StateKindIndex};
 
 /// The revision of an empty store.
 const FIRST: Revision = 1;
@@ -60,6 +60,8 @@ pub struct ReferenceStore {
     sessions: ReferenceSessions,
     /// The revision of the first write of each value.
     values: BTreeMap<Bytes, Revision>,
+    /// The places of the kinds of state that only a scan would find.
+    kinds: StateKindIndex,
 }
 
 /// An event in the life of a store.
@@ -117,6 +119,7 @@ impl Default for ReferenceStore {
             last: None,
             sessions: ReferenceSessions::default(),
             values: BTreeMap::new(),
+            kinds: StateKindIndex::default(),
         }
     }
 }
@@ -140,6 +143,7 @@ impl ReferenceStore {
                 .or_default()
                 .push(ReferenceVersion { revision, kv });
         }
+        self.kinds.record(&change);
         self.changes.insert(revision, change);
         twice
     }
@@ -169,6 +173,7 @@ impl ReferenceStore {
             versions.retain(|version| version.revision <= revision);
         }
         self.changes.split_off(&(revision + 1));
+        self.kinds.end_at(revision);
         self.state_mut().revision = revision;
         self.steps.push(ReferenceStep::End(revision));
     }
