@@ -32,8 +32,9 @@ pub(super) fn check_values(events: &[Event]) -> OracleResult {
                 let read = (key, seen.value.clone());
                 if !written.contains(&read) {
                     let what = format!(
-                        "{:?} was read as {:?}, which no client had written",
-                        read.0, read.1
+                        "\"{}\" was read as \"{}\", which no client had written",
+                        read.0.escape_ascii(),
+                        read.1.escape_ascii()
                     );
                     return Err(Violation::new("VAL", what));
                 }

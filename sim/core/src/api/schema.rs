@@ -4,6 +4,8 @@ use std::fmt;
 
 use sisyphus::rpc::proto::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 
+use crate::trace::describe_api_message;
+
 /// Defines the two types from the methods.
 macro_rules! methods {
     ($($method:ident($request:ty) -> $response:ty;)*) => {
@@ -115,45 +117,12 @@ impl ApiRequest {
 
 impl fmt::Display for ApiRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&without_defaults(self))
+        f.write_str(&describe_api_message(self))
     }
 }
 
 impl fmt::Display for ApiResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&without_defaults(self))
+        f.write_str(&describe_api_message(self))
     }
-}
-
-/// Returns a message on one line, without the fields that have their default values, and without the names of types.
-fn without_defaults(message: &impl fmt::Debug) -> String {
-    const DEFAULTS: [&str; 6] = [
-        ": 0,", ": false,", ": None,", ": [],", ": \"\",", ": b\"\",",
-    ];
-    let text = format!("{message:#?}");
-    let lines = text.lines().map(str::trim);
-    let is_noise = |line: &str| {
-        DEFAULTS.iter().any(|default| line.ends_with(default)) || line.starts_with("cluster_id")
-    };
-    let words = lines.filter(|line| !is_noise(line)).map(|line| {
-        let without_type = |before: &str| {
-            let field = before.trim_end_matches(char::is_alphanumeric);
-            format!("{field}{{")
-        };
-        let line = line
-            .strip_suffix(" {")
-            .map_or(line.to_owned(), without_type);
-        line.replace("Some(", "(")
-    });
-    let text = words.collect::<Vec<_>>().join(" ");
-    let tightened = [
-        ("( ", "("),
-        ("[ ", "["),
-        ("{ ", "{"),
-        (", )", ")"),
-        (", ]", "]"),
-        (", }", "}"),
-        ("{ }", "{}"),
-    ];
-    (tightened.iter()).fold(text, |text, (loose, tight)| text.replace(loose, tight))
 }

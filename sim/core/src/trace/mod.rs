@@ -12,6 +12,7 @@
 mod commands;
 mod difference;
 mod messages;
+mod plain_text;
 mod replica_event;
 mod values;
 
@@ -28,6 +29,7 @@ pub use commands::{
 };
 pub use difference::first_difference;
 pub use messages::describe_state;
+pub use plain_text::{describe_api_message, describe_value};
 pub use replica_event::ReplicaEvent;
 pub use values::{describe_difference, excerpts};
 

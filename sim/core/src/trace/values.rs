@@ -5,6 +5,8 @@
 
 use std::fmt::Debug;
 
+use super::describe_value;
+
 /// The number of characters that are shown before and after the first difference.
 const CONTEXT_CHARS: usize = 32;
 
@@ -13,7 +15,12 @@ const RUN_CHARS_MIN: usize = 8;
 
 /// Describes the first difference between two values: the field that contains it, and both texts around it.
 pub fn describe_difference<T: Debug + ?Sized>(found: &T, expected: &T) -> String {
-    let (found, expected) = (format!("{found:?}"), format!("{expected:?}"));
+    let mut texts = [found, expected].map(describe_value);
+    if texts[0] == texts[1] {
+        // Two variants with equal fields differ in their names alone.
+        texts = [found, expected].map(|value| format!("{value:?}"));
+    }
+    let [found, expected] = texts;
     if found == expected {
         return "no visible difference".to_owned();
     }
@@ -65,7 +72,7 @@ enum Bracket {
     Tuple,
 }
 
-/// Returns the path of the field in which the beginning of a `Debug` text ends, such as `kvs[2].value`.
+/// Returns the path of the field in which the beginning of a value's text ends, such as `kvs[2].value`.
 fn path(mut text: impl Iterator<Item = char>) -> String {
     let (mut open, mut word, mut is_quoted) = (Vec::new(), String::new(), false);
     while let Some(char) = text.next() {

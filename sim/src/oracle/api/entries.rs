@@ -58,10 +58,15 @@ pub(super) fn caused_entry(
         (caller, _) => window.callers.contains(caller) || !has_tag && *caller == Caller::Anonymous,
     };
     if !is_permitted {
-        return Err(Violation::new(
-            "PERM",
-            format!("entry {at} is executed for {:?}", command.caller),
-        ));
+        let caller = match &command.caller {
+            Caller::Anonymous => "an anonymous client".to_owned(),
+            Caller::User(user) => {
+                format!("{}, as of revision {} of the users", user.name, user.as_of)
+            }
+            Caller::Cluster => "the cluster itself".to_owned(),
+        };
+        let what = format!("entry {at} is executed for {caller}");
+        return Err(Violation::new("PERM", what));
     }
     if before.shards().is_some() && outcome.is_ok() && !may_have_been_permitted(window, command) {
         let what = format!("entry {at} uses a lease with keys that its caller may not write");

@@ -156,8 +156,10 @@ fn check_header(
         true => Ok(HeaderBase(header)),
         false => {
             let what = format!(
-                "the header has revision {}, but the node was at {revisions:?}",
-                header.revision
+                "the header has revision {}, but the node was at {} to {}",
+                header.revision,
+                revisions.start(),
+                revisions.end()
             );
             Err(Violation::new("API", what))
         }

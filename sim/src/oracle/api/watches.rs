@@ -17,7 +17,7 @@ use sisyphus::{
 use sisyphus_sim_core::{
     api::ApiResponse,
     oracle::{OracleResult, Violation},
-    trace::describe_difference,
+    trace::{describe_api_message, describe_difference},
 };
 
 use super::{
@@ -131,7 +131,10 @@ impl WatchStream {
                 return Ok((request, start));
             }
             ensure(!self.is_owed(&request), || {
-                format!("it overtakes the response to {request:?}")
+                format!(
+                    "it overtakes the response to {}",
+                    describe_api_message(&request)
+                )
             })?;
         }
         Err("no request asks for it".to_owned())
@@ -296,7 +299,10 @@ impl WatchStream {
         {
             let missing = watch.expected(reference, revision);
             ensure(missing.is_empty(), || {
-                format!("it overtakes {:?}", missing[0])
+                format!(
+                    "it overtakes the event {}",
+                    describe_api_message(&missing[0])
+                )
             })?;
             ensure(watch.next <= revision + 1, || {
                 format!("a watch is at revision {}", watch.next)
@@ -365,8 +371,10 @@ impl WatchStream {
         let event = self.watches.iter().find_map(|(id, watch)| {
             Some((id, watch.expected(reference, revision).into_iter().next()?))
         });
-        let request = request.map(|(request, _)| format!("the response to {request:?}"));
-        request.or(event.map(|(id, event)| format!("{event:?} of watch {id}")))
+        let request = request
+            .map(|(request, _)| format!("the response to {}", describe_api_message(request)));
+        request.or(event
+            .map(|(id, event)| format!("the event {} of watch {id}", describe_api_message(&event))))
     }
 }
 
