@@ -250,7 +250,7 @@ impl World {
                 && !self.plan.beyond
             {
                 let what =
-                    format!("{order:?} is reported as rejected, but was carried out: {error}");
+                    format!("`{order}` is reported as rejected, but was carried out: {error}");
                 self.report(Violation::new("XO", what));
             }
             tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;

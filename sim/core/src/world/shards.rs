@@ -20,7 +20,10 @@ use sisyphus::{
 use tokio::time::{sleep, timeout};
 
 use super::World;
-use crate::{plan::FaultKind, trace::EventSource};
+use crate::{
+    plan::FaultKind,
+    trace::{EventSource, describe_value},
+};
 
 /// The time that one node has for a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
@@ -150,7 +153,9 @@ impl World {
         let place = move |gateway: Gateway, context: RequestContext| async move {
             gateway.place(command, &context).await
         };
-        let doubtful = self.insist_on_request(format!("{command:?}"), place).await;
+        let doubtful = self
+            .insist_on_request(describe_value(&command), place)
+            .await;
         self.shards.lock().doubtful += doubtful;
     }
 
@@ -173,7 +178,11 @@ impl World {
                 Some(Err(RequestError::Unavailable(reason))) => (false, reason),
                 result => {
                     doubtful += 1;
-                    (false, format!("{result:?}"))
+                    let error = result.and_then(Result::err);
+                    (
+                        false,
+                        error.map_or("no response".to_owned(), |it| it.to_string()),
+                    )
                 }
             };
             let detail = || json!({ "text": format!("{what}, at {node}: {text}") });

@@ -286,7 +286,10 @@ async fn read_image(
     let machine = Machine::open(disk, STORE_DIR, limits).await.map_err(text)?;
     let (reader, base) = (machine.reader(), machine.applied().index);
     if reader.is_sealed() != ahead.is_none() {
-        return Err(format!("the seal is wrong for {ahead:?} revisions ahead"));
+        return Err(match ahead {
+            Some(ahead) => format!("it is sealed, although it begins {ahead} revisions ahead"),
+            None => "it is not sealed".to_owned(),
+        });
     }
     let (latest, compacted) = (reader.revision(), reader.compacted());
     let past = rng.between(compacted.max(1), latest);

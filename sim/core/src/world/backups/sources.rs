@@ -183,7 +183,12 @@ impl World {
         };
         let (at, reach) = (manifest.contents.at.index, place.reach(&name));
         let backups = || place.backups().map(|(name, _)| name);
-        let description = format!("{name} until {until:?}");
+        let description = match until {
+            None => name.clone(),
+            Some(RestorePoint::Revision(revision)) => format!("{name} until revision {revision}"),
+            Some(RestorePoint::Time(ms)) => format!("{name} until {ms} ms"),
+            Some(RestorePoint::Latest) => format!("{name} with all of its log"),
+        };
         let (mut wanted, mut may_fail) = (wanted(description, at, Index::MAX), false);
         match until {
             None => {

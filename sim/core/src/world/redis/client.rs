@@ -56,7 +56,7 @@ pub(super) fn check_excused(reply: &RedisReply) -> OracleResult {
         true => Ok(()),
         false => Err(Violation::new(
             "CMD",
-            format!("the reply {reply:?} is impossible"),
+            format!("the reply {reply} is impossible"),
         )),
     }
 }
@@ -86,7 +86,11 @@ impl StringClient {
             }
             world.begin(self.number, operation);
             if let Err(violation) = Box::pin(self.operate()).await {
-                world.report(violation);
+                let what = format!(
+                    "c{}, operation {operation}: {}",
+                    self.number, violation.what
+                );
+                world.report(Violation::new(violation.oracle, what));
             }
         }
     }

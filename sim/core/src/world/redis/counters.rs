@@ -14,6 +14,7 @@ use super::{
 use crate::{
     draw::log_uniform,
     oracle::{OracleResult, Violation},
+    trace::describe_value,
 };
 
 /// The number of counters.
@@ -135,7 +136,8 @@ impl StringClient {
         let value = number_in(kv.as_ref());
         if value != kv.as_ref().map_or(0, |kv| kv.version as i64) {
             return Err(miscounted(format!(
-                "{kv:?} has no version for each increment"
+                "{} has no version for each increment",
+                describe_value(&kv)
             )));
         }
         self.world.redis.lock().counter(key).show(value, floor)?;
@@ -184,7 +186,8 @@ impl StringClient {
             RedisReply::Array(it) => match it.iter().map(RedisReply::number).sum() {
                 Some(0_i64) => Ok(()),
                 _ => Err(miscounted(format!(
-                    "the accounts {it:?} do not add up to 0"
+                    "the accounts {} do not add up to 0",
+                    RedisReply::Array(it)
                 ))),
             },
             reply => check_excused(&reply),

@@ -109,9 +109,9 @@ impl StringClient {
         Some(Err(violation(match imported {
             Ok(found_ms) if (least_ms..=most_ms).contains(&found_ms) => return None,
             Ok(found_ms) => {
-                format!(
-                    "a key with {least_ms:?} to {most_ms:?} ms left is imported with {found_ms:?}"
-                )
+                let [least, most, found] =
+                    [least_ms, most_ms, found_ms].map(|ms| crate::trace::describe_value(&ms));
+                format!("a key with {least} to {most} ms left is imported with {found}")
             }
             Err(error) => format!("an import fails: {error}"),
         })))

@@ -145,7 +145,8 @@ impl StringClient {
             };
             let is_any = expected == "?" && matches!(reply, RedisReply::Text(_));
             if !is_any && shown(&reply) != expected {
-                let what = format!("{step} is answered with {reply:?}, and not {expected}");
+                let step = step.replace('|', " ");
+                let what = format!("`{step}` is answered with {reply}, and not {expected}");
                 return Err(Violation::new("CMD", what));
             }
         }

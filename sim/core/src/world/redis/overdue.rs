@@ -69,7 +69,7 @@ impl StringClient {
                     && !reply.is_error("UNKNOWN")
                     && !shown(&reply).ends_with(expected) =>
             {
-                let what = format!("{probe} sees an overdue key: {reply:?}");
+                let what = format!("{probe} sees an overdue key: {reply}");
                 Err(Violation::new("EXP", what))
             }
             _ => Ok(()),

@@ -1,6 +1,6 @@
 //! A client's connection to the Redis front end of a node. It runs in the node's process.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, fmt, sync::Arc};
 
 use sisyphus::{
     machine::Caller,
@@ -55,6 +55,20 @@ impl RedisReply {
             }
             ("-", text) => RedisReply::Error(text.to_owned()),
             (_, text) => RedisReply::Text(text.to_owned()),
+        }
+    }
+}
+
+impl fmt::Display for RedisReply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RedisReply::Text(text) => f.write_str(text),
+            RedisReply::Error(text) => write!(f, "(error) {text}"),
+            RedisReply::Null => f.write_str("nil"),
+            RedisReply::Array(items) => {
+                let items = Vec::from_iter(items.iter().map(RedisReply::to_string));
+                write!(f, "[{}]", items.join(" "))
+            }
         }
     }
 }
