@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::SHARD,
     node::{Node, ShardStatus, Status},
     types::{NodeId, Revision, ShardId},
 };
@@ -248,20 +247,19 @@ impl World {
         self.servers().map(|server| server.status()).collect()
     }
 
-    /// Returns the Raft status of all replicas, a line for each group.
+    /// Returns the Raft status of all replicas, a new line for each group.
     pub(super) fn status_line(&self) -> String {
         let statuses = self.statuses();
         let mut groups = BTreeMap::<ShardId, Vec<String>>::new();
         for (node, replica) in replicas(&statuses) {
             let raft = &replica.raft;
             groups.entry(replica.shard).or_default().push(format!(
-                "{node} is {:?} in term {} (last {}, commit {}, applied {})",
+                "{node} is {} in term {} (last {}, commit {}, applied {})",
                 raft.role, raft.term, raft.last, raft.commit, raft.applied
             ));
         }
-        let line = |(shard, replicas): (ShardId, Vec<String>)| match shard {
-            SHARD => replicas.join("; "),
-            _ => format!("\n{shard}: {}", replicas.join("; ")),
+        let line = |(shard, replicas): (ShardId, Vec<String>)| {
+            format!("\n{shard}: {}", replicas.join("; "))
         };
         groups.into_iter().map(line).collect()
     }

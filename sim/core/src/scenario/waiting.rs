@@ -38,6 +38,6 @@ impl World {
     /// Returns the violation of a healed cluster that makes no progress, with the status of its replicas.
     pub(super) fn stuck(&self, what: impl Display) -> Violation {
         let status = self.status_line() + &self.describe_set();
-        Violation::new("LIVE", format!("after all faults ended, {what}: {status}"))
+        Violation::new("LIVE", format!("after all faults ended, {what}{status}"))
     }
 }
