@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use sisyphus::{
     machine::{
-        Command, Compare, KeyRange, KeyValue, Op, OpResult, Page, RangeEnd, Relation, Reply,
-        Request, Target, Txn,
+        Command, Compare, Expiry, KeyRange, KeyValue, Op, OpResult, Page, RangeEnd, Relation,
+        Reply, Request, Target, Txn,
     },
     types::RequestId,
 };
@@ -41,8 +41,8 @@ fn describe_request(request: &Request) -> String {
         Request::Members(members) => format!("list {} members", members.len()),
         Request::Compact(revision) => format!("compact before revision {revision}"),
         Request::ClusterVersion(version) => format!("raise the cluster version to {version}"),
-        Request::LeaseGrant { id, ttl_s } => format!("grant lease {id:x} for {ttl_s} s"),
-        Request::LeaseRevoke(id) => format!("end lease {id:x}"),
+        Request::LeaseGrant { id, ttl_s } => format!("grant lease {id} for {ttl_s} s"),
+        Request::LeaseRevoke(id) => format!("end lease {id}"),
         Request::LeaseCheckpoint(leases) => {
             format!("record the remaining time of {} leases", leases.len())
         }
@@ -86,7 +86,7 @@ fn describe_compare(compare: &Compare) -> String {
         (Target::CreateRevision(revision), _) => format!("{key} create revision {sign} {revision}"),
         (Target::Version(version), _) => format!("{key} version {sign} {version}"),
         (Target::Value(value), _) => format!("{key} {sign} {}", shown(value)),
-        (Target::Lease(id), _) => format!("{key} lease {sign} {id:x}"),
+        (Target::Lease(id), _) => format!("{key} lease {sign} {id}"),
     }
 }
 
@@ -98,12 +98,21 @@ fn describe_op(op: &Op) -> String {
             key, value, lease, ..
         } => {
             let value = value.as_ref().map(shown).unwrap_or_default();
-            let lease = lease.unwrap_or_default();
-            format!("put {} = {value} with lease {lease:x}", shown(key))
+            let lease = describe_lease(lease.unwrap_or_default());
+            format!("put {} = {value} with {lease}", shown(key))
         }
         Op::Txn(txn) => format!("({})", describe_txn(txn)),
         Op::Delete { keys, .. } => format!("delete {}", describe_keys(keys)),
         Op::Range(query) | Op::Select(query, _) => format!("read {}", describe_keys(&query.keys)),
+    }
+}
+
+/// Describes the lease of a key, or the deadline that is stored in its place.
+fn describe_lease(lease: i64) -> String {
+    match Expiry::of(lease) {
+        Some(Expiry::At(ms)) => format!("a deadline at {ms} ms"),
+        Some(Expiry::After(ms)) => format!("a lifetime of {ms} ms"),
+        None => format!("lease {lease}"),
     }
 }
 
@@ -223,6 +232,16 @@ mod tests {
         assert_eq!(text, "put k = 1.7");
         assert_eq!(name.as_deref(), Some("1234#9"));
         assert_eq!(describe_entry(&Bytes::from_static(b"\xff")).0, "1 bytes");
+    }
+
+    #[test]
+    fn a_lease_is_spelled_as_in_the_messages_of_the_api() {
+        let grant = Request::LeaseGrant { id: 255, ttl_s: 2 };
+        assert_eq!(describe_request(&grant), "grant lease 255 for 2 s");
+        assert_eq!(
+            describe_request(&Request::LeaseRevoke(255)),
+            "end lease 255"
+        );
     }
 
     #[test]
