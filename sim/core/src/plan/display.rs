@@ -103,7 +103,15 @@ pub fn show(plan: &Plan) -> String {
         line(&format!("c{client}"), steps.join(" "));
     }
     for fault in timeline(plan) {
-        line("fault", fault.to_string());
+        let shard = plan.group(fault.shard).0;
+        line(
+            "fault",
+            Fault {
+                shard,
+                ..fault.clone()
+            }
+            .to_string(),
+        );
     }
     page
 }
@@ -123,7 +131,7 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.when, fault_text(&self.what))?;
         if self.shard > 0 {
-            write!(f, ", in shard {}", self.shard)?;
+            write!(f, ", in s{}", self.shard)?;
         }
         self.until.fmt(f)
     }
@@ -184,7 +192,7 @@ fn fault_text(what: &FaultKind) -> String {
     if let Value::Object(map) = &mut all {
         map.remove("kind");
     }
-    format!("{kind} {}", fields(&all))
+    format!("{kind} {}", fields(&all)).trim_end().to_owned()
 }
 
 /// Returns the limits that differ from the defaults.
