@@ -81,6 +81,7 @@ pub(super) fn check_final_reads(
             Some(None) => !may_be_deleted(history, key, revision),
         };
         if lost {
+            let operation = super::linearizability::with_client_names(&operation.to_string());
             let what = format!("lost at the end: {operation} (revision {revision})");
             return Err(Violation::new("DUR", what));
         }

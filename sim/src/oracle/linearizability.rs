@@ -51,13 +51,23 @@ pub fn check_history(history: &History) -> OracleResult {
     Ok(())
 }
 
+/// Spells the processes in a text of the checker as the clients that they are: c1, c2, …
+pub(super) fn with_client_names(text: &str) -> String {
+    text.replace("process ", "c")
+}
+
 fn verdict(report: Report) -> Result<Report, Violation> {
     match report.verdict {
         Verdict::Linearizable => Ok(report),
-        // If the checker cannot decide, the workload must be made easier.
-        Verdict::Violation(_) | Verdict::Undecided(_) => {
-            Err(Violation::new("LIN", report.to_string()))
+        Verdict::Violation(ref contradiction) => {
+            let what = format!(
+                "no linearization explains {}\n{report}",
+                contradiction.last()
+            );
+            Err(Violation::new("LIN", with_client_names(&what)))
         }
+        // If the checker cannot decide, the workload must be made easier.
+        Verdict::Undecided(_) => Err(Violation::new("LIN", report.to_string())),
     }
 }
 
@@ -140,6 +150,14 @@ mod tests {
             recorder.ok(2, op, 3, Outcome::Get { seen, revision });
             let verdict = check_history(&recorder.history().unwrap());
             assert_eq!(verdict.is_err(), misses);
+            if let Err(Violation { what, .. }) = verdict {
+                let headline = what.lines().next().unwrap();
+                assert!(
+                    headline.contains("c2") && headline.contains("get"),
+                    "{what}"
+                );
+                assert!(!what.contains("process"), "{what}");
+            }
         }
     }
 }

@@ -230,17 +230,48 @@ fn compare(result: &Result<ApiResponse, Status>, expected: Vec<RightAnswer>) -> 
         .rev()
         .find_map(|expected| expected.as_ref().ok());
     let (is_about_caller, right) = match (result, response, expected.last()) {
-        (Ok(found), Some(right), _) => (
-            false,
-            format!("{right}; {}", describe_difference(found, right)),
-        ),
+        (Ok(_), Some(right), _) => (false, right.to_string()),
         (Err(status), Some(right), _) => (denies(status), right.to_string()),
         (_, None, Some(Err(error))) => (error.is_denial(), format!("the error {error}")),
         _ => (false, "another one".to_owned()),
     };
     let oracle = if is_about_caller { "PERM" } else { "API" };
-    Err(Violation::new(
-        oracle,
-        format!("the response is {found}, but the right one is {right}"),
-    ))
+    // Responses may fill a screen, so the first line has only what is wrong.
+    let what = match (result, response) {
+        (Ok(ok), Some(expected)) => format!(
+            "wrong response, {}\nfound:    {found}\nexpected: {right}",
+            describe_difference(ok, expected)
+        ),
+        (Ok(_), None) => format!("it succeeds, but the right response is {right}\nfound: {found}"),
+        (Err(_), Some(_)) => format!("it fails with {found}\nexpected: {right}"),
+        (Err(_), None) => format!("the response is {found}, but the right one is {right}"),
+    };
+    Err(Violation::new(oracle, what))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_line_names_the_wrong_field_of_a_response() {
+        let counted = |count| {
+            ApiResponse::Range(pb::RangeResponse {
+                count,
+                ..Default::default()
+            })
+        };
+        let what = compare(&Ok(counted(2)), vec![Ok(counted(3))])
+            .unwrap_err()
+            .what;
+        let lines = Vec::from_iter(what.lines());
+        assert!(
+            lines[0].starts_with("wrong response, first difference at count: "),
+            "{what}"
+        );
+        assert_eq!(
+            lines[1..],
+            ["found:    Range({count: 2})", "expected: Range({count: 3})"]
+        );
+    }
 }
