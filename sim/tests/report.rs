@@ -113,6 +113,8 @@ mod simulated {
         );
         for (what, least) in [
             ("class=\"number contradicts\"", 2),
+            ("<p id=\"wrong-answer\">", 1),
+            ("made up</p>", 1),
             ("class=\"row", 10),
             ("<dt>", 10),
             ("class=\"copy\"", 4),

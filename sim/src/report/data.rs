@@ -98,6 +98,8 @@ pub(super) struct RunResult {
     pub property: &'static str,
     /// The publication or document that defines the property.
     pub reference: &'static str,
+    /// The first line of the oracle's message, which names the first wrong answer or event.
+    pub headline: String,
     /// The oracle's message.
     pub message: String,
     /// The time of the violation.
@@ -240,6 +242,7 @@ fn result(
         title,
         property,
         reference,
+        headline: shorten_padding(message.lines().next().unwrap_or_default()),
         message: shorten_padding(message),
         // A violation found at the end of the run occurred at the later of the contradicting events.
         us: contradicting

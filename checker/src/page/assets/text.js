@@ -10,10 +10,12 @@ function showResult() {
   const headline = result.failed ? `Seed ${D.seed} violates: ${result.title}` : `Seed ${D.seed}`;
   $("headline").append(el("h1", {}, mark, headline));
   if (result.failed) {
+    const details = result.message.slice(result.headline.length).trim();
+    $("headline").append(el("p", { id: "wrong-answer" }, result.headline));
     $("result").append(
       el("div", { class: "card" },
         el("h3", {}, "Violated property"), el("p", {}, result.property), el("p", { class: "soft" }, "Source: " + result.reference),
-        el("h3", { style: "margin-top:8px" }, "Message of the oracle"), el("pre", {}, result.message)),
+        ...details ? [el("h3", { style: "margin-top:8px" }, "Details of the oracle"), el("pre", {}, details)] : []),
       keyEvents.length ? contradiction() : "");
   }
   const commands = el("div", { class: "commands" });

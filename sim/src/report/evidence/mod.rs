@@ -9,10 +9,12 @@
 //! * [`protocol`]: contradictions between events of nodes; [`quorum`]: an event that a majority does not support.
 //! * [`history`]: contradictions between responses to clients; [`answers`]: responses that contradict the
 //!   applied commands.
+//! * [`calls`]: the call of the whole API, or the Redis command, that a message names.
 //! * [`files`]: the last operations on a file that cannot be read.
 //! * [`sequence`](mod@sequence): the key events among the faults, restarts and elections around them.
 
 mod answers;
+mod calls;
 mod files;
 mod history;
 mod protocol;
@@ -88,6 +90,9 @@ pub(super) fn key_events(run: &FailedRun<'_>) -> Vec<KeyEvent> {
         "LIVE" => protocol::no_progress(run),
         _ => Vec::new(),
     };
+    if found.is_empty() {
+        found.extend(calls::wrong_call(run));
+    }
     if found.is_empty() {
         found = protocol::last_event(run);
     }

@@ -285,8 +285,14 @@ pub(super) fn no_progress(run: &FailedRun<'_>) -> Vec<KeyEvent> {
     found
 }
 
-/// Any oracle: the event that the oracle was checking, or the last event of the node that its message names.
+/// Any oracle: the event that the oracle was checking, or else the violation itself. A run that ended without reporting it
+/// has the last event of the node that its message names.
 pub(super) fn last_event(run: &FailedRun<'_>) -> Vec<KeyEvent> {
+    if run.checked_event().is_none()
+        && let Some(violation) = run.violation_event(run.message)
+    {
+        return vec![violation];
+    }
     let named = nodes(run.message).first().copied();
     let of_named = || named.and_then(|node| run.last(run.violation_at, |event| event.is_of(node)));
     let at = run.checked_event().or_else(of_named);

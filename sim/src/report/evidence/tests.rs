@@ -329,6 +329,39 @@ fn the_event_checked_by_an_unknown_oracle_is_shown() {
 }
 
 #[test]
+fn a_violation_between_events_is_not_blamed_on_an_unrelated_one() {
+    let events = [vote(10, 3, 1, 5), violation(40)];
+    assert_eq!(
+        found_at("QUAR", "the wrong value of n3 has spread", &events, 1),
+        [of(40, "n3", true)]
+    );
+}
+
+#[test]
+fn a_wrong_result_of_the_api_or_of_redis_is_shown_at_its_call() {
+    let invoked = |us, client, text: &str| {
+        let detail = json!({ "op": null, "operation": 4, "text": text });
+        trace_event::event(us, EventSource::Client(client), "invoked", detail)
+    };
+    let events = [
+        invoked(10, 111, "Range({limit: 1}) at n1"),
+        invoked(20, 112, "Range({limit: 1}) at n2"),
+        invoked(30, 113, "INCR a"),
+        violation(40),
+    ];
+    for (oracle, message, lane) in [
+        ("API", "`Range({limit: 1})` on n1: wrong response", "c111"),
+        (
+            "CMD",
+            "c113, operation 4: the reply nil is impossible",
+            "c113",
+        ),
+    ] {
+        assert_eq!(found_at(oracle, message, &events, 3), [of(40, lane, true)]);
+    }
+}
+
+#[test]
 fn positions_nodes_and_numbers_are_parsed_from_messages() {
     assert_eq!(
         positions("n1 had 12@3 on its disk, and 4@1"),
