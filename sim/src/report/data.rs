@@ -169,7 +169,12 @@ pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
         commands: commands(run.name),
         other_page: None,
         settings: descriptions::settings(run.plan),
-        faults: run.plan.faults.iter().map(planned).collect(),
+        faults: run
+            .plan
+            .faults
+            .iter()
+            .map(|fault| planned(run.plan, fault))
+            .collect(),
         injected: injected(&events, end),
         messages: message_rows(&events, &kept, &mut names),
         rows: kept
@@ -269,9 +274,13 @@ fn commands(name: &str) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn planned(fault: &Fault) -> PlannedFault {
+fn planned(plan: &Plan, fault: &Fault) -> PlannedFault {
     let what = serde_json::to_value(&fault.what).expect("a fault is plain data");
-    let (name, description) = descriptions::fault(&what);
+    let (name, mut description) = descriptions::fault(&what);
+    let group = plan.group(fault.shard);
+    if group.0 > 0 {
+        description += &format!(", in {group}");
+    }
     PlannedFault {
         name,
         description,

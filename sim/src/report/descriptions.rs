@@ -361,9 +361,10 @@ pub(super) fn settings(plan: &Plan) -> Vec<(&'static str, String)> {
     let election_ms = tick_ms * u64::from(election_ticks);
     vec![
         ("nodes", plan.nodes.to_string()),
+        ("shards", plan.shards.to_string()),
         (
             "clients",
-            format!("{}, using {} keys", work.clients, work.keys),
+            format!("{}, using {} keys", plan.clients().len(), work.keys),
         ),
         ("request timeout", format!("{} ms", work.timeout_ms)),
         ("retries", work.retries.to_string()),

@@ -99,13 +99,19 @@ impl TraceEvent {
     }
 }
 
-/// Returns the Raft group whose rule was violated. For other violations that is the system group.
+/// Returns the Raft group whose rule was violated, or that a complaint about shards names first. For other violations that is the
+/// system group.
 pub(super) fn failed_group(events: &[TraceEvent]) -> u64 {
-    let violation = events.iter().find(|event| event.name == "violation");
-    let named = violation.and_then(|event| event.str("what").strip_prefix("in s")?.split_once(','));
-    named
-        .and_then(|(number, _)| number.parse().ok())
-        .unwrap_or(0)
+    let Some(violation) = events.iter().find(|event| event.name == "violation") else {
+        return 0;
+    };
+    let headline = violation.str("what").lines().next().unwrap_or_default();
+    if !headline.starts_with("in s") && !matches!(violation.str("oracle"), "LIVE" | "SHRD") {
+        return 0;
+    }
+    let mut words = headline.split([' ', ',', ':']);
+    let named = words.find_map(|word| word.strip_prefix('s')?.parse().ok());
+    named.unwrap_or(0)
 }
 
 fn position(value: &Value) -> Option<EntryPosition> {
@@ -176,6 +182,20 @@ mod tests {
             r#"{"us":7,"source":"x2","event":"a","detail":1}"#,
         ] {
             assert_eq!(TraceEvent::parse(invalid), None, "{invalid}");
+        }
+    }
+
+    #[test]
+    fn the_shard_that_a_failure_is_about_is_shown() {
+        for (oracle, what, group) in [
+            ("LC", "in s2, n1 leads term 3", 2),
+            ("LIVE", "n2 does not write keys of s3: no leader\ns0: n1", 3),
+            ("LIVE", "n2 does not respond\ns1: n1 is leader", 0),
+            ("SNAP", "n1 returns for s1 nothing", 0),
+        ] {
+            let detail = serde_json::json!({ "oracle": oracle, "what": what });
+            let violation = event(1, EventSource::World, "violation", detail);
+            assert_eq!(failed_group(&[violation]), group, "{what}");
         }
     }
 

@@ -61,7 +61,7 @@ const isRun = D.seed !== null;
 const numberedLanes = new Set(D.operations.filter(op => op.operation).map(op => "c" + op.client));
 
 /** The label of a lane. Other clients above 100 are the final reads of the simulator. */
-const labelOf = lane => isRun && lane.startsWith("c") && +lane.slice(1) > 100 && !numberedLanes.has(lane) ? "final" : lane;
+const labelOf = lane => isRun && lane.startsWith("c") && +lane.slice(1) > 100 && !numberedLanes.has(lane) ? lane + " final" : lane;
 
 /** A short label for an operation. */
 function shortLabel(op) {

@@ -6,7 +6,7 @@ function drawAxis(pen) {
   const step = [1, 2, 5, 10].map(factor => factor * power).find(size => size >= wanted) || power * 10;
   pen.strokeStyle = colours.line;
   pen.lineWidth = 1;
-  for (let us = Math.ceil(state.from / step) * step; us <= state.to; us += step) {
+  for (let us = Math.max(0, Math.ceil(state.from / step) * step); us <= state.to; us += step) {
     pen.beginPath();
     pen.moveTo(x(us), TOP - 6);
     pen.lineTo(x(us), height);
@@ -22,7 +22,7 @@ function drawAxis(pen) {
     pen.lineTo(x(D.healed), height);
     pen.stroke();
     pen.setLineDash([]);
-    write(pen, "all faults ended", x(D.healed) + 4, TOP + 2, { colour: colours.soft });
+    write(pen, "all faults ended", x(D.healed) + 4, TOP + calloutRows() * CALLOUT + 2, { colour: colours.soft });
   }
 }
 
@@ -45,8 +45,9 @@ function drawSpans(pen, box) {
     }
     pen.fillRect(left, top, Math.max(1, wide - 0.5), 20);
     const ink = colours["on-" + span.state] || colours.ink;
-    const text = span.state === "starting" ? "starting" : `${span.state} · term ${span.term}`;
-    if (wide > 30) write(pen, wide > 92 ? text : "t" + span.term, left + 6, top + 10.5, { size: 12, weight: span.state === "leader" ? 700 : 500, colour: ink, most: wide - 10 });
+    const role = wide > 92 ? `${span.state} · term ${span.term}` : "t" + span.term;
+    const text = span.state !== "starting" ? role : D.group > 0 ? "no replica" : "starting";
+    if (wide > 30) write(pen, text, left + 6, top + 10.5, { size: 12, weight: span.state === "leader" ? 700 : 500, colour: ink, most: wide - 10 });
   }
 }
 
@@ -60,7 +61,7 @@ function drawGroups(pen, box) {
       const [left, wide] = seen;
       pen.fillStyle = colours[span.state];
       pen.fillRect(left, top, Math.max(1, wide - 0.5), GROUP_ROW - 2);
-      if (wide > 30) write(pen, "t" + span.term, left + 6, top + 6, { size: 9, colour: colours["on-" + span.state] || colours.ink });
+      if (wide > 30) write(pen, wide > 92 ? `${span.state} · term ${span.term}` : "t" + span.term, left + 6, top + 6, { size: 9, colour: colours["on-" + span.state] || colours.ink });
     }
   });
 }
@@ -260,7 +261,7 @@ function drawViolation(pen) {
 function drawKeyEvents(pen) {
   for (const callout of callouts) {
     const { keyEvent, start, top, wide, point } = callout, lane = laneOf(keyEvent.lane);
-    callout.y = lane ? lane.middle : TOP;
+    callout.y = lane ? lane.middle : top + 36;
     callout.colour = keyEvent.contradicts ? colours.wrong : colours.ink;
     pen.strokeStyle = callout.colour;
     pen.lineWidth = keyEvent.contradicts ? 1.6 : 1;
@@ -283,7 +284,7 @@ function drawKeyEvents(pen) {
     wrap(pen, keyEvent.text, wide - 38).forEach((line, index, all) => {
       write(pen, line, start + 30, top + (all.length > 1 ? 11.5 : 18.5) + index * 14, { size: 11.5 });
     });
-    numberAt(pen, keyEvent, point, y);
+    if (laneOf(keyEvent.lane)) numberAt(pen, keyEvent, point, y);
   }
 }
 
@@ -310,8 +311,9 @@ function drawGutter(pen) {
     });
     const step = latest(box.lane.progress, now, each => each[0]);
     if (step && state.progress) {
-      write(pen, `log ${step[1]} commit ${step[2]}`, 10, box.progressAt + 4, { size: 10, colour: colours.soft, most: GUTTER - 12 });
-      write(pen, `applied ${step[3]}`, 10, box.progressAt + 16, { size: 10, colour: colours.soft });
+      ["log", "commit", "applied"].forEach((name, row) => {
+        write(pen, `${name} ${step[row + 1]}`, 10, box.progressAt + 2 + row * 11, { size: 10, colour: colours.soft });
+      });
     }
   }
   for (const box of clientLanes) {

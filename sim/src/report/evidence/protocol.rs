@@ -274,7 +274,13 @@ pub(super) fn no_progress(run: &FailedRun<'_>) -> Vec<KeyEvent> {
     let last = |name: &str| run.last(end, |event| event.name == name);
     add(last("leader"), "the last election");
     add(last("committed"), "the last commit");
-    if let Some(healed) = last("liveness") {
+    if let Some(outage) = last("outage") {
+        let text = format!(
+            "{}: the rest must serve from here on",
+            run.events[outage].text()
+        );
+        found.push(run.contradiction(outage, text));
+    } else if let Some(healed) = last("liveness") {
         let text = "all faults have ended: the cluster must recover from here on";
         found.push(run.contradiction(healed, text));
     }

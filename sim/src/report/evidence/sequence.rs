@@ -46,6 +46,10 @@ pub(in crate::report) fn sequence(
         .filter_map(context_step)
         .filter(|step| !is_key_event(step))
         .collect();
+    if steps.len() > CONTEXT_STEPS_MAX && !matches!(run.oracle, "AUD" | "SNAP" | "PAN") {
+        // Compactions are frequent, and would displace the faults and elections.
+        steps.retain(|step| !step.text.contains(".table"));
+    }
     let surplus = steps.len().saturating_sub(CONTEXT_STEPS_MAX);
     steps.drain(..surplus);
     let is_fault = |step: &SequenceStep| step.kind == "fault";
