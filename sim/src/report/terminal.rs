@@ -114,3 +114,19 @@ fn last_events(lines: &[String]) -> Vec<&str> {
     shown.reverse();
     shown
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracle::Violation;
+
+    #[test]
+    fn a_summary_shortens_padding_and_keeps_ranges() {
+        let outcome = RunOutcome {
+            violation: Some(Violation::new("API", "v1....... is not in 1..=4 or 5..9")),
+            ..RunOutcome::default()
+        };
+        let text = summary(&Plan::draw(1), &outcome);
+        assert_eq!(text.lines().nth(1), Some("  v1… is not in 1..=4 or 5..9"));
+    }
+}
