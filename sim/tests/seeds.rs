@@ -27,6 +27,18 @@ mod simulated {
     /// The number of further task orders in which a plan may show its failure.
     const ORDERS: u64 = 30;
 
+    /// The oracle that shows why each fault is off by default.
+    const FAILURES: [(&str, &str); OFF_BY_DEFAULT.len()] = [
+        ("needed-damage", "LC"),
+        ("lost-files", "MONO"),
+        ("rollbacks", "LC"),
+        ("clones", "IDEN"),
+        ("foreign-clusters", "IDEN"),
+        ("wrong-values", "QUAR"),
+        ("shard-links", "LIVE"),
+        ("lost-shards", "LIVE"),
+    ];
+
     /// Returns a range of seeds that is derived from the commit. A failing test therefore fails for everybody who checks out
     /// the commit, and the next commit tests other seeds. With uncommitted changes the range depends on the time.
     /// `SIM_SEED=n` selects the first seed.
@@ -100,7 +112,8 @@ mod simulated {
     fn each_fault_that_is_off_has_a_plan_that_fails() {
         let paths = saved_plans("plans/failing");
         assert_eq!(paths.len(), OFF_BY_DEFAULT.len(), "{paths:?}");
-        for name in OFF_BY_DEFAULT {
+        assert_eq!(FAILURES.map(|(name, _)| name), OFF_BY_DEFAULT);
+        for (name, oracle) in FAILURES {
             let path = paths
                 .iter()
                 .find(|path| path.ends_with(format!("{name}.json")));
@@ -112,11 +125,15 @@ mod simulated {
                     order,
                     ..plan.clone()
                 };
-                run(&plan, false).violation.is_some()
+                let violation = run(&plan, false).violation;
+                // Any stuck cluster fails with LIVE. These plans are about their outages.
+                violation.is_some_and(|it| {
+                    it.oracle == oracle && (oracle != "LIVE" || it.what.contains(", while "))
+                })
             };
             assert!(
                 orders.any(fails),
-                "{name} passes: take it out of OFF_BY_DEFAULT, or find another plan with `cargo sim run --with {name}`"
+                "{name} does not fail with {oracle}: take it out of OFF_BY_DEFAULT, or find another plan with `cargo sim run --with {name}`"
             );
         }
     }
