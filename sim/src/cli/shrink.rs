@@ -95,6 +95,8 @@ fn result_text(plan: &Plan, before: &RunOutcome, shrunk: &Shrunk, seconds: f64) 
     let sizes = [
         ("faults", plan.faults.len(), small.faults.len()),
         ("nodes", plan.nodes as usize, small.nodes as usize),
+        ("shards", plan.shards as usize, small.shards as usize),
+        ("roles", plan.api.roles.len(), small.api.roles.len()),
         ("clients", plan.clients().len(), small.clients().len()),
         ("operations", before.begun.len(), shrunk.outcome.begun.len()),
     ];

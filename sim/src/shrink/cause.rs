@@ -7,11 +7,14 @@ use std::fmt;
 
 use crate::oracle::Violation;
 
+/// The words before the outage in a complaint about liveness.
+const OUTAGE: &str = ", while ";
+
 /// The identity of a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
     oracle: &'static str,
-    /// The method of a call, or the key, if the oracle names one; for `PAN` the server's message.
+    /// The method of a call, or the key, if the oracle names one; for `PAN` the server's message, for `LIVE` the outage.
     subject: String,
 }
 
@@ -26,6 +29,7 @@ impl Cause {
     pub fn of(violation: &Violation) -> Self {
         let subject = match violation.oracle {
             "PAN" => message_without_numbers(&violation.what),
+            "LIVE" if violation.what.contains(OUTAGE) => outage(&violation.what),
             _ => method(&violation.what).unwrap_or_else(|| key(&violation.what)),
         };
         Cause {
@@ -62,6 +66,12 @@ fn key(what: &str) -> String {
         .split_once("key \"")
         .and_then(|(_, rest)| rest.split_once('"'));
     key.map_or(String::new(), |(key, _)| key.to_owned())
+}
+
+/// The kind of outage during which a cluster is stuck. Without it a smaller plan could be stuck for any other reason.
+fn outage(what: &str) -> String {
+    let (_, rest) = what.split_once(OUTAGE).unwrap_or_default();
+    message_without_numbers(rest.split(',').next().unwrap_or_default())
 }
 
 /// The first two lines (location and message of a panic) without digits, which differ between runs.
@@ -107,6 +117,14 @@ mod tests {
             shown,
             cause("AUD", "n2, in the end: 7.table at 0: too short")
         );
+    }
+
+    #[test]
+    fn a_cluster_that_is_stuck_without_the_outage_is_another_failure() {
+        let stuck = |what| cause("LIVE", &format!("after all faults ended, {what}"));
+        let base = stuck("while s1 has no majority, n1 does not write");
+        assert_eq!(base, stuck("while s3 has no majority, n2 does not list"));
+        assert_ne!(base, stuck("n1 does not respond"));
     }
 
     #[test]

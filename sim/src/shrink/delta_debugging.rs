@@ -2,8 +2,6 @@
 
 use std::ops::Range;
 
-use serde_json::Value;
-
 use super::{
     freeze::with_task_orders,
     shrinker::{BLOCK, Shrinker},
@@ -13,15 +11,15 @@ use crate::plan::{Fault, Plan, ScheduledOp, Script};
 /// The smallest group of operations that is removed in the first pass.
 const GROUP_MIN: usize = 8;
 
-/// The number of faults up to which no other task orders are tried.
-const FAULTS_FEW: usize = 4;
-
 /// An operation in a script: its client and the step.
 type ScriptedOperation = (u64, ScheduledOp);
 
 impl Shrinker<'_> {
-    /// Removes faults, halves first.
+    /// Removes faults: all of them in several task orders, then halves.
     pub(super) fn remove_faults(&mut self) {
+        if !self.plan.faults.is_empty() {
+            self.accept_first(with_task_orders(&with_faults(&self.plan, &[])));
+        }
         let faults = self.plan.faults.clone();
         self.minimise(faults, usize::MAX, with_faults);
     }
@@ -52,10 +50,10 @@ impl Shrinker<'_> {
         self.minimise(operations, usize::MAX, with_operations);
     }
 
-    /// Removes single faults with other task orders, if many faults are left.
+    /// Removes single faults with other task orders. A fault may be needed only because it moves the order of tasks.
     pub(super) fn remove_faults_in_other_orders(&mut self) {
         let mut place = 0;
-        while place < self.plan.faults.len() && self.plan.faults.len() > FAULTS_FEW {
+        while place < self.plan.faults.len() {
             let mut fewer = self.plan.clone();
             fewer.faults.remove(place);
             if self.accept_first(with_task_orders(&fewer)).is_none() {
@@ -79,39 +77,12 @@ impl Shrinker<'_> {
         is_smaller
     }
 
-    /// Removes the nodes with the highest numbers.
-    pub(super) fn fewer_nodes(&mut self) {
-        for nodes in 1..self.plan.nodes {
-            let mut faults: Vec<Fault> = self.plan.faults.clone();
-            faults
-                .iter_mut()
-                .for_each(|fault| without_above(fault, nodes));
-            let fewer = Plan {
-                nodes,
-                faults,
-                ..self.plan.clone()
-            };
-            if self.accept_first(with_task_orders(&fewer)).is_some() {
-                return;
-            }
-        }
-    }
-
-    /// Tries the plan with fewer shards, and without zones.
-    pub(super) fn fewer_shards(&mut self) {
-        let fewer = (2..self.plan.shards).map(|shards| Plan {
-            shards,
-            zones: 0,
-            ..self.plan.clone()
-        });
-        self.accept_first(fewer.collect());
-    }
-
     /// Halves the numbers of clients and operations. This is the only possible reduction without a script.
     fn smaller_workload(&mut self) {
-        let numbers: [fn(&mut Plan) -> &mut u64; 2] = [
+        let numbers: [fn(&mut Plan) -> &mut u64; 3] = [
             |plan| &mut plan.workload.clients,
             |plan| &mut plan.workload.operations,
+            |plan| &mut plan.api.operations,
         ];
         for number in numbers {
             while *number(&mut self.plan.clone()) > 1 {
@@ -234,25 +205,5 @@ fn with_script(plan: &Plan, script: Script) -> Plan {
     Plan {
         script: Some(script),
         ..plan.clone()
-    }
-}
-
-/// Removes the nodes above `nodes` from a fault.
-fn without_above(fault: &mut Fault, nodes: u64) {
-    let mut value = serde_json::to_value(&*fault).expect("a fault is plain data");
-    for_each_node_list(&mut value, &mut |list| {
-        list.retain(|node| node.as_u64().is_none_or(|node| node <= nodes));
-    });
-    *fault = serde_json::from_value(value).expect("a fault with fewer nodes is valid");
-}
-
-/// Applies `change` to every list of nodes in a fault, given as JSON.
-pub(super) fn for_each_node_list(value: &mut Value, change: &mut dyn FnMut(&mut Vec<Value>)) {
-    match value {
-        Value::Array(list) => change(list),
-        Value::Object(map) => map
-            .values_mut()
-            .for_each(|value| for_each_node_list(value, change)),
-        _ => {}
     }
 }

@@ -4,11 +4,14 @@
 //! plans finds them faster than reading a trace.
 //!
 //! ```text
-//!   plan ──► freeze ──► faults ──► clients ──► nodes ──► operations ──► settings ──► times ──► faults and
-//!            fixed times         delta debugging: halves first, then single elements           operations again
+//!   plan ──► optional parts ──► freeze ──► faults ──► clients ──► cluster ──► operations ──┐
+//!   faults and operations again ◄── times ◄── settings ◄── cluster ◄── faults again ◄──────┘
 //! ```
 //! * **Same failure** ([`Cause`]): the same oracle reports a violation of the same key. Without this condition shrinking
 //!   would end at a different or trivial bug.
+//! * **Optional parts** ([`settings`]): the outage, idle hours, backups, the upgrade, the limit of the history, and zones.
+//! * **Cluster** ([`cluster`]): fewer shards, nodes, and roles of API and Redis clients. It is tried again when few faults and
+//!   operations are left.
 //! * **Freeze** ([`freeze`]): a run records when each operation began and when each fault was injected. The plan is
 //!   rewritten with these times, without the parts that never happened. Removing an element then does not move the
 //!   others: an operation begins at its time, and a fault that waited for the 150th sync waits for the first sync from
@@ -31,9 +34,11 @@
 //! 3. There are at most [`RUNS_MAX`] runs. If the limit was not reached, no single fault and no single operation of the
 //!    result can be removed ([`Shrunk::is_minimal`]).
 //!
-//! Left out: the behaviour of single clients, and parameters of faults other than their times and nodes.
+//! Left out: the behaviour of single clients, and parameters of faults other than their times and nodes. A role without
+//! operations stays if a later client needs its number.
 
 mod cause;
+mod cluster;
 mod delta_debugging;
 mod freeze;
 mod redraw;
@@ -53,6 +58,9 @@ use crate::{plan::Plan, world::RunOutcome};
 
 /// The maximum number of runs for one plan.
 pub const RUNS_MAX: usize = 600;
+
+/// The runs that are kept for the steps after the removal of operations, which could use up all of them.
+const LAST_STEPS_RUNS: usize = 150;
 
 /// The result of shrinking a plan.
 #[derive(Clone, Debug)]
@@ -77,12 +85,13 @@ pub fn shrink(
     on_progress: &mut dyn FnMut(ShrinkProgress),
 ) -> Result<Shrunk, String> {
     let mut shrinker = Shrinker::new(plan, jobs, runner, on_progress)?;
+    shrinker.reserved_runs = LAST_STEPS_RUNS;
+    shrinker.remove_optional_parts();
     shrinker.freeze();
     shrinker.remove_faults();
     shrinker.freeze_again();
     shrinker.remove_clients();
-    shrinker.fewer_nodes();
-    shrinker.fewer_shards();
+    shrinker.smaller_cluster();
     shrinker.freeze_again();
     shrinker.examine_disks_often();
     shrinker.remove_later_operations();
@@ -92,8 +101,10 @@ pub fn shrink(
     shrinker.remove_operation_groups();
     shrinker.redraw_operations();
     shrinker.remove_operations();
-    shrinker.default_settings();
+    shrinker.reserved_runs = 0;
     shrinker.remove_faults_in_other_orders();
+    shrinker.smaller_cluster();
+    shrinker.default_settings();
     shrinker.simplify_times();
     // Later steps may have made further elements removable.
     while !shrinker.is_exhausted()

@@ -32,6 +32,12 @@ const FLAGS: [&str; 9] = [
     "/workload/varied",
 ];
 
+/// Optional parts of a run. They make it slower, and a reader suspects each of them.
+const ABSENT: [&str; 4] = ["/outage", "/backups", "/upgrade_ms", "/history"];
+
+/// Counts of such parts.
+const ZERO: [&str; 2] = ["/idle_hours", "/zones"];
+
 /// Minimum limits, under which a few operations fill a memtable, start a compaction or make a snapshot necessary.
 const TINY: [(&str, u64); 6] = [
     ("/limits/memtable_bytes", 1 << 10),
@@ -98,10 +104,20 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Sets irrelevant settings to their defaults: all at once, then halves, then single ones.
+    /// Removes the outage, the idle hours and the other optional parts that the failure does not need.
+    pub(super) fn remove_optional_parts(&mut self) {
+        self.reset(optional_parts());
+    }
+
+    /// Sets irrelevant settings to their defaults.
     pub(super) fn default_settings(&mut self) {
+        self.reset([settings(), optional_parts()].concat());
+    }
+
+    /// Applies those of the settings that the failure survives: all at once, then halves, then single ones.
+    fn reset(&mut self, settings: Vec<Setting>) {
         let base = self.plan.clone();
-        let unusual: Vec<Setting> = settings()
+        let unusual: Vec<Setting> = settings
             .into_iter()
             .filter(|(path, calm)| value(&base).pointer(path).is_some_and(|is| is != calm))
             .collect();
@@ -111,6 +127,13 @@ impl Shrinker<'_> {
             with(&base, calm)
         });
     }
+}
+
+/// The settings of a plan without optional parts.
+fn optional_parts() -> Vec<Setting> {
+    let absent = ABSENT.map(|path| (path.to_owned(), Value::Null));
+    let zero = ZERO.map(|path| (path.to_owned(), json!(0)));
+    absent.into_iter().chain(zero).collect()
 }
 
 /// All settings with their defaults: production limits, and fast and reliable disks and links.

@@ -38,6 +38,8 @@ pub(super) struct Shrinker<'a> {
     /// Fingerprints of the plans that did not fail in the same way. They are not run again.
     rejected: BTreeSet<u64>,
     runs: usize,
+    /// The number of runs that the present steps must leave to later ones.
+    pub reserved_runs: usize,
     jobs: usize,
     runner: &'a Runner<'a>,
     on_progress: &'a mut dyn FnMut(ShrinkProgress),
@@ -63,6 +65,7 @@ impl<'a> Shrinker<'a> {
             outcome,
             rejected: BTreeSet::new(),
             runs: 1,
+            reserved_runs: 0,
             jobs,
             runner,
             on_progress,
@@ -88,7 +91,7 @@ impl<'a> Shrinker<'a> {
         let hashes: Vec<u64> = plans.iter().map(plan_hash).collect();
         let is_new = |place: &usize| !self.rejected.contains(&hashes[*place]);
         let mut places: Vec<usize> = (0..plans.len()).filter(is_new).collect();
-        places.truncate(RUNS_MAX - self.runs);
+        places.truncate(self.runs_left());
         self.runs += places.len();
         let fresh: Vec<Plan> = places.iter().map(|place| plans[*place].clone()).collect();
         let outcomes = run_all(&fresh, self.jobs, self.runner);
@@ -114,7 +117,11 @@ impl<'a> Shrinker<'a> {
 
     /// True if the limit of runs is reached.
     pub fn is_exhausted(&self) -> bool {
-        self.runs >= RUNS_MAX
+        self.runs_left() == 0
+    }
+
+    fn runs_left(&self) -> usize {
+        RUNS_MAX.saturating_sub(self.runs + self.reserved_runs)
     }
 
     /// Returns the result.

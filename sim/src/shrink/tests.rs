@@ -3,11 +3,15 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use proptest::{collection::btree_set, prelude::*};
+use sisyphus::types::NodeId;
 
 use super::*;
 use crate::{
     oracle::Violation,
-    plan::{Fault, FaultKind, FaultTarget, ScheduledOp, Script, Trigger, Until},
+    plan::{
+        ClientRole, Fault, FaultKind, FaultTarget, PartialOutage, ScheduledOp, Script, Trigger,
+        Until,
+    },
     world::{FaultStart, OperationStart},
 };
 
@@ -247,4 +251,73 @@ fn sampled_failures_are_shrunk_with_frequent_disk_examinations() {
     };
     assert_eq!(left("PROM"), (true, 1));
     assert_eq!(left("LIN"), (false, 80), "LIN does not examine disks");
+}
+
+/// A plan with seven nodes and shards, clients of etcd's and Redis' API, an outage and idle hours.
+fn plan_with_everything() -> Plan {
+    let mut plan = plan(6, 2, 10);
+    plan.nodes = 7;
+    plan.shards = 7;
+    plan.zones = 3;
+    plan.outage = Some(PartialOutage::Link);
+    plan.idle_hours = 5;
+    plan.api.roles = vec![ClientRole::Keys, ClientRole::Redis, ClientRole::Watcher];
+    plan.api.operations = 10;
+    plan
+}
+
+#[test]
+fn a_failure_that_needs_nothing_keeps_nothing() {
+    let small = shrink_plan(&plan_with_everything(), 1, &|plan| outcome(plan, true)).plan;
+    assert_eq!((small.nodes, small.shards, small.zones), (1, 1, 0));
+    assert_eq!((small.outage, small.idle_hours), (None, 0));
+    assert_eq!(parts(&small), (vec![], vec![]));
+    assert!(small.api.roles.is_empty());
+}
+
+#[test]
+fn the_needed_shards_outage_role_and_request_remain() {
+    let runner = |plan: &Plan| {
+        let is_needed = |(client, operation): &(u64, u64)| {
+            plan.api.role(*client) == Some(ClientRole::Redis) && *operation == 7
+        };
+        let has_request = parts(plan).1.iter().any(is_needed);
+        outcome(
+            plan,
+            has_request && plan.shards >= 3 && plan.outage.is_some(),
+        )
+    };
+    let small = shrink_plan(&plan_with_everything(), 1, &runner).plan;
+    assert_eq!((small.shards, small.idle_hours), (3, 0));
+    assert_eq!(small.outage, Some(PartialOutage::Link));
+    assert_eq!(small.api.roles, [ClientRole::Redis]);
+    assert_eq!(parts(&small).1, [(111, 7)]);
+}
+
+#[test]
+fn a_fault_of_the_last_node_does_not_keep_the_others() {
+    let mut whole = plan_with_everything();
+    whole.faults[0].what = FaultKind::Pause {
+        who: FaultTarget::Nodes(vec![NodeId(7)]),
+    };
+    let runner = |plan: &Plan| {
+        let pauses = |fault: &Fault| match fault.what.who() {
+            Some(FaultTarget::Nodes(nodes)) => nodes.iter().any(|node| node.0 <= plan.nodes),
+            _ => false,
+        };
+        outcome(plan, plan.nodes >= 3 && plan.faults.iter().any(pauses))
+    };
+    let small = shrink_plan(&whole, 1, &runner).plan;
+    assert_eq!((small.nodes, small.faults.len()), (3, 1));
+}
+
+#[test]
+fn faults_that_only_move_the_order_of_tasks_are_removed() {
+    let runner = |plan: &Plan| {
+        let faults = parts(plan).0;
+        let has_order = faults.len() == 3 || plan.order == Some(5);
+        outcome(plan, faults.contains(&0) && has_order)
+    };
+    let small = shrink_plan(&plan(3, 1, 5), 1, &runner).plan;
+    assert_eq!(parts(&small).0, [0]);
 }

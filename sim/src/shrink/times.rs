@@ -1,6 +1,6 @@
 //! Simplifies times: shorter phases, earlier starts, and fixed times instead of events.
 
-use super::{delta_debugging::for_each_node_list, shrinker::Shrinker};
+use super::{cluster::for_each_node_list, shrinker::Shrinker};
 use crate::plan::{Fault, Plan, ScheduledOp, Script, Trigger, Until};
 
 /// The length of the safety phase after its last operation or fault, in milliseconds.
