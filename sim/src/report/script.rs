@@ -10,7 +10,10 @@ use super::{
     operations::{ClientOperation, invoked, operations},
     trace_event::TraceEvent,
 };
-use crate::{plan::Plan, world::RunOutcome};
+use crate::{
+    plan::{Plan, Script},
+    world::RunOutcome,
+};
 
 /// The most operations that are listed. A plan with more has hardly been shrunk, and the last ones are listed.
 const LISTED_MAX: usize = 200;
@@ -22,11 +25,15 @@ const NEVER_BEGUN: u64 = 1 << 50;
 /// operations of the script.
 pub(super) fn add_script(plan: &Plan, operations: &mut Vec<ClientOperation>, end: u64) {
     let steps = || plan.script.iter().flat_map(|script| script.steps());
-    let mut missing: BTreeSet<(u64, u64)> = steps()
+    let scripted: BTreeSet<(u64, u64)> = steps()
         .map(|(client, step)| (client, step.operation))
         .collect();
+    let mut missing = scripted.clone();
+    // One step of a Redis client may send several commands.
     for operation in operations.iter_mut() {
-        operation.is_scripted = missing.remove(&(operation.client, operation.operation));
+        let step = (operation.client, operation.operation);
+        operation.is_scripted = scripted.contains(&step);
+        missing.remove(&step);
     }
     let steps = steps().filter(|(client, step)| missing.contains(&(*client, step.operation)));
     for ((client, step), op) in steps.zip(NEVER_BEGUN..) {
@@ -67,9 +74,9 @@ pub(super) fn steps(operations: &[ClientOperation]) -> Vec<SequenceStep> {
 
 /// Lists the operations of the plan's script with their results, from a run that recorded its trace. Empty without a script.
 pub fn operations_text(plan: &Plan, outcome: &RunOutcome) -> String {
-    let Some(script) = plan.script.as_ref().filter(|script| !script.is_empty()) else {
+    if plan.script.as_ref().is_none_or(Script::is_empty) {
         return String::new();
-    };
+    }
     let lines = outcome.lines.iter();
     let events: Vec<TraceEvent> = lines.filter_map(|line| TraceEvent::parse(line)).collect();
     let mut operations = operations(&events, &outcome.history);
@@ -79,13 +86,10 @@ pub fn operations_text(plan: &Plan, outcome: &RunOutcome) -> String {
         events.last().map_or(0, |last| last.us),
     );
     let steps = steps(&operations);
-    let mut text = match steps.len() == script.len() {
+    let count = operations.iter().filter(|op| op.is_scripted).count();
+    let mut text = match steps.len() == count {
         true => "  Operations:\n".to_owned(),
-        false => format!(
-            "  The last {} of {} operations:\n",
-            steps.len(),
-            script.len()
-        ),
+        false => format!("  The last {} of {} operations:\n", steps.len(), count),
     };
     for step in steps {
         let ms = step.us / 1_000;
