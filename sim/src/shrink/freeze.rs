@@ -58,6 +58,15 @@ impl Shrinker<'_> {
     }
 }
 
+/// The plan whose faults keep their random choices when others are removed. Its run is the same.
+pub(super) fn with_salts(plan: &Plan) -> Plan {
+    let mut salted = plan.clone();
+    for (index, fault) in salted.faults.iter_mut().enumerate() {
+        fault.salt = Some(plan.salt(index));
+    }
+    salted
+}
+
 /// The fault with a trigger that waits for the same event or condition, but not before the millisecond of its injection.
 pub(super) fn anchored(fault: &Fault, strike: &FaultStart) -> Fault {
     let mut fault = fault.clone();

@@ -84,7 +84,7 @@ pub fn shrink(
     runner: &Runner<'_>,
     on_progress: &mut dyn FnMut(ShrinkProgress),
 ) -> Result<Shrunk, String> {
-    let mut shrinker = Shrinker::new(plan, jobs, runner, on_progress)?;
+    let mut shrinker = Shrinker::new(&freeze::with_salts(plan), jobs, runner, on_progress)?;
     shrinker.reserved_runs = LAST_STEPS_RUNS;
     shrinker.remove_optional_parts();
     shrinker.freeze();

@@ -24,6 +24,7 @@ fn plan(faults: u64, clients: u64, operations: u64) -> Plan {
         },
         until: Until::Healed,
         shard: 0,
+        salt: None,
     };
     let mut plan = Plan::draw(1);
     plan.faults = (0..faults).map(fault).collect();
@@ -320,4 +321,14 @@ fn faults_that_only_move_the_order_of_tasks_are_removed() {
     };
     let small = shrink_plan(&plan(3, 1, 5), 1, &runner).plan;
     assert_eq!(parts(&small).0, [0]);
+}
+
+#[test]
+fn a_fault_keeps_its_random_choices_when_earlier_ones_are_removed() {
+    let runner = |plan: &Plan| {
+        let hits = (0..plan.faults.len()).any(|index| plan.salt(index) == 15);
+        outcome(plan, hits)
+    };
+    let small = shrink_plan(&plan(18, 1, 5), 1, &runner).plan;
+    assert_eq!(small.faults.len(), 1);
 }

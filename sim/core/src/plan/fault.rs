@@ -18,6 +18,9 @@ pub struct Fault {
     /// The Raft group that its leader, its condition and its kind refer to. 0 is the system group, which every cluster has.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shard: u32,
+    /// The number from which its random choices are drawn, such as the damaged sector. `None` stands for its index in the plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub salt: Option<u64>,
 }
 
 impl Fault {
@@ -28,6 +31,7 @@ impl Fault {
             what,
             until,
             shard: 0,
+            salt: None,
         }
     }
 }

@@ -293,6 +293,12 @@ impl Plan {
         self.faults.push(Fault::new(when, what, until));
     }
 
+    /// Returns the number from which the fault with this index draws its random choices.
+    pub fn salt(&self, index: usize) -> u64 {
+        let salt = self.faults.get(index).and_then(|fault| fault.salt);
+        salt.unwrap_or(index as u64)
+    }
+
     /// Returns true if some clients speak the Redis protocol.
     pub fn has_redis(&self) -> bool {
         self.api.roles.contains(&ClientRole::Redis)

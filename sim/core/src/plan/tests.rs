@@ -179,6 +179,7 @@ fn a_plan_that_trusts_clocks_too_much_is_rejected() {
         what: clock,
         until: Until::Healed,
         shard: 0,
+        salt: None,
     }];
     lying.limits.lease_reads = true;
     assert_eq!(lying.drift_ppm_max(), 1_000_000, "twice as fast");

@@ -107,7 +107,7 @@ impl World {
             let description = "a copy of a running member".to_owned();
             let outsiders = world.outsiders(description, Arc::default());
             let config = placed(world.config(node), &outside(node));
-            let rng = draw(world.seed.get(), OUTSIDERS, index as u64);
+            let rng = draw(world.seed.get(), OUTSIDERS, world.plan.salt(index));
             // It may refuse to start.
             let _clone = outsiders.start(config.into(), &copy, rng).await;
             let incarnation = world.incarnation(node);
@@ -178,7 +178,7 @@ impl World {
         members: &[InitialMember],
         absent: usize,
     ) -> Option<Vec<AssembledNode>> {
-        let mut rng = draw(self.seed.get(), OUTSIDERS, index as u64);
+        let mut rng = draw(self.seed.get(), OUTSIDERS, self.plan.salt(index));
         let mut servers = Vec::new();
         for member in &members[absent..] {
             let config = Config {

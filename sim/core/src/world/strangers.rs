@@ -78,7 +78,11 @@ impl World {
                 return;
             }
             for node in &nodes {
-                let rng = draw(self.seed.get(), FORGED.at(index as u64).of(*node), number);
+                let rng = draw(
+                    self.seed.get(),
+                    FORGED.at(self.plan.salt(index)).of(*node),
+                    number,
+                );
                 streams.extend(self.forge_one(*node, rng));
             }
             if streams.len() > STREAMS_MAX {

@@ -106,6 +106,7 @@ pub(super) fn delay_founder(plan: &mut Plan, rng: &mut Rng) {
             what: FaultKind::Crash { who },
             until: Until::Healed,
             shard: 0,
+            salt: None,
         });
     }
 }

@@ -69,6 +69,7 @@ impl FaultGenerator {
             what: self.what(kind, who.clone()),
             until,
             shard: 0,
+            salt: None,
         };
         let mut faults: Vec<Fault> = kinds.into_iter().map(fault).collect();
         match kind {
@@ -117,6 +118,7 @@ impl FaultGenerator {
                 ms: down_ms + longer_ms,
             },
             shard: 0,
+            salt: None,
         })
     }
 
@@ -141,6 +143,7 @@ impl FaultGenerator {
             what: FaultKind::PowerLoss { who: who.clone() },
             until: Until::After { ms: later_ms },
             shard: 0,
+            salt: None,
         })
     }
 
@@ -158,6 +161,7 @@ impl FaultGenerator {
             what: FaultKind::Crash { who: who.clone() },
             until: Until::After { ms: down_ms },
             shard: 0,
+            salt: None,
         })
     }
 
@@ -177,6 +181,7 @@ impl FaultGenerator {
                 ms: before_ms + down_ms,
             },
             shard: 0,
+            salt: None,
         })
     }
 

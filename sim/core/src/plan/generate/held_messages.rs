@@ -152,5 +152,6 @@ fn timed(ms: u64, what: FaultKind, length: u64) -> Fault {
         what,
         until: Until::After { ms: length },
         shard: 0,
+        salt: None,
     }
 }

@@ -54,6 +54,7 @@ impl FaultGenerator {
                 what: self.leader_loss(),
                 until: Until::After { ms: length },
                 shard: 0,
+                salt: None,
             });
             // The next leader goes between well before this one's return and a little after it.
             ms += length * self.rng.between(4, 12) / 10;
@@ -68,6 +69,7 @@ impl FaultGenerator {
             what: self.what(FaultClass::Links, FaultTarget::All),
             until: Until::Healed,
             shard: 0,
+            salt: None,
         }
     }
 
@@ -123,6 +125,7 @@ impl FaultGenerator {
             },
             until: Until::After { ms: length },
             shard: 0,
+            salt: None,
         }
     }
 
@@ -137,6 +140,7 @@ impl FaultGenerator {
                 ms: self.rng.between(2, 60),
             },
             shard: 0,
+            salt: None,
         }
     }
 
@@ -162,6 +166,7 @@ impl FaultGenerator {
             what,
             until: Until::Healed,
             shard: 0,
+            salt: None,
         }
     }
 
@@ -175,6 +180,7 @@ impl FaultGenerator {
             },
             until: Until::Healed,
             shard: 0,
+            salt: None,
         }
     }
 }
@@ -198,6 +204,7 @@ fn former_leader(ms: u64) -> Fault {
         },
         until: Until::Healed,
         shard: 0,
+        salt: None,
     }
 }
 
@@ -213,5 +220,6 @@ fn early_cut(ms: u64, length: u64) -> Fault {
         },
         until: Until::After { ms: length },
         shard: 0,
+        salt: None,
     }
 }

@@ -284,6 +284,7 @@ fn upgrade(plan: &mut Plan, rng: &mut Rng) {
         },
         until: Until::Healed,
         shard: 0,
+        salt: None,
     });
 }
 

@@ -80,6 +80,7 @@ impl OperatorGenerator<'_> {
         let shard = self.rng.between(1, self.plan.shards.into()) as u32;
         self.plan.faults.push(Fault {
             shard,
+            salt: None,
             ..Fault::new(when, what, until)
         });
     }

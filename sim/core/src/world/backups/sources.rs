@@ -99,7 +99,7 @@ fn violation(what: impl ToString) -> Violation {
 impl World {
     /// Returns the random numbers of the operator who handles the fault with this index.
     pub(in crate::world) fn operator_rng(&self, index: usize) -> Rng {
-        draw(self.seed.get(), OPERATOR, index as u64)
+        draw(self.seed.get(), OPERATOR, self.plan.salt(index))
     }
 
     /// Obtains the data of a restore. `None` if there is none.

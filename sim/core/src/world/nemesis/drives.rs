@@ -55,7 +55,7 @@ impl World {
 
     /// Does so in any case.
     pub(super) fn corrupt(&self, index: usize, node: NodeId, how: Corruption, prefix: &str) {
-        let files = self.drive(node).damage(how, prefix, index as u64);
+        let files = self.drive(node).damage(how, prefix, self.plan.salt(index));
         if files.is_empty() {
             return;
         }

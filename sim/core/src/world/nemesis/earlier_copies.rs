@@ -22,7 +22,7 @@ impl World {
     /// Takes a snapshot of the volume of `node` for the fault with this index, if the node has ever started.
     pub(super) fn copy_directory(&self, index: usize, node: NodeId) {
         if self.group(SHARD, |group| group.holders.contains_key(&node)) && self.is_sound(node) {
-            let copy = self.drive(node).image(index as u64);
+            let copy = self.drive(node).image(self.plan.salt(index));
             self.nemesis.state.lock().copies.insert(index, copy);
         }
     }

@@ -104,6 +104,7 @@ mod tests {
             },
             until: Until::Healed,
             shard: 0,
+            salt: None,
         }
     }
 
