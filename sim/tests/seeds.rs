@@ -138,6 +138,18 @@ mod simulated {
         }
     }
 
+    #[test]
+    fn failures_and_their_traces_have_no_debug_dumps() {
+        const DUMPS: [&str; 5] = ["Some(", "NodeId(", "ShardId(", ": b\\\"", "is Follower"];
+        for path in saved_plans("plans/failing") {
+            // The trace includes the violation.
+            for line in run(&Plan::load(&path).unwrap(), true).lines {
+                let has_dump = DUMPS.iter().any(|dump| line.contains(dump));
+                assert!(!has_dump, "{}: {line}", path.display());
+            }
+        }
+    }
+
     /// A plan detects a planted bug only if it passes without it. `cargo sim witnesses` checks that it fails with it.
     #[test]
     fn plans_that_detect_planted_bugs_pass_without_them() {
