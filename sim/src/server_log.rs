@@ -18,7 +18,12 @@ use tracing::{
     span::{Attributes, Id, Record},
 };
 
-use crate::{oracle::Violation, output::outln, plan::Plan, world::RunOutcome};
+use crate::{
+    oracle::Violation,
+    output::outln,
+    plan::{Finale, Plan},
+    world::RunOutcome,
+};
 
 /// The most warnings about strangers of each process: ten a minute from each of these modules, and a few that can occur only
 /// once.
@@ -77,7 +82,8 @@ impl ServerLog {
             );
             outcome.violation.get_or_insert(Violation::new("MEM", what));
         }
-        if self.differences.load(Ordering::Relaxed) > 0 && !plan.beyond {
+        let may_differ = plan.beyond || plan.finale == Some(Finale::Divergence);
+        if self.differences.load(Ordering::Relaxed) > 0 && !may_differ {
             let what = "a server has logged that the replicas differ";
             outcome.violation.get_or_insert(Violation::new("SMS", what));
         }

@@ -12,7 +12,7 @@ mod simulated {
         campaign::campaign,
         commit,
         coverage::{Coverage, SCARCE},
-        plan::{OFF_BY_DEFAULT, Plan, Reseed},
+        plan::{Plan, Reseed, off_by_default},
         report::{report, seed_report, side_report},
         run::run,
         seed::{AnyPlan, Repetition, run_seed},
@@ -28,7 +28,7 @@ mod simulated {
     const ORDERS: u64 = 30;
 
     /// The oracle that shows why each fault is off by default.
-    const FAILURES: [(&str, &str); OFF_BY_DEFAULT.len()] = [
+    const FAILURES: [(&str, &str); FAILURES.len()] = [
         ("needed-damage", "LC"),
         ("lost-files", "MONO"),
         ("rollbacks", "LC"),
@@ -111,8 +111,11 @@ mod simulated {
     #[test]
     fn each_fault_that_is_off_has_a_plan_that_fails() {
         let paths = saved_plans("plans/failing");
-        assert_eq!(paths.len(), OFF_BY_DEFAULT.len(), "{paths:?}");
-        assert_eq!(FAILURES.map(|(name, _)| name), OFF_BY_DEFAULT);
+        assert_eq!(paths.len(), FAILURES.len(), "{paths:?}");
+        assert_eq!(
+            Vec::from_iter(off_by_default()),
+            FAILURES.map(|(name, _)| name)
+        );
         for (name, oracle) in FAILURES {
             let path = paths
                 .iter()
@@ -133,7 +136,7 @@ mod simulated {
             };
             assert!(
                 orders.any(fails),
-                "{name} does not fail with {oracle}: take it out of OFF_BY_DEFAULT, or find another plan with `cargo sim run --with {name}`"
+                "{name} does not fail with {oracle}: switch it on in features.rs, or find another plan with `cargo sim run --with {name}`"
             );
         }
     }

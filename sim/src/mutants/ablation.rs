@@ -10,7 +10,7 @@ use crate::plan::Plan;
 
 /// The oracles that have a row even if they found no mutant.
 const ORACLES: [&str; 41] = [
-    "API", "AUD", "BAK", "BOOT", "CMD", "CNT", "DET", "DUR", "ELS", "ENG", "EXP", "GRP", "KEEP",
+    "API", "AUD", "BAK", "BOOT", "CMD", "CNT", "DET", "DUR", "ELS", "ENG", "EXP", "IDEN", "KEEP",
     "LC", "LEAS", "LIN", "LIVE", "LOCK", "LOGM", "MEM", "MIGR", "MONO", "PAN", "PERM", "PRE",
     "PROM", "PRUN", "QRM", "QUAR", "REST", "ROLL", "ROT", "SHRD", "SMS", "SNAP", "STALE", "STAY",
     "TURN", "VAL", "WAT", "XO",

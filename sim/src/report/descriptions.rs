@@ -159,6 +159,31 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "A node accepts no stream from the clone of a running member, or from another cluster.",
             "docs/recovery.md",
         ),
+        "BOOT" => (
+            "Bootstrap",
+            "A server refuses a start that would found a second cluster or bring a member back without its data, and changes no file then.",
+            "docs/migration.md",
+        ),
+        "TURN" => (
+            "Turns of pods",
+            "No pod that a rollout or a scale-down stops takes the majority with it.",
+            "docs/kubernetes.md",
+        ),
+        "STAY" => (
+            "Members of pods",
+            "A member is removed only if its pod was scaled away or its volume was lost.",
+            "docs/kubernetes.md",
+        ),
+        "ROLL" => (
+            "Permitted rollouts",
+            "The Job of the chart permits exactly the rollouts that can complete, and creates the cluster secret once.",
+            "docs/kubernetes.md",
+        ),
+        "ROT" => (
+            "Damaged logs",
+            "A node notices the damage of an acknowledged entry, and keeps all others until a leader or an operator has restored its log.",
+            "docs/recovery.md",
+        ),
         "LINE" => (
             "Lineage",
             "After a majority has lost entries, either history may win, but no replica mixes both.",

@@ -1,21 +1,33 @@
-//! Removes nodes, shards, and the roles of the clients of the whole API.
+//! Removes the deployment, nodes, shards, and the roles of the clients of the whole API.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::{freeze::with_task_orders, shrinker::Shrinker};
-use crate::plan::{ApiWorkload, Fault, Plan, Script};
+use crate::plan::{ApiWorkload, Deployment, Fault, Finale, Plan, Script};
 
 /// The number of task orders that are tried with each number of shards.
 const SHARD_ORDERS: usize = 2;
 
 impl Shrinker<'_> {
-    /// Removes shards, nodes and roles.
+    /// Removes the deployment, shards, nodes and roles.
     pub(super) fn smaller_cluster(&mut self) {
+        self.usual_deployment();
         self.fewer_shards();
         self.fewer_nodes();
         self.remove_roles();
+    }
+
+    /// Tries founders that list each other, without the faults of another deployment.
+    fn usual_deployment(&mut self) {
+        let mut plan = self.plan.clone();
+        if std::mem::take(&mut plan.deployment) != Deployment::Listed {
+            plan.faults
+                .retain(|fault| Deployment::Listed.permits(&fault.what));
+            plan.finale.take_if(|finale| *finale == Finale::LostVolumes);
+            self.accept_first(vec![plan]);
+        }
     }
 
     /// Tries the smallest numbers of shards first, beginning with a cluster that is never split.

@@ -20,9 +20,10 @@ const DEFAULTS: [(&str, u64); 6] = [
 ];
 
 /// Features of a run that are off by default.
-const FLAGS: [&str; 9] = [
+const FLAGS: [&str; 10] = [
     "/api/jwt",
     "/buggify",
+    "/edits_lists",
     "/small_bounds",
     "/late_founder",
     "/small_engine",
@@ -33,7 +34,7 @@ const FLAGS: [&str; 9] = [
 ];
 
 /// Optional parts of a run. They make it slower, and a reader suspects each of them.
-const ABSENT: [&str; 4] = ["/outage", "/backups", "/upgrade_ms", "/history"];
+const ABSENT: [&str; 5] = ["/outage", "/finale", "/backups", "/upgrade_ms", "/history"];
 
 /// Counts of such parts.
 const ZERO: [&str; 2] = ["/idle_hours", "/zones"];

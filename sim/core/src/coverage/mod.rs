@@ -118,8 +118,7 @@ pub const PROBES: [&str; 94] = [
 ];
 
 /// Rare events that may need more than 2,000 runs.
-pub const SCARCE: [&str; 12] = [
-    "a token of a lost cluster was refused",
+pub const SCARCE: [&str; 11] = [
     "a decision was too large for the log",
     "a query was left to a new local replica",
     "a write to another node's shard was found to be lost",

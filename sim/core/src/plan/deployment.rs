@@ -139,7 +139,7 @@ impl Deployment {
             | ForeignCluster { .. }
             | RivalCluster => *self == Deployment::Listed,
             Wipe { directory, .. } if directory.is_empty() => *self == Deployment::Listed,
-            // In Kubernetes the members follow the pods, and no budget limits a scale-down to the intact ones.
+            // In Kubernetes the members follow the pods, which only a kubelet stops.
             Grow
             | Shrink { .. }
             | Replace { .. }
@@ -147,11 +147,8 @@ impl Deployment {
             | Impostor { .. }
             | Forgery { .. }
             | Drill { .. }
-            | Wipe { .. }
-            | Damage { .. }
             | NeededDamage { .. }
             | Rollback { .. }
-            | Diverge { .. }
             | WrongValue { .. } => self.chart().is_none(),
             _ => true,
         }

@@ -14,7 +14,7 @@ use std::{sync::Arc, time::Duration};
 use serde_json::json;
 use sisyphus::{
     cluster::{AdminCommand, Roster},
-    gateway::{Gateway, SHARD},
+    gateway::SHARD,
     node::RequestError,
     types::{Endpoint, NodeId},
 };
@@ -47,6 +47,9 @@ impl World {
     /// Replaces `old`, whose data is unusable, as soon as no other change is in progress and if it is still a
     /// member then. Runs on a machine that never fails.
     pub(super) async fn replace_in_turn(self: Arc<Self>, old: NodeId) {
+        if self.plan.deployment.chart().is_some() {
+            return self.replace_volume(old);
+        }
         while self.is_present(old) {
             if self.is_returning(old) || self.begin_change(MemberChange::Replace(old)) {
                 self.fleet.lock().leaving.insert(old);
@@ -263,15 +266,11 @@ impl World {
         node: NodeId,
         order: &AdminCommand,
     ) -> Option<Result<Roster, RequestError>> {
-        let gateway = Gateway::new(
-            self.server(node)?,
-            self.clock(node)?,
-            self.plan.limits.clone(),
-        );
-        let context = gateway
-            .context(COMMAND_TIMEOUT)
-            .for_caller(sisyphus::machine::Caller::Cluster);
-        Some(gateway.admin(order, &context).await)
+        let order = order.clone();
+        self.ask_gateway(node, COMMAND_TIMEOUT, |gateway, context| async move {
+            gateway.admin(&order, &context).await
+        })
+        .await
     }
 
     async fn wait_for(&self, is_done: impl Fn(&Roster) -> bool) {

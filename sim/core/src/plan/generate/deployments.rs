@@ -111,11 +111,10 @@ pub(super) fn cut_start(node: Option<NodeId>, from_ms: u64, rng: &mut Rng) -> Fa
     Fault::new(when, what, Until::After { ms: 300 })
 }
 
-/// Adds a rival to a small cluster whose members stay the same.
+/// Adds a rival to some small clusters, whose members then stay the same.
 fn add_rival(plan: &mut Plan, rng: &mut Rng) {
-    let is_temporary = |fault: &Fault| super::is_temporary(&fault.what);
-    if plan.nodes <= 2 && !plan.beyond && plan.faults.iter().all(is_temporary) && rng.chance(RIVAL)
-    {
+    if plan.nodes <= 2 && !plan.beyond && plan.upgrade_ms.is_none() && rng.chance(RIVAL) {
+        plan.faults.retain(|fault| super::is_temporary(&fault.what));
         let ms = rng.between(1_000, plan.safety_ms / 2);
         plan.add_fault(Trigger::At { ms }, FaultKind::RivalCluster, Until::Healed);
     }

@@ -14,6 +14,9 @@ use crate::{
 /// The share of runs with backups.
 const BACKUPS: f64 = 1.0 / 6.0;
 
+/// The same among the runs whose clients log in with tokens that a restore must invalidate.
+const BACKUPS_WITH_TOKENS: f64 = 0.4;
+
 /// The share of runs with a disaster, among those with backups.
 const DISASTERS: f64 = 0.5;
 
@@ -44,7 +47,13 @@ struct DisasterGenerator<'a> {
 
 /// Adds backups, disasters and divergence to their shares of the plans.
 pub(super) fn add_disasters(plan: &mut Plan, mut rng: Rng) {
-    let (has_backups, diverges) = (rng.chance(BACKUPS), rng.chance(DIVERGENCE));
+    let has_tokens = plan.users && !plan.api.jwt;
+    let has_backups = rng.chance(if has_tokens {
+        BACKUPS_WITH_TOKENS
+    } else {
+        BACKUPS
+    });
+    let diverges = rng.chance(DIVERGENCE);
     // The tools of an operator know no newer cluster version.
     if plan.beyond || plan.upgrade_ms.is_some() {
         return;

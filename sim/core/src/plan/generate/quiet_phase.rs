@@ -16,7 +16,7 @@ const IDLE: f64 = 0.08;
 
 /// The share of runs with a damaged log in the end, and with diverged replicas, among those that can have them.
 const ROT: f64 = 0.05;
-const DIVERGENCE: f64 = 0.01;
+const DIVERGENCE: f64 = 0.04;
 
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
@@ -46,7 +46,7 @@ fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {
     }
     match rng.chance(ROT) {
         true => Some(Finale::Rot(log_rot(rng))),
-        false => rng.chance(DIVERGENCE).then_some(Finale::Divergence),
+        false => (plan.nodes > 1 && rng.chance(DIVERGENCE)).then_some(Finale::Divergence),
     }
 }
 

@@ -41,6 +41,9 @@ const LOGIN: Stream = Stream::new("operator login");
 /// The time that a node has for a request of the operator.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The most logins before a disaster. An administrator may not have enabled them yet.
+const LOGINS_MAX: u32 = 10;
+
 /// The pause between two such requests.
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -82,9 +85,12 @@ impl World {
         let (mut download, mut token) = (None, None);
         if let DisasterRemedy::Restore { restore, .. } = remedy {
             // The key of a JWT is part of the configuration, which the next cluster shares.
-            if self.plan.users && !self.plan.api.jwt {
-                token = self.log_in().await;
-            }
+            let logins = if self.plan.users && !self.plan.api.jwt {
+                LOGINS_MAX
+            } else {
+                0
+            };
+            token = self.insist_on_login(logins).await;
             if restore.source.needs_cluster() {
                 let obtained = self.obtain(restore.source, &self.operator_rng(fault)).await;
                 download = obtained.unwrap_or_else(|violation| {
@@ -113,6 +119,17 @@ impl World {
             }
             self.disasters.strikes.notified().await;
         }
+    }
+
+    /// Returns the first token that so many logins yield, during the faults.
+    async fn insist_on_login(self: &Arc<Self>, attempts: u32) -> Option<String> {
+        for _ in 0..attempts {
+            match self.log_in().await {
+                None if !self.is_healed() => sleep(REQUEST_TIMEOUT).await,
+                token => return token,
+            }
+        }
+        None
     }
 
     /// Returns a token of the root user, if clients have to log in and the leader issues one.
@@ -165,11 +182,8 @@ impl World {
 
     /// Checks that a token of the lost cluster is refused, once this one has issued its own.
     async fn check_old_token(self: Arc<Self>, token: String) {
-        while self.log_in().await.is_none() {
-            if self.is_healed() {
-                return;
-            }
-            sleep(REQUEST_TIMEOUT).await;
+        if self.insist_on_login(u32::MAX).await.is_none() {
+            return;
         }
         for node in self.node_ids() {
             let mut request = Request::new(AuthUserListRequest {});

@@ -88,6 +88,10 @@ impl World {
         self.occupant(machine_of(&self.plan, ordinal))
     }
 
+    fn ordinal_of(&self, node: NodeId) -> Option<usize> {
+        (0..PODS_MAX).find(|ordinal| self.pod_node(*ordinal) == node)
+    }
+
     /// Returns the addresses that the ConfigMap gives to pods; none before the bootstrap is recorded.
     pub(super) fn recorded_join(&self) -> Vec<String> {
         Vec::from_iter(self.kubernetes.objects.lock().join.clone())
@@ -100,7 +104,7 @@ impl World {
         dialer: Dialer,
     ) -> Option<StatefulSet> {
         self.plan.deployment.chart()?;
-        let ordinal = (0..PODS_MAX).find(|ordinal| self.pod_node(*ordinal) == node)?;
+        let ordinal = self.ordinal_of(node)?;
         self.kubernetes.objects.lock().answered.remove(&ordinal);
         let api = Arc::new(ApiConnection::new(self, Some(ordinal)));
         let ports = Arc::new(PeerPortClient::new(self, Some(node)));
@@ -131,6 +135,7 @@ impl World {
         objects.is_rolled_out()
             && roster.members.len() == objects.replicas
             && roster.members.iter().all(|member| member.data_dir_id != 0)
+            && self.kubernetes.tenures.lock().have_volumes(&roster)
             && !roster.membership.is_joint()
             && (0..objects.replicas).all(votes)
     }
@@ -148,6 +153,15 @@ impl World {
         };
         let lines = self.kubernetes.objects.lock().describe();
         lines.iter().map(|line| format!("\n{line}")).collect()
+    }
+
+    /// Gives an empty volume to the pod of `node`, whose data is unusable, and starts it.
+    pub(super) fn replace_volume(&self, node: NodeId) {
+        if let Some(ordinal) = self.ordinal_of(node) {
+            self.lose_volume(ordinal);
+            self.with_node(node, |state| state.unusable = false);
+            self.release(node);
+        }
     }
 
     /// Ends the process of a pod, and empties its volume.

@@ -2,7 +2,8 @@
 //!
 //! The operator keeps the rules of docs/kubernetes.md that protect the majority, and no others. A volume is lost, and the secret
 //! changes, only in a settled cluster. A scale-down after which the remaining pods are no majority of the members begins in a
-//! settled cluster, and only the API fails until it is complete.
+//! settled cluster, and only the API fails until it is complete. While the data of a pod is damaged, no other one
+//! loses its volume, and the set does not shrink.
 
 use std::{sync::Arc, time::Duration};
 
@@ -93,7 +94,9 @@ impl ReleaseOperator {
             }
             SetStep::LoseVolume { ordinal } if self.replicas() >= 3 => {
                 self.settle().await;
-                self.world.lose_volume(ordinal % self.replicas());
+                if self.world.impaired().is_empty() {
+                    self.world.lose_volume(ordinal % self.replicas());
+                }
             }
             SetStep::LoseVolume { .. } => {}
             SetStep::Outage(outage) => self.begin(outage),
@@ -103,6 +106,10 @@ impl ReleaseOperator {
 
     /// Changes the number of pods.
     async fn scale(&self, replicas: usize, outage: Option<ApiOutage>) {
+        // No damage strikes while a step is pending.
+        if replicas < self.replicas() && !self.world.impaired().is_empty() {
+            return;
+        }
         if !self.keeps_majority(replicas) {
             self.settle().await;
         }

@@ -97,6 +97,12 @@ impl MemberTenures {
         }
     }
 
+    /// Returns true if no member has lost its volume.
+    pub fn have_volumes(&self, roster: &Roster) -> bool {
+        let mut tenures = (roster.members.iter()).filter_map(|member| self.members.get(&member.id));
+        tenures.all(|tenure| !tenure.has_lost_volume)
+    }
+
     /// Returns the pod of a member that has served, and still has its volume.
     pub fn pod_of(&self, member: NodeId) -> Option<usize> {
         let tenure = self.members.get(&member)?;
