@@ -43,6 +43,7 @@ mod canary {
             first_seed: 1,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             resume: false,
+            pool_size: None,
             ablation: false,
             witnesses: WitnessMode::Check,
             updates_repository: false,

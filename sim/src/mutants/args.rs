@@ -2,6 +2,7 @@
 //! process.
 
 use std::{
+    num::NonZero,
     io::Write,
     ops::Range,
     path::PathBuf,
@@ -68,6 +69,9 @@ pub struct MutantArgs {
     /// Do not search for the smallest plan that detects each mutant.
     #[arg(long)]
     no_witnesses: bool,
+    /// Hunt so many mutants at once, each for one hunt and without a witness. That is faster for mutants that need many seeds.
+    #[arg(long, value_name = "N", conflicts_with_all = ["hunts", "ablation"])]
+    together: Option<NonZero<usize>>,
     /// Output format: one line per mutant.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     output: OutputFormat,
@@ -138,6 +142,7 @@ impl MutantArgs {
             updates_repository: self.dir.is_none(),
             mutants: self.dir.unwrap_or_else(|| usual.mutants.clone()),
             resume: self.resume,
+            pool_size: self.together,
             hunts: self.hunts,
             ablation: self.ablation,
             ..usual
@@ -196,6 +201,7 @@ impl PlantingArgs {
             build: Build::Fast,
             root,
             resume: false,
+            pool_size: None,
             witnesses,
             only: self.only,
             seeds: self.seeds,

@@ -1,6 +1,7 @@
 //! The evaluation of one mutant: hunts from several seeds, and the oracles and faults that are needed to find it.
 
 use std::{
+    ops::Range,
     path::{Path, PathBuf},
     time::Instant,
 };
@@ -9,6 +10,7 @@ use super::{
     Class, Mutant, MutantResult, ScoreOptions, WitnessMode,
     hunt::{Disabled, Hunt, HuntResult, HuntTask, SeedResult},
     planting::COMBINED_PROGRAM,
+    pool::PoolHunt,
 };
 use crate::draw::fingerprint;
 
@@ -49,6 +51,13 @@ impl Evaluation<'_> {
         result.error = evaluated.err();
         result.times.get_or_insert_default().seconds = started.elapsed().as_secs_f64();
         result
+    }
+
+    /// Returns true if the mutant shares its hunt in this program with others.
+    pub fn is_pooled(&self, program: &Path) -> bool {
+        self.options.pool_size.is_some()
+            && program.ends_with(COMBINED_PROGRAM)
+            && self.mutant.class != Class::Simulator
     }
 
     fn evaluate(&self, program: &Path, result: &mut MutantResult) -> Result<(), String> {
@@ -186,6 +195,42 @@ impl Evaluation<'_> {
 )]
 fn now() -> Instant {
     Instant::now()
+}
+
+/// Hunts for several mutants of a combined program, on the seeds of the first one. `add` receives the result of each.
+pub(super) fn hunt_together(
+    options: &ScoreOptions,
+    program: &Path,
+    pool: &[Mutant],
+    commit: &str,
+    add: &dyn Fn(MutantResult) -> Result<(), String>,
+) -> Result<(), String> {
+    let mutant = pool[0].clone();
+    let first = Evaluation { options, mutant };
+    let run = |ids: &[String], seeds: Range<u64>| {
+        let hunt = Hunt {
+            mutants: ids.join(","),
+            task: HuntTask::Seeds {
+                first: seeds.start,
+                count: seeds.end - seeds.start,
+            },
+            ..first.hunt(program, 0)
+        };
+        Ok(run_hunt(hunt)?.failure)
+    };
+    let report = |id: &str, hunt: HuntResult| {
+        let mutant = pool.iter().find(|mutant| mutant.id == id);
+        let mut result = MutantResult::new(mutant.expect("it is in the pool"), commit);
+        result.add(hunt);
+        add(result)
+    };
+    let hunt = PoolHunt {
+        seeds: first.first_seed()..first.first_seed() + options.seeds,
+        run: &run,
+        report: &report,
+    };
+    let ids = pool.iter().map(|mutant| mutant.id.clone());
+    hunt.hunt(ids.collect(), hunt.seeds.start)
 }
 
 /// Hunts until a seed fails because of the mutant. Seeds that also fail without it are skipped.

@@ -16,6 +16,7 @@
 //!   Both ways give the same behaviour ([`planting`]).
 //! * A *hunt* runs seeds until one fails. It is a separate process with limits on memory and silence, because a mutant
 //!   may do anything. A process that dies or hangs counts as a find.
+//! * Mutants that need many seeds can share their hunt ([`pool`]).
 //! * The first failing plan is shrunk and stored beside the mutants as long as it detects the mutant ([`witness`]). For
 //!   a survivor such a plan can be constructed; it proves that the bug has an effect.
 //! * Ablation ([`ablation`]): found mutants are hunted again without the oracle that found them, and without each kind
@@ -42,6 +43,7 @@ mod first_sight;
 mod hunt;
 mod mutant;
 mod planting;
+mod pool;
 mod results;
 mod score;
 mod score_page;

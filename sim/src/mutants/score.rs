@@ -1,7 +1,8 @@
 //! The mutation score: builds programs with planted mutants, evaluates every mutant and saves the results.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
+    num::NonZero,
     path::{Path, PathBuf},
     sync::mpsc::{self, SyncSender},
     thread,
@@ -11,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::{
     Mutant, MutantResult, WitnessMode,
-    evaluation::Evaluation,
+    evaluation::{Evaluation, hunt_together},
     files,
     first_sight::FirstSight,
     planting::{self, COMBINED_PROGRAM, Combined},
@@ -19,6 +20,7 @@ use super::{
     score_page,
     scratch_tree::{Build, ScratchTree, commit},
 };
+use crate::campaign::campaign;
 
 /// The options of a score.
 #[derive(Clone, Debug)]
@@ -37,6 +39,8 @@ pub struct ScoreOptions {
     pub seeds: u64,
     /// The number of hunts per mutant that the first hunt finds.
     pub hunts: u64,
+    /// The number of mutants that share a hunt; `None` if each has its own.
+    pub pool_size: Option<NonZero<usize>>,
     /// The first seed.
     pub first_seed: u64,
     /// The number of parallel hunts.
@@ -111,12 +115,43 @@ impl ScoreOptions {
             }
             score_page::write(&self.root, &all, &saved, &first_sight)
         };
-        self.run_jobs(&all, selected, |evaluation, program| {
-            add(evaluation.run(program, &commit))
+        let pooled = Mutex::new(BTreeMap::<PathBuf, Vec<Mutant>>::new());
+        self.run_jobs(&all, selected, |evaluation, program| match program {
+            Ok(program) if evaluation.is_pooled(&program) => {
+                pooled.lock().entry(program).or_default().push(evaluation.mutant);
+                Ok(())
+            }
+            program => add(evaluation.run(program, &commit)),
         })?;
+        self.run_pools(pooled.into_inner(), &commit, &add)?;
         let mut results = results.into_inner();
         results.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(results)
+    }
+
+    /// Hunts the mutants of each program in pools, `jobs` of them at a time.
+    fn run_pools(
+        &self,
+        mut pooled: BTreeMap<PathBuf, Vec<Mutant>>,
+        commit: &str,
+        add: &(dyn Fn(MutantResult) -> Result<(), String> + Sync),
+    ) -> Result<(), String> {
+        let size = self.pool_size.map_or(1, NonZero::get);
+        let mut pools = Vec::new();
+        for (program, mutants) in &mut pooled {
+            mutants.sort_by(|one, other| one.id.cmp(&other.id));
+            pools.extend(mutants.chunks(size).map(|pool| (program, pool)));
+        }
+        let mut result = Ok(());
+        let hunt = |place: &u64| {
+            let (program, pool) = pools[*place as usize];
+            hunt_together(self, program, pool, commit, add)
+        };
+        campaign(0..pools.len() as u64, self.jobs, |place| place, hunt, |_, hunted| {
+            result = hunted;
+            result.is_ok()
+        });
+        result
     }
 
     /// Returns the commit of the programs that are hunted. Errors: there is no earlier build to use.
@@ -148,10 +183,11 @@ impl ScoreOptions {
         let seconds: f64 = times.map(|times| times.seconds).sum();
         let mean = seconds / done.len() as f64 / self.jobs.max(1) as f64;
         let minutes = mean * (count - done.len()) as f64 / 60.0;
-        eprintln!(
-            "{} of {count} mutants, about {minutes:.0} min remaining",
-            done.len()
-        );
+        let remaining = match self.pool_size {
+            Some(_) => String::new(),
+            None => format!(", about {minutes:.0} min remaining"),
+        };
+        eprintln!("{} of {count} mutants{remaining}", done.len());
     }
 
     /// Builds the programs, and evaluates mutants in parallel as soon as their program is built.
