@@ -5,6 +5,7 @@
 //! | has an owner | | the node is that member, by name; its own log and member list count |
 //! | marked: its member was removed | | it joins as a new member, and discards the data |
 //! | empty | `join` | it asks to be added, or takes the place that was prepared for its name |
+//! | empty | founders that do not include it | it joins them, as soon as they respond |
 //! | empty | founders; no cluster responds | it founds the cluster |
 //! | empty | founders; a cluster responds in which it has not started | it founds the cluster, late |
 //! | empty | founders; a cluster responds in which it has started | its disk was lost: see below |
@@ -130,10 +131,13 @@ pub fn others(config: &Config, own: &config::InitialMember) -> Vec<String> {
     addresses
 }
 
-/// Asks the other members whether this one, whose disk is empty, founds the cluster. Otherwise the cluster is running, and
-/// the member has started before or was removed.
+/// Asks the other members whether this one, whose disk is empty, founds the cluster. Otherwise it is no initial member,
+/// or the cluster is running and the member has started before or was removed.
 async fn founds(config: &Config, dialer: &Dialer) -> bool {
     let own = config.member();
+    if own.id == NodeId(0) {
+        return false;
+    }
     match discover(config, &others(config, &own), dialer).await {
         None => true,
         Some(members) => {
