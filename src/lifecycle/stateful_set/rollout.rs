@@ -89,7 +89,7 @@ impl RunningPods {
     /// Errors: pods with the `new` Secrets and the running ones would reject each other. The Secret `empty` has no secret.
     pub fn check_secrets(&self, new: &PeerSecrets, empty: &str) -> Result<(), String> {
         let old = &self.secrets;
-        if self.ready == 0 || old.accept(new, empty) && new.accept(old, empty) {
+        if self.pods == 0 || old.accept(new, empty) && new.accept(old, empty) {
             return Ok(());
         }
         let [old, new] = [old, new].map(|secrets| match secrets.0[0].as_str() {
@@ -99,7 +99,8 @@ impl RunningPods {
         Err(format!(
             "the running pods send {old}, the new ones {new}, and they would not accept each other. Change the secret in \
              three upgrades, and let each rollout complete: clusterSecretStep=accept, then send, then require. \
-             previousClusterSecret names the former value of clusterSecret"
+             previousClusterSecret names the former value of clusterSecret. If the pods never become ready, scale the \
+             StatefulSet to 0 and upgrade"
         ))
     }
 }
@@ -134,6 +135,9 @@ mod tests {
                 }
             }
         }
+        // Pods that have lost their leader for a moment would keep the first new one out for good.
+        let without_leader = running(3, 0, listing("a"));
+        assert!(without_leader.check_secrets(&"b".into(), "-").is_err());
         assert_eq!(
             running(0, 0, listing("a")).check_secrets(&"b".into(), "-"),
             Ok(())

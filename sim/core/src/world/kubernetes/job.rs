@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use super::{
     api_server::ApiConnection,
+    controller::ROUND,
     objects::{KubernetesObjects, SET},
 };
 use crate::{
@@ -28,6 +29,14 @@ impl World {
         new: &PodTemplate,
     ) -> Result<bool, Violation> {
         let objects = &self.kubernetes.objects;
+        let is_uncounted = || {
+            let objects = objects.lock();
+            objects.status.pods == 0 && objects.wanted() > 0
+        };
+        // The pod of the Job starts later than the controller counts those of the set.
+        while is_uncounted() {
+            sleep(ROUND).await;
+        }
         let mut failure = String::new();
         for _ in 0..ATTEMPTS_MAX {
             let had_secret = objects.lock().generated.is_some();
@@ -81,7 +90,7 @@ impl KubernetesObjects {
             };
             return wrong(what.to_owned());
         }
-        let is_compatible = old.filter(|_| seen.ready > 0).is_none_or(|old| {
+        let is_compatible = old.filter(|_| seen.pods > 0).is_none_or(|old| {
             let [old, new] = [old, new].map(|template| self.resolve(template));
             old.contains(&new[0]) && new.contains(&old[0])
         });
