@@ -22,16 +22,16 @@ impl From<AuthError> for Refusal {
 pub enum Refusal {
     /// A later request of the same session was applied before this one, which may or may not have
     /// been applied in its time: its outcome is no longer kept.
-    #[error("request {0:?} is older than the last one applied in its session")]
+    #[error("request {} of client {:x} is older than the last one applied in its session", .0.sequence, .0.client)]
     StaleRequest(RequestId),
     /// The session is unknown (expired or never begun), so a repetition could not be told from a first time.
     #[error(
-        "the session of request {0:?} has expired; its outcome is unknown: read before writing again"
+        "the session of request {} of client {:x} has expired; its outcome is unknown: read before writing again", .0.sequence, .0.client
     )]
     SessionExpired(RequestId),
     /// The request repeats one that was applied, with an answer that was too large to be kept, or that its caller may not
     /// see.
-    #[error("request {request:?} was applied at revision {revision}; its answer is not available")]
+    #[error("request {} of client {:x} was applied at revision {revision}; its answer is not available", .request.sequence, .request.client)]
     ReplyNotKept {
         /// The request.
         request: RequestId,
