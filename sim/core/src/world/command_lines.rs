@@ -1,6 +1,6 @@
 //! The settings with which the node on a machine starts, in each way of deployment.
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use sisyphus::{
     config::{Advertise, Config, InitialMember, Limits, Listen, Tls},
@@ -91,8 +91,8 @@ impl World {
         self.completed(self.first_command_line(machine, launch), self.limits(node))
     }
 
-    /// Returns the settings of the process that `node` starts now. A node with data must not depend on its list of members, so
-    /// its operator may have edited that.
+    /// Returns the settings of the process that `node` starts now. A node with data must not depend on its list of members once
+    /// all have introduced themselves, so its operator may have edited that.
     pub(super) fn next_command_line(&self, node: NodeId) -> CommandLine {
         let mut line = self.command_line(node);
         if self.with_node(node, |state| std::mem::take(&mut state.needs_addresses)) {
@@ -107,7 +107,7 @@ impl World {
         let config = &mut line.config;
         config.members.extend_from_slice(&self.fleet.lock().rivals);
         let mut rng = draw(self.seed.get(), EDITS.of(node), self.incarnation(node));
-        if !self.plan.edits_lists || rng.chance(0.5) {
+        if !self.plan.edits_lists || rng.chance(0.5) || !self.are_all_introduced() {
             return line;
         }
         if self.has_etcd_flags() {
@@ -121,6 +121,18 @@ impl World {
         let (own, removed) = (config.node, self.agreed_roster().members);
         (config.members).retain(|member| member.id == own || !removed.was_removed(member.id));
         line
+    }
+
+    /// Returns true if every member has started, and every log shows that. Until then, nodes compare their lists.
+    fn are_all_introduced(&self) -> bool {
+        let (have_started, since) = self.group(SHARD, |group| {
+            (
+                group.members.iter().all(|it| it.started),
+                group.members_since,
+            )
+        });
+        let nodes = BTreeSet::from_iter(self.node_ids());
+        have_started && self.ask_oracles(|it| it.is_durable_on(SHARD, since, &nodes, nodes.len()))
     }
 
     /// Adds the settings that do not depend on the deployment.

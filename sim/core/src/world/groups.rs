@@ -23,6 +23,8 @@ pub(crate) struct GroupRecord {
     pub executed: Index,
     pub membership: Membership,
     pub members: Members,
+    /// The last entry that has changed them.
+    pub members_since: Index,
     /// The last entry that each replica has applied, and the hash of its state then.
     pub states: BTreeMap<NodeId, (Index, u64)>,
     /// The nodes that have started a replica, and have not begun to remove it. Each has the last entry of the state that it
@@ -55,6 +57,7 @@ impl GroupRecord {
         if self.membership != *after.membership() || self.members != *after.members() {
             self.membership = after.membership().clone();
             self.members = after.members().clone();
+            self.members_since = self.executed;
         }
     }
 
