@@ -24,6 +24,11 @@ pub(crate) fn store_dir(shard: ShardId) -> String {
     format!("shard-{}", shard.0)
 }
 
+/// Returns the file that marks a replica as removed.
+pub(crate) fn left_mark(shard: ShardId) -> String {
+    format!("LEFT-{}", shard.0)
+}
+
 /// The contents of a drive, by path.
 pub(crate) type DriveFiles = BTreeMap<String, Bytes>;
 

@@ -2,8 +2,8 @@
 //! process.
 
 use std::{
-    num::NonZero,
     io::Write,
+    num::NonZero,
     ops::Range,
     path::PathBuf,
     process::ExitCode,

@@ -47,7 +47,11 @@ impl PoolHunt<'_> {
     }
 
     /// Returns the mutants with which a failing seed of their pool fails alone, each with its own failure.
-    fn causes(&self, pool: &[String], failure: SeedResult) -> Result<Vec<(String, SeedResult)>, String> {
+    fn causes(
+        &self,
+        pool: &[String],
+        failure: SeedResult,
+    ) -> Result<Vec<(String, SeedResult)>, String> {
         if let [id] = pool {
             return Ok(vec![(id.clone(), failure)]);
         }
@@ -98,7 +102,8 @@ mod tests {
             run: &run,
             report: &report,
         };
-        hunt.hunt(('a'..='h').map(String::from).collect(), 100).unwrap();
+        hunt.hunt(('a'..='h').map(String::from).collect(), 100)
+            .unwrap();
         (results.into_inner(), runs.get())
     }
 
@@ -111,7 +116,9 @@ mod tests {
         let (results, runs) = hunt(|pool, seed| {
             seed == 104 && (has(pool, "b") || has(pool, "g")) || seed >= 900 && has(pool, "c")
         });
-        let found = results.iter().filter_map(|(id, seeds)| Some((&**id, (*seeds)?)));
+        let found = results
+            .iter()
+            .filter_map(|(id, seeds)| Some((&**id, (*seeds)?)));
         assert_eq!(Vec::from_iter(found), [("b", 5), ("c", 801), ("g", 5)]);
         assert_eq!(results.len(), 8);
         assert!(runs < 1_030, "{runs}");
@@ -121,7 +128,9 @@ mod tests {
     fn two_mutants_that_fail_only_together_are_not_found_and_hide_no_other() {
         let (results, runs) =
             hunt(|pool, seed| has(pool, "a") && has(pool, "h") || seed == 500 && has(pool, "d"));
-        let found = results.iter().filter_map(|(id, seeds)| Some((&**id, (*seeds)?)));
+        let found = results
+            .iter()
+            .filter_map(|(id, seeds)| Some((&**id, (*seeds)?)));
         assert_eq!(Vec::from_iter(found), [("d", 401)]);
         assert!(runs < 2_100, "{runs}");
     }

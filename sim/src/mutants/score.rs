@@ -118,7 +118,11 @@ impl ScoreOptions {
         let pooled = Mutex::new(BTreeMap::<PathBuf, Vec<Mutant>>::new());
         self.run_jobs(&all, selected, |evaluation, program| match program {
             Ok(program) if evaluation.is_pooled(&program) => {
-                pooled.lock().entry(program).or_default().push(evaluation.mutant);
+                pooled
+                    .lock()
+                    .entry(program)
+                    .or_default()
+                    .push(evaluation.mutant);
                 Ok(())
             }
             program => add(evaluation.run(program, &commit)),
@@ -147,10 +151,16 @@ impl ScoreOptions {
             let (program, pool) = pools[*place as usize];
             hunt_together(self, program, pool, commit, add)
         };
-        campaign(0..pools.len() as u64, self.jobs, |place| place, hunt, |_, hunted| {
-            result = hunted;
-            result.is_ok()
-        });
+        campaign(
+            0..pools.len() as u64,
+            self.jobs,
+            |place| place,
+            hunt,
+            |_, hunted| {
+                result = hunted;
+                result.is_ok()
+            },
+        );
         result
     }
 

@@ -214,6 +214,11 @@ impl Drive {
         self.inner.platter.lock().tree.remove_dir(dir);
     }
 
+    /// Returns true if a process would find a file at this path.
+    pub fn has_file(&self, path: &str) -> bool {
+        self.inner.platter.lock().tree.file(path).is_ok()
+    }
+
     /// Returns the paths of all files that were ever damaged.
     pub fn damaged(&self) -> BTreeSet<String> {
         self.inner.platter.lock().damaged()

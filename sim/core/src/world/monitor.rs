@@ -36,6 +36,7 @@ use crate::{
     },
     plan::{Fault, FaultKind, NodeEvent, Plan},
     rare,
+    stored_state::left_mark,
     trace::{EventSource, Journal, Lines, ReplicaEvent, describe_difference},
 };
 
@@ -301,6 +302,11 @@ impl Observer for ProcessObserver {
         };
         if matches!(event, Event::Restored { .. } | Event::Installed { .. }) {
             self.fresh.lock().insert(shard);
+        }
+        if matches!(event, Event::Restored { .. }) && world.drive(node).has_file(&left_mark(shard))
+        {
+            let what = format!("{node} starts its replica of {shard}, which is marked as removed");
+            world.check(|_| Err(Violation::new("SHRD", what)));
         }
         world.net.observe(node, &event);
         let now = world.now_us();
