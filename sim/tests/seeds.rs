@@ -28,7 +28,7 @@ mod simulated {
     const ORDERS: u64 = 30;
 
     /// The oracle that shows why each fault is off by default.
-    const FAILURES: [(&str, &str); FAILURES.len()] = [
+    const FAILURES: [(&str, &str); 8] = [
         ("needed-damage", "LC"),
         ("lost-files", "MONO"),
         ("rollbacks", "LC"),

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use sisyphus::config::Limits;
 
-use super::trace_event::plain_text;
+use super::{deployments, disasters, trace_event::plain_text};
 use crate::plan::Plan;
 
 /// The property that an oracle checks.
@@ -159,31 +159,6 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "A node accepts no stream from the clone of a running member, or from another cluster.",
             "docs/recovery.md",
         ),
-        "BOOT" => (
-            "Bootstrap",
-            "A server refuses a start that would found a second cluster or bring a member back without its data, and changes no file then.",
-            "docs/migration.md",
-        ),
-        "TURN" => (
-            "Turns of pods",
-            "No pod that a rollout or a scale-down stops takes the majority with it.",
-            "docs/kubernetes.md",
-        ),
-        "STAY" => (
-            "Members of pods",
-            "A member is removed only if its pod was scaled away or its volume was lost.",
-            "docs/kubernetes.md",
-        ),
-        "ROLL" => (
-            "Permitted rollouts",
-            "The Job of the chart permits exactly the rollouts that can complete, and creates the cluster secret once.",
-            "docs/kubernetes.md",
-        ),
-        "ROT" => (
-            "Damaged logs",
-            "A node notices the damage of an acknowledged entry, and keeps all others until a leader or an operator has restored its log.",
-            "docs/recovery.md",
-        ),
         "LINE" => (
             "Lineage",
             "After a majority has lost entries, either history may win, but no replica mixes both.",
@@ -209,11 +184,13 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "A run ends within its budget of steps.",
             "an invariant of the simulator",
         ),
-        other => super::disasters::oracle(other).unwrap_or((
-            "Violated property",
-            "The property that this oracle checks.",
-            "sim/src/oracle",
-        )),
+        other => disasters::oracle(other)
+            .or(deployments::oracle(other))
+            .unwrap_or((
+                "Violated property",
+                "The property that this oracle checks.",
+                "sim/src/oracle",
+            )),
     };
     OracleDescription {
         title,
@@ -286,7 +263,8 @@ pub(super) fn fault(what: &Value) -> (String, String) {
             what["clients"], what["operations"]
         ),
         "clock" => clock(&who, what),
-        _ => super::disasters::fault(what, &who, plain_text)
+        _ => disasters::fault(what, &who, plain_text)
+            .or_else(|| deployments::fault(what, &who))
             .unwrap_or_else(|| plain_text(what).replacen("kind: ", "", 1)),
     };
     (name.replace('-', " "), description)
@@ -375,7 +353,6 @@ pub(super) fn settings(plan: &Plan) -> Vec<(&'static str, String)> {
     let Limits {
         tick_ms,
         heartbeat_ticks,
-        election_ticks,
         segment_bytes,
         memtable_bytes,
         log_entries_kept,
@@ -383,10 +360,11 @@ pub(super) fn settings(plan: &Plan) -> Vec<(&'static str, String)> {
         ..
     } = plan.limits;
     let work = &plan.workload;
-    let election_ms = tick_ms * u64::from(election_ticks);
+    let election_ms = plan.election_ms();
     vec![
         ("nodes", plan.nodes.to_string()),
         ("shards", plan.shards.to_string()),
+        ("deployment", deployments::name(&plan.deployment).to_owned()),
         (
             "clients",
             format!("{}, using {} keys", plan.clients().len(), work.keys),

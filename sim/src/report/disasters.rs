@@ -21,6 +21,10 @@ pub(super) fn oracle(code: &str) -> Option<(&'static str, &'static str, &'static
             "Quarantine",
             "A replica whose state differs from a majority's sets it aside, and receives the state of the others.",
         ),
+        "ROT" => (
+            "Damaged logs",
+            "A node notices the damage of an acknowledged entry, and keeps all others until a leader or an operator has restored its log.",
+        ),
         _ => return None,
     };
     Some((title, property, "the guarantees of backups and recovery"))

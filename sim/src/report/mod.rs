@@ -32,6 +32,7 @@
 //! moment at which a leader steps down without contact to a newer one.
 
 mod data;
+mod deployments;
 mod descriptions;
 mod disasters;
 mod evidence;

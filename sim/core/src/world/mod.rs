@@ -10,7 +10,8 @@
 //!          \__________\________\__________________> counts of events
 //! ```
 //!
-//! * [`monitor`] receives every event, mixes it into the run's hash, shows it to the oracles, and counts it.
+//! * [`monitor`] receives every event, mixes it into the run's hash, shows it to the oracles, and counts it. An [`observer`] in
+//!   each process reports to it.
 //! * [`triggers`] start faults: at the n-th event of a kind, or as soon as a condition holds.
 //! * [`nemesis`] injects faults and ends them. A fault that waits for an event strikes *within* that event: the
 //!   node is dead before it runs on.
@@ -51,6 +52,7 @@ mod kubernetes;
 mod membership;
 mod monitor;
 mod nemesis;
+mod observer;
 mod outcome;
 mod outsiders;
 mod peer_links;

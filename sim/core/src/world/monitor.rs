@@ -7,14 +7,12 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
-use parking_lot::Mutex;
 use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
-    machine::{EntryOutcome, Machine, TEST_VERSION, Txn},
-    node::{Event, Observer},
-    types::{Certainty, Index, LogPosition, NodeId, RequestId, Revision, ShardId},
+    machine::Txn,
+    node::Event,
+    types::{Certainty, Index, NodeId, RequestId, Revision, ShardId},
 };
 
 use super::{
@@ -25,26 +23,20 @@ use super::{
     triggers::{EventTriggers, events_of_disk, events_of_replica},
 };
 use crate::{
-    api::current_call,
     coverage::{self, StateTransition},
     disk::{DiskEvent, Hook},
     oracle::{
         OracleResult, Oracles, Violation,
         calls::{CallEvent, CallId},
         exchange::{Exchange, NodeProgress},
-        executions::Execution,
     },
     plan::{Fault, FaultKind, NodeEvent, Plan},
     rare,
-    stored_state::left_mark,
-    trace::{EventSource, Journal, Lines, ReplicaEvent, describe_difference},
+    trace::{EventSource, Journal, Lines, ReplicaEvent},
 };
 
 /// The interval at which a task looks whether the oracles have caught up.
 const ORACLES_POLL: Duration = Duration::from_millis(10);
-
-/// The derived memory of a replica is built anew and compared at the multiples of this index, and after each start and snapshot.
-const REBUILD_EVERY: Index = 64;
 
 /// The record of a run, its oracles, and its event counters.
 pub(crate) struct Monitor {
@@ -62,12 +54,12 @@ pub(crate) struct Monitor {
     pub triggers: EventTriggers,
     /// The time that was skipped, in microseconds.
     pub leapt_us: u64,
-    sampler: Sampler,
-    seed: u64,
+    pub sampler: Sampler,
+    pub seed: u64,
     /// The Raft groups that have had a replica.
     pub groups: BTreeMap<ShardId, GroupRecord>,
     /// The transitions that a cluster passes once, and that this one has passed.
-    passed: BTreeSet<StateTransition>,
+    pub passed: BTreeSet<StateTransition>,
     /// Faults may destroy more than the cluster tolerates, so the oracles see neither events nor replies.
     beyond: bool,
     /// One of those faults is a rollback, after which a second history may begin.
@@ -96,7 +88,7 @@ impl Monitor {
     }
 
     /// Records an event of a replica. Returns the faults that it triggers.
-    fn replica_event(
+    pub fn replica_event(
         &mut self,
         now_us: u64,
         node: NodeId,
@@ -154,7 +146,7 @@ impl Monitor {
     }
 
     /// Runs a check of the oracles and records its violation, unless the run is beyond the fault budget.
-    fn check(&mut self, now_us: u64, check: impl FnOnce(&mut dyn Oracles) -> OracleResult) {
+    pub fn check(&mut self, now_us: u64, check: impl FnOnce(&mut dyn Oracles) -> OracleResult) {
         if !self.beyond
             && let Err(violation) = check(self.oracles.as_mut())
         {
@@ -178,150 +170,6 @@ impl Monitor {
         (self.journal).note(now_us, EventSource::World, "violation", &[], detail);
         self.violated_us.get_or_insert(now_us);
         self.violation.get_or_insert(violation);
-    }
-}
-
-/// The observer of one process. Events that arrive after the end of the process are ignored.
-pub(super) struct ProcessObserver {
-    world: Weak<World>,
-    node: NodeId,
-    incarnation: u64,
-    /// The replicas that have not executed an entry since their start or their last snapshot.
-    fresh: Mutex<BTreeSet<ShardId>>,
-}
-
-impl ProcessObserver {
-    pub fn new(world: &Arc<World>, node: NodeId, incarnation: u64) -> Self {
-        ProcessObserver {
-            world: Arc::downgrade(world),
-            node,
-            incarnation,
-            fresh: Mutex::default(),
-        }
-    }
-
-    /// Returns the world, while the process runs.
-    fn world(&self) -> Option<Arc<World>> {
-        let world = self.world.upgrade();
-        world.filter(|world| world.is_alive(self.node, self.incarnation))
-    }
-}
-
-impl Observer for ProcessObserver {
-    fn stamped(&self, _: NodeId, at: LogPosition, log_time_ms: u64) {
-        if let Some(world) = self.world.upgrade() {
-            let now_us = world.now_us();
-            world
-                .monitor
-                .lock()
-                .oracles
-                .stamped(at, log_time_ms, now_us);
-        }
-    }
-
-    fn submitted(&self, command: &Bytes) {
-        if let (Some(call), Some(world)) = (current_call(), self.world.upgrade()) {
-            world.call_event(call, CallEvent::Submitted(command.clone()));
-        }
-    }
-
-    fn executed(&self, shard: ShardId, data: &Bytes, outcome: &EntryOutcome, after: &Machine) {
-        let Some(world) = self.world() else {
-            return;
-        };
-        let is_due =
-            self.fresh.lock().remove(&shard) || after.applied().index.is_multiple_of(REBUILD_EVERY);
-        if let Some(part) = is_due.then(|| after.outdated_part()).flatten() {
-            let what = format!(
-                "after {} of {shard}, a restart would give {} other {part} than it has",
-                after.applied(),
-                self.node
-            );
-            world.check(|_| Err(Violation::new("AUD", what)));
-        }
-        let mut monitor = world.monitor.lock();
-        let group = monitor.groups.entry(shard).or_default();
-        if after.applied().index <= group.executed {
-            return;
-        }
-        let execution = Execution::new(shard, data, outcome, after);
-        group.record_execution(after);
-        if shard == SHARD {
-            let reached = [
-                (StateTransition::Split, execution.shards.is_some()),
-                (StateTransition::Upgrade, after.version() == TEST_VERSION),
-            ];
-            for (transition, is_reached) in reached {
-                if is_reached && monitor.passed.insert(transition) {
-                    monitor.passes(transition, execution.at.index);
-                }
-            }
-        }
-        let now_us = world.now_us();
-        monitor.check(now_us, |oracles| oracles.executed(now_us, execution));
-    }
-
-    fn outdated(&self, shard: ShardId, before: &str, after: &str) {
-        if let Some(world) = self.world().filter(|_| before != after) {
-            let what = format!(
-                "in {shard}, a message of an older term changes {}: {}",
-                self.node,
-                describe_difference(&format_args!("{after}"), &format_args!("{before}"))
-            );
-            world.check(|_| Err(Violation::new("MONO", what)));
-        }
-    }
-
-    fn reserved(&self, at: LogPosition, commands: Vec<Bytes>) {
-        if let Some(world) = self.world.upgrade() {
-            world.monitor.lock().oracles.reserved(at, commands);
-        }
-    }
-
-    fn removes_replica(&self, shard: ShardId) {
-        let Some(world) = self.world() else {
-            return;
-        };
-        let node = self.node;
-        let detail = || json!({ "shard": shard.0, "text": "removes its replica" });
-        world.note(EventSource::Node(node), "replica-removed", &[], detail);
-        world.check(|oracles| oracles.replica_removed(node, shard));
-        let mut monitor = world.monitor.lock();
-        monitor.passes(StateTransition::Move, Index::MAX);
-        monitor
-            .groups
-            .entry(shard)
-            .or_default()
-            .holders
-            .remove(&node);
-    }
-
-    fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
-        let Some(world) = self.world() else {
-            return;
-        };
-        if matches!(event, Event::Restored { .. } | Event::Installed { .. }) {
-            self.fresh.lock().insert(shard);
-        }
-        if matches!(event, Event::Restored { .. }) && world.drive(node).has_file(&left_mark(shard))
-        {
-            let what = format!("{node} starts its replica of {shard}, which is marked as removed");
-            world.check(|_| Err(Violation::new("SHRD", what)));
-        }
-        world.net.observe(node, &event);
-        let now = world.now_us();
-        let (triggered, inspected) = {
-            let mut monitor = world.monitor.lock();
-            let triggered = monitor.replica_event(now, node, shard, &event);
-            let seed = monitor.seed;
-            (triggered, monitor.sampler.selects(seed, &event))
-        };
-        if let Some(part) = inspected {
-            world.take_image(node, shard, part);
-        }
-        for fault in triggered {
-            world.inject(fault, Some(node));
-        }
     }
 }
 

@@ -34,7 +34,7 @@ use sisyphus::{
 use super::{
     World,
     fleet::{LaunchSpec, address_of},
-    monitor::ProcessObserver,
+    observer::ProcessObserver,
     peer_links::{PeerReceiver, PeerSender},
     peer_ports::PeerPortClient,
 };

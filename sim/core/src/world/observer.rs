@@ -1,0 +1,172 @@
+//! The observer of a process: it checks what only the replica itself can show, and passes its events to the monitor.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Weak},
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde_json::json;
+use sisyphus::{
+    gateway::SHARD,
+    machine::{EntryOutcome, Machine, TEST_VERSION},
+    node::{Event, Observer},
+    types::{Index, LogPosition, NodeId, ShardId},
+};
+
+use super::World;
+use crate::{
+    api::current_call,
+    coverage::StateTransition,
+    oracle::{Violation, calls::CallEvent, executions::Execution},
+    stored_state::left_mark,
+    trace::{EventSource, describe_difference},
+};
+
+/// The derived memory of a replica is built anew and compared at the multiples of this index, and after each start and snapshot.
+const REBUILD_EVERY: Index = 64;
+
+/// The observer of one process. Events that arrive after the end of the process are ignored.
+pub(super) struct ProcessObserver {
+    world: Weak<World>,
+    node: NodeId,
+    incarnation: u64,
+    /// The replicas that have not executed an entry since their start or their last snapshot.
+    fresh: Mutex<BTreeSet<ShardId>>,
+}
+
+impl ProcessObserver {
+    pub fn new(world: &Arc<World>, node: NodeId, incarnation: u64) -> Self {
+        ProcessObserver {
+            world: Arc::downgrade(world),
+            node,
+            incarnation,
+            fresh: Mutex::default(),
+        }
+    }
+
+    /// Returns the world, while the process runs.
+    fn world(&self) -> Option<Arc<World>> {
+        let world = self.world.upgrade();
+        world.filter(|world| world.is_alive(self.node, self.incarnation))
+    }
+}
+
+impl Observer for ProcessObserver {
+    fn stamped(&self, _: NodeId, at: LogPosition, log_time_ms: u64) {
+        if let Some(world) = self.world.upgrade() {
+            let now_us = world.now_us();
+            world
+                .monitor
+                .lock()
+                .oracles
+                .stamped(at, log_time_ms, now_us);
+        }
+    }
+
+    fn submitted(&self, command: &Bytes) {
+        if let (Some(call), Some(world)) = (current_call(), self.world.upgrade()) {
+            world.call_event(call, CallEvent::Submitted(command.clone()));
+        }
+    }
+
+    fn executed(&self, shard: ShardId, data: &Bytes, outcome: &EntryOutcome, after: &Machine) {
+        let Some(world) = self.world() else {
+            return;
+        };
+        let is_due =
+            self.fresh.lock().remove(&shard) || after.applied().index.is_multiple_of(REBUILD_EVERY);
+        if let Some(part) = is_due.then(|| after.outdated_part()).flatten() {
+            let what = format!(
+                "after {} of {shard}, a restart would give {} other {part} than it has",
+                after.applied(),
+                self.node
+            );
+            world.check(|_| Err(Violation::new("AUD", what)));
+        }
+        let mut monitor = world.monitor.lock();
+        let group = monitor.groups.entry(shard).or_default();
+        if after.applied().index <= group.executed {
+            return;
+        }
+        let execution = Execution::new(shard, data, outcome, after);
+        group.record_execution(after);
+        if shard == SHARD {
+            let reached = [
+                (StateTransition::Split, execution.shards.is_some()),
+                (StateTransition::Upgrade, after.version() == TEST_VERSION),
+            ];
+            for (transition, is_reached) in reached {
+                if is_reached && monitor.passed.insert(transition) {
+                    monitor.passes(transition, execution.at.index);
+                }
+            }
+        }
+        let now_us = world.now_us();
+        monitor.check(now_us, |oracles| oracles.executed(now_us, execution));
+    }
+
+    fn outdated(&self, shard: ShardId, before: &str, after: &str) {
+        if let Some(world) = self.world().filter(|_| before != after) {
+            let what = format!(
+                "in {shard}, a message of an older term changes {}: {}",
+                self.node,
+                describe_difference(&format_args!("{after}"), &format_args!("{before}"))
+            );
+            world.check(|_| Err(Violation::new("MONO", what)));
+        }
+    }
+
+    fn reserved(&self, at: LogPosition, commands: Vec<Bytes>) {
+        if let Some(world) = self.world.upgrade() {
+            world.monitor.lock().oracles.reserved(at, commands);
+        }
+    }
+
+    fn removes_replica(&self, shard: ShardId) {
+        let Some(world) = self.world() else {
+            return;
+        };
+        let node = self.node;
+        let detail = || json!({ "shard": shard.0, "text": "removes its replica" });
+        world.note(EventSource::Node(node), "replica-removed", &[], detail);
+        world.check(|oracles| oracles.replica_removed(node, shard));
+        let mut monitor = world.monitor.lock();
+        monitor.passes(StateTransition::Move, Index::MAX);
+        monitor
+            .groups
+            .entry(shard)
+            .or_default()
+            .holders
+            .remove(&node);
+    }
+
+    fn event(&self, node: NodeId, shard: ShardId, event: Event<'_>) {
+        let Some(world) = self.world() else {
+            return;
+        };
+        if matches!(event, Event::Restored { .. } | Event::Installed { .. }) {
+            self.fresh.lock().insert(shard);
+        }
+        if matches!(event, Event::Restored { .. }) && world.drive(node).has_file(&left_mark(shard))
+        {
+            let what = format!("{node} starts its replica of {shard}, which is marked as removed");
+            world.check(|_| Err(Violation::new("SHRD", what)));
+        }
+        world.net.observe(node, &event);
+        let now = world.now_us();
+        let (triggered, inspected) = {
+            let mut monitor = world.monitor.lock();
+            let triggered = monitor.replica_event(now, node, shard, &event);
+            let seed = monitor.seed;
+            (triggered, monitor.sampler.selects(seed, &event))
+        };
+        if let Some(part) = inspected {
+            world.take_image(node, shard, part);
+        }
+        for fault in triggered {
+            world.inject(fault, Some(node));
+        }
+    }
+}
