@@ -9,9 +9,9 @@ use crate::{
     env::Disk,
     kv::write_batch::KeyWriter,
     lease::leases::Lessor,
-    lsm::Db,
+    lsm::{Db, LsmError},
     read::publisher::ViewPublisher,
-    sharding::LocalShards,
+    sharding::{LocalShards, ShardRole},
     snapshot::install::SnapshotReceiver,
     state::{FIRST_REVISION, State, metadata},
     storage::{
@@ -19,7 +19,7 @@ use crate::{
         engine_options::{options, use_formats},
         resources::MemoryShare,
     },
-    types::Revision,
+    types::{Revision, ShardId},
 };
 
 impl Machine {
@@ -43,6 +43,27 @@ impl Machine {
         resources: MachineResources,
     ) -> Result<Machine, MachineError> {
         Machine::open_bounded(disk, dir, limits, resources, Bounds::new()).await
+    }
+
+    /// Returns the machine that was opened in `dir`, unless it has the state of another shard. A misdirected write can put one
+    /// manifest in the place of another under a valid checksum. Errors: the manifest is corrupt; the machine is closed then.
+    #[doc(hidden)]
+    pub async fn unless_foreign(self, shard: ShardId, dir: &str) -> Result<Machine, MachineError> {
+        let owner = match self.state.role {
+            ShardRole::Data { shard, .. } => shard,
+            ShardRole::Splitting { .. } | ShardRole::System(_) => ShardId(0),
+            // Every replica begins with this role.
+            ShardRole::Whole => shard,
+        };
+        if owner == shard {
+            return Ok(self);
+        }
+        self.reader().close_machine().await;
+        Err(MachineError::Storage(LsmError::Corrupt {
+            file: format!("{dir}/manifest"),
+            offset: 0,
+            what: "the state of this shard",
+        }))
     }
 
     pub(crate) async fn open_bounded(

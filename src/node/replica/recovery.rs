@@ -116,7 +116,10 @@ async fn open_machine(
 ) -> Result<(Machine, Option<String>), StartError> {
     let (disk, limits) = (&node.environment.disk, &node.config.limits);
     let dir = shard_dir(shard);
-    let open = || Machine::open_sharing(disk.clone(), &dir, limits, node.machines.clone());
+    let open = || async {
+        let opened = Machine::open_sharing(disk.clone(), &dir, limits, node.machines.clone());
+        opened.await?.unless_foreign(shard, &dir).await
+    };
     let failed = |error| StartError::Machine { shard, error };
     let mut damage = replacement::set_aside(disk, shard).await?;
     let opened = match open().await {
