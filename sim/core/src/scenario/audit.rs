@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use sisyphus::{
     gateway::SHARD,
-    machine::{KeyRange, Page, Query, QueryError, RangeEnd, Reader},
+    machine::{KeyRange, Page, Query, QueryError, RangeEnd, Reader, Refusal},
     node::{Node, Status},
     types::{NodeId, Revision, ShardId, key_after},
 };
 use sisyphus_checker::history::History;
+use tokio::time::sleep;
 
 use super::{liveness::replicas, waiting::POLL};
 use crate::{
@@ -72,7 +73,7 @@ impl World {
     async fn process_ended(&self, node: NodeId) {
         let incarnation = self.incarnation(node);
         while self.is_alive(node, incarnation) {
-            tokio::time::sleep(POLL).await;
+            sleep(POLL).await;
         }
     }
 
@@ -106,8 +107,22 @@ impl World {
     }
 }
 
-/// Reads all pages of a query.
+/// Reads all pages of a query. One for the latest revision begins again if a compaction overtakes its pages.
 async fn read_whole(reader: &Reader, query: &Query) -> Result<(Revision, Page), QueryError> {
+    loop {
+        let before = reader.revision();
+        match read_pages(reader, query).await {
+            Err(QueryError::Refused(Refusal::BadRevision { compacted, .. }))
+                if query.revision == 0 && compacted > before =>
+            {
+                sleep(POLL).await
+            }
+            result => return result,
+        }
+    }
+}
+
+async fn read_pages(reader: &Reader, query: &Query) -> Result<(Revision, Page), QueryError> {
     let (revision, mut whole) = reader.query(query).await?;
     let mut next = Query {
         revision: if query.revision == 0 {
