@@ -1,6 +1,7 @@
-//! SHRD, the replicas of a shard: it loses none before it has the next, and no node gives up a replica in which it votes.
+//! SHRD, the replicas of a shard: it loses none before it has the next, no node gives up a replica in which it votes,
+//! and no member leaves the cluster while it votes in a shard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     gateway::SHARD,
@@ -25,18 +26,36 @@ impl ShardMembers {
         let voters = &execution.membership.voters;
         let known = self.memberships.entry(shard).or_default();
         let count = known.voters.len();
+        let electors = BTreeSet::from_iter(execution.membership.electors());
+        let departed = Vec::from_iter(known.electors().filter(|node| !electors.contains(node)));
         known.clone_from(&execution.membership);
+        if shard == SHARD {
+            return departed
+                .into_iter()
+                .try_for_each(|node| self.check_departure(node));
+        }
         // One member may be leaving, and its replicas go first.
         let staying = self
             .memberships
             .get(&SHARD)
             .map_or(0, |it| it.voters.len().saturating_sub(1));
-        match shard == SHARD || voters.len() >= count.min(staying).min(REPLICAS_MIN) {
+        match voters.len() >= count.min(staying).min(REPLICAS_MIN) {
             true => Ok(()),
             false => {
                 let what = format!("{shard} shrinks to {}", execution.membership);
                 Err(Violation::new("SHRD", what))
             }
+        }
+    }
+
+    /// Checks that `node`, which has left the system group, votes in no shard.
+    fn check_departure(&self, node: NodeId) -> OracleResult {
+        match self.memberships.iter().find(|(_, it)| it.is_voter(node)) {
+            Some((shard, _)) => {
+                let what = format!("{node} leaves the cluster, and still votes in {shard}");
+                Err(Violation::new("SHRD", what))
+            }
+            None => Ok(()),
         }
     }
 

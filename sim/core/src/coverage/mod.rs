@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 94] = [
+pub const PROBES: [&str; 95] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -83,6 +83,7 @@ pub const PROBES: [&str; 94] = [
     "a backup took over an unchanged part",
     "a backup was restored",
     "a cluster began again on empty disks",
+    "a log stayed short under a skewed load",
     "a majority of the pods lost its volumes",
     "a node noticed the damage of an acknowledged entry",
     "a rival cluster called the founders",

@@ -71,6 +71,7 @@ impl World {
             self.check_service(None).await?;
             self.finish_calls().await?;
         }
+        self.check_skewed_load().await?;
         self.await_idle_shards().await?;
         let deadline = self.deadline();
         self.await_agreement(deadline).await?;

@@ -5,7 +5,7 @@
 //! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
-//!    In some runs it then has an [outage](outages), or is [idle](idle_hours).
+//!    In some runs it then has an [outage](outages) or a [skewed load](skew), or is [idle](idle_hours).
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
 //! 5. **Finale** ([`finale`]), in some runs: a fault beyond the budget, with a demand of its own.
 //!
@@ -19,6 +19,7 @@ mod liveness;
 mod outages;
 mod partial_heal;
 mod placement;
+mod skew;
 mod waiting;
 
 use std::{sync::Arc, time::Duration};

@@ -141,13 +141,23 @@ impl World {
             success: shards.iter().map(put).collect(),
             ..Txn::default()
         };
+        let names = Vec::from_iter(shards.iter().map(ShardId::to_string)).join(" and ");
+        let what = format!("while {outage}, {node} does not write keys of {names}");
+        self.owe_txn(node, &txn, &what).await
+    }
+
+    /// Checks that `node` takes a transaction. `what` is the complaint otherwise.
+    pub(super) async fn owe_txn(
+        self: &Arc<Self>,
+        node: NodeId,
+        txn: &Txn,
+        what: &str,
+    ) -> OracleResult {
         let write = |gateway: Gateway, context: RequestContext| {
             let txn = txn.clone();
             async move { gateway.write(txn, &context).await.map(drop) }
         };
-        let names = Vec::from_iter(shards.iter().map(ShardId::to_string)).join(" and ");
-        let what = format!("while {outage}, {node} does not write keys of {names}");
-        self.owe(node, &what, write).await
+        self.owe(node, what, write).await
     }
 
     /// Repeats a request at `node` until it is executed.
@@ -177,7 +187,7 @@ impl World {
     }
 
     /// Returns a key that a data shard has after the split.
-    fn key_in(&self, shard: ShardId) -> Bytes {
+    pub(super) fn key_in(&self, shard: ShardId) -> Bytes {
         let mut keys = (0_u64..).map(|number| Bytes::from(format!("%outage{number}")));
         let key = keys.find(|key| owner_of(slot_of(key), self.plan.shards) == shard);
         key.expect("every shard has slots")
