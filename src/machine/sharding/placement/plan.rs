@@ -9,7 +9,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
 };
 
-use super::{PlacementChange, ShardPlace, ShardPlacement};
+use super::{PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement};
 use crate::{
     raft::Aim,
     types::{NodeId, ShardId},
@@ -232,12 +232,21 @@ impl<'a> Planner<'a> {
             let wanted = (&expected | &kept)
                 .len()
                 .min(self.placement.replicas.into());
-            if kept.len() >= wanted {
+            if kept.len() >= wanted || self.can_only_shrink(at, &kept) {
                 self.trim(at, kept, wanted);
             } else if moving < REPAIRS_MAX && self.add(at, &kept).is_some() {
                 moving += 1;
             }
         }
+    }
+
+    /// Returns true if no node can join a shard, and it has the usual number of replicas beside members that are down and leaving.
+    /// It must not wait for a successor then: of two such members, each would be the successor of the other.
+    fn can_only_shrink(&self, at: usize, kept: &BTreeSet<NodeId>) -> bool {
+        let is_gone = |id| self.placement.leaving.contains(id) && !self.active.contains(id);
+        self.available.is_subset(kept)
+            && kept.len() >= REPLICA_COUNTS[0].into()
+            && self.places[at].nodes.difference(kept).all(is_gone)
     }
 
     /// Gives a shard a further node, in the place of one that is not `kept`.

@@ -97,6 +97,17 @@ fn a_node_that_is_down_keeps_its_replicas_and_gets_none() {
 }
 
 #[test]
+fn two_members_that_are_down_do_not_wait_for_each_other_to_leave() {
+    let mut placement = split(2, &[""; 5]);
+    placement.change(&PlacementChange::Replicas(5), 1);
+    for leaving in [5, 4] {
+        placement.change(&PlacementChange::Leave(ids([leaving])), 1);
+        settle_without(&mut placement, &[4, 5]);
+    }
+    assert_eq!(loads(&placement).0, [2, 2, 2, 0, 0]);
+}
+
+#[test]
 fn a_replaced_node_stays_until_its_successor_has_started() {
     let (mut placement, aim) = (split(4, &[""; 3]), Aim::Replace(NodeId(1)));
     placement.membership.learners.insert(NodeId(4), aim);
