@@ -109,6 +109,9 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
         None => args.side.kind(),
     };
     if let Some(kind) = side {
+        if !is_text {
+            return Err("side runs have no JSON output: leave out --output".to_owned());
+        }
         let run = run_seeds(kind, seeds, jobs, args.twice, side_scenario, goes_on);
         let interrupted = interrupt.release(first + run.seeds);
         let Some((plan, violation)) = &run.first_failure else {

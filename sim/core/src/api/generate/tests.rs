@@ -19,7 +19,7 @@ const EXCUSED: [(&str, &str); 2] = [
     ),
     (
         "sisyphus.shards.",
-        "the deployment with shards calls the gateway behind this service",
+        "the operators of shards call the gateway behind this service",
     ),
 ];
 

@@ -148,9 +148,9 @@ impl World {
 
     /// Describes the set and its pods, each on a new line; empty in other deployments.
     pub(crate) fn describe_set(&self) -> String {
-        let Some(_) = self.plan.deployment.chart() else {
+        if self.plan.deployment.chart().is_none() {
             return String::new();
-        };
+        }
         let lines = self.kubernetes.objects.lock().describe();
         lines.iter().map(|line| format!("\n{line}")).collect()
     }
