@@ -16,6 +16,7 @@ use sisyphus::{
     cluster::{AdminCommand, Roster},
     gateway::SHARD,
     node::RequestError,
+    raft::Aim,
     types::{Endpoint, NodeId},
 };
 
@@ -133,7 +134,8 @@ impl World {
     async fn start_member(self: &Arc<Self>, new: NodeId, launch: LaunchSpec) {
         let join = self.addresses_for(new);
         server::start(self, new, LaunchSpec { join, ..launch });
-        if self.has_etcd_flags() {
+        // The leader promotes every other learner by itself.
+        if self.agreed_roster().membership.learners.get(&new) == Some(&Aim::Stay) {
             self.insist_on(&AdminCommand::Promote(new)).await;
         }
         // If a reply was lost, the node has joined a second time, in its own place.
