@@ -126,3 +126,27 @@ impl fmt::Display for ApiResponse {
         f.write_str(&describe_api_message(self))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use sisyphus::rpc::proto::etcdserverpb as pb;
+
+    use super::ApiRequest;
+
+    #[test]
+    fn a_message_has_its_method_and_no_default_fields() {
+        let create = pb::WatchCreateRequest {
+            key: Bytes::from("a"),
+            start_revision: 7,
+            ..Default::default()
+        };
+        let request = ApiRequest::Watch(pb::WatchRequest {
+            request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)),
+        });
+        assert_eq!(
+            request.to_string(),
+            r#"Watch({request_union: CreateRequest({key: "a", start_revision: 7})})"#
+        );
+    }
+}

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     draw::log_uniform,
-    server::{CommandLine, EtcdFlags, LocalPeers, PeerList, expect_refusal},
+    server::{CommandLine, LocalPeers, MemberFlags, PeerList, expect_refusal},
     stored_state::files_of,
     workbench::Workbench,
 };
@@ -104,7 +104,7 @@ impl RestoredMember {
     fn new(place: usize, peers: &PeerList, database: &Bytes, term: u64, rng: &mut Rng) -> Self {
         let name = format!("m{place}");
         let client = format!("10.0.0.{}:2379", place + 1);
-        let mut line = EtcdFlags::alone(&name, peers[&name].clone(), client).command_line();
+        let mut line = MemberFlags::alone(&name, peers[&name].clone(), client).command_line();
         line.config.limits = limits();
         RestoredMember {
             line,

@@ -14,9 +14,9 @@ fn a_plan_survives_json_and_depends_on_its_seed_alone() {
 fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event() {
     let plans: Vec<Plan> = (0..2_000).map(Plan::draw).collect();
     let count = |holds: fn(&Plan) -> bool| plans.iter().filter(|plan| holds(plan)).count();
-    // The split counts as a fault.
+    // The split and the steps of an operator count as faults.
     let quiet = count(|plan| plan.shards == 1 && plan.faults.is_empty());
-    assert!((180..340).contains(&quiet), "{quiet} without faults");
+    assert!((150..300).contains(&quiet), "{quiet} without faults");
     let sharded = count(|plan| plan.shards > 1);
     assert!((600..740).contains(&sharded), "{sharded} with shards");
     let redis = count(Plan::has_redis);
@@ -54,6 +54,9 @@ fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event
         "replicas",
         "shard-cut",
         "alarm",
+        "kubectl",
+        "update-member",
+        "rival-cluster",
     ] {
         assert!(json.contains(&format!("\"kind\": \"{kind}\"")), "{kind}");
     }

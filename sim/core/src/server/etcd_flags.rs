@@ -15,7 +15,7 @@ pub(crate) type PeerList = BTreeMap<String, String>;
 
 /// The flags that describe the members.
 #[derive(Clone, Debug)]
-pub(crate) struct EtcdFlags {
+pub(crate) struct MemberFlags {
     /// The name of the node, which `peers` must have.
     pub name: String,
     /// Its address for clients.
@@ -27,10 +27,10 @@ pub(crate) struct EtcdFlags {
     pub is_faulty: bool,
 }
 
-impl EtcdFlags {
+impl MemberFlags {
     /// Returns the flags of a node that lists only itself, as kubeadm's do.
-    pub fn alone(name: &str, peer: String, client: String) -> EtcdFlags {
-        EtcdFlags {
+    pub fn alone(name: &str, peer: String, client: String) -> MemberFlags {
+        MemberFlags {
             name: name.to_owned(),
             client,
             peers: PeerList::from([(name.to_owned(), peer)]),
@@ -42,7 +42,7 @@ impl EtcdFlags {
     /// Translates the flags: ids follow the order of the names, the cluster's id is a digest of the list, and the others'
     /// addresses for clients are unknown.
     pub fn command_line(&self) -> CommandLine {
-        let EtcdFlags {
+        let MemberFlags {
             name,
             client,
             peers,

@@ -26,14 +26,14 @@ use sisyphus::{
 };
 
 pub(crate) use self::{
-    etcd_flags::{EtcdFlags, PeerList},
+    etcd_flags::{MemberFlags, PeerList},
     local_peers::LocalPeers,
     streams::{AcceptedStreams, open_stream, open_streams},
 };
 use crate::{disk::Drive, stored_state::files_of, workbench::as_process};
 
 /// The members as another node lists them at its port for peers, or the reason why it does not.
-pub(crate) type ListResult = Result<MemberListResponse, String>;
+pub(crate) type MemberListResult = Result<MemberListResponse, String>;
 
 /// The settings with which a server is started.
 #[derive(Clone)]
@@ -71,7 +71,7 @@ impl From<Config> for CommandLine {
 
 impl CommandLine {
     /// Opens the data directory, and finds the member. `ask` requests the members at a peer address, linearizably or not.
-    pub async fn enter<F: Future<Output = ListResult> + Send + 'static>(
+    pub async fn enter<F: Future<Output = MemberListResult> + Send + 'static>(
         self,
         drive: &Drive,
         dialer: Dialer,
@@ -139,7 +139,7 @@ pub(crate) fn forked(dialer: &Dialer, label: &str) -> Dialer {
 }
 
 /// Answers the requests of a server that reaches no port for peers.
-pub(crate) fn ask_nobody(_: &str, _: bool) -> Ready<ListResult> {
+pub(crate) fn ask_nobody(_: &str, _: bool) -> Ready<MemberListResult> {
     std::future::ready(Err("connection refused".to_owned()))
 }
 

@@ -107,13 +107,9 @@ fn strip_struct_name(text: &mut String) {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use sisyphus::{
-        rpc::proto::etcdserverpb as pb,
-        types::{NodeId, ShardId},
-    };
+    use sisyphus::types::{NodeId, ShardId};
 
     use super::*;
-    use crate::api::ApiRequest;
 
     #[test]
     fn a_value_has_no_type_names_and_the_usual_ids() {
@@ -130,22 +126,6 @@ mod tests {
         assert_eq!(
             describe_value(&replica),
             r#"{place: (n2, s1), keys: ["Some(\" None }", none]}"#
-        );
-    }
-
-    #[test]
-    fn a_message_has_its_method_and_no_default_fields() {
-        let create = pb::WatchCreateRequest {
-            key: Bytes::from("a"),
-            start_revision: 7,
-            ..Default::default()
-        };
-        let request = ApiRequest::Watch(pb::WatchRequest {
-            request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)),
-        });
-        assert_eq!(
-            request.to_string(),
-            r#"Watch({request_union: CreateRequest({key: "a", start_revision: 7})})"#
         );
     }
 }

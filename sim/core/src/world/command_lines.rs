@@ -16,7 +16,7 @@ use super::{
 use crate::{
     draw::{Stream, draw},
     plan::Deployment,
-    server::{CommandLine, EtcdFlags},
+    server::{CommandLine, MemberFlags},
 };
 
 /// The name of a cluster whose founders are listed.
@@ -112,9 +112,9 @@ impl World {
         }
         if self.has_etcd_flags() {
             let (own, peer) = (config.member(), self.listening_url(node).authority());
-            let flags = EtcdFlags {
+            let flags = MemberFlags {
                 is_faulty: rng.chance(0.5),
-                ..EtcdFlags::alone(&own.name, peer, own.client)
+                ..MemberFlags::alone(&own.name, peer, own.client)
             };
             return self.completed(flags.command_line(), self.limits(node));
         }

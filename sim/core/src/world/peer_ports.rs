@@ -13,7 +13,7 @@ use tonic::Request;
 use super::{World, client_link::CallDirection};
 use crate::{
     draw::{Stream, draw},
-    server::ListResult,
+    server::MemberListResult,
 };
 
 /// The fate of such requests on their links.
@@ -37,7 +37,7 @@ impl PeerPortClient {
     }
 
     /// Requests the members from the node that listens at `address`.
-    pub async fn ask(self, address: String, linearizable: bool) -> ListResult {
+    pub async fn ask(self, address: String, linearizable: bool) -> MemberListResult {
         let world = self.world.upgrade().ok_or("the run has ended")?;
         let url: Endpoint = address.parse().map_err(|_| "an invalid address")?;
         let listener = world.nodes.lock().iter().find_map(|(node, state)| {
@@ -63,7 +63,7 @@ impl PeerPortClient {
 
 #[async_trait]
 impl PeerPorts for PeerPortClient {
-    async fn members(&self, address: String) -> ListResult {
+    async fn members(&self, address: String) -> MemberListResult {
         self.clone().ask(address, true).await
     }
 }

@@ -18,7 +18,7 @@ use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::Violation,
-    server::{EtcdFlags, LocalPeers, unless_refused},
+    server::{LocalPeers, MemberFlags, unless_refused},
     workbench::{Workbench, as_process},
     world::{World, fleet::address_of, peer_ports::PeerPortClient},
 };
@@ -37,17 +37,17 @@ const STRAY_MACHINE: NodeId = NodeId(250);
 
 /// A wrong start.
 struct WrongStart {
-    flags: EtcdFlags,
+    flags: MemberFlags,
     drive: Drive,
     /// The reason why it is wrong.
     mistake: &'static str,
     /// The lists that show this; `None` if it must be refused in any case.
-    evidence: Option<Evidence>,
+    evidence: Option<ListFact>,
 }
 
 /// A fact in a list of members.
 #[derive(Clone, Copy)]
-enum Evidence {
+enum ListFact {
     /// The member was added.
     Listed(NodeId),
     /// It has started.
@@ -56,20 +56,20 @@ enum Evidence {
     Removed(NodeId),
 }
 
-impl Evidence {
+impl ListFact {
     fn is_in(self, members: &[Member]) -> bool {
         let find = |id: NodeId| members.iter().find(|member| member.id == id.0);
         match self {
-            Evidence::Listed(id) => find(id).is_some(),
-            Evidence::Started(id) => find(id).is_some_and(|member| member.started),
-            Evidence::Removed(id) => !members.is_empty() && find(id).is_none(),
+            ListFact::Listed(id) => find(id).is_some(),
+            ListFact::Started(id) => find(id).is_some_and(|member| member.started),
+            ListFact::Removed(id) => !members.is_empty() && find(id).is_none(),
         }
     }
 }
 
 impl WrongStart {
     /// A start on an empty disk that must be refused in any case.
-    fn new(flags: EtcdFlags, mistake: &'static str, rng: &mut Rng) -> Self {
+    fn new(flags: MemberFlags, mistake: &'static str, rng: &mut Rng) -> Self {
         WrongStart {
             flags,
             drive: Workbench::new(STRAY_MACHINE, rng).drive.clone(),
@@ -102,7 +102,7 @@ impl World {
                 WrongStart::new(flags, "another member has its name", rng)
             }
             (1, _) => {
-                flags = EtcdFlags::alone(name, flags.peers[name].clone(), flags.client);
+                flags = MemberFlags::alone(name, flags.peers[name].clone(), flags.client);
                 flags.is_faulty = true;
                 WrongStart::new(flags, "its list is invalid", rng)
             }
@@ -110,7 +110,7 @@ impl World {
             (2 | 3, _) if flags.peers != self.founder_flags(NodeId(1)).peers => {
                 flags.is_existing = false;
                 WrongStart {
-                    evidence: Some(Evidence::Listed(new)),
+                    evidence: Some(ListFact::Listed(new)),
                     ..WrongStart::new(flags, "it is listed as added", rng)
                 }
             }
@@ -127,7 +127,8 @@ impl World {
         let (rng, mut flags) = (&mut self.mistake_rng(), self.first_flags(node));
         let start = match rng.below(4) {
             0 if self.is_sound(node) => {
-                flags = EtcdFlags::alone("renamed", flags.peers[&flags.name].clone(), flags.client);
+                flags =
+                    MemberFlags::alone("renamed", flags.peers[&flags.name].clone(), flags.client);
                 WrongStart {
                     drive: self.drive(node).image(0),
                     ..WrongStart::new(flags, "its data has another name", rng)
@@ -140,7 +141,7 @@ impl World {
             _ if flags.peers.len() > 1 => {
                 flags.is_existing = false;
                 WrongStart {
-                    evidence: Some(Evidence::Started(node)),
+                    evidence: Some(ListFact::Started(node)),
                     ..WrongStart::new(flags, "it is listed as started", rng)
                 }
             }
@@ -154,7 +155,7 @@ impl World {
         if node.0 <= self.plan.nodes && self.plan.nodes > 1 {
             let rng = &mut self.mistake_rng();
             let start = WrongStart {
-                evidence: Some(Evidence::Removed(node)),
+                evidence: Some(ListFact::Removed(node)),
                 ..WrongStart::new(self.founder_flags(node), "it was removed", rng)
             };
             self.try_wrong_start(start, rng).await;
@@ -166,8 +167,8 @@ impl World {
     }
 
     /// Returns the flags that `member add` prints.
-    fn added_flags(&self, name: &str) -> EtcdFlags {
-        EtcdFlags {
+    fn added_flags(&self, name: &str) -> MemberFlags {
+        MemberFlags {
             name: name.to_owned(),
             client: address_of(STRAY_MACHINE).to_string(),
             peers: self.peers_with(name),
@@ -176,11 +177,11 @@ impl World {
         }
     }
 
-    fn first_flags(&self, node: NodeId) -> EtcdFlags {
+    fn first_flags(&self, node: NodeId) -> MemberFlags {
         self.etcd_flags(node, self.with_node(node, |state| state.launch.clone()))
     }
 
-    fn founder_flags(&self, node: NodeId) -> EtcdFlags {
+    fn founder_flags(&self, node: NodeId) -> MemberFlags {
         self.etcd_flags(node, self.founder_launch(node))
     }
 

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     draw::{Stream, draw},
     plan::Deployment,
-    server::{EtcdFlags, PeerList},
+    server::{MemberFlags, PeerList},
 };
 
 /// The members that are added as learners, and promoted by the operator.
@@ -31,13 +31,13 @@ impl World {
     }
 
     /// Returns the flags with which the node on a machine first started. They keep the URLs of that time.
-    pub(super) fn etcd_flags(&self, machine: NodeId, launch: LaunchSpec) -> EtcdFlags {
+    pub(super) fn etcd_flags(&self, machine: NodeId, launch: LaunchSpec) -> MemberFlags {
         let founders = self
             .plan
             .node_ids()
             .map(|node| self.founder_launch(node).name);
         let founders = founders.map(|name| (name.clone(), peer_url(&name).authority()));
-        EtcdFlags {
+        MemberFlags {
             name: launch.name,
             client: address_of(machine).to_string(),
             peers: launch.peers.unwrap_or_else(|| founders.collect()),
