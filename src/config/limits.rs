@@ -66,7 +66,7 @@ pub struct Limits {
     pub message_bytes_max: usize,
     /// Duration in milliseconds from which on a request is reported in the log, with the reason.
     pub slow_request_ms: u64,
-    /// Timeout in milliseconds of requests without a deadline; also the upper bound of all deadlines.
+    /// Timeout in milliseconds of requests without a deadline. A client's own deadline may be up to ten minutes.
     pub request_timeout_ms: u64,
 }
 
