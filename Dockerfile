@@ -3,7 +3,7 @@
 #   docker build -t sisyphus .
 #   docker run --rm sisyphus --help
 #   docker run --rm --entrypoint sicli sisyphus --help
-#   docker build --target etcd -t sisyphus/etcd .       in the place of etcd's image: docs/kubeadm.md
+#   docker build --target etcd -t sisyphus/etcd .       in the place of etcd's image: docs/migration.md#kubeadm
 
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /build

@@ -142,7 +142,7 @@ fn the_readme_works() {
 
 #[test]
 fn the_pages_for_clients_work() {
-    for page in ["http", "redis", "leases", "users"] {
+    for page in ["http", "redis", "clients", "users"] {
         check(&format!("docs/{page}.md"), "dev");
     }
     check(
