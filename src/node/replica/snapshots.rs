@@ -82,7 +82,7 @@ impl Transfers {
             return None;
         }
         let progress = group.raft.status().progress;
-        let matched = |peer| progress.get(&peer).map_or(0, |peer| peer.matched);
+        let matched = |peer| progress.get(&peer).map(|peer| peer.matched);
         self.schedule.held(kept, matched, group.now_us())
     }
 }

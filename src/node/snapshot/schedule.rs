@@ -209,29 +209,27 @@ impl SnapshotSchedule {
 
     /// Returns the index after which the log must be kept for followers that receive a snapshot, or have
     /// received one and not caught up to `kept` yet. `matched` returns the last index that a follower's log
-    /// shares with this one.
+    /// shares with this one, or `None` for a node that has left the group.
     pub(crate) fn held(
         &mut self,
         kept: Index,
-        matched: impl Fn(NodeId) -> Index,
+        matched: impl Fn(NodeId) -> Option<Index>,
         now_us: u64,
     ) -> Option<Index> {
         self.peers.retain(|id, peer| {
-            peer.needs = peer.needs.max(matched(*id));
+            let matched = matched(*id);
+            peer.needs = peer.needs.max(matched.unwrap_or(0));
             let is_idle = matches!(peer.phase, Phase::Idle);
-            !is_idle
-                || now_us
-                    <= peer.seen_us
-                        + rare::interval(
-                            "the memory of a transfer",
-                            REMEMBERED_FOR,
-                            Duration::from_millis(100),
-                        )
-                        .as_micros() as u64
+            !is_idle || (matched.is_some() && now_us <= peer.seen_us + remembered_us())
         });
         let needs = self.peers.values().map(|peer| peer.needs);
         needs.filter(|needs| *needs < kept).min()
     }
+}
+
+fn remembered_us() -> u64 {
+    let shortest = Duration::from_millis(100);
+    rare::interval("the memory of a transfer", REMEMBERED_FOR, shortest).as_micros() as u64
 }
 
 #[cfg(test)]
@@ -314,16 +312,17 @@ mod tests {
     #[test]
     fn the_log_is_held_for_a_peer_until_it_has_caught_up() {
         let mut transfers = SnapshotSchedule::new(0);
-        let nothing = |_| 0;
+        let nothing = |_| Some(0);
         assert_eq!(transfers.held(100, nothing, 0), None);
         transfers.want(PEER, 5, 0);
         let id = transfers.begin(PEER, 1, 50).id;
         assert_eq!(transfers.held(100, nothing, 0), Some(50));
         transfers.end(PEER, id, true, 0);
-        assert_eq!(transfers.held(100, |_| 70, 0), Some(70));
+        assert_eq!(transfers.held(100, |_| Some(70), 0), Some(70));
         let later_us = REMEMBERED_FOR.as_micros() as u64;
-        assert_eq!(transfers.held(100, |_| 70, later_us), Some(70));
-        assert_eq!(transfers.held(100, |_| 100, later_us), None);
+        assert_eq!(transfers.held(100, |_| Some(70), later_us), Some(70));
+        assert_eq!(transfers.held(100, |_| Some(100), later_us), None);
+        assert_eq!(transfers.held(200, |_| None, 0), None, "it has left");
 
         transfers.want(PEER, 5, 0);
         let id = transfers.begin(PEER, 1, 50).id;
