@@ -51,6 +51,8 @@ struct PinnedEngine {
     snapshot: DbSnapshot,
     /// True if it was read since the last sweep.
     is_used: bool,
+    /// True if the last page that was read is its last one. That page may be asked for again, until the next backup begins.
+    is_exhausted: bool,
 }
 
 /// A page that is being filled.
@@ -66,6 +68,13 @@ impl Default for QueryResources {
             reads: Semaphore::new(rare::bound("reads for other nodes", READS_MAX, 1)),
             pins: Mutex::default(),
         }
+    }
+}
+
+impl PinnedEngine {
+    /// Returns true if it has these revisions of a shard.
+    fn has(&self, shard: ShardId, [from, through]: [Revision; 2]) -> bool {
+        self.shard == shard && self.span[0] <= from && through <= self.span[1]
     }
 }
 
@@ -120,7 +129,14 @@ impl QueryResources {
             }
             EngineRead::Versions(from, behind) => {
                 match self.entries((shard, replica), &view, [from, need], behind) {
-                    Some(entries) => return builder.versions(entries).await,
+                    Some(entries) => {
+                        let page = builder.versions(entries).await?;
+                        let mut pins = self.pins.lock();
+                        if let Some(pin) = pins.iter_mut().rfind(|it| it.has(shard, [from, need])) {
+                            pin.is_exhausted = !page.has_more;
+                        }
+                        return Ok(Some(ShardAnswer::Read(page)));
+                    }
                     None if replica.compacted() > from => (Ok(()), None),
                     None => return Ok(None),
                 }
@@ -141,14 +157,12 @@ impl QueryResources {
         &self,
         (shard, replica): (ShardId, &Reader),
         view: &View,
-        [from, through]: [Revision; 2],
+        span: [Revision; 2],
         behind: Option<(Bytes, Seq)>,
     ) -> Option<lsm::Entries> {
         let mut pins = self.pins.lock();
         pins.retain(|pin| pin.replica.is_same(pin.installs));
-        let fits =
-            |it: &PinnedEngine| it.shard == shard && it.span[0] <= from && through <= it.span[1];
-        let mut pin = match pins.iter().position(fits) {
+        let mut pin = match pins.iter().position(|it| it.has(shard, span)) {
             Some(place) => pins.remove(place)?,
             None => PinnedEngine {
                 shard,
@@ -158,16 +172,18 @@ impl QueryResources {
                 replica: replica.clone(),
                 installs: view.installs,
                 is_used: true,
+                is_exhausted: false,
             },
         };
-        if !fits(&pin) || !pin.replica.is_same(pin.installs) {
+        if !pin.has(shard, span) || !pin.replica.is_same(pin.installs) {
             return None;
         }
         let entries = match behind {
             Some((key, seq)) => pin.snapshot.entries_behind(key, seq),
             None => pin.snapshot.entries(),
         };
-        pin.is_used = true;
+        (pin.is_used, pin.is_exhausted) = (true, false);
+        pins.retain(|other| other.shard != shard || !other.is_exhausted);
         pins.push_back(pin);
         if pins.len() > rare::bound("pinned engines", PINS_MAX, 1) {
             pins.pop_front();
@@ -242,16 +258,13 @@ impl PageBuilder {
         self.range(range, ValuePart::Head, 0).await
     }
 
-    async fn versions(
-        mut self,
-        mut entries: lsm::Entries,
-    ) -> Result<Option<ShardAnswer>, MachineError> {
+    async fn versions(mut self, mut entries: lsm::Entries) -> Result<EnginePage, MachineError> {
         while let Some((key, seq, value)) = entries.next().await? {
             if !self.add(key, seq, value, ValuePart::Whole).await {
                 self.page.has_more = true;
                 break;
             }
         }
-        Ok(Some(ShardAnswer::Read(self.page)))
+        Ok(self.page)
     }
 }
