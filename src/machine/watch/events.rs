@@ -160,6 +160,8 @@ impl RecentEvents {
             self.dispatcher.dispatch_keys(keys, joined.revision);
             self.recent.write().add(joined, events_max);
         }
+        // The last revisions may have changed nothing. A watch that is woken later must not read them: they may be compacted.
+        self.dispatcher.dispatch_keys([].iter(), through);
     }
 
     /// Returns an empty memory for the changes of one of so many shards after a revision.
@@ -368,6 +370,16 @@ mod tests {
             )
         };
         keys.iter().enumerate().map(change).collect()
+    }
+
+    #[test]
+    fn a_gap_begins_behind_merged_revisions_without_changes() {
+        let (recent, inbox) = (RecentEvents::new(1 << 20), Arc::default());
+        recent.reset(5);
+        let _watch = (recent.dispatcher).subscribe(&KeyRange::all(), Arc::clone(&inbox), 1);
+        recent.merge([recent.share(1, 5)].iter(), 5, 9);
+        recent.reset(12);
+        assert_eq!(inbox.take(), [(1, 10)].into());
     }
 
     #[test]
