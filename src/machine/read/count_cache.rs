@@ -41,6 +41,12 @@ impl CountCache {
         found.map(|range| range.count)
     }
 
+    /// Returns each range with its revision and its number of keys.
+    pub fn items(&self) -> Vec<(KeyRange, Revision, u64)> {
+        let item = |range: &CountedRange| (range.keys.clone(), range.at, range.count);
+        self.ranges.lock().iter().map(item).collect()
+    }
+
     /// Stores the number of keys in a range, of which `page` is the first page.
     pub fn put(&self, keys: &KeyRange, at: Revision, page: &Page) {
         self.put_range(keys.clone(), at, page.count);

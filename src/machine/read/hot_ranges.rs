@@ -52,9 +52,9 @@ pub(crate) struct HotRange {
     pub keys: KeyRange,
     /// The keys that exist, without deletions.
     pub kvs: Arc<TxnOverlay>,
-    at: Revision,
+    pub at: Revision,
     /// [`ValuePart::Head`] if values may be missing.
-    part: ValuePart,
+    pub part: ValuePart,
     bytes: usize,
 }
 
@@ -70,6 +70,11 @@ impl HotRanges {
     pub fn resize(&self, bytes_max: usize) {
         self.bytes_max.store(bytes_max, Ordering::Relaxed);
         self.ranges.lock().clear();
+    }
+
+    /// Returns all ranges.
+    pub fn items(&self) -> Vec<HotRange> {
+        self.ranges.lock().iter().cloned().collect()
     }
 
     fn bytes_max(&self) -> usize {

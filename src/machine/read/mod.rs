@@ -2,7 +2,7 @@
 //!
 //! A [`Reader`](crate::Reader) takes the *view*, which names the latest revision whose changes are all in the engine, and reads at
 //! that revision. It reads again if a snapshot or a compaction has overtaken it (`reader`). Lists use the results of earlier
-//! ones (`listing`). `key_reads` reads several single keys, and `key_hash` computes a checksum of all.
+//! ones (`listing`), which `cache_check` verifies. `key_reads` reads several single keys, and `key_hash` computes a checksum of all.
 //!
 //! The machine changes the view through its `ViewPublisher`, which also creates the readers (`publisher`).
 //!
@@ -12,6 +12,7 @@
 //!   of a listing reads all keys of the range. The next ones do not (`count_cache`), nor do listings that follow
 //!   soon (`range_summaries`).
 
+mod cache_check;
 mod count_cache;
 pub(crate) mod hot_ranges;
 pub(crate) mod key_hash;

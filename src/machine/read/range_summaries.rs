@@ -56,6 +56,11 @@ impl RangeSummaries {
         Some(RangeSummary { at, ..summary })
     }
 
+    /// Returns each range with its summary.
+    pub fn items(&self) -> Vec<(KeyRange, RangeSummary)> {
+        self.0.lock().iter().cloned().collect()
+    }
+
     /// Returns true if a scan that has visited so many versions is worth a summary.
     pub fn is_long(versions: u64) -> bool {
         versions >= rare::bound("the versions of a summarised range", VERSIONS_MIN, 1) as u64

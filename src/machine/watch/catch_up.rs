@@ -140,6 +140,11 @@ impl Segments {
 }
 
 impl Segment {
+    /// Returns the changes up to a revision.
+    fn changes_through(&self, through: Revision) -> &[(Revision, Bytes)] {
+        &self.changes[..self.changes.partition_point(|(at, _)| *at <= through)]
+    }
+
     /// Returns the places of the changes of a range within these revisions, ascending.
     fn select(&self, keys: &KeyRange, from: Revision, through: Revision) -> Vec<u32> {
         let change = |place: &u32| &self.changes[*place as usize];
@@ -221,6 +226,41 @@ impl Reader {
     ) -> Result<Option<KeyValue>, MachineError> {
         let kv = mvcc::read(view.keyspace(&self.db), key, at, ValuePart::Whole).await?;
         Ok(kv.map(mvcc::detach))
+    }
+
+    /// Returns true if a cached version or segment differs from the engines.
+    pub(crate) async fn has_outdated_history(&self) -> bool {
+        let cache = &self.caches.history;
+        let mut versions: Vec<_> = (cache.versions.lock().iter())
+            .map(|(id, kv)| (id.clone(), kv.clone()))
+            .collect();
+        let mut segments = cache.segments.lock().kept.clone();
+        if versions.is_empty() && segments.is_empty() {
+            return false;
+        }
+        let mut view = self.steady().await;
+        view.revision = view.revision.min(self.resolved());
+        let (readable, last) = (view.compacted..=view.revision, view.revision);
+        versions.retain(|((at, _), _)| readable.contains(at));
+        segments.retain(|it| readable.contains(&it.from) && it.through <= last);
+        let view = self.gather(view, &KeyRange::all(), last).await;
+        for ((at, key), kv) in versions {
+            let stored = self.read_version(&view, &key, at).await;
+            if stored.is_ok_and(|stored| stored != kv) && self.is_valid(&view, at) {
+                return true;
+            }
+        }
+        for cached in segments {
+            let stored = self.read_segment(&view, cached.from).await;
+            let differs = |stored: Segment| {
+                let through = stored.through.min(cached.through);
+                stored.changes_through(through) != cached.changes_through(through)
+            };
+            if stored.is_ok_and(differs) && self.is_valid(&view, cached.from) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns a segment that has the revision `from`.

@@ -51,6 +51,22 @@ impl ProcessObserver {
         let world = self.world.upgrade();
         world.filter(|world| world.is_alive(self.node, self.incarnation))
     }
+
+    /// Compares the derived memory of a replica with its state, and in a task of its node the caches with its engines.
+    fn check_derived(&self, world: &Arc<World>, shard: ShardId, machine: &Machine) {
+        let (node, applied, reader) = (self.node, machine.applied(), machine.reader());
+        let outdated = move |part: &str| {
+            let what = format!("after {applied} of {shard}, {node} has outdated {part} in memory");
+            Err(Violation::new("AUD", what))
+        };
+        world.check(|_| machine.outdated_part().map_or(Ok(()), outdated));
+        let world = Arc::downgrade(world);
+        tokio::spawn(async move {
+            if let (Some(cache), Some(world)) = (reader.outdated_cache().await, world.upgrade()) {
+                world.check(|_| outdated(cache));
+            }
+        });
+    }
 }
 
 impl Observer for ProcessObserver {
@@ -77,13 +93,8 @@ impl Observer for ProcessObserver {
         };
         let is_due =
             self.fresh.lock().remove(&shard) || after.applied().index.is_multiple_of(REBUILD_EVERY);
-        if let Some(part) = is_due.then(|| after.outdated_part()).flatten() {
-            let what = format!(
-                "after {} of {shard}, a restart would give {} other {part} than it has",
-                after.applied(),
-                self.node
-            );
-            world.check(|_| Err(Violation::new("AUD", what)));
+        if is_due {
+            self.check_derived(&world, shard, after);
         }
         let mut monitor = world.monitor.lock();
         let group = monitor.groups.entry(shard).or_default();
