@@ -36,6 +36,11 @@ pub trait Observer: Send + Sync + 'static {
     /// Records that this node is about to give up the entries and the state of its replica of a data shard.
     #[doc(hidden)]
     fn removes_replica(&self, _: ShardId) {}
+
+    /// Records whether the log of a replica is marked as incomplete: after [`Event::Restored`], and after each
+    /// [`Event::Persisted`] that changes the mark.
+    #[doc(hidden)]
+    fn marks_log(&self, _: ShardId, _is_incomplete: bool) {}
 }
 
 /// An event of a replica.

@@ -26,7 +26,7 @@
 //! | CNT, CMD, EXP | the replies to Redis clients, which judge them by themselves; LIN compares their values with the reference store | at every reply |
 //! | STALE | [`staleness`]: a read that may be stale is no older than reported | at every reply |
 //! | DUR | [`durability`]: every acknowledged write is present at the end, on every replica | at the end |
-//! | AUD | [`storage_audit`]: stores equal the applied commands, files equal their manifests, and nodes agree on the membership | at the end |
+//! | AUD | [`storage_audit`]: stores equal the applied commands, files equal their manifests, nodes agree on the membership, and derived memory and caches equal what a restart would build | at the end; memory after each start and snapshot, and every 64 entries |
 //! | BAK | [`backups`]: a good backup is whole and current, and the archive is as complete as reported | at every report |
 //! | PRUN | [`pruning`] keeps the configured number, the last good backup, and all that is not the cluster's | at every change of the place |
 //! | REST | [`restores`] lead to the wanted state of the lost cluster, or fail | after every restore |
@@ -285,6 +285,10 @@ impl Oracles for OracleSet {
         self.monotonicity.replica_removed(node, shard);
         self.state.replica_removed(node, shard);
         self.shard_members.check_removal(node, shard)
+    }
+
+    fn log_marked(&mut self, node: NodeId, shard: ShardId, is_incomplete: bool) -> OracleResult {
+        counted(self.monotonicity.log_marked(node, shard, is_incomplete))
     }
 
     fn state_kinds(&self, index: Index) -> Vec<StateKind> {

@@ -2,7 +2,8 @@
 //! * term and vote (Raft §5.1, §5.2: "persistent state", figure 2);
 //! * the commit index of a process;
 //! * the durable log across restarts, except where a newer leader replaces entries (§5.3, rule 3 of
-//!   AppendEntries) or a snapshot covers them (§7).
+//!   AppendEntries) or a snapshot covers them (§7). A log that is known to have lost entries stays marked
+//!   as incomplete until it has all that the replica had applied.
 //!
 //! Three sources are compared: the promises of a node to others, the state that it reports as durable, and the
 //! state that it finds on its disk at the next start. A vote that was sent binds the node, whatever the disk
@@ -47,6 +48,10 @@ struct ReplicaHistory {
     started: bool,
     /// Set after damage to its drive: entries may be lost, but not term and vote.
     damaged: bool,
+    /// The last entry that it has applied, across restarts.
+    applied: Index,
+    /// True while its log is marked as incomplete.
+    is_marked: bool,
 }
 
 impl EventOracle for Monotonicity {
@@ -76,6 +81,10 @@ impl EventOracle for Monotonicity {
                 result
             }
             Event::Committed { index } => replica.committed(index),
+            Event::Applied { at, .. } => {
+                replica.applied = replica.applied.max(at.index);
+                Ok(())
+            }
             Event::Restored {
                 hard_state,
                 base,
@@ -89,6 +98,22 @@ impl EventOracle for Monotonicity {
 }
 
 impl Monotonicity {
+    /// Checks a log that is not marked as incomplete. Only one on a damaged drive may lack entries without ever being marked.
+    pub fn log_marked(&mut self, node: NodeId, shard: ShardId, is_marked: bool) -> OracleResult {
+        let replica = self.replicas.entry((shard, node)).or_default();
+        let was_marked = std::mem::replace(&mut replica.is_marked, is_marked);
+        let (last, applied) = (replica.log.last(), replica.applied);
+        let is_excused =
+            self.emptied.contains(&node) || !was_marked && self.damaged.contains(&node);
+        if is_marked || is_excused || last >= applied {
+            return Ok(());
+        }
+        let what = format!(
+            "in {shard}, {node} takes its log for complete at index {last}, but had applied {applied}"
+        );
+        Err(Violation::new("MONO", what))
+    }
+
     /// Allows `node`, whose drive was damaged, to lose log entries. Its terms and votes still bind it.
     pub fn drive_damaged(&mut self, node: NodeId) {
         self.damaged.insert(node);

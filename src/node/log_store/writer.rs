@@ -272,13 +272,16 @@ impl Writer {
             hard_state,
             reset,
             entries,
-            damaged: _,
+            damaged,
         } = persist;
         outbox.observe(Event::Persisted {
             hard_state,
             reset: reset.map(|base| base.at),
             entries: &entries,
         });
+        if let Some(is_incomplete) = damaged {
+            outbox.observe_mark(is_incomplete);
+        }
         // A closed channel means that the node is stopping.
         let _ = completions.try_send(StageCompletion::Persisted { ticket });
     }

@@ -185,6 +185,7 @@ fn assemble(
         applied: machine.applied(),
         hash: machine.hash(),
     });
+    outbox.observe_mark(restored.damaged);
     let (jobs, queued) = channel::<ApplierJob>(APPLIER_JOBS);
     let mut applier = applier(node, &outbox, machine, queued);
     if replaces.is_some() {

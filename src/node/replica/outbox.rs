@@ -30,6 +30,13 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
+    /// Reports the mark of an incomplete log to the observer, if there is one.
+    pub(crate) fn observe_mark(&self, is_incomplete: bool) {
+        if let Some(observer) = &self.observer {
+            observer.marks_log(self.shard, is_incomplete);
+        }
+    }
+
     /// Reports an event to the observer, if there is one.
     pub(crate) fn observe(&self, event: Event<'_>) {
         if let Some(observer) = &self.observer {

@@ -85,6 +85,9 @@ pub trait Oracles: backups::DisasterOracles + Send {
     /// Checks that `node` may give up its replica of a data shard, and records that its log may be gone from now on.
     fn replica_removed(&mut self, node: NodeId, shard: ShardId) -> OracleResult;
 
+    /// Checks the mark by which a replica knows that its log is incomplete.
+    fn log_marked(&mut self, node: NodeId, shard: ShardId, is_incomplete: bool) -> OracleResult;
+
     /// Returns the kinds of state that the cluster has after an entry of the system group, or after the last one that is judged.
     fn state_kinds(&self, index: Index) -> Vec<StateKind>;
 

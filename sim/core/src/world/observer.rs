@@ -135,6 +135,12 @@ impl Observer for ProcessObserver {
         }
     }
 
+    fn marks_log(&self, shard: ShardId, is_incomplete: bool) {
+        if let Some(world) = self.world() {
+            world.check(|oracles| oracles.log_marked(self.node, shard, is_incomplete));
+        }
+    }
+
     fn removes_replica(&self, shard: ShardId) {
         let Some(world) = self.world() else {
             return;
