@@ -2,8 +2,9 @@
 //!
 //! A pod judges from questions that take time, so another one may fail between its last question and its end. The oracle
 //! therefore demands a wait only if the majority has depended on the pod since its SIGTERM, or for longer than a round of
-//! questions and a shutdown take. Two pods that have both waited must also not end together. Nothing is demanded while a
-//! fault makes running nodes slow, because a pod cannot tell them from those that are down.
+//! questions and a shutdown take. A pod that has waited must not end as soon as another voter returns, since a second one
+//! may wait too, and the two must not end together. Nothing is demanded while a fault makes running nodes slow, because a
+//! pod cannot tell them from those that are down.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +25,9 @@ const NOTICE_MS: u64 = 4_000;
 
 /// The time within which two pods count as ending together, in milliseconds.
 const TOGETHER_MS: u64 = 400;
+
+/// The shortest time for which a pod that has waited sees that it can be spared, in milliseconds.
+const SPARED_MS: u64 = 3_000;
 
 /// The state of the oracle.
 #[derive(Debug, Default)]
@@ -46,6 +50,8 @@ struct StoppingPod {
     is_guarded: bool,
     /// True if the majority depended on it at the SIGTERM, and until it must have noticed that.
     has_waited: bool,
+    /// The last time at which the majority depended on it, in milliseconds.
+    last_needed_ms: u64,
 }
 
 impl TurnOracle {
@@ -75,7 +81,11 @@ impl TurnOracle {
                 is_guarded: objects.answered.contains(&ordinal)
                     && !objects.templates[pod.revision].is_legacy,
                 has_waited: false,
+                last_needed_ms: 0,
             });
+            if self.needed_ms.contains_key(&ordinal) {
+                pod.last_needed_ms = now;
+            }
             let was_needed = self
                 .needed_ms
                 .get(&ordinal)
@@ -122,13 +132,20 @@ impl TurnOracle {
             );
             return Err(Violation::new("TURN", what));
         }
+        let is_calm = |since_ms| last_fault_ms(world) <= since_ms && !had_outage(objects, since_ms);
+        if pod.has_waited && now < pod.last_needed_ms + SPARED_MS && is_calm(pod.signal_ms) {
+            let what = format!(
+                "pod {ordinal} ends, although the majority has depended on it until {} ms",
+                pod.last_needed_ms
+            );
+            return Err(Violation::new("TURN", what));
+        }
         match earlier {
             Some((other, signal_ms, end_ms))
                 if pod.has_waited
                     && !is_majority_left
                     && now <= end_ms + TOGETHER_MS
-                    && last_fault_ms(world) <= signal_ms.min(pod.signal_ms)
-                    && !had_outage(objects, signal_ms.min(pod.signal_ms)) =>
+                    && is_calm(signal_ms.min(pod.signal_ms)) =>
             {
                 let what = format!(
                     "pods {other} and {ordinal} have waited, and then end together without a majority left"
