@@ -77,6 +77,16 @@ const ERRANDS: &[RedisErrand] = &[
         ("FLUSHDB", "ERR"),
         ("WATCH|@a;UNWATCH;MGET|@a|@b", "[text 1]"),
     ],
+    &[
+        ("SET|@a|1|EX|9000", "OK"),
+        ("SET|@a|2|XX|GET", "1"),
+        ("TTL|@a", "-1"),
+    ],
+    &[
+        ("SET|@a|1;MULTI;INCR|@a;INCR|@a;EXEC", "[2 3]"),
+        ("WATCH|@a;WATCH|@b;SET|@a|0;MULTI;SET|@b|1;EXEC", "nil"),
+        ("MGET|@a|@b", "[0 nil]"),
+    ],
     &[(
         "SCRIPT|LOAD|return 1;EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",
         "1",
