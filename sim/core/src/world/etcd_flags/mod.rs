@@ -91,9 +91,11 @@ impl World {
         if !self.is_known_everywhere(node) || !self.begin_change(MemberChange::Update) {
             return;
         }
-        self.relocate(node);
-        let peer = self.listening_url(node);
+        let mut peer = self.listening_url(node);
+        peer.port += 1;
+        // In this order: at a port that neither its flags nor the list name, no member could reach the node.
         self.insist_on(&AdminCommand::Move { id: node, peer }).await;
+        self.relocate(node);
         self.restart_after(node, || {});
         self.fleet.lock().is_changing = false;
     }
