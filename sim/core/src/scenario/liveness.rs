@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     node::{Node, ShardStatus, Status},
-    types::{NodeId, Revision, ShardId},
+    types::{Index, NodeId, Revision, ShardId},
 };
 use sisyphus_checker::history::{Call, Outcome};
 
@@ -192,11 +192,16 @@ impl World {
     /// At that very moment every acknowledged entry must be applied on all of them, and they must agree on the
     /// membership: a moment later a node may announce something new.
     pub(super) async fn await_agreement(&self, deadline: u64) -> OracleResult {
+        let mut first_ends = BTreeMap::new();
+        for (_, replica) in replicas(&self.statuses()) {
+            let end = first_ends.entry(replica.shard).or_default();
+            *end = replica.raft.last.index.max(*end);
+        }
         loop {
             self.check_servers()?;
             let statuses = self.statuses();
-            let nodes = self.node_ids();
-            if statuses.len() == nodes.len() && is_settled(&statuses) && self.is_judged() {
+            let are_all_up = statuses.len() == self.node_ids().len();
+            if are_all_up && is_settled(&statuses, &first_ends) && self.is_judged() {
                 let replicas =
                     Vec::from_iter(replicas(&statuses).map(|(node, it)| (it.shard, node)));
                 counted(self.ask_oracles(|oracles| oracles.check_acknowledged(&replicas)))?;
@@ -271,11 +276,13 @@ pub(super) fn replicas(statuses: &[Status]) -> impl Iterator<Item = (NodeId, &Sh
     (statuses.iter()).flat_map(|status| status.shards.iter().map(|replica| (status.node, replica)))
 }
 
-/// Returns whether the replicas of each group have applied the same last entry.
-fn is_settled(statuses: &[Status]) -> bool {
-    let mut ends = BTreeMap::new();
-    replicas(statuses).all(|(_, replica)| {
-        let end = *ends.entry(replica.shard).or_insert(replica.raft.last.index);
-        replica.raft.last.index == end && replica.raft.applied == end
+/// Returns whether the replicas of each group have applied the same entry: their last one, or one beyond the ends of all logs at
+/// the beginning of the wait. On slow links a periodic entry may always be on its way.
+fn is_settled(statuses: &[Status], first_ends: &BTreeMap<ShardId, Index>) -> bool {
+    let mut applied = BTreeMap::new();
+    replicas(statuses).all(|(_, ShardStatus { shard, raft, .. })| {
+        let is_beyond = first_ends.get(shard).is_some_and(|end| raft.applied > *end);
+        raft.applied == *applied.entry(*shard).or_insert(raft.applied)
+            && (raft.applied == raft.last.index || is_beyond)
     })
 }

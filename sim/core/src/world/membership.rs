@@ -205,7 +205,10 @@ impl World {
         let roster = server.roster(SHARD).map(|roster| roster.borrow().clone());
         let members = roster.map_or_else(|_| Default::default(), |roster| roster.members);
         let present = self.node_ids();
-        let knows_member = present.iter().any(|other| members.get(*other).is_some());
+        // It learns the addresses of members that have moved at the client port of another one.
+        let has_moves = present.iter().any(|other| self.has_moved(*other));
+        let mut known = present.iter().filter_map(|other| members.get(*other));
+        let knows_member = known.any(|member| member.client.is_some() || !has_moves);
         server.status().failure.is_none() && knows_member
     }
 

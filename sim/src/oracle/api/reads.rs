@@ -10,7 +10,10 @@ use sisyphus::{
     rpc::proto::{authpb, etcdserverpb as pb},
     types::Index,
 };
-use sisyphus_sim_core::api::{ApiRequest, ApiResponse};
+use sisyphus_sim_core::{
+    api::{ApiRequest, ApiResponse},
+    plan::{NODES_MAX, SPARES},
+};
 use tonic::Code;
 
 use super::{
@@ -94,9 +97,9 @@ impl ReadCheck<'_> {
                 [denied(), errors.to_vec(), self.promoted(request.id)].concat()
             }
             MoveLeader(request) => {
-                let is_founder = request.target_id <= sisyphus_sim_core::plan::NODES_MAX;
+                let may_exist = request.target_id <= NODES_MAX + SPARES;
                 let moved =
-                    is_founder.then_some(Ok(ApiResponse::MoveLeader(pb::MoveLeaderResponse {
+                    may_exist.then_some(Ok(ApiResponse::MoveLeader(pb::MoveLeaderResponse {
                         header,
                     })));
                 let error = match request.target_id {
@@ -186,7 +189,12 @@ impl ReadCheck<'_> {
             let page = moment.read(&all, &Default::default()).unwrap_or_default();
             stored_bytes(&page.kvs) > rare::bound("the size of a range", 128 << 20, 512)
         };
-        if self.response.is_none() && window.reference.since(from).any(is_large) {
+        // An error does not say at which revision the node has read.
+        let oldest = match may_lag {
+            true => (window.reference).last_index_at(window.reference.at(from).compacted()),
+            false => from,
+        };
+        if self.response.is_none() && window.reference.since(oldest.min(from)).any(is_large) {
             expected.insert(0, Err(ExpectedError::too_large()));
         }
         expected
