@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 use sisyphus::machine::SHARDS_MAX;
 
 use super::{
-    CLIENTS_MAX, Fault, FaultKind, Finale, NODES_MAX, PODS_MAX, Plan, ROT_WRITES_MAX, SPARES,
-    Trigger, VERSION, api::ROLES_MAX, check_ranges, kind,
+    CLIENTS_MAX, ClientRole, Fault, FaultKind, Finale, NODES_MAX, OPERATIONS_PER_CLUSTER, PODS_MAX,
+    Plan, ROT_WRITES_MAX, SPARES, Trigger, VERSION, api::ROLES_MAX, check_ranges, kind,
 };
 
 /// The largest accepted file, in bytes.
@@ -16,6 +16,9 @@ const FILE_BYTES_MAX: usize = 16 << 20;
 
 /// The longest phase of a run, in milliseconds. A longer one would exceed its budget of steps.
 const PHASE_MS_MAX: u64 = 3_600_000;
+
+/// The most keys of the workload. The last checks read each of them.
+const KEYS_MAX: u64 = 10_000;
 
 /// The longest idle time, in hours.
 const IDLE_HOURS_MAX: u64 = 1_000;
@@ -119,6 +122,10 @@ impl Plan {
                 ("tick_ms", 1..=PHASE_MS_MAX),
                 ("safety_ms", phase.clone()),
                 ("liveness_ms", phase),
+                ("operations", 0..=OPERATIONS_PER_CLUSTER),
+                ("keys", 0..=KEYS_MAX),
+                ("keep", 1..=u32::MAX.into()),
+                ("every_ms", 1..=PHASE_MS_MAX),
             ],
         )?;
         let (limits, drift_ppm) = (&self.limits, self.drift_ppm_max());
@@ -134,14 +141,26 @@ impl Plan {
                 "`limits.lease_reads` trusts clocks, and there is one that leaps".to_owned(),
             );
         }
-        self.check_deployment()?;
+        self.check_combinations()?;
         self.check_faults()
     }
 
-    /// Checks that the other fields fit the way of deployment and the finale.
-    fn check_deployment(&self) -> Result<(), String> {
+    /// Checks that the fields fit each other.
+    fn check_combinations(&self) -> Result<(), String> {
         let has_pods = self.deployment.chart().is_some();
+        let has_administrator = self.api.roles.contains(&ClientRole::Administrator);
         let defect = match self.finale {
+            _ if !(1..self.limits.election_ticks).contains(&self.limits.heartbeat_ticks) => {
+                "`limits.heartbeat_ticks` must be at least 1, and below `election_ticks`".to_owned()
+            }
+            // A script may end before its administrator has required them.
+            _ if has_administrator && !self.users && self.script.is_none() => {
+                "the role `administrator` requires logins: set `users` to true".to_owned()
+            }
+            _ if self.backups.is_some() && self.upgrade_ms.is_some() => {
+                "no release restores the version of `upgrade_ms`: remove it, or `backups`"
+                    .to_owned()
+            }
             _ if has_pods && self.nodes > PODS_MAX as u64 => {
                 format!(
                     "`nodes` is {}: a StatefulSet has at most {PODS_MAX} pods",
@@ -172,6 +191,11 @@ impl Plan {
                 }
                 (_, FaultKind::Wipe { directory, .. }) if !DIRECTORIES.contains(&&**directory) => {
                     format!("what.directory` is {directory:?}: it must be one of {DIRECTORIES:?}")
+                }
+                (_, FaultKind::Clock { drift_ppm, .. })
+                    if drift_ppm.unsigned_abs() >= 1_000_000 =>
+                {
+                    format!("what.drift_ppm` is {drift_ppm}: it must be -999999 to 999999")
                 }
                 (_, what) if !self.deployment.permits(what) => {
                     format!(

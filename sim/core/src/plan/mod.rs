@@ -74,11 +74,11 @@ pub const VERSION: u32 = 1;
 /// The most clients of a run: each has an address in one subnet.
 pub const CLIENTS_MAX: u64 = 100;
 
-/// The most nodes of a run: each has an address in one subnet.
-pub const NODES_MAX: u64 = 100;
+/// The most founders of a run: as many members as a cluster can have.
+pub const NODES_MAX: u64 = sisyphus::cluster::MEMBERS_MAX as u64;
 
 /// New machines that a run may take into use.
-pub(crate) const SPARES: u64 = 8;
+pub const SPARES: u64 = 8;
 
 /// The range of numbers for the operations of a client with one cluster. After a disaster it continues in the next range.
 const OPERATIONS_PER_CLUSTER: u64 = 100_000;

@@ -5,6 +5,12 @@ use std::ops::RangeInclusive;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+/// The units of times and sizes in the names of fields.
+const UNITS: [&str; 3] = ["ms", "us", "bytes"];
+
+/// The largest time or size. Sums and changes of unit then cannot overflow.
+const QUANTITY_MAX: u64 = 1 << 40;
+
 /// The values that fields with one name may have.
 pub type FieldRange = (&'static str, RangeInclusive<u64>);
 
@@ -47,11 +53,13 @@ fn range_of(
     if let Some((_, range)) = ranges.iter().find(|(named, _)| *named == name) {
         return Some(range.clone());
     }
-    match name.rsplit_once('_')? {
+    let has_unit = name.split('_').any(|word| UNITS.contains(&word));
+    match name.rsplit_once('_').unwrap_or_default() {
         ("drift", _) => None,
         (_, "ppm") => Some(0..=1_000_000),
         (_, "percent") => Some(0..=100),
         (stem, "min") => Some(0..=fields.get(&format!("{stem}_max"))?.as_u64()?),
+        _ if has_unit => Some(0..=QUANTITY_MAX),
         _ => None,
     }
 }
@@ -75,6 +83,10 @@ mod tests {
             (
                 json!({ "link": { "us_min": 6, "us_max": 5 } }),
                 "`link.us_min` is 6: it must be 0 to 5",
+            ),
+            (
+                json!({ "until": { "ms": u64::MAX } }),
+                "`until.ms` is 18446744073709551615: it must be 0 to 1099511627776",
             ),
             (
                 json!({ "loss_ppm": 1_000_001 }),
