@@ -93,11 +93,8 @@ impl SimClient {
     /// Runs the operations of the plan until they are done or the fault phase is over.
     pub async fn run(mut self) {
         for (operation, at_ms) in self.world.plan.agenda(self.number) {
-            let pause = match at_ms {
-                Some(ms) => Duration::from_micros((ms * 1_000).saturating_sub(self.world.now_us())),
-                None => Duration::from_millis(self.decisions.pause_ms(operation)),
-            };
-            tokio::time::sleep(pause).await;
+            let pause_ms = self.decisions.pause_ms(operation);
+            self.world.await_operation(at_ms, pause_ms).await;
             if self.is_over() {
                 return;
             }

@@ -120,9 +120,8 @@ impl ApiClient {
         let (world, plan) = (&self.world, &self.world.plan);
         for (operation, at_ms) in plan.agenda(self.number) {
             let mut way = draw(world.seed.get(), WAY.at(self.number), operation);
-            let think_us = way.between(0, plan.api.think_ms_max) * 1_000;
-            let pause_us = at_ms.map_or(think_us, |ms| (ms * 1_000).saturating_sub(world.now_us()));
-            sleep(Duration::from_micros(pause_us)).await;
+            let pause_ms = way.between(0, plan.api.think_ms_max);
+            world.await_operation(at_ms, pause_ms).await;
             if world.now_us() / 1_000 >= plan.safety_ms || world.is_healed() || world.has_failed() {
                 return;
             }

@@ -242,6 +242,14 @@ impl World {
         self.now_us() / 1_000
     }
 
+    /// Waits until a client's next operation: for its time in a script, or for a pause, which ends with the safety phase.
+    pub(crate) async fn await_operation(&self, at_ms: Option<u64>, pause_ms: u64) {
+        let now_us = self.now_us();
+        let drawn_us = (now_us + pause_ms * 1_000).min(self.plan.safety_ms * 1_000);
+        let until_us = at_ms.map_or(drawn_us, |ms| ms * 1_000);
+        tokio::time::sleep(Duration::from_micros(until_us.saturating_sub(now_us))).await;
+    }
+
     /// Skips so much time, as if all machines were suspended.
     pub fn leap(&self, by: Duration) {
         self.monitor.lock().leapt_us += by.as_micros() as u64;

@@ -78,9 +78,8 @@ impl StringClient {
         for (operation, at_ms) in world.plan.agenda(self.number) {
             self.operation = operation;
             self.rng = draw(world.seed.get(), CLIENT.at(self.number), operation);
-            let think_us = self.rng.between(0, world.plan.api.think_ms_max) * 1_000;
-            let pause_us = at_ms.map_or(think_us, |ms| (ms * 1_000).saturating_sub(world.now_us()));
-            sleep(Duration::from_micros(pause_us)).await;
+            let pause_ms = self.rng.between(0, world.plan.api.think_ms_max);
+            world.await_operation(at_ms, pause_ms).await;
             if self.is_out_of_time() {
                 return;
             }
