@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::trace_event::shorten_padding;
+use super::trace_event::{TraceEvent, shorten_padding};
 use super::{html, name_of, operations_text, save, side_report, side_summary};
 use crate::{plan::Plan, run::run, seed::SeedOutcome, trace::first_difference, world::RunOutcome};
 
@@ -42,7 +42,7 @@ pub fn report(plan: &Plan, outcome: &RunOutcome) -> String {
     text += &operations_text(plan, &again);
     let _ = writeln!(text, "  Last events before the violation:");
     for line in last_events(&again.lines) {
-        let _ = writeln!(text, "    {}", shorten_padding(line));
+        let _ = writeln!(text, "    {line}");
     }
     let (plan_json, trace) = (plan.to_json(), again.lines.join("\n") + "\n");
     let page = html(plan, &again);
@@ -92,25 +92,22 @@ pub fn summary(plan: &Plan, outcome: &RunOutcome) -> String {
     text
 }
 
-/// The last events up to the violation, without heartbeats, receipts and disk events.
-fn last_events(lines: &[String]) -> Vec<&str> {
-    const SKIPPED: [&str; 6] = [
-        "heartbeat",
-        "\"received\"",
-        "\"wrote\"",
-        "\"syncing\"",
-        "\"synced\"",
-        "\"renamed\"",
-    ];
+/// Describes the last events before the violation, without heartbeats, receipts and disk events.
+fn last_events(lines: &[String]) -> Vec<String> {
+    const SKIPPED: [&str; 5] = ["received", "wrote", "syncing", "synced", "renamed"];
     let end = lines.iter().position(|line| line.contains("\"violation\""));
-    let lines = &lines[..end.map_or(lines.len(), |end| end + 1)];
-    let shown = lines
-        .iter()
-        .rev()
-        .map(String::as_str)
-        .filter(|line| !SKIPPED.iter().any(|word| line.contains(word)))
-        .take(LAST_EVENTS);
-    let mut shown: Vec<&str> = shown.collect();
+    let before = lines[..end.unwrap_or(lines.len())].iter().rev();
+    let events = before.filter_map(|line| TraceEvent::parse(line));
+    let is_shown = |event: &TraceEvent| {
+        !SKIPPED.contains(&&*event.name) && !event.str("kind").contains("heartbeat")
+    };
+    let describe = |event: TraceEvent| {
+        let group = event.number("shard").map(|shard| format!(" in s{shard}"));
+        let (ms, group) = (event.us as f64 / 1e3, group.unwrap_or_default());
+        let (source, name) = (event.source, &event.name);
+        format!("{ms:.3} ms  {source}{group}, {name}: {}", event.text())
+    };
+    let mut shown = Vec::from_iter(events.filter(is_shown).take(LAST_EVENTS).map(describe));
     shown.reverse();
     shown
 }

@@ -14,7 +14,7 @@ const OUTAGE: &str = ", while ";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
     oracle: &'static str,
-    /// The method of a call, or the key, if the oracle names one; for `PAN` the server's message, for `LIVE` the outage.
+    /// The method of a call, or the key, if the oracle names one; for `PAN` and `QUAR` the message, for `LIVE` the outage.
     subject: String,
 }
 
@@ -28,7 +28,7 @@ impl Cause {
     /// Returns the cause of a violation.
     pub fn of(violation: &Violation) -> Self {
         let subject = match violation.oracle {
-            "PAN" => message_without_numbers(&violation.what),
+            "PAN" | "QUAR" => message_without_numbers(&violation.what),
             "LIVE" if violation.what.contains(OUTAGE) => outage(&violation.what),
             _ => method(&violation.what).unwrap_or_else(|| key(&violation.what)),
         };

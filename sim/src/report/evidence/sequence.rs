@@ -8,6 +8,14 @@ use crate::report::{descriptions, trace_event::TraceEvent};
 /// The maximum number of steps beside the key events.
 const CONTEXT_STEPS_MAX: usize = 14;
 
+/// The events at which a fault takes effect, if that is later than its beginning.
+const STRIKES: [&str; 4] = [
+    "value-falsified",
+    "disk-rolled-back",
+    "clone-started",
+    "foreign-cluster",
+];
+
 /// One step of the sequence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(in crate::report) struct SequenceStep {
@@ -24,7 +32,7 @@ pub(in crate::report) struct SequenceStep {
 }
 
 /// Returns the key events, and the faults, restarts and elections from shortly before the first of them to the
-/// last. If no fault is among them, the last one before them comes first, because it is the probable cause.
+/// last. The last fault is always among them, because it is the probable cause.
 pub(in crate::report) fn sequence(
     run: &FailedRun<'_>,
     key_events: &[KeyEvent],
@@ -52,11 +60,12 @@ pub(in crate::report) fn sequence(
     }
     let surplus = steps.len().saturating_sub(CONTEXT_STEPS_MAX);
     steps.drain(..surplus);
-    let is_fault = |step: &SequenceStep| step.kind == "fault";
-    if !steps.iter().any(is_fault) {
-        let before = run.events.iter().rev().filter(|event| event.us < from);
-        steps.extend(before.filter_map(context_step).find(is_fault));
-    }
+    let is_cause = |event: &&TraceEvent| {
+        event.us <= last.us && (event.name == "fault" || STRIKES.contains(&&*event.name))
+    };
+    let cause = run.events.iter().rfind(is_cause).and_then(context_step);
+    let cause = cause.filter(|cause| !steps.contains(cause) && !is_key_event(cause));
+    steps.extend(cause);
     let numbered = key_events.iter().zip(1..);
     steps.extend(numbered.map(|(key_event, number)| SequenceStep {
         us: key_event.us,
@@ -78,6 +87,7 @@ fn context_step(event: &TraceEvent) -> Option<SequenceStep> {
             let (name, _) = descriptions::fault(&event.detail["what"]);
             ("fault", format!("fault ends: {name}"))
         }
+        name if STRIKES.contains(&name) => ("fault", event.text()),
         "stopped" => ("process", format!("{source} stops")),
         "started" => ("process", format!("{source} restarts")),
         "leader" => ("leader", format!("{source} {}", event.text())),

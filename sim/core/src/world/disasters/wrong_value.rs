@@ -64,10 +64,13 @@ impl World {
                     break;
                 }
                 if value.is_some() && node != victim && self.plan.shards == 1 {
-                    let what = format!("the wrong value of {victim} has spread to {node}");
+                    let what = format!(
+                        "the wrong value of `%falsified` has spread from {victim} to {node}"
+                    );
                     return Err(Violation::new("QUAR", what));
                 }
-                let what = format!("after all faults ended, {node} keeps a wrong value");
+                let what =
+                    format!("after all faults ended, {node} keeps the wrong value of `%falsified`");
                 self.pause_until(deadline, || Violation::new("QUAR", what))
                     .await?;
             }
