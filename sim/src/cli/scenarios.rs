@@ -20,6 +20,8 @@ pub(super) enum Scenario {
     Diverged,
     /// In the end an acknowledged entry is damaged.
     Rot,
+    /// One node's data or identity is at fault, in a way that `--with` has switched on.
+    OneNode,
     /// The side run converts directories of release 0.1.
     Migration,
     /// It adopts directories of etcd's restore.
@@ -47,6 +49,17 @@ impl Scenario {
             Scenario::Rebuilt => has_fault(|fault| matches!(fault.what, FaultKind::Diverge { .. })),
             Scenario::Diverged => plan.finale == Some(Finale::Divergence),
             Scenario::Rot => matches!(plan.finale, Some(Finale::Rot(_))),
+            Scenario::OneNode => has_fault(|fault| {
+                use FaultKind::*;
+                matches!(
+                    fault.what,
+                    NeededDamage { .. }
+                        | Rollback { .. }
+                        | Clone { .. }
+                        | ForeignCluster { .. }
+                        | WrongValue { .. }
+                )
+            }),
             Scenario::Migration | Scenario::Adoption => false,
         }
     }
@@ -63,8 +76,8 @@ mod tests {
         let plans = Vec::from_iter((0..2_000).map(Plan::draw));
         for scenario in Scenario::value_variants() {
             let count = plans.iter().filter(|plan| scenario.is_in(plan)).count();
-            let is_side_run = scenario.of_migration().is_some();
-            assert!(is_side_run || count >= 5, "{scenario:?}: {count}");
+            let is_exempt = scenario.of_migration().is_some() || *scenario == Scenario::OneNode;
+            assert!(is_exempt || count >= 5, "{scenario:?}: {count}");
         }
     }
 }
