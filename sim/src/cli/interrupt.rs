@@ -1,4 +1,4 @@
-//! Ctrl-C and SIGTERM during a run of many seeds. The first signal ends the run with its totals, a later one the process.
+//! Ctrl-C and SIGTERM during many runs. The first signal ends them with their result so far, a later one the process.
 
 use std::{
     process::ExitCode,

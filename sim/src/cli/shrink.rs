@@ -2,7 +2,7 @@
 
 use std::{fmt::Write, process::ExitCode, time::Instant};
 
-use super::plan_choice::PlanChoice;
+use super::{interrupt::Interrupt, plan_choice::PlanChoice};
 use crate::{
     output::out,
     plan::Plan,
@@ -63,10 +63,16 @@ fn shrink_and_save(plan: &Plan, oracle: &str, name: &str, jobs: usize) -> Result
             now.faults, now.operations
         ));
     };
-    let runner = |plan: &Plan| run_for(oracle, plan);
+    // After a signal no candidate fails, so the smallest plan so far is the result.
+    let interrupt = Interrupt::catch()?;
+    let runner = |candidate: &Plan| match interrupt.is_raised() && candidate != plan {
+        true => RunOutcome::default(),
+        false => run_for(oracle, candidate),
+    };
     let shrunk = shrink(plan, jobs, &runner, &mut report_progress);
     bar.finish_and_clear();
-    let shrunk = shrunk?;
+    let mut shrunk = shrunk?;
+    shrunk.is_minimal &= !interrupt.is_raised();
     let seconds = started.elapsed().as_secs_f64();
     let dir = save_shrunk(plan, name, &shrunk.plan)
         .map_err(|error| format!("the shrunk plan cannot be saved: {error}"))?;
@@ -89,7 +95,7 @@ fn result_text(plan: &Plan, before: &RunOutcome, shrunk: &Shrunk, seconds: f64) 
     );
     text += match shrunk.is_minimal {
         true => "minimal: every remaining fault and operation is needed\n",
-        false => "stopped at the limit of runs, may not be minimal\n",
+        false => "stopped early, may not be minimal\n",
     };
     let small = &shrunk.plan;
     let sizes = [
