@@ -48,7 +48,7 @@ struct WrongStart {
 /// A fact in a list of members.
 #[derive(Clone, Copy)]
 enum ListFact {
-    /// The member was added.
+    /// The member was added at the address of the node that starts. A forged stream may have announced another one for it.
     Listed(NodeId),
     /// It has started.
     Started(NodeId),
@@ -57,10 +57,12 @@ enum ListFact {
 }
 
 impl ListFact {
-    fn is_in(self, members: &[Member]) -> bool {
+    fn is_in(self, members: &[Member], own_address: &str) -> bool {
         let find = |id: NodeId| members.iter().find(|member| member.id == id.0);
         match self {
-            ListFact::Listed(id) => find(id).is_some(),
+            ListFact::Listed(id) => find(id).is_some_and(|member| {
+                (member.peer_urls.iter()).any(|url| url.ends_with(own_address))
+            }),
             ListFact::Started(id) => find(id).is_some_and(|member| member.started),
             ListFact::Removed(id) => !members.is_empty() && find(id).is_none(),
         }
@@ -206,17 +208,17 @@ impl World {
         is_cut_off: bool,
         rng: Rng,
     ) -> Result<(), String> {
-        let evidence = start.evidence;
+        let (evidence, own) = (start.evidence, &start.flags.peers[&start.flags.name]);
         let is_informed = Arc::new(AtomicBool::new(evidence.is_none()));
         let ask = |address: &str, is_linearizable| {
             let answer = PeerPortClient::new(&self, None).ask(address.to_owned(), is_linearizable);
-            let is_informed = is_informed.clone();
+            let (is_informed, own) = (is_informed.clone(), own.clone());
             async move {
                 if is_cut_off {
                     return Err("no route to host".to_owned());
                 }
                 let list = answer.await?;
-                let shows_mistake = evidence.is_some_and(|it| it.is_in(&list.members));
+                let shows_mistake = evidence.is_some_and(|it| it.is_in(&list.members, &own));
                 is_informed.fetch_or(shows_mistake, Ordering::Relaxed);
                 Ok(list)
             }
