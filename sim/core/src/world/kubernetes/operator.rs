@@ -1,7 +1,7 @@
 //! The operator of a StatefulSet, who takes one step after the other. Steps may outlast the faults.
 //!
 //! The operator keeps the rules of docs/kubernetes.md that protect the majority, and no others. A volume is lost, and the secret
-//! changes, only in a settled cluster. A scale-down after which the remaining pods are no majority of the members begins in a
+//! changes, only in a settled cluster. A scale-down after which the remaining pods may be no majority of a group begins in a
 //! settled cluster, and only the API fails until it is complete. While the data of a pod is damaged, no other one
 //! loses its volume, and the set does not shrink.
 
@@ -140,7 +140,7 @@ impl ReleaseOperator {
     }
 
     /// Returns true if a change to `replicas` is no scale-down, or if the pods that stay have the volumes of a majority of all
-    /// that are or may become voters.
+    /// that are or may become voters. Two pods may be the majority of a data shard.
     fn keeps_majority(&self, replicas: usize) -> bool {
         let roster = self.world.agreed_roster();
         let objects = self.objects();
@@ -152,6 +152,7 @@ impl ReleaseOperator {
             || objects.pods.keys().all(|pod| *pod < objects.replicas)
                 && (roster.members.iter()).all(|member| is_below(member.id, objects.replicas))
                 && 2 * staying.count() > objects.replicas
+                && (self.world.plan.shards == 1 || replicas + 1 == objects.replicas)
     }
 
     async fn pause(&self, how: PauseKind, length_ms: u64) {
