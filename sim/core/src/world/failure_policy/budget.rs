@@ -161,14 +161,17 @@ impl World {
 
     /// Returns whether `node` reaches a member that refuses its old id, and an unused id is left for it.
     fn can_return(&self, node: NodeId) -> bool {
-        let (machine, is_unusable, joins) = self.with_node(node, |state| {
-            let joins = !state.launch.join.is_empty();
-            (state.machine, state.unusable, joins)
+        let (machine, is_unusable, join) = self.with_node(node, |state| {
+            (state.machine, state.unusable, state.launch.join.clone())
         });
         let nodes = self.node_ids();
         let is_asked = |other: &NodeId| {
             let at = self.with_node(*other, |state| state.machine);
-            *other != node && (joins || at.0 <= self.plan.nodes) && at != machine
+            let is_configured = match join.is_empty() {
+                true => at.0 <= self.plan.nodes,
+                false => join.contains(&self.address(*other).to_string()),
+            };
+            *other != node && is_configured && at != machine
         };
         let rosters = self.rosters();
         let members = rosters.iter().flat_map(|roster| roster.members.iter());
