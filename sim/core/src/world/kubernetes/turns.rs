@@ -214,12 +214,15 @@ fn is_needed(world: &World, roster: &Roster, ordinal: usize) -> bool {
     let node = world.pod_node(ordinal);
     let others = (0..PODS_MAX).map(|pod| world.pod_node(pod));
     let voters = others.filter(|other| *other != node && membership.is_voter(*other));
+    // A leader that was cut off answers the pod's questions until its lease ends.
+    let leads_alone = |other| world.is_ready(other) && !is_reachable(world, other);
     membership.voters.len() >= 3
         && !membership.is_joint()
         && membership.is_voter(node)
         && running_voters(world, roster, ordinal) == half
         && is_reachable(world, node)
         && (world.roster_at(node)).is_some_and(|own| own.membership == *membership)
+        && !voters.clone().any(leads_alone)
         && voters.filter(|other| world.is_ready(*other)).count() == half
         && !world.has_active_fault(delays_answers)
 }
