@@ -63,14 +63,13 @@ pub enum StartError {
     /// The node has started before, but its log is missing.
     #[error(
         "the data directory has no files in `{0}`, which contains this node's votes and acknowledged \
-         entries: restore the directory or replace this node"
+         entries: replace this node"
     )]
     LogIsGone(&'static str),
     /// The state machine lacks entries that were removed from the log.
     #[error(
         "{shard}: the log begins after {base} but the state machine contains only the entries up to {applied}: \
-         files are missing in `{dir}`, or the end of `{dir}/manifest`; restore the directory or replace \
-         this node",
+         files are missing in `{dir}`, or the end of `{dir}/manifest`; replace this node",
         dir = super::data_dir::shard_dir(*.shard)
     )]
     Gap {

@@ -141,9 +141,12 @@ impl Raft {
     /// Answers a pre-vote request. It changes neither the term nor the election timer, but it may show that this
     /// replica has to campaign itself.
     pub(super) fn handle_pre_vote(&mut self, from: NodeId, term: Term, last: LogPosition) {
+        self.shared.report_log(from, last);
         let shared = &self.shared;
         let granted = term > shared.term && last >= shared.log.last() && !self.supports_leader();
         let granted = granted && shared.recovering.is_none();
+        // No message can carry term 0, so a replica in that term answers a roll call by granting.
+        let granted = granted && (shared.term == 0 || shared.roll_call.permits(term, last));
         // A refusal carries the term, in case the requesting replica is behind.
         let term = if granted { term } else { shared.term };
         self.shared
@@ -177,6 +180,7 @@ impl Raft {
     pub(super) fn handle_vote(&mut self, from: NodeId, last: LogPosition) {
         let shared = &self.shared;
         let free = shared.vote.is_none() || shared.vote == Some(from);
+        let free = free && shared.roll_call.permits(shared.term, last);
         let free = free && shared.recovering.is_none();
         if !free || last < shared.log.last() || self.leader().is_some() {
             self.shared.send(from, Body::VoteReply { granted: false });

@@ -132,7 +132,7 @@
 //! `persist.rs` determines which part of the batch still counts.
 //!
 //! Raft does not tolerate a disk that loses synced data. The replica's log is then shorter than what it
-//! acknowledged, and the replica may vote for a candidate that lacks the lost entries. Two kinds of loss can
+//! acknowledged, and the replica may vote for a candidate that lacks the lost entries. Three kinds of loss can
 //! be repaired:
 //!
 //! * The disk reports the loss ([`Restored::damaged`]). The replica neither votes nor campaigns. It asks its
@@ -142,6 +142,8 @@
 //! * The disk does not report the loss, and the leader that received the acknowledgement still leads. Its
 //!   heartbeats contain the last position that the replica acknowledged. A replica that lacks this entry treats
 //!   its log as damaged from then on.
+//! * The disk does not report the loss, and a replica with the entries answers when this one starts. A started
+//!   replica first asks all voters for their terms and logs (`roll_call.rs`).
 //!
 //! Otherwise a committed entry may be on too few disks. `conflict.rs` describes how the replicas notice, and whose
 //! entry counts.
@@ -193,7 +195,7 @@
 //! * **Stepping down when the leader's disk stalls.** The core does not know how long a batch may take. The
 //!   node does, and transfers leadership.
 //! * **Recovery of a lost vote.** Entries can be fetched from other replicas, but no other replica knows a
-//!   replica's vote. A replica that has lost its term or vote has to be replaced under another id.
+//!   replica's vote. A replica that knows it has lost its term or vote has to be replaced under another id.
 //! * **Refusing a change that the present quorum would not survive**, such as adding a voter while others are
 //!   down. The core performs the change as requested; adding a learner with an aim is the safe way.
 //! * **Taking leadership back for a higher priority.** Priorities decide between candidates, not against a
@@ -221,6 +223,7 @@ mod ready;
 mod reconfigure;
 mod replica;
 mod role;
+mod roll_call;
 mod sending;
 mod shared;
 mod status;

@@ -39,10 +39,18 @@ impl Raft {
         self.shared.config.inflight_bytes_max = inflight_bytes_max;
     }
 
+    /// Has a replica that was just created ask the other voters for their terms and logs, because its durable state may be an
+    /// earlier copy. It takes part in nothing until all have answered, or `patience` ticks have passed.
+    #[doc(hidden)]
+    pub fn call_roll(&mut self, patience: u64) {
+        self.shared.begin_roll_call(patience);
+    }
+
     /// Advances the timers by one tick. `now_us` is this replica's clock after it.
     pub fn tick(&mut self, now_us: u64) {
         self.shared.update_clock(now_us);
         self.shared.disk.tick();
+        self.shared.tick_roll_call();
         if self.has_leader() {
             self.shared.election_timeout.tick();
         }

@@ -6,6 +6,7 @@ use super::election_timeout::{ElectionTimeout, TICK_PARTS};
 use super::log::RaftLog;
 use super::persist::PersistedLog;
 use super::role::Transition;
+use super::roll_call::RollCall;
 use super::{
     Base, Body, Entry, HardState, LogConflict, Membership, Message, PRIORITY_MAX, RaftConfig,
     Ready, Restored,
@@ -32,6 +33,8 @@ pub(super) struct SharedState {
     pub applied: Index,
     /// The number of this process's recovery requests, if the log may lack entries that it acknowledged.
     pub recovering: Option<u64>,
+    /// What the other voters have answered since the start.
+    pub roll_call: RollCall,
     /// A committed entry that another replica contradicts.
     pub conflict: Option<LogConflict>,
     /// The ticks since the role began, a message from the leader arrived, or a vote was granted.
@@ -81,6 +84,7 @@ impl SharedState {
             applying: applied,
             applied,
             recovering: damaged.then(|| rng.next_u64()),
+            roll_call: RollCall::default(),
             conflict: None,
             elapsed: 0,
             now_us,
@@ -147,10 +151,16 @@ impl SharedState {
     /// Returns whether this replica may be needed as a candidate: it is a voter, or was one before a change
     /// that it does not know to be committed (thesis §4.2.2). In the latter case it may have the only log
     /// that is up to date enough for the present voters; its own vote does not count.
-    pub fn may_campaign(&self) -> bool {
+    pub fn is_eligible(&self) -> bool {
         let mut memberships = self.log.memberships_since(self.commit);
         let needed = memberships.any(|membership| membership.is_voter(self.id()));
-        needed && self.recovering.is_none() && !self.is_outvoted()
+        let is_outdated = self.roll_call.outdates(self.log.last());
+        needed && self.recovering.is_none() && !self.is_outvoted() && !is_outdated
+    }
+
+    /// Returns whether this replica is eligible, and its roll call has ended.
+    pub fn may_campaign(&self) -> bool {
+        self.is_eligible() && !self.roll_call.is_waiting()
     }
 
     /// Ends a recovery: the log has everything that it ever acknowledged, so this replica may vote again.

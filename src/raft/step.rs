@@ -26,7 +26,7 @@ impl Raft {
             self.shared.implausible_terms += 1;
             return;
         }
-        if !self.is_valid(&message) {
+        if !self.is_valid(&message) || !self.shared.roll_call.receive(&message) {
             return;
         }
         let Message {

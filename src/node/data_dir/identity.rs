@@ -93,9 +93,7 @@ pub enum IdentityError {
     )]
     Foreign(String),
     /// The directory contains data, but no identity.
-    #[error(
-        "the data directory holds `{0}` but no {FILE} file: restore the directory or replace this node"
-    )]
+    #[error("the data directory holds `{0}` but no {FILE} file: replace this node")]
     Nameless(String),
     /// The identity cannot be read.
     #[error("{file}: {error}")]

@@ -51,6 +51,9 @@ use crate::{
     types::ShardId,
 };
 
+/// The time for which a started replica waits for the answers of the other voters, in milliseconds.
+const ROLL_CALL_MS: u64 = 1_000;
+
 /// Maximum number of requests that wait for a replica. Further callers wait until there is room, within their
 /// deadlines.
 const REQUESTS: usize = 1_024;
@@ -196,13 +199,17 @@ fn assemble(
     let incarnation = rng.fork("incarnation").next_u64();
     let forwards = Forwards::new(incarnation, restored.hard_state.term);
     let (since, members) = last_members(&restored.entries).unwrap_or_default();
+    let mut raft = Raft::new(
+        raft_config(config),
+        restored,
+        rng.fork("raft"),
+        clock.now_us(),
+    );
+    // A holder of a more recent log is asked at every heartbeat, and must not expire in between.
+    let patience = ROLL_CALL_MS.div_ceil(config.limits.tick_ms);
+    raft.call_roll(patience.max(config.limits.election_ticks.into()));
     let group = RaftGroup {
-        raft: Raft::new(
-            raft_config(config),
-            restored,
-            rng.fork("raft"),
-            clock.now_us(),
-        ),
+        raft,
         outbox,
         applier: ApplierQueue::new(jobs, replaces.is_some()),
         clock: clock.clone(),

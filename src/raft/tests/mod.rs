@@ -7,6 +7,7 @@ mod members;
 mod membership;
 mod progress;
 mod recovery;
+mod roll_call;
 mod slow_disks;
 mod terms;
 mod wire;

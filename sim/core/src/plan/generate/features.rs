@@ -3,10 +3,9 @@
 use std::sync::OnceLock;
 
 /// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
-const OFF: [(&str, Feature); 8] = [
-    ("needed-damage", Feature::NeededDamage),
+const OFF: [(&str, Feature); 7] = [
     ("lost-files", Feature::LostFiles),
-    ("rollbacks", Feature::Rollbacks),
+    ("reused-terms", Feature::ReusedTerms),
     ("clones", Feature::Clones),
     ("foreign-clusters", Feature::ForeignClusters),
     ("wrong-values", Feature::WrongValues),
@@ -65,6 +64,8 @@ pub enum Feature {
     LostFiles,
     /// A node returns on an earlier copy of its directory.
     Rollbacks,
+    /// That happens beyond the fault budget, so that a term may have two leaders.
+    ReusedTerms,
     /// A copy of a directory is started beside its original.
     Clones,
     /// Another cluster calls a node as its own member.
@@ -85,7 +86,7 @@ pub enum Feature {
 
 impl Feature {
     /// The other features with their names.
-    const ON: [(&'static str, Feature); 21] = [
+    const ON: [(&'static str, Feature); 23] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -107,6 +108,8 @@ impl Feature {
         ("deployments", Feature::Deployments),
         ("finales", Feature::Finales),
         ("idle-hours", Feature::IdleHours),
+        ("needed-damage", Feature::NeededDamage),
+        ("rollbacks", Feature::Rollbacks),
     ];
 
     /// Returns true if plans may have the feature.

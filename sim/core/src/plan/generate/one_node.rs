@@ -16,6 +16,9 @@ const EPISODE: f64 = 0.04;
 /// The share of rollbacks that exceed the fault budget.
 const BEYOND: f64 = 0.4;
 
+/// The time for which a started node waits for voters that are down, in milliseconds.
+const ROLL_CALL_MS: u64 = 1_000;
+
 /// The kinds of damage to the contents of a file.
 const CORRUPTIONS: [Corruption; 4] = [
     Corruption::Flip,
@@ -117,9 +120,10 @@ impl EpisodeGenerator<'_> {
         self.add(self.from_ms, self.to_ms + 1, what);
     }
 
-    /// Crashes the holder just before the end of the episode, so that an election follows. Returns the time of its return.
-    fn depose(&mut self) -> u64 {
-        let back_ms = self.to_ms + log_uniform(&mut self.rng, 200, 1_200);
+    /// Crashes the holder just before the end of the episode, so that an election follows. It stays down for more than
+    /// `down_ms`. Returns the time of its return.
+    fn depose(&mut self, down_ms: u64) -> u64 {
+        let back_ms = self.to_ms + down_ms + log_uniform(&mut self.rng, 200, 1_200);
         let who = self.after_victim(1);
         self.add(self.to_ms - 1, back_ms, FaultKind::Crash { who });
         back_ms
@@ -133,17 +137,25 @@ impl EpisodeGenerator<'_> {
         };
         self.add(self.from_ms, self.to_ms, what);
         self.lag();
-        self.depose();
+        self.depose(0);
     }
 
     /// Adds a rollback. Beyond the budget the victim and the laggers go on without the holder, perhaps in its term.
     fn rollback(&mut self) {
+        let is_beyond = self.rng.chance(BEYOND)
+            && Feature::ReusedTerms.is_enabled()
+            && self.plan.backups.is_none()
+            && !self.plan.has_redis();
+        // Each crash of all nodes is followed by an election without some of them.
+        let wait_ms = if is_beyond { ROLL_CALL_MS } else { 0 };
+        self.to_ms += wait_ms;
         let who = self.after_victim(0);
         self.add(self.from_ms, self.to_ms, FaultKind::Rollback { who });
         self.lag();
-        let back_ms = self.depose();
-        if self.rng.chance(BEYOND) && self.plan.backups.is_none() && !self.plan.has_redis() {
+        let back_ms = self.depose(wait_ms);
+        if is_beyond {
             self.plan.beyond = true;
+            self.plan.safety_ms = self.plan.safety_ms.max(back_ms + wait_ms);
             for ms in [self.from_ms + 1, back_ms - 1] {
                 let who = FaultTarget::All;
                 self.add(ms, ms + 5, FaultKind::Crash { who });
