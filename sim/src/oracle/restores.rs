@@ -4,7 +4,7 @@
 //! The world checks the rest: a restore fails only if its data lacks something, no node starts on an unfinished one, founders
 //! with different data form no cluster, revisions never go back, and old tokens are refused.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -74,6 +74,7 @@ pub(super) fn check_image(
     if let Some((revision, keys)) = &image.past {
         check_keys(&reference, *revision, keys)?;
     }
+    check_events(&reference, image)?;
     if let Some(revision) = wanted.revision.filter(|wanted| *wanted != image.revision) {
         // A restored cluster has left some revisions out.
         if reference.at(index - 1).revision() >= revision || image.revision < revision {
@@ -137,6 +138,22 @@ fn check_keys(
                 ));
             }
         }
+    }
+}
+
+/// Checks the whole history, in which a later write may hide a lost one.
+fn check_events(reference: &ReferenceStore, image: &RestoredImage) -> Result<(), String> {
+    let all = KeyRange::all();
+    let expected = reference.changes_between(&all, image.compacted + 1, image.revision);
+    let expected = BTreeMap::from_iter(expected.map(|(at, key, kv)| ((at, key), kv)));
+    let found = image.events.iter();
+    let found = BTreeMap::from_iter(found.map(|it| ((it.revision, &it.key), it.kv.as_ref())));
+    let mut places = expected.keys().chain(found.keys());
+    match places.find(|place| expected.get(place) != found.get(place)) {
+        Some((revision, _)) => Err(format!(
+            "its history has other changes at revision {revision}"
+        )),
+        None => Ok(()),
     }
 }
 

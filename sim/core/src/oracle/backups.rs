@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use sisyphus::{
     backup::BackupFile,
-    machine::{AuthStore, KeyValue},
+    machine::{AuthStore, ChangeEvent, KeyValue},
     raft::Entry,
     types::{Index, NodeId, Revision},
 };
@@ -127,6 +127,8 @@ pub struct RestoredImage {
     pub keys: Vec<KeyValue>,
     /// All keys at an earlier revision, if one can be read.
     pub past: Option<(Revision, Vec<KeyValue>)>,
+    /// All changes after the oldest revision.
+    pub events: Vec<ChangeEvent>,
     /// The leases with their durations in seconds.
     pub leases: Vec<(i64, u64)>,
     /// The users and roles.

@@ -1,6 +1,6 @@
 //! Restores and imports into an empty data directory, repeated after power losses, and the contents that they leave.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use serde_json::json;
@@ -11,7 +11,7 @@ use sisyphus::{
     config::Limits,
     env::{Disk, File, MemDisk},
     lifecycle::{founding_member, node_config},
-    machine::{KeyRange, KeyValue, Machine, Query, Reader},
+    machine::{Access, ChangeEvent, Expiry, KeyRange, KeyValue, Machine, Query, Reader},
     migration,
     migration::{ImportError, ImportSource},
     node::{NodeConfig, StartError, look},
@@ -36,6 +36,9 @@ use crate::{
 
 /// The number of entries by which the log of a restored cluster is ahead.
 const AHEAD: Index = 1_000_000_000;
+
+/// The size of the events that are read at a time, in bytes.
+const PAGE_BYTES: usize = 1 << 20;
 
 /// A founder whose data directory was restored and checked.
 pub(in crate::world) struct RestoredFounder {
@@ -295,12 +298,16 @@ async fn read_image(
     let past = rng.between(compacted.max(1), latest);
     let history = machine.snapshot().into_history();
     let leases = history.leases.iter();
+    let keys = all_keys(&reader, latest).await?;
+    let events = all_events(&reader).await?;
+    check_attachments(&reader, &keys, &events).await?;
     Ok(RestoredImage {
         index: base.checked_sub(AHEAD).filter(|index| *index > 1),
         base,
         revision: latest.saturating_sub(ahead.unwrap_or(0)),
         compacted,
-        keys: all_keys(&reader, latest).await?,
+        keys,
+        events,
         past: match past < latest {
             true => Some((past, all_keys(&reader, past).await?)),
             false => None,
@@ -325,4 +332,35 @@ async fn all_keys(reader: &Reader, revision: Revision) -> Result<Vec<KeyValue>, 
             None => return Ok(keys),
         }
     }
+}
+
+async fn all_events(reader: &Reader) -> Result<Vec<ChangeEvent>, String> {
+    let (mut events, mut read) = (Vec::new(), reader.compacted());
+    while read < reader.revision() {
+        let page = reader.events(&KeyRange::all(), read + 1, PAGE_BYTES).await;
+        let page = page.map_err(text)?;
+        events.extend(page.events);
+        read = page.through;
+    }
+    Ok(events)
+}
+
+/// Checks that each lease that a key has or had lists exactly its present keys. Errors: a lease that does not.
+async fn check_attachments(
+    reader: &Reader,
+    keys: &[KeyValue],
+    events: &[ChangeEvent],
+) -> Result<(), String> {
+    let versions = (keys.iter()).chain(events.iter().filter_map(|event| event.kv.as_ref()));
+    let leases = versions.map(|kv| kv.lease);
+    for id in BTreeSet::from_iter(leases.filter(|id| *id != 0 && Expiry::of(*id).is_none())) {
+        let listed = reader.lease_keys(id, Access::Read).await.map_err(text)?;
+        let attached = keys.iter().filter(|kv| kv.lease == id);
+        if !attached.map(|kv| &kv.key).eq(&listed) {
+            return Err(format!(
+                "lease {id} lists other keys than those that have it"
+            ));
+        }
+    }
+    Ok(())
 }
