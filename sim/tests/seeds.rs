@@ -28,10 +28,9 @@ mod simulated {
     const ORDERS: u64 = 30;
 
     /// The oracle that shows why each fault is off by default.
-    const FAILURES: [(&str, &str); 7] = [
+    const FAILURES: [(&str, &str); 6] = [
         ("lost-files", "MONO"),
         ("reused-terms", "LINE"),
-        ("clones", "IDEN"),
         ("foreign-clusters", "IDEN"),
         ("wrong-values", "QUAR"),
         ("shard-links", "LIVE"),

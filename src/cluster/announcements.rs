@@ -1,7 +1,8 @@
-//! The URLs that connected peers announce.
+//! The URLs that connected peers announce, and those that the configuration has withdrawn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Member;
 use crate::types::{Endpoint, NodeId};
 
 /// Maximum number of stored announcements: several times what the streams of the largest cluster need.
@@ -18,9 +19,23 @@ pub struct Announcements {
     last: u64,
     /// The announcements by the number of their stream, the oldest first.
     by_stream: BTreeMap<u64, (NodeId, Endpoint)>,
+    /// The stored URLs that are tried only if their members announce them.
+    withdrawn: Vec<(NodeId, Endpoint)>,
 }
 
 impl Announcements {
+    /// Withdraws the URLs that these members have.
+    pub(super) fn withdraw<'a>(&mut self, members: impl Iterator<Item = &'a Member>) {
+        let urls = members.filter_map(|member| Some((member.id, member.peer.clone()?)));
+        self.withdrawn.extend(urls);
+    }
+
+    /// Returns true if the URL of this entry of a list was withdrawn.
+    pub(super) fn is_withdrawn(&self, member: &Member) -> bool {
+        let mut withdrawn = self.withdrawn.iter();
+        withdrawn.any(|(id, url)| *id == member.id && member.peer.as_ref() == Some(url))
+    }
+
     /// Records the URL of `peer` and returns the number of the stream. The oldest announcement makes room.
     pub(super) fn add(&mut self, peer: NodeId, url: Option<Endpoint>) -> u64 {
         self.last += 1;

@@ -5,7 +5,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use parking_lot::Mutex;
 
 use super::{
-    ClusterOrigin, ClusterView, Hello, Member, Members, NotStartedClaim, PeerRejected, StatedOrigin,
+    ClusterOrigin, ClusterView, Hello, Member, Members, NotStartedClaim, PeerRejected,
+    StatedOrigin,
+    processes::{AcceptedProcesses, MemberProcess, is_second_process},
 };
 use crate::{
     env::{Clock, LogLimit, task::watch},
@@ -31,6 +33,12 @@ struct SharedView {
     warnings: LogLimit,
     /// True if this node is an initial member.
     is_initial: bool,
+    /// The number that this process has drawn.
+    process: Option<u64>,
+    processes: Mutex<AcceptedProcesses>,
+    /// The report of a peer that another process runs as this member.
+    original: watch::Sender<Option<String>>,
+    clock: Clock,
 }
 
 /// An accepted stream of a peer. As long as it exists, this node also connects to the URL that the peer announced.
@@ -39,20 +47,38 @@ pub struct AcceptedStream {
     directory: Directory,
     hello: Hello,
     number: u64,
+    /// The sender; `None` if it has stated no number, as release 0.3 does.
+    process: Option<MemberProcess>,
 }
 
 impl Directory {
     /// Creates a directory with what a node knows when it starts.
     pub fn new(view: ClusterView, clock: Clock) -> Directory {
+        Directory::of_process(view, clock, None)
+    }
+
+    /// Does the same for a process that has drawn this number.
+    #[doc(hidden)]
+    pub fn of_process(view: ClusterView, clock: Clock, process: Option<u64>) -> Directory {
         Directory {
             shared: Arc::new(SharedView {
                 is_initial: view.founders_digest != 0,
                 view: watch::channel(view).0,
                 origin: watch::Sender::new(ClusterOrigin::default()),
                 rejected: Mutex::default(),
-                warnings: LogLimit::new(clock),
+                warnings: LogLimit::new(clock.clone()),
+                process,
+                processes: Mutex::default(),
+                original: watch::Sender::new(None),
+                clock,
             }),
         }
+    }
+
+    /// Returns the number that this process states in its streams.
+    #[doc(hidden)]
+    pub fn process(&self) -> Option<u64> {
+        self.shared.process
     }
 
     /// Returns the view, for changes to be awaited.
@@ -132,6 +158,20 @@ impl Directory {
         ))
     }
 
+    /// Withdraws the URLs in a stored list, if the configuration has moved the whole cluster. To be called before that list is set.
+    #[doc(hidden)]
+    pub fn compare_stored(&self, stored: &Members) {
+        let relocated = self.shared.view.borrow().relocated(stored);
+        if relocated.is_empty() {
+            return;
+        }
+        tracing::warn!(
+            "`members` has new addresses for this node and all others, so their stored addresses are not tried: if \
+             they have not moved, correct `members`"
+        );
+        (self.shared.view).send_modify(|view| view.announced.withdraw(relocated.into_iter()));
+    }
+
     /// Replaces the pending members; an empty list if none are pending.
     pub fn set_pending(&self, members: Members) {
         if self.shared.view.borrow().pending != members {
@@ -155,7 +195,8 @@ impl Directory {
     /// The client URLs of all known members that have published one.
     pub fn client_urls(&self) -> Vec<String> {
         let view = self.shared.view.borrow();
-        let endpoints = view.all().filter_map(|member| member.client.as_ref());
+        let members = view.all().filter(|it| !view.announced.is_withdrawn(it));
+        let endpoints = members.filter_map(|member| member.client.as_ref());
         endpoints.map(ToString::to_string).collect()
     }
 
@@ -212,8 +253,26 @@ impl Directory {
 
     /// Checks the first message of a stream. Logs a rejection unless it is the same as the sender's last one.
     pub fn accept(&self, hello: Hello) -> Result<AcceptedStream, PeerRejected> {
-        let result = self.shared.view.borrow().check(&hello);
-        if let Err(rejected) = result {
+        self.accept_from(hello, None)
+    }
+
+    /// Does the same for a sender that states the number of its process.
+    #[doc(hidden)]
+    pub fn accept_from(
+        &self,
+        hello: Hello,
+        process: Option<u64>,
+    ) -> Result<AcceptedStream, PeerRejected> {
+        let process = process.map(|number| MemberProcess {
+            member: hello.from,
+            data_dir_id: hello.data_dir_id,
+            number,
+        });
+        let checked = self.shared.view.borrow().check(&hello);
+        let open =
+            |process| (self.shared.processes.lock()).open(process, self.shared.clock.now_us());
+        // Before the announcement, which would divert the streams to the first process.
+        if let Err(rejected) = checked.and_then(|_| process.map_or(Ok(()), open)) {
             self.log_rejection(hello.from, &rejected.reason);
             return Err(rejected);
         }
@@ -226,6 +285,7 @@ impl Directory {
             directory: self.clone(),
             hello,
             number,
+            process,
         })
     }
 
@@ -245,6 +305,11 @@ impl Directory {
 
     /// Records that `by` permanently rejects this node. It counts only if it is a member.
     pub fn rejected_by(&self, by: NodeId, reason: &str) {
+        if is_second_process(reason) {
+            let report = format!("{by} reports that {reason}");
+            self.shared.original.send_replace(Some(report));
+            return;
+        }
         let is_new = {
             let view = self.shared.view.borrow();
             view.member(by).is_some() && !view.rejections.contains_key(&by)
@@ -288,12 +353,30 @@ impl Directory {
         let dismissed = view.wait_for(|view| view.dismissal().is_some()).await;
         assert!(dismissed.is_ok(), "this directory holds the sender");
     }
+
+    /// Waits until a peer reports that another process runs as this member, and returns that report. One peer suffices,
+    /// because it has heard from both.
+    #[doc(hidden)]
+    pub async fn found_original(&self) -> String {
+        let mut original = self.shared.original.subscribe();
+        let report = original.wait_for(Option::is_some).await;
+        let report = report.expect("this directory holds the sender");
+        report.clone().unwrap_or_default()
+    }
 }
 
 impl AcceptedStream {
     /// The sender.
     pub fn from(&self) -> NodeId {
         self.hello.from
+    }
+
+    /// Records a message of the sender, before it is delivered. Errors: another process has taken its place.
+    #[doc(hidden)]
+    pub fn hear(&self) -> Result<(), PeerRejected> {
+        let shared = &self.directory.shared;
+        let hear = |process| shared.processes.lock().hear(process, shared.clock.now_us());
+        self.process.map_or(Ok(()), hear)
     }
 
     /// Checks the sender once more, after the view has changed.
@@ -311,6 +394,9 @@ impl AcceptedStream {
 
 impl Drop for AcceptedStream {
     fn drop(&mut self) {
+        if let Some(process) = self.process {
+            self.directory.shared.processes.lock().close(process);
+        }
         let view = &self.directory.shared.view;
         view.send_modify(|view| view.announced.remove(self.number));
     }

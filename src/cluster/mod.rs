@@ -34,6 +34,10 @@
 //! * those in the lists;
 //! * the one in the configuration, which the operator updates when all members move.
 //!
+//! A copy of a whole cluster looks like one whose members have all moved, and must not reach its original. So a node whose
+//! configuration gives new addresses to itself and to all others that it names does not try their stored ones. One new address
+//! would not suffice as a sign: the configured addresses of the others may be older than the stored ones.
+//!
 //! # Removed nodes
 //!
 //! A node that has applied its own removal stops. One that missed it is rejected by the other members when it connects,
@@ -44,6 +48,7 @@
 //!
 //! * An id is never assigned twice. A node whose id was assigned and that is not a member has been removed,
 //!   permanently.
+//! * Streams are accepted from one process of a member at a time (`processes.rs`).
 //! * No two members share a name or a peer URL.
 //! * A member that has lost its data directory is never accepted under its old id: it has forgotten its vote
 //!   and the entries that it acknowledged.
@@ -55,6 +60,7 @@ mod directory;
 mod members;
 mod origin;
 mod plan;
+mod processes;
 mod rivals;
 mod roster;
 mod view;
@@ -73,6 +79,8 @@ pub use members::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Member, Members, MembersErr
 #[doc(hidden)]
 pub use origin::{ClusterOrigin, StatedOrigin};
 pub use plan::{LeaderView, MembershipPlan, plan};
+#[doc(hidden)]
+pub use processes::SIGN_OF_LIFE_INTERVAL;
 #[doc(hidden)]
 pub use rivals::NotStartedClaim;
 pub use roster::Roster;

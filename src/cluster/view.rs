@@ -81,7 +81,9 @@ impl ClusterView {
             _ => None,
         };
         let lists = [self.pending.get(id), self.agreed.get(id), self.learned(id)];
-        for member in lists.into_iter().chain([configured]).flatten() {
+        let listed = lists.into_iter().flatten();
+        let listed = listed.filter(|member| !self.announced.is_withdrawn(member));
+        for member in listed.chain(configured) {
             if let Some(url) = &member.peer
                 && !urls.contains(url)
             {
@@ -89,6 +91,26 @@ impl ClusterView {
             }
         }
         urls
+    }
+
+    /// Returns the other members in a stored list that the configuration places elsewhere, if it does so with this node and with
+    /// every member that it names.
+    pub(super) fn relocated<'a>(&self, stored: &'a Members) -> Vec<&'a Member> {
+        let configured = |member: &Member| self.configured.named(&member.name)?.peer.as_ref();
+        let is_elsewhere = |member: &&Member| {
+            let place = |url: &Endpoint| url.authority();
+            configured(member).map(place) != member.peer.as_ref().map(place)
+        };
+        let named = stored.iter().filter(|member| configured(member).is_some());
+        let (own, others): (Vec<&Member>, Vec<&Member>) =
+            named.partition(|member| member.id == self.node);
+        let has_moved = (own.first())
+            .is_some_and(|own| is_elsewhere(own) && configured(own) == self.peer_url.as_ref());
+        let have_others_moved = others.iter().all(is_elsewhere);
+        match has_moved && have_others_moved {
+            true => others,
+            false => Vec::new(),
+        }
     }
 
     /// Returns the most recent URL of a member, or of this node.

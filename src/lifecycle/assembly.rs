@@ -80,9 +80,13 @@ impl NodeAssembly {
         config: &Config,
         local: &LocalMember,
         is_listed: bool,
-        clock: &Clock,
+        dialer: &Dialer,
     ) -> Directory {
-        let directory = Directory::new(cluster_view(config, local), clock.clone());
+        let (view, process) = (
+            cluster_view(config, local),
+            dialer.rng.fork("process").next_u64(),
+        );
+        let directory = Directory::of_process(view, dialer.clock.clone(), Some(process));
         if is_listed {
             // The configured URL is an initial one. The log, which is not open yet, has the present one.
             directory.set_peer_url(None);

@@ -152,6 +152,7 @@ impl MembershipSync {
         let (host, directory) = (self.host.clone(), self.directory.clone());
         tasks.spawn(follow_members(host.clone(), directory.clone()));
         let clock = self.dialer.clock.clone();
+        tasks.spawn(yield_to_original(host.clone(), directory.clone()));
         tasks.spawn(follow_dismissal(host, directory, clock));
         tasks.spawn(self.gateway.clone().catch_up());
         let alarms = CorruptionAlarms {
@@ -327,7 +328,12 @@ async fn follow_members(host: Node, directory: Directory) {
 /// Copies the members in the node's own log, and its origin, to the directory, before the first peer connects.
 pub fn load_members(host: &Node, directory: &Directory) {
     if let (Ok(agreed), Ok(pending)) = (host.roster(SHARD), host.pending_roster(SHARD)) {
-        update(&agreed.borrow(), &pending.borrow(), directory);
+        let (agreed, pending) = (agreed.borrow(), pending.borrow());
+        directory.compare_stored(&agreed.members);
+        if pending.since > agreed.since {
+            directory.compare_stored(&pending.members);
+        }
+        update(&agreed, &pending, directory);
     }
     directory.set_origin(host.origin(SHARD));
 }
@@ -354,6 +360,15 @@ async fn follow_dismissal(host: Node, directory: Directory, clock: Clock) {
             return host.dismiss(&reason).await;
         }
     }
+}
+
+/// Stops a process whose member already runs. It is no dismissal, which would make a pod discard its data.
+async fn yield_to_original(host: Node, directory: Directory) {
+    let report = directory.found_original().await;
+    host.fail(format!(
+        "{report}. If that one is the member, delete this copy, or make it a cluster of its own with `sisyphus \
+         force-new-cluster`. If this one is, stop the other first"
+    ));
 }
 
 /// Returns this node as the member list should contain it. `None` if its configured addresses are invalid, which the

@@ -373,6 +373,12 @@ impl Node {
         removal::end_service(disk, failure, config.returns, error).await;
     }
 
+    /// Ends the node's service, and leaves its data directory as it is.
+    #[doc(hidden)]
+    pub fn fail(&self, reason: String) {
+        self.inner.failure.report(reason);
+    }
+
     /// Returns the newest cluster version that this node claims to support.
     pub fn supported_version(&self) -> u32 {
         self.inner.config.supported_version

@@ -164,7 +164,7 @@ impl Server {
         let ask =
             |peer: &str, is_linearizable| ask_peer(peers.clone(), peer.to_owned(), is_linearizable);
         let local = enter(&mut config, initial, forces, &disk, &dialer, ask).await?;
-        let directory = NodeAssembly::directory(&config, &local, initial.is_some(), &clock);
+        let directory = NodeAssembly::directory(&config, &local, initial.is_some(), &dialer);
         let transport = PeerTransport::start(&directory, &clock, certificates.peer.clone());
         let traffic = transport.traffic();
         metrics.collect_peers(traffic.clone());

@@ -310,3 +310,27 @@ fn only_a_stranger_that_denies_the_start_of_a_node_is_a_rival() {
     sender.set_agreed(&with_started(3, &[1, 2]));
     assert!(is_admitted(sender.claim_about(old)), "a later addition");
 }
+
+#[test]
+fn a_node_tries_no_stored_url_if_its_configuration_has_moved_all_members() {
+    let tried = |hosts: [&str; 3]| {
+        let stored = members(3);
+        let configured = stored.iter().zip(hosts).map(|(member, host)| Member {
+            peer: Some(url(&format!("{host}:1"))),
+            ..member.clone()
+        });
+        let view = ClusterView {
+            peer_url: Some(url(&format!("{}:1", hosts[0]))),
+            configured: Members::founding(configured),
+            ..view(1, 3)
+        };
+        let directory = Directory::new(view, Clock::system());
+        directory.compare_stored(&stored);
+        directory.set_agreed(&stored);
+        urls(&directory, 2)
+    };
+    assert_eq!(tried(["x1", "x2", "x3"]), ["x2:1"]);
+    // The configured address of the second member may be an old one.
+    assert_eq!(tried(["x1", "x2", "h3"]), ["h2:1", "x2:1"]);
+    assert_eq!(tried(["h1", "x2", "x3"]), ["h2:1", "x2:1"]);
+}

@@ -18,13 +18,20 @@ const LACKS_DATA: &str = "sisyphus-lacks-data";
 /// The metadata that is present if the receiver has never started in the sender's cluster. It is 1 from an initial member.
 const NOT_STARTED: &str = "sisyphus-not-started";
 
-/// Returns the request for a stream of a sender with this origin and this claim.
+/// The metadata with the number that the sender has drawn at its start. Release 0.3 neither sends nor reads it.
+const PROCESS: &str = "sisyphus-process";
+
+/// Returns the request for a stream of a sender with this origin, this claim and this number.
 pub(super) fn request<T>(
     stream: T,
     origin: Option<StatedOrigin>,
     claim: Option<NotStartedClaim>,
+    process: Option<u64>,
 ) -> Request<T> {
     let mut request = Request::new(stream);
+    if let Some(process) = process {
+        request.metadata_mut().insert(PROCESS, process.into());
+    }
     if let Some(NotStartedClaim { is_initial }) = claim {
         (request.metadata_mut()).insert(NOT_STARTED, u32::from(is_initial).into());
     }
@@ -49,6 +56,11 @@ pub(super) fn origin(metadata: &MetadataMap) -> Option<StatedOrigin> {
 pub(super) fn claim(metadata: &MetadataMap) -> Option<NotStartedClaim> {
     let is_initial = metadata.get(NOT_STARTED)? == "1";
     Some(NotStartedClaim { is_initial })
+}
+
+/// Returns the number of the process that opens a stream.
+pub(super) fn process(metadata: &MetadataMap) -> Option<u64> {
+    metadata.get(PROCESS)?.to_str().ok()?.parse().ok()
 }
 
 /// Converts a hello for sending, and signs it if there is a secret.

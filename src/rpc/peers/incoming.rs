@@ -9,7 +9,7 @@ use super::{
     secret::{REMEDY, Signer, hello_text, rejection_text},
 };
 use crate::{
-    cluster::{AcceptedStream, Directory, Hello, NotStartedClaim, PeerRejected, StatedOrigin},
+    cluster::{AcceptedStream, Directory, Hello, PeerRejected},
     env::{
         Inbound,
         task::{select, watch},
@@ -59,16 +59,16 @@ impl PeerService {
     }
 
     /// Delivers the frames of a stream until it ends.
-    async fn receive(
-        &self,
-        mut stream: Streaming<Batch>,
-        security: Security,
-        origin: Option<StatedOrigin>,
-        claim: Option<NotStartedClaim>,
-    ) -> Result<(), StreamEnd> {
+    async fn receive(&self, request: Request<Streaming<Batch>>) -> Result<(), StreamEnd> {
+        let security = request.extensions().get().copied();
+        let security = security.unwrap_or(Security::Plain);
+        let origin = hello::origin(request.metadata());
+        let claim = hello::claim(request.metadata());
+        let process = hello::process(request.metadata());
+        let mut stream = request.into_inner();
         let mut stopping = self.stopping.clone();
         let mut changes = self.directory.watch();
-        let (hello, signer, accepted) = self.accept(&mut stream, security).await?;
+        let (hello, signer, accepted) = self.accept(&mut stream, security, process).await?;
         let admitted = self.directory.admit(hello.from, claim, origin);
         admitted.map_err(|reason| self.refuse(&hello, Code::FailedPrecondition, reason))?;
         let traffic = self.traffic.of(accepted.from());
@@ -88,6 +88,7 @@ impl PeerService {
             let Some(batch) = batch else {
                 return Ok(());
             };
+            (accepted.hear()).map_err(|rejected| reject(&hello, signer, rejected))?;
             for frame in batch.envelopes {
                 traffic.received(frame.len());
                 self.inbound.deliver(accepted.from(), frame);
@@ -100,6 +101,7 @@ impl PeerService {
         &self,
         stream: &mut Streaming<Batch>,
         security: Security,
+        process: Option<u64>,
     ) -> Result<(Hello, Signer<'_>, AcceptedStream), StreamEnd> {
         let first = stream.message().await?;
         let Some(received) = first.and_then(|batch| batch.hello) else {
@@ -113,7 +115,7 @@ impl PeerService {
             Security::Plain => self.authenticate(&hello, &received.mac)?,
             Security::Tls => Signer::default(),
         };
-        match self.directory.accept(hello.clone()) {
+        match self.directory.accept_from(hello.clone(), process) {
             Ok(accepted) => Ok((hello, signer, accepted)),
             Err(rejected) => Err(reject(&hello, signer, rejected)),
         }
@@ -175,14 +177,7 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<Batch>>,
     ) -> Result<Response<DeliverEnd>, Status> {
-        let security = request.extensions().get().copied();
-        let origin = hello::origin(request.metadata());
-        let claim = hello::claim(request.metadata());
-        let stream = request.into_inner();
-        let rejection = match self
-            .receive(stream, security.unwrap_or(Security::Plain), origin, claim)
-            .await
-        {
+        let rejection = match self.receive(request).await {
             Ok(()) => None,
             Err(StreamEnd::Rejected(rejection)) => Some(rejection),
             Err(StreamEnd::Failed(status)) => return Err(status),

@@ -25,6 +25,8 @@
 //! * There are streams to and from the members in the [`Directory`](crate::cluster::Directory) only, which follows the
 //!   replicated member list. A removed member is informed when it connects, because it may have missed its
 //!   removal. Only a message of this protocol informs it, never an error of HTTP or gRPC.
+//! * A batch, empty if need be, leaves for each peer at least every second. It shows that this process still is its member
+//!   (`cluster/processes`).
 //! * Host names are resolved for every connection, because pods return with new addresses. A member with several URLs
 //!   is tried at one after the other, beginning with the one that it has announced.
 //! * A connection without a response to keep-alive pings is closed after twice [`KEEP_ALIVE`].

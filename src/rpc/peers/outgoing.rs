@@ -1,7 +1,7 @@
 //! The sending side: the transport, a task that follows the member list, and a task per peer and lane that
 //! keeps a stream open.
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -17,7 +17,7 @@ use super::{
     url_rotation::UrlRotation,
 };
 use crate::{
-    cluster::{ClusterView, Directory, Hello, StatedOrigin},
+    cluster::{ClusterView, Directory, Hello, SIGN_OF_LIFE_INTERVAL, StatedOrigin},
     env::{
         Clock, Lane, Transport,
         task::{Tasks, select, timeout, watch},
@@ -285,8 +285,15 @@ impl LaneTask {
         *self.queue.lock() = Some(queue);
         tracing::debug!(peer = self.to.0, lane = ?self.lane, endpoint = %url, "connected");
         let mut peer = PeerClient::new(channel);
-        let request = hello::request(batches, origin, directory.claim_about(self.to));
-        let mut stream = pin!(peer.deliver(request));
+        let claim = directory.claim_about(self.to);
+        let request = hello::request(batches, origin, claim, directory.process());
+        let mut stream = pin!(async {
+            select! {
+                biased;
+                ended = peer.deliver(request) => ended,
+                never = self.send_signs_of_life(), if self.lane == Lane::Urgent => match never {},
+            }
+        });
         let ended = match timeout(ACCEPTED_AFTER, stream.as_mut()).await {
             Ok(ended) => ended,
             Err(_) => {
@@ -298,6 +305,16 @@ impl LaneTask {
             Ok(None) => "closed by the peer".to_owned(),
             Ok(Some(rejection)) => self.rejected(&hello, rejection, security),
             Err(status) => printable(status.message()),
+        }
+    }
+
+    /// Shows the peer that this process runs, since two followers send each other nothing else.
+    async fn send_signs_of_life(&self) -> Infallible {
+        loop {
+            self.dialer.clock.sleep(SIGN_OF_LIFE_INTERVAL).await;
+            if let Some(queue) = &*self.queue.lock() {
+                queue.push(Bytes::new());
+            }
         }
     }
 

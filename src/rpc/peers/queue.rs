@@ -18,7 +18,7 @@ use crate::{
     proto::peer::{Batch, Hello},
 };
 
-/// The input of the queue.
+/// The input of the queue. An empty frame is a sign of life: it causes a batch, and is not part of it.
 #[derive(Clone, Debug)]
 pub(super) struct FrameQueue {
     frames: Sender<Bytes>,
@@ -81,12 +81,14 @@ impl Stream for Batches {
             }));
         }
         let mut envelopes = Vec::new();
-        let mut taken = 0;
+        let (mut taken, mut is_due) = (0, false);
         let ended = loop {
             match self.frames.poll_recv(cx) {
                 Poll::Ready(Some(frame)) => {
-                    taken += frame.len();
-                    envelopes.push(frame);
+                    (taken, is_due) = (taken + frame.len(), true);
+                    if !frame.is_empty() {
+                        envelopes.push(frame);
+                    }
                 }
                 Poll::Ready(None) => break true,
                 Poll::Pending => break false,
@@ -96,10 +98,10 @@ impl Stream for Batches {
             }
         };
         self.bytes.fetch_sub(taken, Ordering::Relaxed);
-        match (envelopes.is_empty(), ended) {
-            (true, true) => Poll::Ready(None),
-            (true, false) => Poll::Pending,
-            (false, _) => Poll::Ready(Some(Batch {
+        match (is_due, ended) {
+            (false, true) => Poll::Ready(None),
+            (false, false) => Poll::Pending,
+            (true, _) => Poll::Ready(Some(Batch {
                 hello: None,
                 envelopes,
             })),

@@ -3,18 +3,20 @@
 //! * [`old_state`]: a node never presents an old state as its data.
 //! * [`access`]: access is denied by default.
 //! * [`answers`]: an answer is complete and true.
+//! * [`copies`]: a copy of a data directory loses no write of the original.
 //! * [`events`]: an ordinary event fails no request.
 //! * [`restores`]: restored clusters differ from their originals, and from each other.
 
 mod access;
 mod answers;
+mod copies;
 mod events;
 mod old_state;
 mod rebuild;
 mod restores;
 mod reused_term;
 
-use std::{net::SocketAddr, time::Duration};
+use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde_json::{Value, json};
@@ -67,6 +69,19 @@ async fn eventually(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
         assert!(waited < PATIENCE, "not in time: {what}");
         sleep(Duration::from_millis(30)).await;
     }
+}
+
+fn copy(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    let copied = Command::new("cp").arg("-R").args([from, to]).status();
+    assert!(copied.unwrap().success());
+}
+
+/// Returns the value of the key on a node, after a linearizable read.
+async fn value_at(cluster: &Cluster, at: usize) -> Value {
+    let node = Caller::of(cluster, at).await.ready().await;
+    let read = node.must("kv/range", json!({ "key": b64("key") })).await;
+    read["kvs"][0]["value"].clone()
 }
 
 impl Caller {

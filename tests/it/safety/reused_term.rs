@@ -1,27 +1,12 @@
 //! Raft takes entries of equal index and term for equal. Here a cluster lives through the same term several times.
 
-use std::{fs, path::Path, process::Command};
+use serde_json::json;
 
-use serde_json::{Value, json};
-
-use super::{Caller, b64, eventually, with};
+use super::{Caller, b64, copy, eventually, value_at, with};
 use crate::support::{Cluster, introduced};
 
 /// The number of attempts to end all lives in the same term. An election may take several.
 const ATTEMPTS: usize = 10;
-
-fn copy(from: &Path, to: &Path) {
-    let _ = fs::remove_dir_all(to);
-    let copied = Command::new("cp").arg("-R").args([from, to]).status();
-    assert!(copied.unwrap().success());
-}
-
-/// Returns the value of the key on a node, after a linearizable read.
-async fn value_at(cluster: &Cluster, at: usize) -> Value {
-    let node = Caller::of(cluster, at).await.ready().await;
-    let read = node.must("kv/range", json!({ "key": b64("key") })).await;
-    read["kvs"][0]["value"].clone()
-}
 
 /// Writes the key, kills the nodes once all have applied that, and keeps their directories under the name of the value.
 /// Returns the last term.

@@ -221,6 +221,17 @@ impl Cluster {
         nodes.iter().for_each(|at| self.restart(*at));
     }
 
+    /// Returns a stopped cluster with the same members, of which only these have other addresses.
+    pub fn moved(&self, name: &str, nodes: &[usize]) -> Cluster {
+        let mut other = Cluster::reserve(name, self.nodes.len());
+        for (at, (new, old)) in other.nodes.iter_mut().zip(&self.nodes).enumerate() {
+            if !nodes.contains(&at) {
+                (new.peer, new.client) = (old.peer.clone(), old.client.clone());
+            }
+        }
+        other
+    }
+
     /// Peer address of a node.
     pub fn peer(&self, at: usize) -> &str {
         &self.nodes[at].peer

@@ -95,7 +95,7 @@ impl CommandLine {
         let entry = forked(&dialer, "entry");
         let local = enter(&mut config, initial.as_ref(), false, &disk, &entry, ask).await?;
         Ok(EnteredNode {
-            directory: NodeAssembly::directory(&config, &local, initial.is_some(), &dialer.clock),
+            directory: NodeAssembly::directory(&config, &local, initial.is_some(), &dialer),
             listed_url: initial.map(|initial| initial.client_url),
             config,
             local,

@@ -14,9 +14,8 @@ use sisyphus::{
 /// The interval at which a node repeats its introduction to all peers, as production does by keeping its streams open.
 const INTRODUCTION_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The number of the process that has opened a stream, and the data directory and the origin that it has stated. A late frame
-/// that arrives while a process starts has that one's number, but the data directory of the process before.
-type StreamOpener = (u64, u64, Option<StatedOrigin>);
+/// The number, the data directory and the origin that the sender of a stream has stated.
+type StreamOpener = (Option<u64>, u64, Option<StatedOrigin>);
 
 /// The incoming streams of one process.
 pub(crate) struct AcceptedStreams {
@@ -36,24 +35,33 @@ impl AcceptedStreams {
         }
     }
 
-    /// Checks the sender of a frame, which is process number `process` of `from`.
+    /// Checks the sender of a frame. If `lingers` is set, the stream of its previous process has not been closed, as after a
+    /// loss of power.
     pub fn accept(
         &self,
         from: NodeId,
-        process: u64,
         sender: &Directory,
+        lingers: bool,
     ) -> Result<(), PeerRejected> {
         let mut streams = self.streams.lock();
         let origin = sender.origin().borrow().stated();
-        let opener = (process, sender.watch().borrow().data_dir_id, origin);
+        let opener = (
+            sender.process(),
+            sender.watch().borrow().data_dir_id,
+            origin,
+        );
         if let Some((earlier, stream)) = streams.get(&from)
             && *earlier == opener
             && stream.check().is_ok()
+            && stream.hear().is_ok()
         {
             return Ok(());
         }
         // The sender opens another stream, with its present knowledge.
-        streams.remove(&from);
+        let is_open = |(earlier, _): &(StreamOpener, _)| lingers && earlier.0 != opener.0;
+        if !streams.get(&from).is_some_and(is_open) {
+            streams.remove(&from);
+        }
         let stream = open_stream(sender, self.node, &self.directory)?;
         streams.insert(from, (opener, stream));
         Ok(())
@@ -81,7 +89,7 @@ pub(crate) fn open_stream(
     to: NodeId,
     receiver: &Directory,
 ) -> Result<AcceptedStream, PeerRejected> {
-    let stream = receiver.accept(sender.hello(to))?;
+    let stream = receiver.accept_from(sender.hello(to), sender.process())?;
     let origin = sender.origin().borrow().stated();
     let admitted = receiver.admit(stream.from(), sender.claim_about(to), origin);
     admitted.map_err(|reason| PeerRejected {

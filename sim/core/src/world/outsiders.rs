@@ -1,6 +1,7 @@
 //! Servers that do not belong to the cluster, and call its nodes: the clone of a member, and the nodes of another cluster.
 //!
-//! IDEN: no node accepts their streams. So their frames never reach a replica, and the other oracles need not know them.
+//! IDEN: no node accepts their streams. So their frames never reach a replica, and the other oracles need not know them. A clone
+//! whose configuration places the members elsewhere does not even call them.
 
 use std::{
     sync::{
@@ -19,7 +20,7 @@ use sisyphus::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{World, nemesis::CALM};
+use super::{World, nemesis::CALM, processes::ManagedNode};
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -36,6 +37,9 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval between two looks at that.
 const POLL: Duration = Duration::from_millis(50);
+
+/// The time after its last introduction for which a peer certainly knows that a process runs, in microseconds.
+const HEARD_US: u64 = 500_000;
 
 /// Returns the entry of an outsider in a list of members. Nothing answers at its address for clients.
 fn outside(id: NodeId) -> InitialMember {
@@ -94,6 +98,30 @@ impl World {
         Some(())
     }
 
+    /// Opens a stream from the clone of `node`, whose configuration has `moved` these members. Without a recent sign of the
+    /// original, the receiver could not tell the two apart.
+    fn call_from_clone(
+        &self,
+        sender: &Directory,
+        [node, to]: [NodeId; 2],
+        moved: &[InitialMember],
+    ) {
+        let members = self.agreed_roster().members;
+        let name = members.get(to).map(|member| &member.name);
+        let is_called = (self.peer_url(to)).is_some_and(|url| sender.connects_to(to, &url));
+        if is_called && moved.iter().any(|member| Some(&member.name) == name) {
+            let what =
+                format!("a copy of {node} calls {to}, which its configuration places elsewhere");
+            return self.report(Violation::new("IDEN", what));
+        }
+        let heard_us = |state: &mut ManagedNode| state.introduced_us.get(&node).copied();
+        if is_called
+            && (self.with_node(to, heard_us)).is_some_and(|us| self.now_us() < us + HEARD_US)
+        {
+            self.call_from_outside(sender, to, "a copy of a running member");
+        }
+    }
+
     /// Starts a second process of `node` on a copy of its directory, in the second half of a calm.
     pub(super) fn start_clone(self: &Arc<Self>, index: usize, node: NodeId, copy: Drive) {
         let world = self.clone();
@@ -104,10 +132,21 @@ impl World {
                 return;
             }
             world.tell("clone-started", || format!("a copy of {node} starts"));
-            let description = "a copy of a running member".to_owned();
-            let outsiders = world.outsiders(description, Arc::default());
-            let config = placed(world.config(node), &outside(node));
-            let rng = draw(world.seed.get(), OUTSIDERS, world.plan.salt(index));
+            let mut config = placed(world.config(node), &outside(node));
+            let mut rng = draw(world.seed.get(), OUTSIDERS, world.plan.salt(index));
+            let mut moved = Vec::new();
+            if rng.chance(0.3) && config.members.iter().any(|member| member.id == node) {
+                for member in &mut config.members {
+                    *member = outside(member.id);
+                }
+                moved.clone_from(&config.members);
+            }
+            let caller = Arc::downgrade(&world);
+            let outsiders = LocalPeers::calling(move |sender, to| {
+                if let Some(world) = caller.upgrade() {
+                    world.call_from_clone(sender, [node, to], &moved);
+                }
+            });
             // It may refuse to start.
             let _clone = outsiders.start(config.into(), &copy, rng).await;
             let incarnation = world.incarnation(node);

@@ -16,7 +16,7 @@ use sisyphus::{
 };
 
 use super::World;
-use crate::server::AcceptedStreams;
+use crate::{plan::Deployment, server::AcceptedStreams};
 
 /// The outgoing side of one process.
 pub(super) struct PeerSender {
@@ -39,6 +39,12 @@ impl World {
     /// Returns the URL of the latest process of `node` for peers, or `None` if it has never started.
     pub(super) fn peer_url(&self, node: NodeId) -> Option<Endpoint> {
         self.nodes.lock().get(&node)?.peer_url.clone()
+    }
+
+    /// Returns true if the streams of processes that have ended stay open, which delays their successors.
+    fn do_streams_linger(&self) -> bool {
+        let may_linger = self.plan.buggify && self.plan.deployment == Deployment::Listed;
+        may_linger && !self.is_healed() && !self.is_calm()
     }
 }
 
@@ -69,10 +75,16 @@ impl Inbound for PeerReceiver {
         let Some(sender) = sender else {
             return;
         };
-        match self.streams.accept(from, world.incarnation(from), &sender) {
+        match self
+            .streams
+            .accept(from, &sender, world.do_streams_linger())
+        {
             Ok(()) => {
                 sender.accepted_by(self.node);
-                if !frame.is_empty() && !world.is_shard_cut([from, self.node], &frame) {
+                if frame.is_empty() {
+                    let now_us = world.now_us();
+                    world.with_node(self.node, |state| state.introduced_us.insert(from, now_us));
+                } else if !world.is_shard_cut([from, self.node], &frame) {
                     self.server.deliver(from, frame);
                 }
             }

@@ -2,7 +2,7 @@
 //!
 //! A crash is always a kill followed by a start, because madsim's restart alone does not reset a node.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use madsim::task::NodeId as SimNode;
 use serde_json::json;
@@ -57,6 +57,8 @@ pub(super) struct ManagedNode {
     pub directory: Option<Directory>,
     /// The URL of the latest process for peers.
     pub peer_url: Option<Endpoint>,
+    /// The time at which that process has last accepted the introduction of each peer, in microseconds.
+    pub introduced_us: BTreeMap<NodeId, u64>,
 }
 
 /// A change of a node's data under valid checksums.
@@ -94,6 +96,7 @@ impl ManagedNode {
             peer_service: None,
             directory: None,
             peer_url: None,
+            introduced_us: BTreeMap::new(),
         }
     }
 

@@ -216,7 +216,10 @@ impl Process {
             return Ok(None);
         }
         let AssembledNode { host, tasks, .. } = &mut assembled;
-        world.with_node(node, |state| state.server = Some(host.clone()));
+        world.with_node(node, |state| {
+            state.server = Some(host.clone());
+            state.introduced_us.clear();
+        });
         let receiver = PeerReceiver {
             world: Arc::downgrade(world),
             node,

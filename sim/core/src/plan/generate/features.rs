@@ -3,10 +3,9 @@
 use std::sync::OnceLock;
 
 /// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
-const OFF: [(&str, Feature); 7] = [
+const OFF: [(&str, Feature); 6] = [
     ("lost-files", Feature::LostFiles),
     ("reused-terms", Feature::ReusedTerms),
-    ("clones", Feature::Clones),
     ("foreign-clusters", Feature::ForeignClusters),
     ("wrong-values", Feature::WrongValues),
     ("shard-links", Feature::ShardLinks),
@@ -86,7 +85,7 @@ pub enum Feature {
 
 impl Feature {
     /// The other features with their names.
-    const ON: [(&'static str, Feature); 23] = [
+    const ON: [(&'static str, Feature); 24] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -109,6 +108,7 @@ impl Feature {
         ("finales", Feature::Finales),
         ("idle-hours", Feature::IdleHours),
         ("needed-damage", Feature::NeededDamage),
+        ("clones", Feature::Clones),
         ("rollbacks", Feature::Rollbacks),
     ];
 

@@ -55,6 +55,11 @@ impl World {
         self.end_faults();
     }
 
+    /// Returns true during a calm.
+    pub(in crate::world) fn is_calm(&self) -> bool {
+        self.now_us() < self.nemesis.state.lock().calm_until_us
+    }
+
     /// Lets faults begin again.
     pub(in crate::world) fn end_calm(&self) {
         self.nemesis.state.lock().calm_until_us = 0;

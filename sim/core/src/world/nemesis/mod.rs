@@ -250,10 +250,9 @@ impl World {
             self.resolve(target, self.shard_of(index), subject)
         });
         {
+            let is_withheld = self.is_calm() && !matches!(fault.what, FaultKind::Kubectl { .. });
             let mut state = self.nemesis.state.lock();
-            let is_step = matches!(fault.what, FaultKind::Kubectl { .. });
-            let is_calm = state.is_healed || self.now_us() < state.calm_until_us && !is_step;
-            if is_calm || (target.is_some() && nodes.is_empty()) {
+            if state.is_healed || is_withheld || (target.is_some() && nodes.is_empty()) {
                 return;
             }
             let active = ActiveFault {
