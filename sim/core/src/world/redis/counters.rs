@@ -23,9 +23,9 @@ const COUNTERS: u64 = 2;
 /// Two keys of different slots whose sum is 0.
 const ACCOUNTS: [&str; 2] = ["%credit", "%debit"];
 
-/// A script that increments a key which it has not declared.
-const INCREMENT: &str =
-    "local n = (redis.call('get', ARGV[1]) or 0) + 1 redis.call('set', ARGV[1], n) return n";
+/// A script that increments a key which it has not declared, and reads its own write.
+const INCREMENT: &str = "redis.call('set', ARGV[1], (redis.call('get', ARGV[1]) or 0) + 1) \
+    return tonumber(redis.call('get', ARGV[1]))";
 
 /// The commands of one connection on a counter.
 struct CounterUse {
