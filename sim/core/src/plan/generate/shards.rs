@@ -1,11 +1,11 @@
 //! The generation of shards: the split, the operators who change the placement, and the groups that faults aim at.
 
-use sisyphus::{rng::Rng, types::NodeId};
+use sisyphus::{config::HistoryLimit, rng::Rng, types::NodeId};
 
 use super::Feature;
 use crate::{
     draw::log_uniform,
-    plan::{Fault, FaultKind, FaultTarget, NodeEvent, Plan, Trigger, Until},
+    plan::{Deployment, Fault, FaultKind, FaultTarget, NodeEvent, Plan, Trigger, Until, Workload},
 };
 
 /// The share of runs with shards.
@@ -16,6 +16,12 @@ const EARLY_SPLIT: f64 = 0.6;
 
 /// The share of the faults of such a run that aim at a data shard.
 const AT_DATA_SHARD: f64 = 0.6;
+
+/// The share of runs with a node that lags in the system group for long, among those that can have it.
+const LONG_LAG: f64 = 0.3;
+
+/// The length of that lag in milliseconds: several compactions of the history.
+const LONG_LAG_MS: u64 = 4_000;
 
 /// The time for which a split waits for the copies of a node that is gone, in milliseconds. Members do not change meanwhile.
 const SPLIT_PATIENCE_MS: u64 = 30_000;
@@ -71,6 +77,7 @@ pub(super) fn add_operators(plan: &mut Plan, mut rng: Rng) {
     generator.placement();
     if !is_calm {
         generator.shard_cuts();
+        generator.long_lag();
     }
 }
 
@@ -134,6 +141,48 @@ impl OperatorGenerator<'_> {
             let until = self.until();
             self.add(when, what, until);
         }
+    }
+
+    /// Cuts a node off from the system group, while its data shards compact the revisions that it still takes for the latest.
+    /// Clients mostly read old states, because after a write through that node it would wait for the system group.
+    fn long_lag(&mut self) {
+        let (plan, rng) = (&mut *self.plan, &mut self.rng);
+        let is_plain = plan.deployment == Deployment::Listed && plan.api.roles.is_empty();
+        if !rng.chance(LONG_LAG) || !is_plain || plan.nodes < 3 || self.split_ms > 0 {
+            return;
+        }
+        let share = *rng.pick(&[0.0, 0.2]);
+        let is_split = |fault: &Fault| matches!(fault.what, FaultKind::Split { .. });
+        (plan.faults).retain(|fault| is_split(fault) || rng.chance(share));
+        plan.history = Some(HistoryLimit::Duration { ms: 50 });
+        plan.small_bounds = Feature::SmallBounds.is_enabled();
+        plan.small_engine = Feature::SmallEngine.is_enabled();
+        (plan.limits.memtable_bytes, plan.limits.level0_tables_max) = (1 << 10, 2);
+        let gets = log_uniform(rng, 8, 40);
+        plan.workload = Workload {
+            clients: 4,
+            operations: 200,
+            think_ms_max: 150,
+            keys: rng.between(2, 4),
+            value_bytes_max: 1 << 10,
+            puts: 1,
+            gets,
+            scans: gets / 2,
+            stale_percent: 80,
+            readers_percent: 0,
+            deletes: 0,
+            swaps: 0,
+            appends: 0,
+            rotations: 0,
+            transfers: 0,
+            bundles: 0,
+            ..plan.workload.clone()
+        };
+        let ms = rng.between(2_500, 3_500);
+        plan.safety_ms = plan.safety_ms.max(ms + LONG_LAG_MS);
+        let what = FaultKind::ShardCut { who: self.node() };
+        let until = Until::After { ms: LONG_LAG_MS };
+        self.plan.add_fault(Trigger::At { ms }, what, until);
     }
 
     /// Adds the loss of the frames of one group: at a time, or between a commit and its reply.
