@@ -68,7 +68,8 @@ impl RollCall {
                 let tick = self.ticks;
                 if let Some(report) = self.reports.get_mut(&message.from) {
                     (report.last, report.tick) = (report.last.min(last), tick);
-                } else if self.is_waiting() && self.reports.len() < super::MEMBERS_MAX {
+                } else if tick < self.patience && self.reports.len() < super::MEMBERS_MAX {
+                    // The answer may have overtaken the report, and ended the wait.
                     self.reports.insert(message.from, LogReport { last, tick });
                 }
                 false
@@ -98,8 +99,7 @@ impl SharedState {
         self.ask_voters();
     }
 
-    /// Advances the roll call by one tick. The wait ends here and not with the last answer, so that a report which the
-    /// answer has overtaken still counts.
+    /// Advances the roll call by one tick. The wait ends here and not with the last answer, whose term is then known.
     pub fn tick_roll_call(&mut self) {
         let (call, last) = (&mut self.roll_call, self.log.last());
         call.ticks += 1;

@@ -25,20 +25,39 @@ fn rolled_back() -> Group {
     group
 }
 
+/// Returns true for the messages by which the first replica would be elected.
+fn is_campaign_of_holder(message: &Message) -> bool {
+    let is_request = matches!(message.body, Body::PreVote { last } if message.term > last.term);
+    message.from == NodeId(1) && is_request
+}
+
 #[test]
 fn no_replica_is_elected_past_one_that_answers_with_a_more_recent_log() {
     let mut group = rolled_back();
     // The holder of the entry answers, but is slow to campaign.
-    group.lose = |message| {
-        let is_request = matches!(message.body, Body::PreVote { last } if message.term > last.term);
-        message.from == NodeId(1) && is_request
-    };
+    group.lose = is_campaign_of_holder;
     group.tick(LONG);
     assert_eq!(group.leader(), None);
     group.lose = |_| false;
     group.tick(LONG);
     assert_eq!(group.leader(), Some(1));
     assert_eq!(group.entries(2), group.entries(1));
+}
+
+#[test]
+fn a_report_that_its_answer_has_overtaken_counts() {
+    let mut group = rolled_back();
+    group.lose =
+        |message| message.from == NodeId(1) && matches!(message.body, Body::PreVote { .. });
+    group.tick(2);
+    let is_report = |message: &&Message| matches!(message.body, Body::PreVote { last } if last.term == message.term);
+    let late = Vec::from_iter(group.sent.iter().filter(is_report).cloned());
+    for report in late {
+        group.raft(report.to.0).step(report, 0);
+    }
+    group.lose = is_campaign_of_holder;
+    group.tick(LONG);
+    assert_eq!(group.leader(), None);
 }
 
 #[test]
