@@ -31,7 +31,8 @@ async fn the_log_says_which_followers_a_slow_write_waited_for() {
     let leader = cluster.leader().await;
     let followers: Vec<usize> = cluster.running();
     let followers: Vec<usize> = followers.into_iter().filter(|at| *at != leader).collect();
-    let mut client = cluster.client(leader);
+    // A client that knows the followers may ask one of them first, and wait there for most of the pause.
+    let mut client = cluster.client_of(leader);
     client
         .put("warm".into(), vec![1].into())
         .await
