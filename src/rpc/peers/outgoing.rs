@@ -313,7 +313,7 @@ impl LaneTask {
         loop {
             self.dialer.clock.sleep(SIGN_OF_LIFE_INTERVAL).await;
             if let Some(queue) = &*self.queue.lock() {
-                queue.push(Bytes::new());
+                queue.show_life();
             }
         }
     }

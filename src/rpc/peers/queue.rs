@@ -18,10 +18,11 @@ use crate::{
     proto::peer::{Batch, Hello},
 };
 
-/// The input of the queue. An empty frame is a sign of life: it causes a batch, and is not part of it.
+/// The input of the queue.
 #[derive(Clone, Debug)]
 pub(super) struct FrameQueue {
-    frames: Sender<Bytes>,
+    /// `None` is a sign of life.
+    frames: Sender<Option<Bytes>>,
     bytes: Arc<AtomicUsize>,
     bytes_max: usize,
 }
@@ -30,7 +31,7 @@ pub(super) struct FrameQueue {
 #[derive(Debug)]
 pub(super) struct Batches {
     hello: Option<Hello>,
-    frames: Receiver<Bytes>,
+    frames: Receiver<Option<Bytes>>,
     bytes: Arc<AtomicUsize>,
 }
 
@@ -61,11 +62,17 @@ impl FrameQueue {
         let before = self.bytes.fetch_add(length, Ordering::Relaxed);
         // A frame that exceeds the queue goes alone. Otherwise its sender would repeat it for ever.
         let fits = before == 0 || before.saturating_add(length) <= self.bytes_max;
-        let queued = fits && self.frames.try_send(frame).is_ok();
+        let queued = fits && self.frames.try_send(Some(frame)).is_ok();
         if !queued {
             self.bytes.fetch_sub(length, Ordering::Relaxed);
         }
         queued
+    }
+
+    /// Causes a batch, even if no frame is queued.
+    pub(super) fn show_life(&self) {
+        // A full queue has batches to send.
+        let _ = self.frames.try_send(None);
     }
 }
 
@@ -85,10 +92,9 @@ impl Stream for Batches {
         let ended = loop {
             match self.frames.poll_recv(cx) {
                 Poll::Ready(Some(frame)) => {
-                    (taken, is_due) = (taken + frame.len(), true);
-                    if !frame.is_empty() {
-                        envelopes.push(frame);
-                    }
+                    is_due = true;
+                    taken += frame.as_ref().map_or(0, Bytes::len);
+                    envelopes.extend(frame);
                 }
                 Poll::Ready(None) => break true,
                 Poll::Pending => break false,

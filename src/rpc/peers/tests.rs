@@ -407,3 +407,12 @@ async fn queues_and_batches_are_bounded() {
     }
     assert_eq!(taken, limits.frames);
 }
+
+#[tokio::test]
+async fn a_sign_of_life_is_an_empty_batch() {
+    let hello = hello::encode(&view(1, &[]).hello(NodeId(2)), Default::default());
+    let (sender, mut batches) = queue(hello, queue_limits(Lane::Urgent));
+    assert!(batches.next().await.unwrap().hello.is_some());
+    sender.show_life();
+    assert_eq!(batches.next().await, Some(Default::default()));
+}
