@@ -85,7 +85,9 @@ impl World {
     fn call_from_outside(&self, sender: &Directory, to: NodeId, description: &str) -> Option<()> {
         self.peer_url(to)
             .filter(|url| sender.connects_to(to, url))?;
-        self.server(to).filter(|_| self.progress(to).applied > 0)?;
+        // A removed node may never have learned the directories of the others.
+        let is_member = self.is_present(to) && self.progress(to).applied > 0;
+        self.server(to).filter(|_| is_member)?;
         let receiver = self.with_node(to, |state| state.directory.clone())?;
         match open_stream(sender, to, &receiver) {
             Ok(stream) => {
