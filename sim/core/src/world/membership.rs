@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 use sisyphus::{
-    cluster::{AdminCommand, Roster},
+    cluster::{AdminCommand, Member, Roster},
     gateway::SHARD,
     node::RequestError,
     raft::Aim,
@@ -205,10 +205,12 @@ impl World {
         let roster = server.roster(SHARD).map(|roster| roster.borrow().clone());
         let members = roster.map_or_else(|_| Default::default(), |roster| roster.members);
         let present = self.node_ids();
-        // It learns the addresses of members that have moved at the client port of another one.
-        let has_moves = present.iter().any(|other| self.has_moved(*other));
+        // It learns of members that have moved or left at the client port of another one.
+        let has_left = |member: &Member| member.id != node && !present.contains(&member.id);
+        let is_outdated =
+            present.iter().any(|other| self.has_moved(*other)) || members.iter().any(has_left);
         let mut known = present.iter().filter_map(|other| members.get(*other));
-        let knows_member = known.any(|member| member.client.is_some() || !has_moves);
+        let knows_member = known.any(|member| member.client.is_some() || !is_outdated);
         server.status().failure.is_none() && knows_member
     }
 
