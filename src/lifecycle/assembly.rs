@@ -82,10 +82,8 @@ impl NodeAssembly {
         is_listed: bool,
         dialer: &Dialer,
     ) -> Directory {
-        let (view, process) = (
-            cluster_view(config, local),
-            dialer.rng.fork("process").next_u64(),
-        );
+        let view = cluster_view(config, local);
+        let process = dialer.rng.fork("process").next_u64();
         let directory = Directory::of_process(view, dialer.clock.clone(), Some(process));
         if is_listed {
             // The configured URL is an initial one. The log, which is not open yet, has the present one.

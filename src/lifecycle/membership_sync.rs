@@ -328,7 +328,8 @@ async fn follow_members(host: Node, directory: Directory) {
 /// Copies the members in the node's own log, and its origin, to the directory, before the first peer connects.
 pub fn load_members(host: &Node, directory: &Directory) {
     if let (Ok(agreed), Ok(pending)) = (host.roster(SHARD), host.pending_roster(SHARD)) {
-        let (agreed, pending) = (agreed.borrow(), pending.borrow());
+        let agreed = agreed.borrow();
+        let pending = pending.borrow();
         directory.compare_stored(&agreed.members);
         if pending.since > agreed.since {
             directory.compare_stored(&pending.members);

@@ -373,7 +373,9 @@ impl Raft {
             out,
             ..
         } = &self.shared;
-        let (status, role, reads) = (self.brief(), &self.role, &out.reads);
+        let status = self.brief();
+        let role = &self.role;
+        let reads = &out.reads;
         format!(
             "Raft {{ status: {status:?}, role: {role:?}, elapsed: {elapsed}, \
              promised_until_us: {promised_until_us}, reads: {reads:?} }}"

@@ -101,7 +101,8 @@ impl SharedState {
 
     /// Advances the roll call by one tick. The wait ends here and not with the last answer, whose term is then known.
     pub fn tick_roll_call(&mut self) {
-        let (call, last) = (&mut self.roll_call, self.log.last());
+        let call = &mut self.roll_call;
+        let last = self.log.last();
         call.ticks += 1;
         call.reports.retain(|_, report| report.last > last);
         let is_late = call.ticks >= call.patience;
@@ -119,7 +120,8 @@ impl SharedState {
 
     /// Asks the voters that have not answered, and those whose logs are ahead.
     fn ask_voters(&mut self) {
-        let (call, last) = (&self.roll_call, self.log.last());
+        let call = &self.roll_call;
+        let last = self.log.last();
         let asked = call.unanswered.iter().flatten().chain(call.reports.keys());
         for to in BTreeSet::from_iter(asked.copied()) {
             self.send_in(self.term + 1, to, Body::PreVote { last });

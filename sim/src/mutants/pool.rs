@@ -81,7 +81,8 @@ mod tests {
 
     /// Returns the seeds after which each of the mutants a to h is found, and the number of runs.
     fn hunt(fails: fn(&[String], u64) -> bool) -> (BTreeMap<String, Option<u64>>, u64) {
-        let (results, runs) = (RefCell::new(BTreeMap::new()), Cell::new(0));
+        let results = RefCell::new(BTreeMap::new());
+        let runs = Cell::new(0);
         let run = |pool: &[String], mut seeds: Range<u64>| {
             let seed = seeds.find(|seed| {
                 runs.set(runs.get() + 1);

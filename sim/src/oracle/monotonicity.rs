@@ -102,7 +102,8 @@ impl Monotonicity {
     pub fn log_marked(&mut self, node: NodeId, shard: ShardId, is_marked: bool) -> OracleResult {
         let replica = self.replicas.entry((shard, node)).or_default();
         let was_marked = std::mem::replace(&mut replica.is_marked, is_marked);
-        let (last, applied) = (replica.log.last(), replica.applied);
+        let last = replica.log.last();
+        let applied = replica.applied;
         let is_excused =
             self.emptied.contains(&node) || !was_marked && self.damaged.contains(&node);
         if is_marked || is_excused || last >= applied {

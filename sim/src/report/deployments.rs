@@ -79,7 +79,8 @@ fn step(step: &SetStep) -> String {
 
 fn api_outage(outage: ApiOutage) -> String {
     let whom = outage.ordinal.map(|ordinal| format!(" for pod {ordinal}"));
-    let (whom, ms) = (whom.unwrap_or_default(), outage.length_ms);
+    let whom = whom.unwrap_or_default();
+    let ms = outage.length_ms;
     let how = if outage.hangs { "hangs" } else { "fails" };
     format!("the Kubernetes API {how}{whom} for {ms} ms")
 }

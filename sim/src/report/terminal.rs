@@ -103,8 +103,10 @@ fn last_events(lines: &[String]) -> Vec<String> {
     };
     let describe = |event: TraceEvent| {
         let group = event.number("shard").map(|shard| format!(" in s{shard}"));
-        let (ms, group) = (event.us as f64 / 1e3, group.unwrap_or_default());
-        let (source, name) = (event.source, &event.name);
+        let ms = event.us as f64 / 1e3;
+        let group = group.unwrap_or_default();
+        let source = event.source;
+        let name = &event.name;
         format!("{ms:.3} ms  {source}{group}, {name}: {}", event.text())
     };
     let mut shown = Vec::from_iter(events.filter(is_shown).take(LAST_EVENTS).map(describe));

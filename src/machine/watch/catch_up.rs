@@ -240,7 +240,8 @@ impl Reader {
         }
         let mut view = self.steady().await;
         view.revision = view.revision.min(self.resolved());
-        let (readable, last) = (view.compacted..=view.revision, view.revision);
+        let readable = view.compacted..=view.revision;
+        let last = view.revision;
         versions.retain(|((at, _), _)| readable.contains(at));
         segments.retain(|it| readable.contains(&it.from) && it.through <= last);
         let view = self.gather(view, &KeyRange::all(), last).await;

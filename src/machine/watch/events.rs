@@ -374,7 +374,8 @@ mod tests {
 
     #[test]
     fn a_gap_begins_behind_merged_revisions_without_changes() {
-        let (recent, inbox) = (RecentEvents::new(1 << 20), Arc::default());
+        let recent = RecentEvents::new(1 << 20);
+        let inbox = Arc::default();
         recent.reset(5);
         let _watch = (recent.dispatcher).subscribe(&KeyRange::all(), Arc::clone(&inbox), 1);
         recent.merge([recent.share(1, 5)].iter(), 5, 9);

@@ -106,7 +106,9 @@ fn a_replica_does_not_vote_in_a_term_that_had_begun_before_its_start() {
     group.tick(1);
     assert_eq!(group.status(2).term, 1);
     for (term, vote) in [(1, None), (2, Some(NodeId(3)))] {
-        let (from, to, transfer) = (NodeId(3), NodeId(2), true);
+        let from = NodeId(3);
+        let to = NodeId(2);
+        let transfer = true;
         let last = LogPosition { term: 1, index: 1 };
         let body = Body::Vote { last, transfer };
         group.raft(2).step(

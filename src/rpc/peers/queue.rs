@@ -88,7 +88,8 @@ impl Stream for Batches {
             }));
         }
         let mut envelopes = Vec::new();
-        let (mut taken, mut is_due) = (0, false);
+        let mut taken = 0;
+        let mut is_due = false;
         let ended = loop {
             match self.frames.poll_recv(cx) {
                 Poll::Ready(Some(frame)) => {

@@ -122,12 +122,15 @@ impl RestoredMember {
         rng: &mut Rng,
         steps: &StepLog,
     ) -> Result<(), String> {
-        let (name, drive) = (&self.name, &self.bench.drive);
+        let name = &self.name;
+        let drive = &self.bench.drive;
         let other = Bytes::from("a snapshot");
         let files = PATHS.into_iter().zip(&self.files);
         write_files(drive, files.chain([(OTHER_FILE, &other)])).await;
         for attempt in attempts {
-            let (line, bench, known) = (self.line.clone(), self.bench.clone(), known.to_vec());
+            let line = self.line.clone();
+            let bench = self.bench.clone();
+            let known = known.to_vec();
             let rng = Rng::new(rng.next_u64());
             let start = async move {
                 let started = LocalPeers::isolated().start(line, &bench.drive, rng).await;
@@ -151,7 +154,8 @@ impl RestoredMember {
 
     /// Checks that the adoption has removed its own files and those of the restore, and no others.
     async fn check_leftovers(&self) -> Result<(), String> {
-        let (name, files) = (&self.name, files_of(&self.bench.drive).await);
+        let name = &self.name;
+        let files = files_of(&self.bench.drive).await;
         let is_leftover = |path: &&String| path.starts_with("member") || *path == "ADOPTING";
         match files.keys().find(is_leftover) {
             Some(path) => Err(format!("after the adoption, {name} still has {path}")),

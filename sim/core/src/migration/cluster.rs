@@ -114,7 +114,8 @@ async fn read_keys(
                 }
             };
             if insist(node, read).await?.page.kvs.is_empty() {
-                let (node, key) = (node.host.id(), key.escape_ascii());
+                let node = node.host.id();
+                let key = key.escape_ascii();
                 return Err(format!("{node} lacks the acknowledged {key}"));
             }
         }

@@ -204,10 +204,8 @@ async fn list_store(disk: Arc<dyn Disk>) -> Result<String, StoreError> {
     let mut options = StoreOptions::default();
     options.engine.memtable_bytes = 64 << 10;
     let store = Store::open(disk, "", options).await?;
-    let (mut all, mut lines) = (
-        store.range((Bound::Unbounded, Bound::Unbounded)),
-        String::new(),
-    );
+    let mut all = store.range((Bound::Unbounded, Bound::Unbounded));
+    let mut lines = String::new();
     while let Some((key, found)) = all.next().await? {
         lines += &format!("{} {}\n", key.escape_ascii(), found.value.escape_ascii());
     }

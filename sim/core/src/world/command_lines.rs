@@ -111,14 +111,16 @@ impl World {
             return line;
         }
         if self.has_etcd_flags() {
-            let (own, peer) = (config.member(), self.listening_url(node).authority());
+            let own = config.member();
+            let peer = self.listening_url(node).authority();
             let flags = MemberFlags {
                 is_faulty: rng.chance(0.5),
                 ..MemberFlags::alone(&own.name, peer, own.client)
             };
             return self.completed(flags.command_line(), self.limits(node));
         }
-        let (own, removed) = (config.node, self.agreed_roster().members);
+        let own = config.node;
+        let removed = self.agreed_roster().members;
         (config.members).retain(|member| member.id == own || !removed.was_removed(member.id));
         line
     }

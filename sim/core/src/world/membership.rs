@@ -232,7 +232,8 @@ impl World {
     /// Requests a new member. Returns its id, or `None` if the run has no machine for that id.
     pub(super) async fn create_member(&self, order: &AdminCommand, name: &str) -> Option<NodeId> {
         self.insist_on(order).await;
-        let (url, members) = (peer_url(name), self.agreed_roster().members);
+        let url = peer_url(name);
+        let members = self.agreed_roster().members;
         let new = members.iter().find(|it| it.peer.as_ref() == Some(&url))?.id;
         if !self.drives.contains_key(&new) {
             let what =

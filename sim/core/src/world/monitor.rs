@@ -179,7 +179,8 @@ pub(super) fn disk_hook(world: Weak<World>, machine: NodeId) -> Hook {
         let Some(world) = world.upgrade() else {
             return;
         };
-        let (now, node) = (world.now_us(), world.occupant(machine));
+        let now = world.now_us();
+        let node = world.occupant(machine);
         let triggered = world.monitor.lock().disk_event(now, node, event, path);
         for fault in triggered {
             world.inject(fault, Some(node));

@@ -54,7 +54,9 @@ impl ProcessObserver {
 
     /// Compares the derived memory of a replica with its state, and in a task of its node the caches with its engines.
     fn check_derived(&self, world: &Arc<World>, shard: ShardId, machine: &Machine) {
-        let (node, applied, reader) = (self.node, machine.applied(), machine.reader());
+        let node = self.node;
+        let applied = machine.applied();
+        let reader = machine.reader();
         let outdated = move |part: &str| {
             let what = format!("after {applied} of {shard}, {node} has outdated {part} in memory");
             Err(Violation::new("AUD", what))

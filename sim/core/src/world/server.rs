@@ -122,8 +122,10 @@ impl Process {
     }
 
     async fn run(mut self) {
-        let (world, node) = (self.world.clone(), self.node);
-        let (line, drive) = (world.next_command_line(node), world.drive(node));
+        let world = self.world.clone();
+        let node = self.node;
+        let line = world.next_command_line(node);
+        let drive = world.drive(node);
         let peer_url = world.listening_url(node);
         // On an empty disk it would join again. The operator who removed it does not want that.
         if !world.is_present(node) && matches!(look(drive.boot().as_ref()).await, Ok(None)) {
@@ -161,9 +163,11 @@ impl Process {
 
     /// Serves until a failure or the signal to stop.
     async fn serve(self, entered: EnteredNode) {
-        let (world, node) = (&self.world, self.node);
+        let world = &self.world;
+        let node = self.node;
         let data_dir_id = entered.local.data_dir_id;
-        let (config, directory) = (entered.config.clone(), entered.directory.clone());
+        let config = entered.config.clone();
+        let directory = entered.directory.clone();
         let assembled = match Box::pin(self.assemble(entered)).await {
             Ok(Some(assembled)) => assembled,
             Ok(None) => return,
@@ -197,7 +201,9 @@ impl Process {
 
     /// Starts the node, and connects it to its peers. Returns `None` if a fault has ended the process during the last step.
     async fn assemble(&self, entered: EnteredNode) -> Result<Option<AssembledNode>, StartError> {
-        let (world, node, clock) = (&self.world, self.node, &self.clock);
+        let world = &self.world;
+        let node = self.node;
+        let clock = &self.clock;
         let directory = entered.directory.clone();
         let transport = Arc::new(PeerSender {
             world: Arc::downgrade(world),
@@ -251,7 +257,8 @@ impl Process {
         directory: Directory,
         stopping: watch::Receiver<bool>,
     ) -> Tasks {
-        let (world, node) = (&self.world, self.node);
+        let world = &self.world;
+        let node = self.node;
         let auth = self.authenticator(config, gateway).await;
         let redis = (world.plan.has_redis())
             .then(|| RedisFrontEnd::new(gateway, auth.clone(), &self.clock, &self.rng));

@@ -146,7 +146,8 @@ impl OperatorGenerator<'_> {
     /// Cuts a node off from the system group, while its data shards compact the revisions that it still takes for the latest.
     /// Clients mostly read old states, because after a write through that node it would wait for the system group.
     fn long_lag(&mut self) {
-        let (plan, rng) = (&mut *self.plan, &mut self.rng);
+        let plan = &mut *self.plan;
+        let rng = &mut self.rng;
         let is_plain = plan.deployment == Deployment::Listed && plan.api.roles.is_empty();
         if !rng.chance(LONG_LAG) || !is_plain || plan.nodes < 3 || self.split_ms > 0 {
             return;

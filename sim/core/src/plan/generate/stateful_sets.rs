@@ -194,7 +194,8 @@ impl SetGenerator<'_> {
     }
 
     fn change_secrets(&mut self) {
-        let (rng, secret) = (&mut *self.rng, self.secret);
+        let rng = &mut *self.rng;
+        let secret = self.secret;
         let mut names = vec![
             *rng.pick(&SECRETS),
             *rng.pick(&[secret, secret, GENERATED_SECRET]),

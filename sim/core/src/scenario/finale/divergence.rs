@@ -45,7 +45,8 @@ impl World {
         self.switch_off(nodes);
         for (place, (node, raft)) in nodes.iter().zip(statuses).enumerate() {
             let skew_ms = (place / (nodes.len() / 2)) as u64;
-            let (drive, limits) = (self.drive(*node), self.limits(*node));
+            let drive = self.drive(*node);
+            let limits = self.limits(*node);
             if let Some(raft) = raft.filter(|_| skew_ms > 0) {
                 let tail = committed_tail(drive, &limits, raft, |_, _| true).await;
                 as_process(falsify(drive.boot(), limits, tail, skew_ms)).await;

@@ -66,7 +66,8 @@ impl World {
         }
         match nodes.len() {
             1 => {
-                let (line, drive) = (self.command_line(first), self.drive(first).clone());
+                let line = self.command_line(first);
+                let drive = self.drive(first).clone();
                 let rng = draw(self.plan.seed, STARTS, 0);
                 let cause = "the only copy of an acknowledged entry is damaged";
                 expect_refusal(line, drive, rng, cause)
@@ -148,7 +149,8 @@ impl World {
             true => block..block + BLOCK_BYTES,
             false => offset..offset + 1,
         };
-        let (start, end) = (damaged.start, damaged.end);
+        let start = damaged.start;
+        let end = damaged.end;
         self.tell("finale", || {
             format!("{node} loses bytes {start} to {end} of {path}")
         });
@@ -168,7 +170,8 @@ impl World {
         bench.drive.load(self.drive(node));
         for attempt in 0..=cut_starts {
             bench.arm((attempt < cut_starts).then(|| DiskCut::draw(&mut rng, START_EVENTS)));
-            let (line, drive) = (self.command_line(node), bench.drive.clone());
+            let line = self.command_line(node);
+            let drive = bench.drive.clone();
             let rng = Rng::new(rng.next_u64());
             let has_noticed = bench.execute(async move {
                 let started = LocalPeers::isolated().start(line, &drive, rng).await;

@@ -335,7 +335,8 @@ async fn all_keys(reader: &Reader, revision: Revision) -> Result<Vec<KeyValue>, 
 }
 
 async fn all_events(reader: &Reader) -> Result<Vec<ChangeEvent>, String> {
-    let (mut events, mut read) = (Vec::new(), reader.compacted());
+    let mut events = Vec::new();
+    let mut read = reader.compacted();
     while read < reader.revision() {
         let page = reader.events(&KeyRange::all(), read + 1, PAGE_BYTES).await;
         let page = page.map_err(text)?;

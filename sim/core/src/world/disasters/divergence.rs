@@ -52,7 +52,8 @@ impl World {
         };
         self.hold_down(node);
         self.drive(node).lose_power();
-        let (limits, drive) = (self.limits(node), self.drive(node));
+        let limits = self.limits(node);
+        let drive = self.drive(node);
         let may_be_last = |entry: &Entry, next: Option<&Entry>| {
             !self.plan.has_redis() || is_timeless(entry, next)
         };

@@ -77,7 +77,8 @@ impl World {
     ) -> Result<Option<Arc<World>>, Violation> {
         let wrong = |what: String| Violation::new("REST", format!("forcing {node}: {what}"));
         let (config, bench) = (self.config(node), Workbench::new(node, rng));
-        let (image, clock) = (self.drive(node).image(0), Clock::system());
+        let image = self.drive(node).image(0);
+        let clock = Clock::system();
         match Box::pin(force_new_cluster(
             image.boot(),
             &config.limits,

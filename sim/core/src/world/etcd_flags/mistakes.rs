@@ -93,7 +93,8 @@ impl World {
 
     /// Often starts the added member `new` with wrong flags.
     pub(super) async fn start_added_wrongly(self: &Arc<Self>, new: NodeId, name: &str) {
-        let (rng, mut flags) = (&mut self.mistake_rng(), self.added_flags(name));
+        let rng = &mut self.mistake_rng();
+        let mut flags = self.added_flags(name);
         let roster = self.agreed_roster();
         let named = roster.members.iter().find(|member| member.started);
         let start = match (rng.below(5), named) {
@@ -126,7 +127,8 @@ impl World {
         if !self.is_known_everywhere(node) {
             return;
         }
-        let (rng, mut flags) = (&mut self.mistake_rng(), self.first_flags(node));
+        let rng = &mut self.mistake_rng();
+        let mut flags = self.first_flags(node);
         let start = match rng.below(4) {
             0 if self.is_sound(node) => {
                 flags =
@@ -189,7 +191,8 @@ impl World {
 
     /// Runs a wrong start on a machine of its own, which in some cases reaches no member at first.
     async fn try_wrong_start(self: &Arc<Self>, start: WrongStart, rng: &mut Rng) {
-        let (name, mistake) = (start.flags.name.clone(), start.mistake);
+        let name = start.flags.name.clone();
+        let mistake = start.mistake;
         self.tell("operator", || format!("starts {name}, although {mistake}"));
         let is_cut_off = start.evidence.is_some() && rng.chance(0.3);
         let attempt = Box::pin(
@@ -208,11 +211,13 @@ impl World {
         is_cut_off: bool,
         rng: Rng,
     ) -> Result<(), String> {
-        let (evidence, own) = (start.evidence, &start.flags.peers[&start.flags.name]);
+        let evidence = start.evidence;
+        let own = &start.flags.peers[&start.flags.name];
         let is_informed = Arc::new(AtomicBool::new(evidence.is_none()));
         let ask = |address: &str, is_linearizable| {
             let answer = PeerPortClient::new(&self, None).ask(address.to_owned(), is_linearizable);
-            let (is_informed, own) = (is_informed.clone(), own.clone());
+            let is_informed = is_informed.clone();
+            let own = own.clone();
             async move {
                 if is_cut_off {
                     return Err("no route to host".to_owned());

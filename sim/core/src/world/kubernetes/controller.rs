@@ -130,7 +130,8 @@ impl SetController<'_> {
 
     /// Creates missing pods, deletes surplus ones, and deletes the highest outdated one if all above it are available.
     fn reconcile(&mut self, objects: &mut KubernetesObjects) {
-        let (wanted, revision) = (objects.wanted(), objects.update);
+        let wanted = objects.wanted();
+        let revision = objects.update;
         for ordinal in 0..wanted {
             objects.pods.entry(ordinal).or_insert(Pod {
                 revision,
@@ -158,8 +159,10 @@ impl SetController<'_> {
 
     /// Does the work of the kubelet for a pod.
     fn run_pod(&mut self, objects: &mut KubernetesObjects, ordinal: usize) {
-        let (world, mut pod) = (self.world, objects.pods[&ordinal]);
-        let (node, now) = (world.pod_node(ordinal), world.now_ms());
+        let world = self.world;
+        let mut pod = objects.pods[&ordinal];
+        let node = world.pod_node(ordinal);
+        let now = world.now_ms();
         pod.ready_ms = pod.ready_ms.or(Some(now)).filter(|_| world.is_ready(node));
         if pod.deletion.is_some() && self.supervised.remove(&ordinal) {
             world.hold(node);
@@ -190,7 +193,8 @@ impl SetController<'_> {
         let template = &objects.templates[objects.pods[&ordinal].revision];
         let has_secrets = objects.generated.is_some() || !template.uses_generated_secret();
         if has_secrets && self.supervised.insert(ordinal) {
-            let (node, secrets) = (self.world.pod_node(ordinal), objects.resolve(template));
+            let node = self.world.pod_node(ordinal);
+            let secrets = objects.resolve(template);
             self.world.with_node(node, |state| state.secrets = secrets);
             self.world.release(node);
         }

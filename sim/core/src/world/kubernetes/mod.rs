@@ -73,7 +73,8 @@ impl World {
     /// Creates the machines of all pods, and starts Kubernetes and the operator. No process runs before the installation.
     pub(super) fn start_kubernetes(self: &Arc<Self>) {
         for ordinal in 0..PODS_MAX {
-            let (machine, name) = (machine_of(&self.plan, ordinal), pod_name(ordinal));
+            let machine = machine_of(&self.plan, ordinal);
+            let name = pod_name(ordinal);
             NetSim::current().add_dns_record(&host_name(&name), address_of(machine).ip());
             server::start(self, machine, LaunchSpec::named(name));
             self.hold_down(machine);

@@ -109,7 +109,8 @@ impl TurnOracle {
         roster: &Roster,
         ordinal: usize,
     ) -> OracleResult {
-        let (now, voters) = (world.now_ms(), &roster.membership.voters);
+        let now = world.now_ms();
+        let voters = &roster.membership.voters;
         let Some(pod) = self.stopping.remove(&ordinal) else {
             return Ok(());
         };
