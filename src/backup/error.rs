@@ -46,7 +46,7 @@ pub enum BackupError {
     Unavailable(String),
     /// The snapshot that a node has sent is invalid.
     #[error("the snapshot from the cluster cannot be used: {0}")]
-    Snapshot(#[from] MachineError),
+    Snapshot(#[source] MachineError),
     /// The keys in the snapshot are not those that the cluster has.
     #[error(
         "the keys in the snapshot have the checksum {found:08x}, and the cluster computes {expected:08x} for revision \
@@ -107,6 +107,17 @@ pub enum BackupError {
         /// The last time that can be restored; `None` if the backup is that of a survivor.
         last: Option<String>,
     },
+}
+
+impl From<MachineError> for BackupError {
+    fn from(error: MachineError) -> BackupError {
+        match error {
+            MachineError::Storage(cause) if error.is_interrupted() => {
+                BackupError::Unavailable(cause.to_string())
+            }
+            invalid => BackupError::Snapshot(invalid),
+        }
+    }
 }
 
 impl BackupError {

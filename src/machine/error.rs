@@ -1,5 +1,7 @@
 //! Errors, classified by what the caller must do.
 
+use std::io::ErrorKind;
+
 use crate::{
     codec::DecodeError,
     lsm::LsmError,
@@ -87,6 +89,13 @@ impl MachineError {
     /// unchanged.
     pub fn is_full(&self) -> bool {
         matches!(self, MachineError::Storage(LsmError::Disk(error)) if error.is_full())
+    }
+
+    /// Returns true if the replicas of a shard on other nodes did not answer, or have compacted what was being read. Another attempt
+    /// may succeed.
+    #[doc(hidden)]
+    pub fn is_interrupted(&self) -> bool {
+        matches!(self, MachineError::Storage(LsmError::Disk(error)) if error.kind == ErrorKind::Interrupted)
     }
 
     /// Returns true if a file of the state machine is damaged. A snapshot from another replica repairs it.

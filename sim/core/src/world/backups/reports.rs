@@ -73,14 +73,10 @@ impl BackupObserver for BackupReports {
         let (world, text) = (self.world(), error.to_string());
         self.note("backup-failed", || text.clone());
         let what = format!("the backup of {} fails: {text}", self.node);
-        // A leap of the idle hours ends the wait for a page of another node.
-        let has_timed_out =
-            world.plan.idle_hours > 0 && world.is_healed() && text.ends_with("it is unavailable");
         if text.starts_with(CONTAINED_PANIC) {
             world.report(Violation::new("PAN", what));
         } else if let BackupError::Differs { .. } | BackupError::Snapshot(_) = error
             && world.is_sound(self.node)
-            && !has_timed_out
         {
             world.report(Violation::new("BAK", what));
         } else if let BackupError::Damaged { .. } = error {
