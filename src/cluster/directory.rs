@@ -271,7 +271,7 @@ impl Directory {
         let checked = self.shared.view.borrow().check(&hello);
         let open =
             |process| (self.shared.processes.lock()).open(process, self.shared.clock.now_us());
-        // Before the announcement, which would divert the streams to the first process.
+        // A rejected process must not announce its URL: this node would connect to it instead of the first one.
         if let Err(rejected) = checked.and_then(|_| process.map_or(Ok(()), open)) {
             self.log_rejection(hello.from, &rejected.reason);
             return Err(rejected);
@@ -305,16 +305,15 @@ impl Directory {
 
     /// Records that `by` permanently rejects this node. It counts only if it is a member.
     pub fn rejected_by(&self, by: NodeId, reason: &str) {
+        if self.shared.view.borrow().member(by).is_none() {
+            return;
+        }
         if is_second_process(reason) {
             let report = format!("{by} reports that {reason}");
             self.shared.original.send_replace(Some(report));
             return;
         }
-        let is_new = {
-            let view = self.shared.view.borrow();
-            view.member(by).is_some() && !view.rejections.contains_key(&by)
-        };
-        if !is_new {
+        if self.shared.view.borrow().rejections.contains_key(&by) {
             return;
         }
         if let Some(suppressed) = self.shared.warnings.permit() {

@@ -201,6 +201,19 @@ fn a_majority_of_the_other_members_dismisses_a_node() {
 }
 
 #[test]
+fn only_a_member_can_report_a_second_process() {
+    let sender = view(1, 3).hello(NodeId(2));
+    let receiver = directory(2, 3);
+    let _first = receiver.accept_from(sender.clone(), Some(1)).unwrap();
+    let reason = receiver.accept_from(sender, Some(2)).unwrap_err().reason;
+    let second = directory(1, 3);
+    second.rejected_by(NodeId(9), &reason);
+    assert_eq!(*second.shared.original.borrow(), None);
+    second.rejected_by(NodeId(2), &reason);
+    assert!(second.shared.original.borrow().is_some());
+}
+
+#[test]
 fn a_dismissed_node_reports_every_reason_once() {
     let directory = directory(1, 4);
     for (by, reason) in [(2, "lost disk"), (3, "lost disk"), (4, "removed")] {
