@@ -10,6 +10,7 @@ impl Machine {
             return Some("encoded state");
         };
         rebuilt.are_founders_assumed = self.state.are_founders_assumed;
+        let now_ms = self.publisher.deadlines().now_ms();
         let parts = [
             ("sessions", rebuilt.sessions == self.state.sessions),
             ("leases", rebuilt.leases == self.state.leases),
@@ -17,6 +18,7 @@ impl Machine {
             ("role", rebuilt.role == self.state.role),
             ("state", rebuilt == self.state),
             ("bounds", self.rules.are_of(rebuilt.version)),
+            ("log time", now_ms == rebuilt.log_time_ms),
             ("view", self.publisher.shows(&rebuilt)),
         ];
         let outdated = parts.into_iter().find(|(_, is_equal)| !is_equal);

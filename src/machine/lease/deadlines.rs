@@ -71,8 +71,10 @@ pub struct ExportedLeases(BTreeMap<i64, u64>);
 pub(crate) struct DeadlineBoard {
     /// The log time of the entry that is being applied, or of the last one.
     now_ms: AtomicU64,
-    /// A time before which no key has its deadline; `u64::MAX` if none has one.
-    earliest_ms: AtomicU64,
+    /// A time before which no key had its deadline at the last search; `u64::MAX` if none had one.
+    searched_ms: AtomicU64,
+    /// The same for the keys that were written since that search began.
+    written_ms: AtomicU64,
 }
 
 impl Expiry {
@@ -216,7 +218,7 @@ impl DeadlineBoard {
     /// Begins with another state, whose deadlines are unknown.
     pub fn reset(&self, log_time_ms: u64) {
         self.now_ms.store(log_time_ms, SeqCst);
-        self.earliest_ms.store(0, SeqCst);
+        self.written_ms.store(0, SeqCst);
     }
 
     /// Sets the log time of the entry that is about to be applied.
@@ -232,8 +234,19 @@ impl DeadlineBoard {
     /// Records the lease of a key that readers can see.
     pub fn record(&self, lease: i64) {
         if let Some(Expiry::At(ms)) = Expiry::of(lease) {
-            self.earliest_ms.fetch_min(ms, SeqCst);
+            self.written_ms.fetch_min(ms, SeqCst);
         }
+    }
+
+    /// Returns a time before which no key has its deadline; `u64::MAX` if none has one.
+    fn earliest_ms(&self) -> u64 {
+        (self.written_ms.load(SeqCst)).min(self.searched_ms.load(SeqCst))
+    }
+
+    /// Returns the same, and collects the deadlines of further writes apart from the result of the search that follows.
+    fn begin_search(&self) -> u64 {
+        let written_ms = self.written_ms.swap(u64::MAX, SeqCst);
+        written_ms.min(self.searched_ms.fetch_min(written_ms, SeqCst))
     }
 }
 
@@ -251,7 +264,7 @@ impl Reader {
 
     /// Returns true unless it is known that no key of this machine has a deadline.
     pub fn may_expire_keys(&self) -> bool {
-        self.caches.deadlines.earliest_ms.load(SeqCst) < u64::MAX
+        self.caches.deadlines.earliest_ms() < u64::MAX
     }
 
     /// Visits the keys of all shards whose deadlines are before a log time, each with its deadline, whoever the caller is. Returns the
@@ -285,46 +298,50 @@ impl Reader {
         }
     }
 
-    /// Returns at most so many keys of this machine whose deadlines are before a log time, each with its lease id. One task may call
-    /// this, and must not cancel it.
+    /// Returns at most so many keys of this machine whose deadlines are before a log time, each with its lease id. Only one task may call
+    /// this.
     pub async fn overdue_keys(
         &self,
         now_ms: u64,
         keys_max: usize,
     ) -> Result<Vec<(Bytes, i64)>, MachineError> {
-        let earliest_ms = &self.caches.deadlines.earliest_ms;
-        if earliest_ms.load(SeqCst) >= now_ms {
+        let board = &self.caches.deadlines;
+        if board.earliest_ms() >= now_ms {
             return Ok(Vec::new());
         }
-        // Keys that are written from here on lower it again.
-        let from_ms = earliest_ms.swap(u64::MAX, SeqCst);
+        let bounds = [board.begin_search(), now_ms];
         let view = self.steady().await;
-        let bounds = [from_ms, now_ms];
-        let found = first_deadlines((&self.db).into(), view.revision, bounds, keys_max).await;
-        let is_valid = self.is_valid(&view, view.revision);
-        let (true, Ok(keys)) = (is_valid, &found) else {
-            earliest_ms.fetch_min(from_ms, SeqCst);
-            return found.map(|_| Vec::new());
-        };
-        if let Some((_, lease)) = keys.first() {
-            self.caches.deadlines.record(*lease);
+        let mut keys = first_deadlines((&self.db).into(), view.revision, bounds, keys_max).await?;
+        if !self.is_valid(&view, view.revision) {
+            return Ok(Vec::new());
         }
-        let mut keys = found?;
-        keys.retain(|(_, lease)| *lease < Expiry::At(now_ms).lease());
-        Ok(keys)
+        let first_ms = keys.first().map_or(u64::MAX, |(_, ms)| *ms);
+        board.searched_ms.store(first_ms, SeqCst);
+        keys.retain(|(_, ms)| *ms < now_ms);
+        let with_lease = |(key, ms)| (key, Expiry::At(ms).lease());
+        Ok(keys.into_iter().map(with_lease).collect())
+    }
+
+    /// Returns true if a stored key has an earlier deadline than the board admits, so that it would not expire in time.
+    pub(crate) async fn has_unknown_deadline(&self) -> bool {
+        let view = self.steady().await;
+        let earliest_ms = self.caches.deadlines.earliest_ms();
+        let found = first_deadlines((&self.db).into(), view.revision, [0, 0], 1).await;
+        let is_earlier = found.is_ok_and(|keys| keys.iter().any(|(_, ms)| *ms < earliest_ms));
+        is_earlier && view.has_deadlines && self.is_valid(&view, view.revision)
     }
 }
 
-/// Returns at most so many keys with deadlines from the first time on, up to the first one that is not before the second.
+/// Returns at most so many keys with their deadlines, from the first time on, up to the first one that is not before the second.
 async fn first_deadlines(
     db: Keyspace<'_>,
     at: u64,
     [from_ms, now_ms]: [u64; 2],
     keys_max: usize,
-) -> Result<Vec<(Bytes, i64)>, MachineError> {
+) -> Result<Vec<(Bytes, u64)>, MachineError> {
     let mut keys = Vec::new();
     let visit = |key, deadline_ms| {
-        keys.push((key, Expiry::At(deadline_ms).lease()));
+        keys.push((key, deadline_ms));
         keys.len() < keys_max && deadline_ms < now_ms
     };
     scan_deadlines(db, at, from_ms, Slices::default(), visit).await?;

@@ -28,6 +28,9 @@ impl Reader {
                 return Some("hot ranges");
             }
         }
+        if self.has_unknown_deadline().await {
+            return Some("deadlines");
+        }
         (self.has_outdated_history().await).then_some("history")
     }
 
