@@ -10,6 +10,7 @@ use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
     machine::{Command, Request},
+    node::RaftStatus,
     raft::{Entry, Payload},
     types::NodeId,
 };
@@ -40,24 +41,17 @@ fn is_timeless(entry: &Entry, next: Option<&Entry>) -> bool {
 impl World {
     /// Falsifies the state of `node`, on behalf of the fault with this index, as soon as the cluster can do without it.
     pub(in crate::world) async fn diverge(self: Arc<Self>, fault: usize, node: NodeId) {
-        let raft = loop {
+        let tail = loop {
             if self.is_healed() || !self.is_present(node) || !self.impaired().is_empty() {
                 return;
             }
-            let raft = self.server(node).and_then(|server| server.standing(SHARD));
-            match raft.filter(|_| self.may_damage(node) && self.is_sound(node)) {
-                Some(raft) => break raft,
+            match self.stop_with_tail(node).await {
+                Some(tail) => break tail,
                 None => tokio::time::sleep(PAUSE).await,
             }
         };
-        self.hold_down(node);
-        self.drive(node).lose_power();
         let limits = self.limits(node);
         let drive = self.drive(node);
-        let may_be_last = |entry: &Entry, next: Option<&Entry>| {
-            !self.plan.has_redis() || is_timeless(entry, next)
-        };
-        let tail = committed_tail(drive, &limits, raft, may_be_last).await;
         let bench = Workbench::new(node, &mut self.operator_rng(fault));
         bench.drive.load(drive);
         let falsified = bench.run(|disk| falsify(disk, limits, tail, 1)).await;
@@ -70,6 +64,36 @@ impl World {
             self.monitor.lock().oracles.diverged();
         }
         self.release(node);
+    }
+
+    /// Cuts the power of `node` and holds it down, if it has committed entries that its flushed state lacks. Returns those.
+    async fn stop_with_tail(self: &Arc<Self>, node: NodeId) -> Option<Vec<Entry>> {
+        // A look at an image spares the node a power loss in vain.
+        self.falsifiable_tail(node, self.damageable_status(node)?)
+            .await?;
+        let raft = self.damageable_status(node)?;
+        self.hold_down(node);
+        self.drive(node).lose_power();
+        let tail = self.falsifiable_tail(node, raft).await;
+        if tail.is_none() {
+            self.release(node);
+        }
+        tail
+    }
+
+    /// Returns the status of a node that runs, and that the cluster can do without.
+    fn damageable_status(&self, node: NodeId) -> Option<RaftStatus> {
+        let raft = self.server(node)?.standing(SHARD);
+        raft.filter(|_| self.may_damage(node) && self.is_sound(node))
+    }
+
+    /// Returns the committed entries that the flushed state of `node` lacks, up to one whose log time may be wrong.
+    async fn falsifiable_tail(&self, node: NodeId, raft: RaftStatus) -> Option<Vec<Entry>> {
+        let may_be_last = |entry: &Entry, next: Option<&Entry>| {
+            !self.plan.has_redis() || is_timeless(entry, next)
+        };
+        let tail = committed_tail(self.drive(node), &self.limits(node), raft, may_be_last).await;
+        Some(tail).filter(|tail| !tail.is_empty())
     }
 
     /// Returns the node whose state was falsified.
