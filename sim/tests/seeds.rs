@@ -11,7 +11,7 @@ mod simulated {
     use sisyphus_sim::{
         campaign::campaign,
         commit,
-        coverage::{Coverage, SCARCE},
+        coverage::Coverage,
         plan::{Plan, Reseed, off_by_default},
         report::{report, seed_report, side_report},
         run::run,
@@ -70,10 +70,9 @@ mod simulated {
         });
         assert!(failures.is_empty(), "\n{}", failures.join("\n"));
         assert_eq!(coverage.unlisted(), [""; 0], "events missing from PROBES");
-        let mut missing = coverage.missing();
-        missing.retain(|name| !SCARCE.contains(name));
         assert_eq!(
-            missing, [""; 0],
+            coverage.overdue(),
+            [""; 0],
             "events that never occurred in {SEEDS} seeds"
         );
     }

@@ -22,7 +22,7 @@ pub(super) struct CoverageArgs {
     jobs: Option<usize>,
 }
 
-/// Prints the counts. Fails if an event was never reached, a kind of state never met a transition, or a run failed.
+/// Prints the counts. Fails if an event that is not scarce was never reached, a kind of state never met a transition, or a run failed.
 pub(super) fn execute(args: CoverageArgs) -> ExitCode {
     let CoverageArgs { seeds, jobs } = args;
     let total = seeds.end - seeds.start;
@@ -58,6 +58,6 @@ pub(super) fn execute(args: CoverageArgs) -> ExitCode {
         all.states.len(),
     );
     let is_complete =
-        missing.is_empty() && all.unlisted().is_empty() && empty_cells == 0 && failed == 0;
+        all.overdue().is_empty() && all.unlisted().is_empty() && empty_cells == 0 && failed == 0;
     ExitCode::from(u8::from(!is_complete))
 }

@@ -1,7 +1,7 @@
 //! Coverage of rare events: counts the runs in which each of them occurred.
 //!
 //! A change of limits or faults can make a rare code path unreachable, and all runs still pass. Every event in
-//! [`PROBES`] must therefore occur in some of 2,000 runs. `cargo sim coverage` prints the counts, and
+//! [`PROBES`] must therefore occur in some of 2,000 runs, unless it is [`SCARCE`]. `cargo sim coverage` prints the counts, and
 //! `tests/seeds.rs` checks them in every `cargo test`.
 //!
 //! Most events are derived from the events that replicas report ([`observer`]). Those inside a component, such as the
@@ -119,7 +119,7 @@ pub const PROBES: [&str; 95] = [
 ];
 
 /// Rare events that may need more than 2,000 runs.
-pub const SCARCE: [&str; 11] = [
+const SCARCE: [&str; 11] = [
     "a decision was too large for the log",
     "a query was left to a new local replica",
     "a write to another node's shard was found to be lost",
@@ -163,6 +163,13 @@ impl Coverage {
     pub fn missing(&self) -> Vec<&'static str> {
         let never = |name: &&&str| self.runs(name) == 0;
         PROBES.iter().filter(never).copied().collect()
+    }
+
+    /// The events that did not occur, although 2,000 runs are enough for them.
+    pub fn overdue(&self) -> Vec<&'static str> {
+        let mut missing = self.missing();
+        missing.retain(|name| !SCARCE.contains(name));
+        missing
     }
 
     /// Events that occurred but are missing from [`PROBES`], for example because of a typing error.
