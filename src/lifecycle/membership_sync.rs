@@ -331,9 +331,7 @@ pub fn load_members(host: &Node, directory: &Directory) {
         let agreed = agreed.borrow();
         let pending = pending.borrow();
         directory.compare_stored(&agreed.members);
-        if pending.since > agreed.since {
-            directory.compare_stored(&pending.members);
-        }
+        directory.compare_stored(&unapplied(&agreed, &pending));
         update(&agreed, &pending, directory);
     }
     directory.set_origin(host.origin(SHARD));
@@ -343,11 +341,16 @@ fn update(agreed: &Roster, pending: &Roster, directory: &Directory) {
     if !agreed.members.is_empty() {
         directory.set_agreed(&agreed.members);
     }
-    let is_applied = pending.since <= agreed.since;
-    directory.set_pending(match is_applied {
-        true => Members::default(),
-        false => pending.members.clone(),
-    });
+    directory.set_pending(unapplied(agreed, pending));
+}
+
+/// Returns the members of the last list in the log; none if that list is applied.
+fn unapplied(agreed: &Roster, pending: &Roster) -> Members {
+    if pending.since > agreed.since {
+        pending.members.clone()
+    } else {
+        Members::default()
+    }
 }
 
 /// Ends the node's service if a majority of the members permanently rejects it. A node that is removed while it runs

@@ -422,7 +422,7 @@ impl Node {
     }
 
     pub(super) fn shard(&self, shard: ShardId) -> Result<Cow<'_, Arc<Shard>>, RequestError> {
-        let unknown = || RequestError::Invalid(format!("there is no shard {shard}"));
+        let unknown = || RequestError::Invalid(format!("there is no shard {}", shard.0));
         self.replica(shard).ok_or_else(unknown)
     }
 

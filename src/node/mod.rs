@@ -145,5 +145,7 @@ pub use host::{Environment, Node, NodeConfig};
 pub use log_store::{LogStore, LogStoreError};
 pub use observe::{Event, Observer};
 pub use replica::applied_log::AppliedEntries;
+#[doc(hidden)]
+pub use replica::open::ROLL_CALL_MS;
 pub use result::{AdminResult, LeaseResult, WriteResult};
 pub use status::{Behind, FollowerStatus, RaftStatus, RoundTrips, ShardStatus, Status};

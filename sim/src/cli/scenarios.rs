@@ -20,7 +20,7 @@ pub(super) enum Scenario {
     Diverged,
     /// In the end an acknowledged entry is damaged.
     Rot,
-    /// One node's data or identity is at fault, in a way that `--with` has switched on.
+    /// One node's data or identity is at fault. `--with` adds the kinds that are off.
     OneNode,
     /// The side run converts directories of release 0.1.
     Migration,
@@ -76,7 +76,7 @@ mod tests {
         let plans = Vec::from_iter((0..2_000).map(Plan::draw));
         for scenario in Scenario::value_variants() {
             let count = plans.iter().filter(|plan| scenario.is_in(plan)).count();
-            let is_exempt = scenario.of_migration().is_some() || *scenario == Scenario::OneNode;
+            let is_exempt = scenario.of_migration().is_some();
             assert!(is_exempt || count >= 5, "{scenario:?}: {count}");
         }
     }

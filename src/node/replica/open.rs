@@ -52,7 +52,7 @@ use crate::{
 };
 
 /// The time for which a started replica waits for the answers of the other voters, in milliseconds.
-const ROLL_CALL_MS: u64 = 1_000;
+pub const ROLL_CALL_MS: u64 = 1_000;
 
 /// Maximum number of requests that wait for a replica. Further callers wait until there is room, within their
 /// deadlines.

@@ -45,7 +45,7 @@ impl Transport for LocalSender {
         let Some((streams, server)) = receiver.as_deref() else {
             return (peers.call_outside)(&self.directory, to);
         };
-        if streams.accept(self.node, &self.directory, false).is_ok() && !frame.is_empty() {
+        if streams.accept(self.node, &self.directory, || false).is_ok() && !frame.is_empty() {
             server.deliver(self.node, frame);
         }
     }

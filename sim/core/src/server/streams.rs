@@ -35,13 +35,13 @@ impl AcceptedStreams {
         }
     }
 
-    /// Checks the sender of a frame. If `lingers` is set, the stream of its previous process has not been closed, as after a
+    /// Checks the sender of a frame. If `lingers` returns true, the stream of its previous process has not been closed, as after a
     /// loss of power.
     pub fn accept(
         &self,
         from: NodeId,
         sender: &Directory,
-        lingers: bool,
+        lingers: impl Fn() -> bool,
     ) -> Result<(), PeerRejected> {
         let mut streams = self.streams.lock();
         let origin = sender.origin().borrow().stated();
@@ -58,7 +58,7 @@ impl AcceptedStreams {
             return Ok(());
         }
         // The sender opens another stream, with its present knowledge.
-        let is_open = |(earlier, _): &(StreamOpener, _)| lingers && earlier.0 != opener.0;
+        let is_open = |(earlier, _): &(StreamOpener, _)| earlier.0 != opener.0 && lingers();
         if !streams.get(&from).is_some_and(is_open) {
             streams.remove(&from);
         }

@@ -74,17 +74,15 @@ impl World {
         LocalPeers::calling(move |sender, to| {
             if let Some(world) = world
                 .upgrade()
-                .filter(|_| !is_apart.load(Ordering::Relaxed))
+                .filter(|world| !is_apart.load(Ordering::Relaxed) && world.is_called(sender, to))
             {
                 world.call_from_outside(sender, to, &description);
             }
         })
     }
 
-    /// Opens a stream to a node of the world. `None` if no member runs at the address that the sender has for it.
+    /// Opens a stream to a node of the world. `None` if no member runs there.
     fn call_from_outside(&self, sender: &Directory, to: NodeId, description: &str) -> Option<()> {
-        self.peer_url(to)
-            .filter(|url| sender.connects_to(to, url))?;
         // A removed node may never have learned the directories of the others.
         let is_member = self.is_present(to) && self.progress(to).applied > 0;
         self.server(to).filter(|_| is_member)?;
@@ -110,16 +108,13 @@ impl World {
     ) {
         let members = self.agreed_roster().members;
         let name = members.get(to).map(|member| &member.name);
-        let is_called = (self.peer_url(to)).is_some_and(|url| sender.connects_to(to, &url));
-        if is_called && moved.iter().any(|member| Some(&member.name) == name) {
+        if moved.iter().any(|member| Some(&member.name) == name) {
             let what =
                 format!("a copy of {node} calls {to}, which its configuration places elsewhere");
             return self.report(Violation::new("IDEN", what));
         }
         let heard_us = |state: &mut ManagedNode| state.introduced_us.get(&node).copied();
-        if is_called
-            && (self.with_node(to, heard_us)).is_some_and(|us| self.now_us() < us + HEARD_US)
-        {
+        if (self.with_node(to, heard_us)).is_some_and(|us| self.now_us() < us + HEARD_US) {
             self.call_from_outside(sender, to, "a copy of a running member");
         }
     }
@@ -145,7 +140,7 @@ impl World {
             }
             let caller = Arc::downgrade(&world);
             let outsiders = LocalPeers::calling(move |sender, to| {
-                if let Some(world) = caller.upgrade() {
+                if let Some(world) = caller.upgrade().filter(|world| world.is_called(sender, to)) {
                     world.call_from_clone(sender, [node, to], &moved);
                 }
             });

@@ -41,6 +41,11 @@ impl World {
         self.nodes.lock().get(&node)?.peer_url.clone()
     }
 
+    /// Returns true if a sender has the present address of a node.
+    pub(super) fn is_called(&self, sender: &Directory, to: NodeId) -> bool {
+        (self.peer_url(to)).is_some_and(|url| sender.connects_to(to, &url))
+    }
+
     /// Returns true if the streams of processes that have ended stay open, which delays their successors.
     fn do_streams_linger(&self) -> bool {
         let may_linger = self.plan.buggify && self.plan.deployment == Deployment::Listed;
@@ -53,7 +58,7 @@ impl Transport for PeerSender {
         let Some(world) = self.world.upgrade() else {
             return;
         };
-        if !(world.peer_url(to)).is_some_and(|url| self.directory.connects_to(to, &url)) {
+        if !world.is_called(&self.directory, to) {
             return;
         }
         match world.is_impersonated(to, &self.directory) {
@@ -77,7 +82,7 @@ impl Inbound for PeerReceiver {
         };
         match self
             .streams
-            .accept(from, &sender, world.do_streams_linger())
+            .accept(from, &sender, || world.do_streams_linger())
         {
             Ok(()) => {
                 sender.accepted_by(self.node);

@@ -2,6 +2,7 @@
 //!
 //! Each is an *episode*: the *lagger* is away while the *victim* and the *holder* commit, and the fault strikes when it returns.
 
+use sisyphus::node::ROLL_CALL_MS;
 use sisyphus::{rng::Rng, types::NodeId};
 
 use super::Feature;
@@ -15,9 +16,6 @@ const EPISODE: f64 = 0.04;
 
 /// The share of rollbacks that exceed the fault budget.
 const BEYOND: f64 = 0.4;
-
-/// The time for which a started node waits for voters that are down, in milliseconds.
-const ROLL_CALL_MS: u64 = 1_000;
 
 /// The kinds of damage to the contents of a file.
 const CORRUPTIONS: [Corruption; 4] = [
