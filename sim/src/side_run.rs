@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use sisyphus_sim_core::migration::MigrationPlan;
 
 use crate::{
-    draw::fingerprint,
     engine::{self, plan::EnginePlan},
     oracle::Violation,
     plan::{CLIENTS_MAX, check_ranges},
     run::{isolated, thread_cpu_time},
     server_log::ServerLog,
     shrink::Cause,
+    trace::{SideTrace, first_difference},
 };
 
 /// The most runs for shrinking one plan.
@@ -44,9 +44,9 @@ pub enum SidePlan {
 pub struct SideOutcome {
     /// The first violation.
     pub violation: Option<Violation>,
-    /// A hash that is equal for equal runs; 0 if the run ended abruptly.
+    /// A hash that is equal for equal runs.
     pub hash: u64,
-    /// The events or counters as text.
+    /// The lines of the trace, if they were asked for.
     pub lines: Vec<String>,
     /// The CPU time in microseconds; 0 if the run ended abruptly.
     pub cpu_us: u64,
@@ -125,58 +125,51 @@ impl SidePlan {
         }
     }
 
-    fn run_on_this_thread(&self) -> SideOutcome {
-        match self {
-            SidePlan::Engine(plan) => {
-                let counters = format!("{:?}", engine::run(plan));
-                SideOutcome {
-                    hash: fingerprint(counters.as_bytes()),
-                    lines: vec![counters],
-                    ..SideOutcome::default()
-                }
-            }
-            SidePlan::Migration(plan) => {
-                let (violation, lines) = ServerLog::default().during(|| plan.run());
-                SideOutcome {
-                    violation,
-                    hash: fingerprint(lines.concat().as_bytes()),
-                    lines,
-                    ..SideOutcome::default()
-                }
-            }
-        }
-    }
-
     /// Runs the plan on a fresh thread.
     pub fn run(&self) -> SideOutcome {
+        self.run_with(SideTrace::default())
+    }
+
+    /// Runs the plan on a fresh thread, and returns the lines of its trace as well.
+    pub fn run_traced(&self) -> SideOutcome {
+        self.run_with(SideTrace::with_lines())
+    }
+
+    fn run_with(&self, trace: SideTrace) -> SideOutcome {
         let plan = self.clone();
-        let outcome = isolated(move || {
-            let mut outcome = plan.run_on_this_thread();
-            outcome.cpu_us = thread_cpu_time().as_micros() as u64;
-            outcome
+        let events = trace.clone();
+        let ended = isolated(move || {
+            let violation = match &plan {
+                SidePlan::Engine(plan) => {
+                    engine::run(plan, &events);
+                    None
+                }
+                SidePlan::Migration(plan) => ServerLog::default().during(|| plan.run(&events)),
+            };
+            (violation, thread_cpu_time().as_micros() as u64)
         });
-        outcome.unwrap_or_else(|mut violation| {
+        let (violation, cpu_us) = ended.unwrap_or_else(|mut violation| {
             // The checks of the storage engine are assertions.
             if violation.oracle == "PAN" && self.kind() == SideKind::Engine {
                 violation.oracle = "ENG";
             }
-            SideOutcome {
-                violation: Some(violation),
-                ..SideOutcome::default()
-            }
-        })
+            (Some(violation), 0)
+        });
+        SideOutcome {
+            violation,
+            hash: trace.hash(),
+            lines: trace.take_lines(),
+            cpu_us,
+        }
     }
 
     /// Runs the plan twice; a second run that differs is a violation of `DET`.
     pub fn run_twice(&self) -> SideOutcome {
         let mut first = self.run();
-        if first.violation.is_none() {
-            let second = self.run();
-            first.violation = (first.hash != second.hash).then(|| {
-                let lines = crate::trace::first_difference(&first.lines, &second.lines);
-                let what = format!("two runs differ\n{}", lines.unwrap_or_default());
-                Violation::new("DET", what)
-            });
+        if first.violation.is_none() && first.hash != self.run().hash {
+            let lines = first_difference(&self.run_traced().lines, &self.run_traced().lines);
+            let what = format!("two runs differ\n{}", lines.unwrap_or_default());
+            first.violation = Some(Violation::new("DET", what));
         }
         first
     }

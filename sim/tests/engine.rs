@@ -10,6 +10,7 @@ mod simulated {
         run::isolated,
         seed::AnyPlan,
         side_run::SideKind,
+        trace::SideTrace,
     };
 
     /// The number of seeds.
@@ -28,12 +29,13 @@ mod simulated {
 
     /// Runs a seed on its own thread with a time limit, like the runs of the cluster.
     fn run(seed: u64) -> EngineStats {
-        isolated(move || engine::run(&EnginePlan::draw(seed))).unwrap_or_else(|violation| {
-            panic!(
-                "{}",
-                side_report(&SideKind::Engine.draw(seed), &violation, "plan")
-            )
-        })
+        isolated(move || engine::run(&EnginePlan::draw(seed), &SideTrace::default()))
+            .unwrap_or_else(|violation| {
+                panic!(
+                    "{}",
+                    side_report(&SideKind::Engine.draw(seed), &violation, "plan")
+                )
+            })
     }
 
     #[test]

@@ -16,7 +16,14 @@ mod simulated {
 
     use serde_json::{Value, json};
     use sisyphus_checker::command::{self, CheckArgs};
-    use sisyphus_sim::{oracle::Violation, plan::Plan, report::html, run::run, world::RunOutcome};
+    use sisyphus_sim::{
+        oracle::Violation,
+        plan::Plan,
+        report::{html, side_html},
+        run::run,
+        side_run::SideKind,
+        world::RunOutcome,
+    };
 
     use crate::needs;
 
@@ -135,6 +142,28 @@ mod simulated {
             tag.contains("data-error") && !tag.contains("data-drawn"),
             "the error is not reported: {tag}"
         );
+    }
+
+    #[test]
+    fn a_browser_renders_the_report_of_each_kind_of_side_run() {
+        let Some(browser) = needs::tool(&needs::CHROMIUM) else {
+            return;
+        };
+        for (kind, oracle) in [(SideKind::Engine, "ENG"), (SideKind::Migration, "MIGR")] {
+            let plan = kind.draw(3);
+            let violation = Violation::new(oracle, "made up");
+            let page = side_html(&plan, plan.run_traced().lines, &violation, "plan.json");
+            let lane = &data(&page)["lanes"][0];
+            assert!(lane["spans"].to_string().contains("running"), "{lane}");
+            assert_ne!(lane["syncs"], json!([]));
+            let dom = rendered_by(browser, &page);
+            let tag = root(&dom);
+            assert!(
+                tag.contains("data-drawn") && !tag.contains("data-error"),
+                "{tag}"
+            );
+            assert!(dom.contains("made up</p>") && dom.contains("<dt>seed</dt>"));
+        }
     }
 
     #[test]

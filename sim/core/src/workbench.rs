@@ -12,6 +12,7 @@ use crate::{
     disk::{DiskEvent, Drive},
     draw::log_uniform,
     plan::DiskModel,
+    trace::SideTrace,
 };
 
 /// A disk whose syncs only let other tasks run, so that a tool delays no run.
@@ -28,6 +29,8 @@ pub(crate) struct Workbench {
     cut: Mutex<Option<DiskCut>>,
     /// Notified by that crash.
     crashed: Notify,
+    node: NodeId,
+    trace: SideTrace,
 }
 
 /// A crash at an event of a disk.
@@ -115,6 +118,11 @@ impl DiskCut {
 impl Workbench {
     /// Creates an empty drive for `node`.
     pub fn new(node: NodeId, rng: &mut Rng) -> Arc<Workbench> {
+        Workbench::traced(node, rng, SideTrace::default())
+    }
+
+    /// Creates an empty drive for `node` whose events and programs are recorded.
+    pub fn traced(node: NodeId, rng: &mut Rng, trace: SideTrace) -> Arc<Workbench> {
         Arc::new_cyclic(|bench: &Weak<Workbench>| {
             let bench = bench.clone();
             let hook = move |event, path: &str| {
@@ -126,6 +134,8 @@ impl Workbench {
                 drive: Drive::new(rng.next_u64(), node, QUICK, Arc::new(hook)),
                 cut: Mutex::default(),
                 crashed: Notify::new(),
+                node,
+                trace,
             }
         })
     }
@@ -136,6 +146,7 @@ impl Workbench {
     }
 
     fn count(&self, event: DiskEvent, path: &str) {
+        self.trace.disk_event(self.node, event, path);
         let Some(cut) = self.cut.lock().take_if(|cut| cut.count(event, path)) else {
             return;
         };
@@ -151,11 +162,17 @@ impl Workbench {
         &self,
         program: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
+        (self.trace).note(self.node, "running", || "a program starts".to_owned());
         let result = tokio::select! {
             biased;
             () = self.crashed.notified() => None,
             result = as_process(program) => Some(result),
         };
+        let end = match result {
+            Some(_) => "the program ends",
+            None => "the machine crashes",
+        };
+        self.trace.note(self.node, "stopped", || end.to_owned());
         self.arm(None);
         self.drive.stop();
         result

@@ -87,7 +87,7 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
 }
 
 fn replay_side(plan: &SidePlan) -> Replayed {
-    let outcome = plan.run();
+    let outcome = plan.run_traced();
     let (seed, subject, hash) = (plan.seed(), plan.kind().subject(), outcome.hash);
     let text = match &outcome.violation {
         Some(violation) => side_summary(plan, violation) + &format!("hash {hash:016x}\n"),

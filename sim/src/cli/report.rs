@@ -22,7 +22,7 @@ pub(super) struct ReportArgs {
     jobs: Option<usize>,
 }
 
-/// Runs the plans until one fails. Writes the report of the cluster and prints its path; that of a side run is printed.
+/// Runs the plans until one fails. Writes the report of the cluster, and of a side run that fails, and prints their paths.
 pub(super) fn execute(args: &ReportArgs) -> Result<ExitCode, String> {
     let unsaved = |error| format!("the report cannot be saved: {error}");
     let jobs = args.likelihood.then(|| super::jobs_or_cpus(args.jobs));

@@ -39,11 +39,15 @@ use tokio::task::JoinHandle;
 use crate::{
     disk::{DiskFaults, Drive},
     draw::{Stream, draw},
+    trace::SideTrace,
 };
 use client::{read, read_all, write};
 use crash_trigger::CrashTrigger;
 use expected::Expected;
 use plan::{EnginePlan, Opening, OpeningEnd};
+
+/// The only machine.
+const NODE: NodeId = NodeId(1);
 
 /// The store's directory.
 const DIR: &str = "db";
@@ -80,9 +84,9 @@ pub struct EngineStats {
 }
 
 /// Runs a plan. Panics if the store violates a guarantee.
-pub fn run(plan: &EnginePlan) -> EngineStats {
+pub fn run(plan: &EnginePlan, trace: &SideTrace) -> EngineStats {
     let runtime = sisyphus_sim_core::runtime::new(plan.seed, Config::default());
-    runtime.block_on(EngineRun::new(plan).run(&plan.openings))
+    runtime.block_on(EngineRun::new(plan, trace).run(&plan.openings))
 }
 
 /// The state of a run.
@@ -95,14 +99,19 @@ struct EngineRun {
     /// True if the disk fails operations or is nearly full during this opening, or a table is damaged.
     is_failing: bool,
     stats: EngineStats,
+    trace: SideTrace,
 }
 
 impl EngineRun {
-    fn new(plan: &EnginePlan) -> EngineRun {
+    fn new(plan: &EnginePlan, trace: &SideTrace) -> EngineRun {
         let trigger = Arc::new(CrashTrigger::default());
         let counting = Arc::clone(&trigger);
-        let hook = Arc::new(move |_, _: &str| counting.count());
-        let drive = Drive::new(plan.seed, NodeId(1), plan.disk, hook);
+        let disk_trace = trace.clone();
+        let hook = Arc::new(move |event, path: &str| {
+            disk_trace.disk_event(NODE, event, path);
+            counting.count();
+        });
+        let drive = Drive::new(plan.seed, NODE, plan.disk, hook);
         trigger.attach(drive.clone());
         let expected = Expected::new(plan.seed, plan.writers, plan.options.is_durable());
         EngineRun {
@@ -113,6 +122,7 @@ impl EngineRun {
             expected: Arc::new(expected),
             is_failing: false,
             stats: EngineStats::default(),
+            trace: trace.clone(),
         }
     }
 
@@ -152,6 +162,8 @@ impl EngineRun {
     async fn run_opening(&mut self, opening: &Opening) {
         if let Some(how) = opening.damage {
             self.drive.damage(how, TABLE_FILES, opening.number);
+            let damaged = || Vec::from_iter(self.drive.damaged()).join(", ");
+            self.trace.note(NODE, "disk-corrupted", damaged);
         }
         let faults = opening.faults.on_disk_with(self.drive.used_bytes());
         let is_damaged = !self.drive.damaged().is_empty();
@@ -171,6 +183,18 @@ impl EngineRun {
             OpeningEnd::Crash if !has_fired => self.drive.stop(),
             _ => {}
         }
+        let end = match opening.end {
+            OpeningEnd::PowerLoss => "the power fails",
+            OpeningEnd::Closed if !has_fired => "the store is closed",
+            _ => "the process crashes",
+        };
+        let describe = || {
+            format!(
+                "{end}, after {} acknowledged batches",
+                self.expected.total()
+            )
+        };
+        self.trace.note(NODE, "stopped", describe);
         if loses_power {
             self.stats.power_losses += 1;
             self.expected.lost_power();
@@ -219,6 +243,7 @@ impl EngineRun {
     }
 
     async fn open(&self) -> Result<Store, StoreError> {
+        (self.trace).note(NODE, "started", || "opens the store".to_owned());
         let opening = Store::open(self.drive.boot(), DIR, self.options.clone());
         let limit = Duration::from_millis(OPENING_MS_MAX);
         let opened = tokio::time::timeout(limit, opening).await;
@@ -246,6 +271,9 @@ impl EngineRun {
             let found = read_all(store, writer).await?;
             self.expected.reopen(writer, &found);
         }
+        (self.trace).note(NODE, "running", || {
+            "the store has the expected contents".to_owned()
+        });
         Ok(())
     }
 

@@ -21,21 +21,31 @@ use super::{
     messages::messages,
     operations::{ClientOperation, operations},
     row_limit::{ROWS_MAX, select_rows},
-    script,
-    trace_event::{TraceEvent, failed_group, shorten_padding},
+    script, side,
+    trace_event::{TraceEvent, failed_group, readable},
 };
 use crate::{
     plan::{Fault, Plan},
+    side_run::SidePlan,
     trace::EventSource,
 };
 
 /// The maximum number of placements that the linearizability checker tries per key.
 const STEPS_MAX: u64 = 500_000;
 
+/// The plan of a run.
+#[derive(Clone, Copy)]
+pub(super) enum ReportedPlan<'a> {
+    /// That of a cluster.
+    Cluster(&'a Plan),
+    /// That of a side run.
+    Side(&'a SidePlan),
+}
+
 /// A finished run, the input of a report.
 pub(super) struct FinishedRun<'a> {
     /// The plan.
-    pub plan: &'a Plan,
+    pub plan: ReportedPlan<'a>,
     /// The lines of the trace.
     pub lines: &'a [String],
     /// The clients' history; may be empty.
@@ -58,7 +68,7 @@ pub(super) struct ReportData {
     /// Another report about the same failure: (description, file).
     pub other_page: Option<(&'static str, &'static str)>,
     /// The main settings of the plan: (name, value).
-    pub settings: Vec<(&'static str, String)>,
+    pub settings: Vec<(String, String)>,
     /// The plan's faults, in its order.
     pub faults: Vec<PlannedFault>,
     /// The injected faults, ordered by time.
@@ -152,12 +162,30 @@ pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
     let mut events = Vec::from_iter(events);
     let end = events.last().map_or(0, |event| event.us);
     let group = failed_group(&events);
-    let lanes = lanes_by_group(&events, group, run.plan.nodes, end);
+    let (seed, settings, cluster) = match run.plan {
+        ReportedPlan::Cluster(plan) => {
+            let settings = descriptions::settings(plan).into_iter();
+            let settings = settings.map(|(name, value)| (name.to_owned(), value));
+            (plan.seed, settings.collect(), Some(plan))
+        }
+        ReportedPlan::Side(plan) => (plan.seed(), side::settings(plan), None),
+    };
+    let nodes = cluster.map_or(0, |plan| plan.nodes);
+    let lanes = lanes_by_group(&events, group, nodes, end);
     events.retain(|event| event.concerns(group));
     let mut operations = operations(&events, run.history);
     let not_linearizable = linearize(run.history, &mut operations);
     let mut result = result(run, &events, &lanes, &operations, not_linearizable.as_ref());
-    script::add_script(run.plan, &mut operations, end);
+    let mut commands = commands(run.name);
+    let mut faults = Vec::new();
+    if let Some(plan) = cluster {
+        script::add_script(plan, &mut operations, end);
+        faults.extend(plan.faults.iter().map(|fault| planned(plan, fault)));
+        commands.push((
+            "Estimate when the failure became inevitable",
+            format!("cargo sim report {} --likelihood", run.name),
+        ));
+    }
     result.sequence.extend(script::steps(&operations));
     result.sequence.sort_by_key(|step| step.us);
     let failed_us = if result.failed { result.us } else { end };
@@ -165,16 +193,11 @@ pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
     let mut names = Names::default();
     let healed = events.iter().find(|event| event.name == "liveness");
     ReportData {
-        seed: run.plan.seed.to_string(),
-        commands: commands(run.name),
+        seed: seed.to_string(),
+        commands,
         other_page: None,
-        settings: descriptions::settings(run.plan),
-        faults: run
-            .plan
-            .faults
-            .iter()
-            .map(|fault| planned(run.plan, fault))
-            .collect(),
+        settings,
+        faults,
         injected: injected(&events, end),
         messages: message_rows(&events, &kept, &mut names),
         rows: kept
@@ -184,7 +207,7 @@ pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
         names: names.list,
         healed: healed.map(|event| event.us),
         result,
-        group: (run.plan.shards > 1).then_some(group),
+        group: cluster.filter(|plan| plan.shards > 1).map(|_| group),
         lanes,
         operations,
         omitted,
@@ -247,8 +270,8 @@ fn result(
         title,
         property,
         reference,
-        headline: shorten_padding(message.lines().next().unwrap_or_default()),
-        message: shorten_padding(message),
+        headline: readable(message.lines().next().unwrap_or_default()),
+        message: readable(message),
         // A violation found at the end of the run occurred at the later of the contradicting events.
         us: contradicting
             .map(|event| event.us)
@@ -267,10 +290,6 @@ fn commands(name: &str) -> Vec<(&'static str, String)> {
             format!("cargo sim replay {name} --trace"),
         ),
         ("Shrink the plan", format!("cargo sim shrink {name}")),
-        (
-            "Estimate when the failure became inevitable",
-            format!("cargo sim report {name} --likelihood"),
-        ),
     ]
 }
 

@@ -12,6 +12,11 @@ pub(super) fn oracle(code: &str) -> Option<(&'static str, &'static str, &'static
             "A server refuses a start that would found a second cluster or bring a member back without its data, and changes no file then.",
             "docs/etcd-settings.md",
         ),
+        "MIGR" => (
+            "Migration",
+            "A conversion can be repeated after any crash. Its source stays, and its result has the known contents or does not open.",
+            "docs/migration.md",
+        ),
         "TURN" => (
             "Turns of pods",
             "No pod that a rollout or a scale-down stops takes the majority with it.",

@@ -17,6 +17,8 @@ pub(super) enum LaneState {
     Down,
     /// The process runs, and has not restored the state of the replica yet, or has none.
     Starting,
+    /// The program of a side run, which has no role.
+    Running,
     /// Follower, with or without a known leader.
     Follower,
     /// Candidate or pre-candidate.
@@ -148,6 +150,7 @@ impl LaneBuilder {
             "started" | "replica-removed" => {
                 self.change(us, LaneState::Starting, self.current.term)
             }
+            "running" => self.change(us, LaneState::Running, 0),
             "restored" => self.restored(event),
             "leader" => self.change(us, LaneState::Leader, event.number("term").unwrap_or(0)),
             "sent" => self.sent(event),

@@ -26,7 +26,7 @@
 //! 5. Unknown faults and oracles are shown by name, not omitted.
 //! 6. Every operation of a shrunk plan has a bar in its client's lane, even if it never began or never ended.
 //!
-//! A failed side run has a report for the terminal only ([`side`]).
+//! A failed side run has the same page, with a lane for each of its disks ([`side`]).
 //!
 //! Left out: arrows for snapshot chunks (their arrival is not an event); the reason why a message was lost; the
 //! moment at which a leader steps down without contact to a newer one.
@@ -55,11 +55,11 @@ use std::{io, path::PathBuf};
 
 pub use likelihood::{Likelihood, LikelihoodPoint, likelihood};
 pub use script::operations_text;
-pub use side::{save_side_report, show_side, side_report, side_summary};
+pub use side::{save_side_report, show_side, side_html, side_report, side_summary};
 pub use terminal::{report, seed_report, seed_summary, summary};
 
 use crate::{files, plan::Plan, run::run, world::RunOutcome};
-use data::{FinishedRun, ReportData};
+use data::{FinishedRun, ReportData, ReportedPlan};
 
 /// The report of a run. After shrinking it is that of the small plan, and [`ORIGINAL_PAGE`] that of the original one.
 const PAGE: &str = "report.html";
@@ -126,7 +126,7 @@ pub fn save_shrunk(plan: &Plan, name: &str, shrunk: &Plan) -> io::Result<PathBuf
 fn report_data(plan: &Plan, outcome: &RunOutcome, name: &str) -> ReportData {
     let violation = outcome.violation.as_ref();
     data::collect(&FinishedRun {
-        plan,
+        plan: ReportedPlan::Cluster(plan),
         lines: &outcome.lines,
         history: &outcome.history,
         violation: violation.map(|violation| (violation.oracle, violation.what.as_str())),

@@ -6,7 +6,7 @@ use serde::Serialize;
 use sisyphus::types::Certainty;
 use sisyphus_checker::history::{Call, Event, EventKind, OpId, Outcome};
 
-use super::trace_event::{TraceEvent, shorten_padding};
+use super::trace_event::{TraceEvent, readable};
 use crate::trace::EventSource;
 
 /// The first number for operations that are not in the history: scans, transactions and stale reads.
@@ -147,9 +147,9 @@ fn add_history_event(operations: &mut BTreeMap<OpId, ClientOperation>, event: &E
         kind,
     } = event;
     if let EventKind::Invoke(call) = kind {
-        let operation = operations.entry(*op).or_insert_with(|| {
-            invoked(*op, *process, *time_us, shorten_padding(&call.to_string()))
-        });
+        let operation = operations
+            .entry(*op)
+            .or_insert_with(|| invoked(*op, *process, *time_us, readable(&call.to_string())));
         operation.key = call.key().escape_ascii().to_string();
         operation.writes = !matches!(call, Call::Get { .. });
         return;
@@ -166,7 +166,7 @@ fn add_history_event(operations: &mut BTreeMap<OpId, ClientOperation>, event: &E
         return;
     }
     let (result, response) = match kind {
-        EventKind::Ok(outcome) => (Certainty::Done, shorten_padding(&outcome.to_string())),
+        EventKind::Ok(outcome) => (Certainty::Done, readable(&outcome.to_string())),
         EventKind::Fail(reason) => (Certainty::NotDone, reason.clone()),
         EventKind::Unknown(reason) => (Certainty::Unknown, reason.clone()),
         EventKind::Invoke(_) => return,

@@ -1,17 +1,19 @@
-//! The report of a failed side run. It is text only: such a run has no timeline of nodes and clients.
+//! The report of a failed side run: a text for the terminal, and the page with its disks and crashes.
 
 use std::{fmt::Write, io};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{save_file, trace_event::plain_text};
+use super::{
+    data::{FinishedRun, ReportedPlan, collect},
+    html, save_file,
+    terminal::last_events,
+    trace_event::{TraceEvent, plain_text, readable},
+};
 use crate::{
     oracle::Violation,
     side_run::{SideKind, SidePlan},
 };
-
-/// The number of events before the violation that are printed.
-const LAST_EVENTS: usize = 25;
 
 /// Describes the failure in a few lines.
 pub fn side_summary(plan: &SidePlan, violation: &Violation) -> String {
@@ -19,12 +21,12 @@ pub fn side_summary(plan: &SidePlan, violation: &Violation) -> String {
     let oracle = violation.oracle;
     let mut text = format!("seed {seed} FAILED, oracle {oracle}, in the run of {subject}\n");
     for line in violation.what.lines() {
-        let _ = writeln!(text, "  {line}");
+        let _ = writeln!(text, "  {}", readable(line));
     }
     text
 }
 
-/// Saves the plan in the directory of its seed under this name, and returns a description of the failure with the plan, the
+/// Saves the plan and its page in the directory of its seed under this name, and returns a description of the failure with the plan, the
 /// last events and the command that reproduces it. If the plan cannot be saved, the description says that instead.
 pub fn side_report(plan: &SidePlan, violation: &Violation, name: &str) -> String {
     save_side_report(plan, violation, name).unwrap_or_else(|error| {
@@ -38,15 +40,17 @@ pub fn save_side_report(plan: &SidePlan, violation: &Violation, name: &str) -> i
     for line in show_side(plan).lines() {
         let _ = writeln!(text, "    {line}");
     }
-    let lines = plan.run().lines;
-    if !lines.is_empty() {
-        text += "  Last events:\n";
-    }
-    for line in &lines[lines.len().saturating_sub(LAST_EVENTS)..] {
+    let lines = plan.run_traced().lines;
+    text += "  Last events before the violation:\n";
+    for line in last_events(&lines) {
         let _ = writeln!(text, "    {line}");
     }
-    let file = format!("{}-{name}.json", plan.kind().name());
-    let path = save_file(&plan.seed().to_string(), &file, &plan.to_json())?;
+    let dir = plan.seed().to_string();
+    let stem = format!("{}-{name}", plan.kind().name());
+    let path = save_file(&dir, &format!("{stem}.json"), &plan.to_json())?;
+    let page = side_html(plan, lines, violation, &path.display().to_string());
+    let page = save_file(&dir, &format!("{stem}.html"), &page)?;
+    let _ = writeln!(text, "  Report: {} (open it in a browser)", page.display());
     let _ = writeln!(text, "  Reproduce: cargo sim replay {}", path.display());
     if plan.kind() == SideKind::Migration {
         text += "  Add --log to see what the servers log, or --trace for all events.\n";
@@ -54,27 +58,55 @@ pub fn save_side_report(plan: &SidePlan, violation: &Violation, name: &str) -> i
     Ok(text)
 }
 
-/// Returns the plan as text: one line for each field, and for each element of a list.
-pub fn show_side(plan: &SidePlan) -> String {
-    let json = serde_json::to_value(plan).expect("a plan is plain data");
-    let mut text = String::new();
-    show_fields(&mut text, &json[plan.kind().name()]);
-    text
+/// Renders the page of a run with these lines of its trace. `name` denotes the plan on the command line.
+pub fn side_html(
+    plan: &SidePlan,
+    mut lines: Vec<String>,
+    violation: &Violation,
+    name: &str,
+) -> String {
+    // A failed check ends the run, so the violation follows the last event.
+    let last = lines.last().and_then(|line| TraceEvent::parse(line));
+    let us = last.map_or(0, |event| event.us) + 1;
+    let detail = json!({ "oracle": violation.oracle, "what": violation.what });
+    let event = json!({ "us": us, "source": "world", "event": "violation", "detail": detail });
+    lines.push(event.to_string());
+    html::render(&collect(&FinishedRun {
+        plan: ReportedPlan::Side(plan),
+        lines: &lines,
+        history: &[],
+        violation: Some((violation.oracle, &violation.what)),
+        name,
+    }))
 }
 
-fn show_fields(text: &mut String, object: &Value) {
+/// Returns the plan as text: one line for each field, and for each element of a list.
+pub fn show_side(plan: &SidePlan) -> String {
+    let lines = settings(plan).into_iter();
+    (lines.map(|(name, value)| format!("{name:<10} {value}\n"))).collect()
+}
+
+/// Returns the fields of a plan, and the elements of its lists: (name, value).
+pub(super) fn settings(plan: &SidePlan) -> Vec<(String, String)> {
+    let json = serde_json::to_value(plan).expect("a plan is plain data");
+    let mut settings = Vec::new();
+    add_fields(&mut settings, &json[plan.kind().name()]);
+    settings
+}
+
+fn add_fields(settings: &mut Vec<(String, String)>, object: &Value) {
     for (name, value) in object.as_object().into_iter().flatten() {
         // A scenario is an object whose only field names its kind.
         if name == "scenario"
             && let Some((kind, fields)) = value.as_object().and_then(|kinds| kinds.iter().next())
         {
-            let _ = writeln!(text, "{name:<10} {kind}");
-            show_fields(text, fields);
+            settings.push((name.clone(), kind.clone()));
+            add_fields(settings, fields);
             continue;
         }
         let items = value.as_array().map(Vec::as_slice);
         for item in items.unwrap_or(std::slice::from_ref(value)) {
-            let _ = writeln!(text, "{name:<10} {}", plain_text(&without_defaults(item)));
+            settings.push((name.clone(), plain_text(&without_defaults(item))));
         }
     }
 }

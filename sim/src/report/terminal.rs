@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::trace_event::{TraceEvent, shorten_padding};
+use super::trace_event::{TraceEvent, readable};
 use super::{html, name_of, operations_text, save, side_report, side_summary};
 use crate::{plan::Plan, run::run, seed::SeedOutcome, trace::first_difference, world::RunOutcome};
 
@@ -78,7 +78,7 @@ pub fn summary(plan: &Plan, outcome: &RunOutcome) -> String {
     };
     let mut text = format!("seed {} FAILED, oracle {}\n", plan.seed, violation.oracle);
     for line in violation.what.lines() {
-        let _ = writeln!(text, "  {}", shorten_padding(line));
+        let _ = writeln!(text, "  {}", readable(line));
     }
     let _ = writeln!(
         text,
@@ -93,7 +93,7 @@ pub fn summary(plan: &Plan, outcome: &RunOutcome) -> String {
 }
 
 /// Describes the last events before the violation, without heartbeats, receipts and disk events.
-fn last_events(lines: &[String]) -> Vec<String> {
+pub(super) fn last_events(lines: &[String]) -> Vec<String> {
     const SKIPPED: [&str; 5] = ["received", "wrote", "syncing", "synced", "renamed"];
     let end = lines.iter().position(|line| line.contains("\"violation\""));
     let before = lines[..end.unwrap_or(lines.len())].iter().rev();

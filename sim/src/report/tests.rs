@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sisyphus_checker::history::{Call, Event, Outcome, Recorder, Seen};
 
 use super::{
-    data::{FinishedRun, ReportData, collect},
+    data::{FinishedRun, ReportData, ReportedPlan, collect},
     evidence::KeyEvent,
     html::render,
     lanes::LaneState,
@@ -154,7 +154,7 @@ fn report() -> ReportData {
         ..Plan::draw(1)
     };
     let run = FinishedRun {
-        plan: &plan,
+        plan: ReportedPlan::Cluster(&plan),
         lines: &lines,
         history: &history,
         violation: Some(("LIN", "NOT linearizable")),
@@ -277,7 +277,7 @@ fn a_page_is_complete_and_trace_data_does_not_become_markup() {
 fn a_passed_run_without_a_trace_has_a_report() {
     let plan = Plan::draw(2);
     let run = FinishedRun {
-        plan: &plan,
+        plan: ReportedPlan::Cluster(&plan),
         lines: &[],
         history: &[],
         violation: None,
@@ -334,7 +334,7 @@ fn applied_twice() -> (Vec<String>, Vec<Event>) {
 fn both_applications_of_a_request_are_shown() {
     let (lines, history) = applied_twice();
     let run = FinishedRun {
-        plan: &Plan::draw(1),
+        plan: ReportedPlan::Cluster(&Plan::draw(1)),
         lines: &lines,
         history: &history,
         violation: Some(("LIN", "wrong")),

@@ -93,7 +93,7 @@ impl TraceEvent {
     /// The event's description.
     pub fn text(&self) -> String {
         match &self.detail["text"] {
-            Value::String(text) => shorten_padding(text),
+            Value::String(text) => readable(text),
             _ => plain_text(&self.detail),
         }
     }
@@ -118,8 +118,29 @@ fn position(value: &Value) -> Option<EntryPosition> {
     Some((value[0].as_u64()?, value[1].as_u64()?))
 }
 
+/// Returns a text as reports show it: without the padding of values, and with one spelling of ids.
+pub(super) fn readable(text: &str) -> String {
+    let text = shorten_id(&shorten_padding(text), "node ", 'n');
+    shorten_id(&text, "shard ", 's')
+}
+
+/// Replaces a word before a number by a letter. The server's errors tell clients of `shard 1`, which the lanes call `s1`.
+fn shorten_id(text: &str, word: &str, letter: char) -> String {
+    let mut parts = text.split(word);
+    let mut out = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        if part.starts_with(|first: char| first.is_ascii_digit()) {
+            out.push(letter);
+        } else {
+            out.push_str(word);
+        }
+        out.push_str(part);
+    }
+    out
+}
+
 /// Replaces three or more dots by an ellipsis: the workload pads values with dots to their length.
-pub(super) fn shorten_padding(text: &str) -> String {
+fn shorten_padding(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {
@@ -146,7 +167,7 @@ pub(super) fn plain_text(value: &Value) -> String {
             texts.collect::<Vec<_>>().join(", ")
         }
         Value::Array(items) => items.iter().map(plain_text).collect::<Vec<_>>().join(" "),
-        Value::String(text) => shorten_padding(text),
+        Value::String(text) => readable(text),
         Value::Null => String::new(),
         other => other.to_string(),
     }
@@ -197,6 +218,14 @@ mod tests {
             let violation = event(1, EventSource::World, "violation", detail);
             assert_eq!(failed_group(&[violation]), group, "{what}");
         }
+    }
+
+    #[test]
+    fn ids_have_one_spelling() {
+        assert_eq!(
+            readable("n2 fails in s1: shard 1: node 12 is no node of that shard either"),
+            "n2 fails in s1: s1: n12 is no node of that shard either"
+        );
     }
 
     #[test]

@@ -86,7 +86,7 @@ function shortLabel(op) {
 let colours = {};
 function readColours() {
   const style = getComputedStyle(document.documentElement);
-  for (const name of ["paper", "card", "ink", "soft", "line", "hover", "leader", "candidate", "follower", "down", "starting",
+  for (const name of ["paper", "card", "ink", "soft", "line", "hover", "leader", "candidate", "follower", "down", "starting", "running",
     "on-leader", "on-candidate", "on-follower", "fault", "on-fault", "wrong", "on-wrong", "ok", "ok-soft", "failed", "unknown",
     "on-ok", "append", "vote", "heartbeat", "read", "other", "sync", "last", "commit", "applied"]) {
     colours[name] = style.getPropertyValue("--" + name).trim();

@@ -45,7 +45,7 @@ function drawSpans(pen, box) {
     }
     pen.fillRect(left, top, Math.max(1, wide - 0.5), 20);
     const ink = colours["on-" + span.state] || colours.ink;
-    const role = wide > 92 ? `${span.state} · term ${span.term}` : "t" + span.term;
+    const role = span.state === "running" ? "running" : wide > 92 ? `${span.state} · term ${span.term}` : "t" + span.term;
     const text = span.state !== "starting" ? role : D.group > 0 ? "no replica" : "starting";
     if (wide > 30) write(pen, text, left + 6, top + 10.5, { size: 12, weight: span.state === "leader" ? 700 : 500, colour: ink, most: wide - 10 });
   }

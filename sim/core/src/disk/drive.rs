@@ -35,6 +35,21 @@ pub enum DiskEvent {
     DirSynced,
 }
 
+impl DiskEvent {
+    /// The name in a trace.
+    pub fn name(self) -> &'static str {
+        match self {
+            DiskEvent::Wrote => "wrote",
+            DiskEvent::Syncing => "syncing",
+            DiskEvent::Synced => "synced",
+            DiskEvent::Created => "created",
+            DiskEvent::Renamed => "renamed",
+            DiskEvent::Removed => "removed",
+            DiskEvent::DirSynced => "dir-synced",
+        }
+    }
+}
+
 /// A callback for every event, with the path of the file or directory, on the task that caused it. It may end
 /// the process by [`Drive::stop`]; the operation then never returns.
 pub type Hook = Arc<dyn Fn(DiskEvent, &str) + Send + Sync>;

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use sisyphus::{rng::Rng, types::NodeId};
 
 use super::{
-    StepLog,
     attempt::ConversionAttempt,
     cluster::{KnownChange, check_history, serve_through_power_loss},
     limits,
@@ -18,6 +17,7 @@ use crate::{
     draw::log_uniform,
     server::{CommandLine, LocalPeers, MemberFlags, PeerList, expect_refusal},
     stored_state::files_of,
+    trace::SideTrace,
     workbench::Workbench,
 };
 
@@ -65,20 +65,20 @@ impl AdoptionPlan {
     }
 
     /// Runs the plan. Errors: the violation.
-    pub async fn run(&self, rng: &mut Rng, steps: &StepLog) -> Result<(), String> {
+    pub async fn run(&self, rng: &mut Rng, trace: &SideTrace) -> Result<(), String> {
         let (known, database) = database(rng, self.revisions);
         let peer = |place| (format!("m{place}"), format!("m{place}:2380"));
         let peers = PeerList::from_iter((0..self.members).map(peer));
         if self.has_mistakes {
-            let used = RestoredMember::new(0, &peers, &database, 2, rng);
+            let used = RestoredMember::new(0, &peers, &database, 2, rng, trace);
             used.expect_refusal("an etcd has run on its directory", rng)
                 .await?;
         }
         let mut members = Vec::new();
         for place in 0..self.members {
-            let member = RestoredMember::new(place, &peers, &database, 1, rng);
+            let member = RestoredMember::new(place, &peers, &database, 1, rng, trace);
             let attempts = ConversionAttempt::of(&self.attempts, place, self.members);
-            member.adopt(&attempts, &known, rng, steps).await?;
+            member.adopt(&attempts, &known, rng).await?;
             members.push(member);
         }
         let servers = members
@@ -101,14 +101,21 @@ impl AdoptionPlan {
 
 impl RestoredMember {
     /// Creates the member at this place of `peers`, whose restored log is in `term`. Its drive is empty.
-    fn new(place: usize, peers: &PeerList, database: &Bytes, term: u64, rng: &mut Rng) -> Self {
+    fn new(
+        place: usize,
+        peers: &PeerList,
+        database: &Bytes,
+        term: u64,
+        rng: &mut Rng,
+        trace: &SideTrace,
+    ) -> Self {
         let name = format!("m{place}");
         let client = format!("10.0.0.{}:2379", place + 1);
         let mut line = MemberFlags::alone(&name, peers[&name].clone(), client).command_line();
         line.config.limits = limits();
         RestoredMember {
             line,
-            bench: Workbench::new(NodeId(place as u64 + 1), rng),
+            bench: Workbench::traced(NodeId(place as u64 + 1), rng, trace.clone()),
             files: [database.clone(), log(peers, &name, term)],
             name,
         }
@@ -120,7 +127,6 @@ impl RestoredMember {
         attempts: &[ConversionAttempt],
         known: &[KnownChange],
         rng: &mut Rng,
-        steps: &StepLog,
     ) -> Result<(), String> {
         let name = &self.name;
         let drive = &self.bench.drive;
@@ -138,7 +144,7 @@ impl RestoredMember {
                 bench.arm(None);
                 check_history(&node.host, &known).await
             };
-            if let Some(Err(what)) = attempt.run(&self.bench, steps, start).await
+            if let Some(Err(what)) = attempt.run(&self.bench, start).await
                 && !attempt.has_errors()
             {
                 return Err(format!("{name} has a working disk, but {what}"));

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 use sisyphus::rng::Rng;
 
-use super::StepLog;
 use crate::{
     disk::DiskFaults,
     draw::log_uniform,
@@ -97,7 +96,6 @@ impl ConversionAttempt {
     pub(super) async fn run<T: Send + 'static>(
         &self,
         bench: &Workbench,
-        log: &StepLog,
         conversion: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
         let drive = &bench.drive;
@@ -109,10 +107,6 @@ impl ConversionAttempt {
         });
         bench.arm(self.cut);
         let result = bench.execute(conversion).await;
-        log.note(match result {
-            Some(_) => "an attempt ends",
-            None => "an attempt is cut short",
-        });
         if self.loses_power {
             drive.lose_power();
         }

@@ -15,7 +15,6 @@ use sisyphus::{
 };
 
 use super::{
-    StepLog,
     attempt::ConversionAttempt,
     cluster::{KnownChange, serve_through_power_loss},
     limits,
@@ -27,6 +26,7 @@ use crate::{
     plan::DiskModel,
     server::CommandLine,
     stored_state::{files_of, read_log},
+    trace::SideTrace,
     workbench::Workbench,
 };
 
@@ -57,11 +57,11 @@ impl Format1Plan {
     }
 
     /// Runs the plan. Errors: the violation.
-    pub async fn run(&self, rng: &mut Rng, steps: &StepLog) -> Result<(), String> {
+    pub async fn run(&self, rng: &mut Rng, trace: &SideTrace) -> Result<(), String> {
         if self.is_store {
             let attempts = ConversionAttempt::of(&self.attempts, 0, 1);
             let bench = self
-                .migrate(&STORE, "embedded/db", &attempts, rng, steps)
+                .migrate(&STORE, "embedded/db", &attempts, rng, trace)
                 .await?;
             // The store has been opened, and may have taken writes.
             bench.drive.lose_power();
@@ -74,7 +74,7 @@ impl Format1Plan {
         for (place, (id, known)) in MEMBERS.into_iter().enumerate() {
             let attempts = ConversionAttempt::of(&self.attempts, place, MEMBERS.len());
             let dir = format!("node-{id}");
-            let bench = self.migrate(&CLUSTER, &dir, &attempts, rng, steps).await?;
+            let bench = self.migrate(&CLUSTER, &dir, &attempts, rng, trace).await?;
             let line = command_line(place);
             check_log(&bench.drive, &line.config.limits, known).await?;
             members.push((line, bench.drive.clone()));
@@ -89,10 +89,10 @@ impl Format1Plan {
         dir: &str,
         attempts: &[ConversionAttempt],
         rng: &mut Rng,
-        steps: &StepLog,
+        trace: &SideTrace,
     ) -> Result<Arc<Workbench>, String> {
         let wrong = |what: &str| Err(format!("the migration of {dir} {what}"));
-        let bench = Workbench::new(NodeId(1), rng);
+        let bench = Workbench::traced(NodeId(1), rng, trace.clone());
         let source = Drive::new(
             rng.next_u64(),
             NodeId(0),
@@ -103,7 +103,7 @@ impl Format1Plan {
         for attempt in attempts {
             source.set_faults(attempt.read_faults());
             let conversion = convert(source.boot(), bench.drive.boot(), self.file_bytes);
-            let result = attempt.run(&bench, steps, conversion).await;
+            let result = attempt.run(&bench, conversion).await;
             match (result, self.is_complete(&bench).await?) {
                 (Some(Ok(())), false) => {
                     return wrong("has succeeded, but nothing opens its target");

@@ -16,8 +16,6 @@ mod restored_files;
 mod samples;
 
 use bytes::Bytes;
-use madsim::time::TimeHandle;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sisyphus::{config::Limits, rng::Rng};
 
@@ -27,6 +25,7 @@ use crate::{
     draw::{Stream, draw},
     oracle::Violation,
     rare, runtime,
+    trace::SideTrace,
 };
 
 /// The seeds that have a plan.
@@ -61,10 +60,6 @@ enum MigrationSource {
     /// Directories of etcd's restore.
     Adoption(AdoptionPlan),
 }
-
-/// The steps of a run as text, with their times.
-#[derive(Default)]
-struct StepLog(Mutex<Vec<String>>);
 
 impl MigrationPlan {
     /// Returns the plan of a seed; `None` if it has none.
@@ -112,33 +107,23 @@ impl MigrationPlan {
         (0..).map_while(without).chain(usual).collect()
     }
 
-    /// Runs the plan on a runtime of its own. The thread must be fresh. Returns the violation, and the steps as text.
-    pub fn run(&self) -> (Option<Violation>, Vec<String>) {
+    /// Runs the plan on a runtime of its own. The thread must be fresh. Returns the violation.
+    pub fn run(&self, trace: &SideTrace) -> Option<Violation> {
         let runtime = runtime::new(self.seed, madsim::Config::default());
         let rare_seed = self.is_unusual.then_some(self.seed);
         rare::begin(rare_seed, rare_seed);
         rare::draw_bounds(rare_seed);
-        let log = StepLog::default();
         let rng: &mut Rng = &mut draw(self.seed, RUN, 0);
         let result = runtime.block_on(async {
             let result = match &self.scenario {
-                MigrationSource::Migration(plan) => Box::pin(plan.run(rng, &log)).await,
-                MigrationSource::Adoption(plan) => Box::pin(plan.run(rng, &log)).await,
+                MigrationSource::Migration(plan) => Box::pin(plan.run(rng, trace)).await,
+                MigrationSource::Adoption(plan) => Box::pin(plan.run(rng, trace)).await,
             };
             // The tasks of the last process are dropped meanwhile.
             tokio::time::sleep(std::time::Duration::from_millis(2)).await;
-            log.note("the run ends");
             result
         });
-        let violation = result.err().map(|what| Violation::new("MIGR", what));
-        (violation, log.0.into_inner())
-    }
-}
-
-impl StepLog {
-    fn note(&self, text: impl std::fmt::Display) {
-        let us = TimeHandle::current().elapsed().as_micros();
-        self.0.lock().push(format!("{us:>9} µs  {text}"));
+        result.err().map(|what| Violation::new("MIGR", what))
     }
 }
 

@@ -14,6 +14,7 @@ mod difference;
 mod messages;
 mod plain_text;
 mod replica_event;
+mod side;
 mod values;
 
 use std::{fmt, str::FromStr, sync::Arc};
@@ -31,6 +32,7 @@ pub use difference::first_difference;
 pub use messages::describe_state;
 pub use plain_text::{describe_api_message, describe_value};
 pub use replica_event::ReplicaEvent;
+pub use side::SideTrace;
 pub use values::{describe_difference, excerpts};
 
 /// The lines of a trace. The caller of a run shares them, so they survive a panic.

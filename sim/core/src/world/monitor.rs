@@ -135,9 +135,9 @@ impl Monitor {
         event: DiskEvent,
         path: &str,
     ) -> Vec<usize> {
-        let (name, kinds) = events_of_disk(event, path);
+        let kinds = events_of_disk(event, path);
         let detail = || json!({ "path": path });
-        (self.journal).note(now_us, EventSource::Node(node), name, &[], detail);
+        (self.journal).note(now_us, EventSource::Node(node), event.name(), &[], detail);
         let mut triggered = Vec::new();
         for kind in kinds.into_iter().flatten() {
             triggered.extend(self.triggers.count(now_us, node, kind));

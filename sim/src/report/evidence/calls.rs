@@ -1,12 +1,12 @@
 //! The call of the whole API, or the Redis command, with which the message of a violation begins.
 
 use super::{FailedRun, KeyEvent, history::response};
-use crate::report::{operations::ClientOperation, trace_event::shorten_padding};
+use crate::report::{operations::ClientOperation, trace_event::readable};
 
 /// Returns the latest operation before the violation that its message names.
 pub(super) fn wrong_call(run: &FailedRun<'_>) -> Option<KeyEvent> {
     let violated_us = run.events.get(run.violation_at)?.us;
-    let headline = shorten_padding(run.message.lines().next()?);
+    let headline = readable(run.message.lines().next()?);
     let earlier = run.operations.iter().filter(|op| op.from <= violated_us);
     let named = earlier.filter(|op| is_api_call(&headline, op) || is_redis_command(&headline, op));
     let op = named.max_by_key(|op| op.from)?;

@@ -7,7 +7,7 @@ use super::{FailedRun, KeyEvent, number_after, positions, sentence};
 use crate::report::{
     lanes::LaneState,
     operations::ClientOperation,
-    trace_event::{TraceEvent, shorten_padding},
+    trace_event::{TraceEvent, readable},
 };
 
 /// LIN: the response that fits into no linearization, the operation that it contradicts, and the node that sent it.
@@ -204,7 +204,7 @@ fn repeated_applications(
 ) -> Vec<KeyEvent> {
     let value = value_of(stuck).map(|value| {
         let text = value.escape_ascii().to_string();
-        format!("\"{}\"", shorten_padding(&text))
+        format!("\"{}\"", readable(&text))
     });
     let wrote = |other: &&ClientOperation| {
         let has_value = value

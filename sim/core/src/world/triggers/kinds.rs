@@ -33,12 +33,9 @@ pub(in crate::world) fn events_of_replica(event: &Event<'_>) -> [Option<NodeEven
     [Some(kind), special]
 }
 
-/// Returns the name of a disk's event and its kind, and the more special kind that follows from the name of the
+/// Returns the kind of a disk's event, and the more special kind that follows from the name of the
 /// file: a stage of the work on the log, a table or the manifest.
-pub(in crate::world) fn events_of_disk(
-    event: DiskEvent,
-    path: &str,
-) -> (&'static str, [Option<NodeEvent>; 2]) {
+pub(in crate::world) fn events_of_disk(event: DiskEvent, path: &str) -> [Option<NodeEvent>; 2] {
     let is_spare = path.ends_with(".spare");
     let is_log = path.starts_with("log/");
     let is_table = path.ends_with(".table");
@@ -48,23 +45,23 @@ pub(in crate::world) fn events_of_disk(
         case.map(|(_, moment)| moment)
     };
     let never = (false, NodeEvent::Renamed);
-    let (name, kind, special) = match event {
+    let (kind, special) = match event {
         DiskEvent::Wrote => {
             let special = [
                 (is_log, NodeEvent::LogWrote),
                 (is_manifest, NodeEvent::ManifestWrote),
                 never,
             ];
-            ("wrote", NodeEvent::Wrote, of(special))
+            (NodeEvent::Wrote, of(special))
         }
-        DiskEvent::Syncing => ("syncing", NodeEvent::Syncing, None),
+        DiskEvent::Syncing => (NodeEvent::Syncing, None),
         DiskEvent::Synced => {
             let special = [
                 (is_log, NodeEvent::LogSynced),
                 (is_table, NodeEvent::TableSynced),
                 (is_manifest, NodeEvent::ManifestSynced),
             ];
-            ("synced", NodeEvent::Synced, of(special))
+            (NodeEvent::Synced, of(special))
         }
         DiskEvent::Created => {
             let special = [
@@ -72,7 +69,7 @@ pub(in crate::world) fn events_of_disk(
                 (is_table, NodeEvent::TableMade),
                 never,
             ];
-            ("created", NodeEvent::Renamed, of(special))
+            (NodeEvent::Renamed, of(special))
         }
         DiskEvent::Renamed => {
             let special = [
@@ -80,7 +77,7 @@ pub(in crate::world) fn events_of_disk(
                 (is_manifest, NodeEvent::ManifestRenamed),
                 never,
             ];
-            ("renamed", NodeEvent::Renamed, of(special))
+            (NodeEvent::Renamed, of(special))
         }
         DiskEvent::Removed => {
             let special = [
@@ -88,14 +85,14 @@ pub(in crate::world) fn events_of_disk(
                 (is_table, NodeEvent::TableRemoved),
                 never,
             ];
-            ("removed", NodeEvent::Renamed, of(special))
+            (NodeEvent::Renamed, of(special))
         }
-        DiskEvent::DirSynced => ("dir-synced", NodeEvent::DirSynced, None),
+        DiskEvent::DirSynced => (NodeEvent::DirSynced, None),
     };
     let special = match path {
         _ if path.ends_with("FENCED") => Some(NodeEvent::QuarantineMarked),
         _ if path.starts_with("evidence") => Some(NodeEvent::EvidenceKept),
         _ => special,
     };
-    (name, [Some(kind), special])
+    [Some(kind), special]
 }
