@@ -139,6 +139,7 @@ impl Machine {
             }
             Payload::Command { log_time_ms, data } => {
                 if let Some(reason) = self.declines(data) {
+                    self.begin_entry(*log_time_ms);
                     self.state.advance(at, *log_time_ms, data, &[]);
                     return Ok(Err(reason));
                 }
@@ -162,11 +163,11 @@ impl Machine {
     ) -> Result<Outcome, MachineError> {
         self.state.assert_next(at);
         self.rules.check_version(self.state.version)?;
+        self.begin_entry(log_time_ms);
         if data.is_empty() {
             self.state.advance(at, log_time_ms, data, &[]);
             return Ok(Ok(self.nothing_done()));
         }
-        self.begin_entry(log_time_ms);
         let undecodable = |error| MachineError::Command { at, error };
         let needed = version_of_command(data).filter(|needed| self.rules.supports(*needed));
         let needed = needed.ok_or_else(|| {
