@@ -8,7 +8,7 @@
 //! A permanent rejection states a finding, and advises nothing. The node that rejects may be the outdated one: after a
 //! restore, a survivor of the old cluster takes the restored majority for members that have lost their disks.
 
-use super::{ClusterView, Member};
+use super::ClusterView;
 use crate::types::{Endpoint, NodeId};
 
 /// The first message of a stream: identifies the sender and the intended receiver.
@@ -88,7 +88,7 @@ impl ClusterView {
         if self.founders_digest == 0 && self.agreed.was_removed(from) {
             return reject(format!("{} was removed from the cluster", sender()), true);
         }
-        if self.has_other_data_dir(hello) {
+        if self.data_dirs(from).any(|id| id != hello.data_dir_id) {
             return reject(
                 format!(
                     "{} has lost its disk, and with it its votes and acknowledged entries; or either it or {} has \
@@ -126,21 +126,5 @@ impl ClusterView {
             );
         }
         Ok(from)
-    }
-
-    /// Returns true if the sender's data directory is not the one that the member has published. The pending
-    /// list counts as well, because only the member itself publishes its directory.
-    ///
-    /// A list from before this node was added does not count. The node passes through such lists while it reads the log, and
-    /// the survivor of a forced cluster has had another directory in them.
-    fn has_other_data_dir(&self, hello: &Hello) -> bool {
-        let was_added = self.agreed.get(self.node).is_some() || self.agreed.was_removed(self.node);
-        let listed = [&self.agreed, &self.pending].map(|members| {
-            let knows_node = was_added || members.get(self.node).is_some();
-            members.get(hello.from).filter(|_| knows_node)
-        });
-        let is_other =
-            |member: &Member| member.data_dir_id != 0 && member.data_dir_id != hello.data_dir_id;
-        listed.into_iter().flatten().any(is_other)
     }
 }

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use super::{
     ClusterOrigin, ClusterView, Hello, Member, Members, NotStartedClaim, PeerRejected,
     StatedOrigin,
+    identity::{IdentityReports, StatedIds, is_replaced},
     processes::{AcceptedProcesses, MemberProcess, is_second_process},
 };
 use crate::{
@@ -36,8 +37,9 @@ struct SharedView {
     /// The number that this process has drawn.
     process: Option<u64>,
     processes: Mutex<AcceptedProcesses>,
-    /// The report of a peer that another process runs as this member.
-    original: watch::Sender<Option<String>>,
+    /// The ids that the data directory had before `force-new-cluster`.
+    former_dirs: Mutex<Vec<u64>>,
+    reports: watch::Sender<IdentityReports>,
     clock: Clock,
 }
 
@@ -69,16 +71,26 @@ impl Directory {
                 warnings: LogLimit::new(clock.clone()),
                 process,
                 processes: Mutex::default(),
-                original: watch::Sender::new(None),
+                former_dirs: Mutex::default(),
+                reports: watch::Sender::new(IdentityReports::default()),
                 clock,
             }),
         }
     }
 
-    /// Returns the number that this process states in its streams.
+    /// Returns the ids that a stream to `to` states.
     #[doc(hidden)]
-    pub fn process(&self) -> Option<u64> {
-        self.shared.process
+    pub fn stated_ids(&self, to: NodeId) -> StatedIds {
+        StatedIds {
+            process: self.shared.process,
+            receiver_dir: self.shared.view.borrow().data_dirs(to).next(),
+        }
+    }
+
+    /// Sets the ids that the data directory had before `force-new-cluster`.
+    #[doc(hidden)]
+    pub fn set_former_dirs(&self, ids: Vec<u64>) {
+        *self.shared.former_dirs.lock() = ids;
     }
 
     /// Returns the view, for changes to be awaited.
@@ -253,26 +265,26 @@ impl Directory {
 
     /// Checks the first message of a stream. Logs a rejection unless it is the same as the sender's last one.
     pub fn accept(&self, hello: Hello) -> Result<AcceptedStream, PeerRejected> {
-        self.accept_from(hello, None)
+        self.accept_from(hello, StatedIds::default())
     }
 
-    /// Does the same for a sender that states the number of its process.
+    /// Does the same for a sender that states further ids.
     #[doc(hidden)]
     pub fn accept_from(
         &self,
         hello: Hello,
-        process: Option<u64>,
+        stated: StatedIds,
     ) -> Result<AcceptedStream, PeerRejected> {
-        let process = process.map(|number| MemberProcess {
+        let process = stated.process.map(|number| MemberProcess {
             member: hello.from,
             data_dir_id: hello.data_dir_id,
             number,
         });
-        let checked = self.shared.view.borrow().check(&hello);
+        let checked = self.check(&hello, stated);
         let open =
             |process| (self.shared.processes.lock()).open(process, self.shared.clock.now_us());
         // A rejected process must not announce its URL: this node would connect to it instead of the first one.
-        if let Err(rejected) = checked.and_then(|_| process.map_or(Ok(()), open)) {
+        if let Err(rejected) = checked.and_then(|()| process.map_or(Ok(()), open)) {
             self.log_rejection(hello.from, &rejected.reason);
             return Err(rejected);
         }
@@ -287,6 +299,23 @@ impl Directory {
             number,
             process,
         })
+    }
+
+    /// Checks that the sender is a peer, and that this node is the one that it means.
+    fn check(&self, hello: &Hello, stated: StatedIds) -> Result<(), PeerRejected> {
+        let view = self.shared.view.borrow();
+        let checked = view.check(hello).map(drop);
+        let Some(expected) = view.other_dir(hello, stated) else {
+            return checked;
+        };
+        if self.shared.former_dirs.lock().contains(&expected) {
+            return Err(PeerRejected::replaced(hello));
+        }
+        let Hello { from, to, .. } = hello;
+        let report =
+            format!("{from} knows {to} as a member that has started on another data directory");
+        (self.shared.reports).send_modify(|reports| reports.predecessor = Some(report));
+        checked.and(Err(PeerRejected::stranger(hello)))
     }
 
     /// Logs the reason for which a stream of `from` was rejected, unless it is the same as the last one.
@@ -308,10 +337,14 @@ impl Directory {
         if self.shared.view.borrow().member(by).is_none() {
             return;
         }
+        // One member suffices for these: it has heard from both processes, or has left the cluster itself.
+        let reports = &self.shared.reports;
         if is_second_process(reason) {
             let report = format!("{by} reports that {reason}");
-            self.shared.original.send_replace(Some(report));
-            return;
+            return reports.send_modify(|reports| reports.original = Some(report));
+        }
+        if is_replaced(reason) {
+            return reports.send_modify(|reports| reports.successor = Some(reason.to_owned()));
         }
         if self.shared.view.borrow().rejections.contains_key(&by) {
             return;
@@ -353,14 +386,13 @@ impl Directory {
         assert!(dismissed.is_ok(), "this directory holds the sender");
     }
 
-    /// Waits until a peer reports that another process runs as this member, and returns that report. One peer suffices,
-    /// because it has heard from both.
+    /// Waits until there is a report of one kind, and returns it.
     #[doc(hidden)]
-    pub async fn found_original(&self) -> String {
-        let mut original = self.shared.original.subscribe();
-        let report = original.wait_for(Option::is_some).await;
-        let report = report.expect("this directory holds the sender");
-        report.clone().unwrap_or_default()
+    pub async fn reported(&self, kind: fn(&IdentityReports) -> &Option<String>) -> String {
+        let mut reports = self.shared.reports.subscribe();
+        let reports = reports.wait_for(|reports| kind(reports).is_some()).await;
+        let reports = reports.expect("this directory holds the sender");
+        kind(&reports).clone().unwrap_or_default()
     }
 }
 

@@ -49,6 +49,7 @@
 //! * An id is never assigned twice. A node whose id was assigned and that is not a member has been removed,
 //!   permanently.
 //! * Streams are accepted from one process of a member at a time (`processes.rs`).
+//! * No stream is accepted from a node that knows the receiver with another data directory (`identity.rs`).
 //! * No two members share a name or a peer URL.
 //! * A member that has lost its data directory is never accepted under its old id: it has forgotten its vote
 //!   and the entries that it acknowledged.
@@ -57,6 +58,7 @@ mod admin;
 mod admission;
 mod announcements;
 mod directory;
+mod identity;
 mod members;
 mod origin;
 mod plan;
@@ -75,6 +77,8 @@ pub use admin::{AdminCommand, AdminError, AdminErrorKind};
 pub use admission::{Hello, PeerRejected};
 pub use announcements::Announcements;
 pub use directory::{AcceptedStream, Directory};
+#[doc(hidden)]
+pub use identity::{IdentityReports, StatedIds};
 pub use members::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Member, Members, MembersError};
 #[doc(hidden)]
 pub use origin::{ClusterOrigin, StatedOrigin};

@@ -9,7 +9,7 @@ use super::{
     membership_sync::{MembershipSync, cluster_view, load_members},
     scheduled_backups::ScheduledBackups,
     start_error::StartError,
-    stateful_set::StatefulSet,
+    stateful_set::{PeerPorts, StatefulSet},
 };
 use crate::{
     backup::{BackupStore, ManifestCache},
@@ -43,6 +43,8 @@ pub struct NodeAssembly {
     pub dialer: Dialer,
     /// The advertised URL for clients, if etcd's settings describe the members.
     pub listed_url: Option<Endpoint>,
+    /// The means to ask other members at their ports for peers.
+    pub peer_ports: Option<Arc<dyn PeerPorts>>,
     /// The maximum number of operations of a transaction, if it is not the usual one.
     pub operations_max: Option<NonZero<usize>>,
     /// The zone of the node; empty if it is unknown.
@@ -95,6 +97,8 @@ impl NodeAssembly {
     /// Recovers the data directory, and starts the replicas and the background tasks.
     pub async fn start(self) -> Result<AssembledNode, StartError> {
         let (config, clock) = (self.config, self.environment.clock.clone());
+        let former_dirs = node::former_data_dirs(&self.environment.disk).await?;
+        self.directory.set_former_dirs(former_dirs);
         let host = Node::start(self.node_config, self.environment).await;
         let host = host.map_err(|error| {
             let dir = config.data_dir.display().to_string();
@@ -118,7 +122,7 @@ impl NodeAssembly {
         };
         let mut tasks = Tasks::default();
         match self.listed_url {
-            Some(url) => membership_sync.begin_with_listed_url(url, &mut tasks),
+            Some(url) => membership_sync.begin_listed(url, self.peer_ports, &mut tasks),
             None => membership_sync.begin(&mut tasks),
         }
         if let Some(orchestrator) = self.orchestrator.clone() {

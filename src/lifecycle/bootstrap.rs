@@ -33,7 +33,7 @@ use std::{
     time::Duration,
 };
 
-use super::{join::join, start_error::StartError};
+use super::{join::join, start_error::StartError, stateful_set::PeerPorts};
 use crate::{
     client::{Client, ClientSecurity, Connections},
     cluster::{MEMBERS_MAX, Member, Members},
@@ -306,8 +306,7 @@ pub async fn known_members(
     let mut lists = Vec::new();
     for response in requests {
         if let Ok(Ok(Ok(list))) = timeout(DISCOVERY_TIMEOUT, response).await
-            && list.header.map(|header| header.cluster_id) == Some(config.cluster_id())
-            && (1..=MEMBERS_MAX).contains(&list.members.len())
+            && is_usable(config, &list)
         {
             lists.push(list);
         }
@@ -322,7 +321,29 @@ pub(super) async fn ask_members(
     addresses: &[String],
     dialer: &Dialer,
 ) -> Option<Members> {
-    let lists = known_members(config, addresses, dialer).await;
+    newest_members(&known_members(config, addresses, dialer).await)
+}
+
+/// Asks the node at a peer address for the members. Nodes with etcd's settings may know no other address of it.
+pub(super) async fn ask_at_peer_port(
+    config: &Config,
+    address: String,
+    ports: &dyn PeerPorts,
+) -> Option<Members> {
+    let list = timeout(DISCOVERY_TIMEOUT, ports.members(address))
+        .await
+        .ok()?
+        .ok()?;
+    newest_members(Some(list).filter(|list| is_usable(config, list)).as_slice())
+}
+
+/// Returns true if a list is that of a node in this cluster, and has members.
+fn is_usable(config: &Config, list: &MemberListResponse) -> bool {
+    list.header.map(|header| header.cluster_id) == Some(config.cluster_id())
+        && (1..=MEMBERS_MAX).contains(&list.members.len())
+}
+
+fn newest_members(lists: &[MemberListResponse]) -> Option<Members> {
     let stated: BTreeMap<u64, &pb::Member> = lists.iter().filter_map(own_entry).collect();
     // Ids are never reused, so the list with the highest one is the newest, apart from removals.
     let newest = lists

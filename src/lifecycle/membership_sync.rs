@@ -8,11 +8,13 @@
 //! The list is part of the state machine. A node that has lost its state has only the addresses in its configuration; if it has
 //! also moved, nobody may find it. It then asks its operator for an address ([`is_stranded`]).
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use super::{
-    bootstrap::{Dialer, LocalMember, ask_members, founder_addresses},
+    bootstrap::{Dialer, LocalMember, ask_at_peer_port, ask_members, founder_addresses},
     corruption_alarms::CorruptionAlarms,
+    identity_watch::watch_identity,
+    stateful_set::PeerPorts,
 };
 use crate::{
     cluster::{AdminCommand, ClusterView, Directory, Member, Members, Roster},
@@ -127,13 +129,23 @@ impl MembershipSync {
     /// Starts the tasks. They run as long as the node.
     pub fn begin(self, tasks: &mut Tasks) {
         let own = self.published();
-        self.begin_as(own, PeerUrlSource::Configuration, tasks);
+        self.begin_as(own, PeerUrlSource::Configuration, None, tasks);
     }
 
     /// Does the same for a node with etcd's settings, which advertises `client`. Its configured peer URL is an initial
     /// one: only `member update` changes the listed URL.
     #[doc(hidden)]
     pub fn begin_with_listed_url(self, client: Endpoint, tasks: &mut Tasks) {
+        self.begin_listed(client, None, tasks);
+    }
+
+    /// Does the same for one that can ask other members at their ports for peers.
+    pub(super) fn begin_listed(
+        self,
+        client: Endpoint,
+        ports: Option<Arc<dyn PeerPorts>>,
+        tasks: &mut Tasks,
+    ) {
         let own = self.published().map(|own| Member {
             client: Some(client),
             ..own
@@ -141,18 +153,28 @@ impl MembershipSync {
         if let Some(own) = own.clone() {
             tasks.spawn(self.clone().announce_listed_url(own));
         }
-        self.begin_as(own, PeerUrlSource::List, tasks);
+        self.begin_as(own, PeerUrlSource::List, ports, tasks);
     }
 
     fn published(&self) -> Option<Member> {
         published(&self.config, &self.local, self.host.supported_version())
     }
 
-    fn begin_as(self, own: Option<Member>, source: PeerUrlSource, tasks: &mut Tasks) {
+    fn begin_as(
+        self,
+        own: Option<Member>,
+        source: PeerUrlSource,
+        ports: Option<Arc<dyn PeerPorts>>,
+        tasks: &mut Tasks,
+    ) {
         let (host, directory) = (self.host.clone(), self.directory.clone());
         tasks.spawn(follow_members(host.clone(), directory.clone()));
         let clock = self.dialer.clock.clone();
-        tasks.spawn(yield_to_original(host.clone(), directory.clone()));
+        tasks.spawn(watch_identity(
+            host.clone(),
+            directory.clone(),
+            clock.clone(),
+        ));
         tasks.spawn(follow_dismissal(host, directory, clock));
         tasks.spawn(self.gateway.clone().catch_up());
         let alarms = CorruptionAlarms {
@@ -161,7 +183,7 @@ impl MembershipSync {
             clock: self.dialer.clock.clone(),
         };
         tasks.spawn(alarms.run(self.local.node));
-        tasks.spawn(self.clone().look_for_leader());
+        tasks.spawn(self.clone().look_for_leader(ports));
         if let Some(own) = own {
             tasks.spawn(self.introduce(own, source));
         }
@@ -171,6 +193,8 @@ impl MembershipSync {
     /// list, asks others for theirs: a node that joins rejects unknown peers.
     async fn introduce(self, own: Member, source: PeerUrlSource) {
         loop {
+            // An attempt that has waited for a leader is repeated at once.
+            let pause = self.dialer.clock.timer(PAUSE);
             let members = self.gateway.members();
             match members.get(own.id) {
                 Some(listed) if *listed == source.entry(&own, &members) => return,
@@ -182,7 +206,7 @@ impl MembershipSync {
                 }
                 None => self.learn_from_others(&members).await,
             }
-            self.dialer.clock.sleep(PAUSE).await;
+            pause.await;
         }
     }
 
@@ -222,7 +246,12 @@ impl MembershipSync {
             // The node's own list may lack an update that was made while it was down.
             PeerUrlSource::List => {
                 let roster = gateway.roster(Consistency::Linearizable, &context).await?;
-                source.entry(own, &roster.members)
+                let entry = source.entry(own, &roster.members);
+                // Repeating the listed URL could undo a `member update` that is committed meanwhile.
+                if roster.members.get(own.id) == Some(&entry) {
+                    return Ok(());
+                }
+                entry
             }
         };
         if let Some(command) = introduction(&entry) {
@@ -241,7 +270,7 @@ impl MembershipSync {
 
     /// Asks others for the members while no leader sends messages to this node, or while a member rejects it: then its own
     /// list may be too old to tell a majority.
-    async fn look_for_leader(self) {
+    async fn look_for_leader(self, ports: Option<Arc<dyn PeerPorts>>) {
         let mut stranded = 0_u32;
         loop {
             self.dialer.clock.sleep(PAUSE).await;
@@ -259,7 +288,7 @@ impl MembershipSync {
             let heard_ms = behind.and_then(|behind| behind.leader_heard_ms);
             let is_alone = heard_ms.is_none_or(|ms| ms > SILENCE_MS);
             if (is_alone || self.directory.is_rejected())
-                && let Some(members) = self.ask_others().await
+                && let Some(members) = self.ask_anywhere(ports.as_deref()).await
             {
                 // A node that follows a leader is a member. A list without it is that of a cluster which was restored at
                 // the address of another member, and must not dismiss a majority that serves.
@@ -270,6 +299,24 @@ impl MembershipSync {
                 });
             }
         }
+    }
+
+    /// Asks all known nodes for the members. If none answers, asks one that rejects this node at its port for peers.
+    async fn ask_anywhere(&self, ports: Option<&dyn PeerPorts>) -> Option<Members> {
+        if let Some(members) = self.ask_others().await {
+            return Some(members);
+        }
+        let urls = {
+            let view = self.directory.watch();
+            let view = view.borrow();
+            Vec::from_iter(view.rejections.keys().flat_map(|by| view.urls(*by)))
+        };
+        for url in urls {
+            if let Some(members) = ask_at_peer_port(&self.config, url.authority(), ports?).await {
+                return Some(members);
+            }
+        }
+        None
     }
 
     /// Asks all known nodes for the members, at their configured and their listed addresses.
@@ -364,15 +411,6 @@ async fn follow_dismissal(host: Node, directory: Directory, clock: Clock) {
             return host.dismiss(&reason).await;
         }
     }
-}
-
-/// Stops a process whose member already runs. It is no dismissal, which would make a pod discard its data.
-async fn yield_to_original(host: Node, directory: Directory) {
-    let report = directory.found_original().await;
-    host.fail(format!(
-        "{report}. If that one is the member, delete this copy, or make it a cluster of its own with `sisyphus \
-         force-new-cluster`. If this one is, stop the other first"
-    ));
 }
 
 /// Returns this node as the member list should contain it. `None` if its configured addresses are invalid, which the

@@ -19,6 +19,7 @@ mod bootstrap;
 mod corruption_alarms;
 mod entry;
 mod etcd_directory;
+mod identity_watch;
 mod join;
 mod log_archiver;
 mod membership_sync;

@@ -9,7 +9,12 @@ use crate::{
     cluster::ClusterOrigin,
     env::{Disk, DiskResult},
     machine::{CommandTag, MachineResources, ShardPhase},
-    node::{Node, data_dir::quarantine, replica::log_truncation, shard::SYSTEM},
+    node::{
+        Node,
+        data_dir::{quarantine, removal},
+        replica::log_truncation,
+        shard::SYSTEM,
+    },
     types::ShardId,
 };
 
@@ -81,7 +86,18 @@ impl Node {
         (self.inner.disk.clone(), reserve_bytes)
     }
 
-    /// Waits until a comparison shows that replicas differ, and that no majority agrees. One waiter at a time.
+    /// Ends the node's service because its cluster was replaced. It does not start on this data again.
+    pub async fn dismiss_for_good(&self, reason: &str) {
+        if self.inner.config.returns {
+            return self.dismiss(reason).await;
+        }
+        let marked = removal::mark_replaced(&self.inner.disk, reason).await;
+        let reason = marked.unwrap_or_else(|error| format!("{reason}; {error}"));
+        self.dismiss(&reason).await;
+    }
+
+    /// Waits until a comparison shows that replicas differ, and that no majority agrees, or that a shard has lost
+    /// revisions. One waiter at a time.
     pub async fn replicas_disagree(&self) {
         self.inner.disagreement.notified().await;
     }

@@ -121,6 +121,8 @@ use sisyphus_wire as rpc;
 
 #[doc(hidden)]
 pub use claims::Contender;
+#[doc(hidden)]
+pub use data_dir::force_new_cluster::former_data_dirs;
 pub use data_dir::{
     LOG_DIR,
     force_new_cluster::{Recovery, force_new_cluster},

@@ -141,14 +141,21 @@ impl Raft {
     /// Answers a pre-vote request. It changes neither the term nor the election timer, but it may show that this
     /// replica has to campaign itself.
     pub(super) fn handle_pre_vote(&mut self, from: NodeId, term: Term, last: LogPosition) {
-        self.shared.report_log(from, last);
         let shared = &self.shared;
         let granted = term > shared.term && last >= shared.log.last() && !self.supports_leader();
-        let granted = granted && shared.recovering.is_none();
+        let granted = granted && shared.covers_loss(last);
         // No message can carry term 0, so a replica in that term answers a roll call by granting.
         let granted = granted && (shared.term == 0 || shared.roll_call.permits(term, last));
+        let leaps = granted && shared.roll_call.needs_leap(last);
+        if leaps {
+            self.leap(term);
+        }
+        let granted = granted && !leaps;
+        if !granted {
+            self.shared.report_log(from);
+        }
         // A refusal carries the term, in case the requesting replica is behind.
-        let term = if granted { term } else { shared.term };
+        let term = if granted { term } else { self.shared.term };
         self.shared
             .send_in(term, from, Body::PreVoteReply { granted });
         if !granted {
@@ -176,12 +183,12 @@ impl Raft {
 
     /// Answers a vote request of the present term. The first candidate whose log is at least as up to date
     /// receives the vote (§5.4.1); the reply leaves when the vote is durable. A replica that has lost entries
-    /// cannot compare logs, and votes for no candidate.
+    /// compares with the end that its log had, and votes for no candidate unless it knows that.
     pub(super) fn handle_vote(&mut self, from: NodeId, last: LogPosition) {
         let shared = &self.shared;
         let free = shared.vote.is_none() || shared.vote == Some(from);
         let free = free && shared.roll_call.permits(shared.term, last);
-        let free = free && shared.recovering.is_none();
+        let free = free && shared.covers_loss(last) && !shared.roll_call.needs_leap(last);
         if !free || last < shared.log.last() || self.leader().is_some() {
             self.shared.send(from, Body::VoteReply { granted: false });
             return self.report_committed(from, last);

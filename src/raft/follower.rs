@@ -191,8 +191,8 @@ impl Follower {
     /// Ends the recovery from a loss of entries once this log durably holds everything that the leader's log
     /// held when this replica asked. Then nothing that it ever acknowledged is missing. What it acknowledged
     /// to this leader is in that log. What it acknowledged to earlier leaders either is there too or will
-    /// never be committed, because the leader was elected without this replica, which does not vote during
-    /// its recovery.
+    /// never be committed, because during its recovery this replica votes only for a log that is at least as
+    /// recent as its own was.
     fn recover(&mut self, shared: &mut SharedState) {
         let matched = self.verified.min(shared.disk.durable());
         let is_complete = self.recovery_target.is_some_and(|end| matched >= end);

@@ -135,8 +135,8 @@
 //! acknowledged, and the replica may vote for a candidate that lacks the lost entries. Three kinds of loss can
 //! be repaired:
 //!
-//! * The disk reports the loss ([`Restored::damaged`]). The replica neither votes nor campaigns. It asks its
-//!   leader for the end of the leader's log, follows, and has recovered when its own log reaches that index
+//! * The disk reports the loss ([`Restored::damaged`]). The replica does not campaign, and votes only if it knows
+//!   where its log ended. It asks its leader for the end of the leader's log, follows, and has recovered when its own log reaches that index
 //!   (`follower.rs` explains why). The leader discards the replica's earlier acknowledgements. If too few
 //!   replicas are left to elect a leader, the shard waits instead of guessing.
 //! * The disk does not report the loss, and the leader that received the acknowledgement still leads. Its
@@ -145,8 +145,8 @@
 //! * The disk does not report the loss, and a replica with the entries answers when this one starts. A started
 //!   replica first asks all voters for their terms and logs (`roll_call.rs`).
 //!
-//! Otherwise a committed entry may be on too few disks. `conflict.rs` describes how the replicas notice, and whose
-//! entry counts.
+//! Otherwise a committed entry may be on too few disks. `leap.rs` keeps the two histories apart, and `conflict.rs` describes
+//! how the replicas notice, and whose entry counts.
 //!
 //! # Invariants
 //!
@@ -211,6 +211,7 @@ mod follower;
 mod former;
 mod inflight;
 mod leader;
+mod leap;
 mod lease;
 mod log;
 mod membership;
@@ -238,6 +239,8 @@ pub use config::{
     MembershipError, NotLeader, PRIORITY_MAX, ProposeError, RaftConfig, TransferError,
 };
 pub use conflict::LogConflict;
+#[doc(hidden)]
+pub use leap::{LEAP_MAX, is_same_history};
 pub use membership::{Aim, MEMBERS_MAX, Membership, NewMembership};
 pub use message::{Body, Entry, Message, Payload};
 pub use ready::{Base, Capacity, HardState, Persist, Ready, Restored};

@@ -46,6 +46,19 @@ impl Raft {
         self.shared.begin_roll_call(patience);
     }
 
+    /// Has the only voter of a group that has never had a leader wait for so many ticks after the start of its roll call.
+    #[doc(hidden)]
+    pub fn delay_first_election(&mut self, ticks: u64) {
+        self.shared.delay_first_election(ticks);
+    }
+
+    /// Records the last position that the damaged log of a replica that was just created had. It may then vote for a candidate
+    /// whose log is at least as recent.
+    #[doc(hidden)]
+    pub fn bound_loss(&mut self, last: LogPosition) {
+        self.shared.lost_end = Some(last);
+    }
+
     /// Advances the timers by one tick. `now_us` is this replica's clock after it.
     pub fn tick(&mut self, now_us: u64) {
         self.shared.update_clock(now_us);

@@ -75,6 +75,12 @@ impl Raft {
                 self.become_role(Role::PreCandidate(candidate));
                 self.transition(next);
             }
+            Transition::Campaign { .. }
+                if self.shared.roll_call.needs_leap(self.shared.log.last()) =>
+            {
+                self.leap(self.shared.term);
+                self.transition(Transition::PreCampaign);
+            }
             Transition::Campaign { transfer } => {
                 let won_pre_vote = from == RoleName::PreCandidate;
                 assert!(

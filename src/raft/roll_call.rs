@@ -8,17 +8,26 @@
 //! * It supports no candidate, itself included, with an older log than a reported one, as long as the holder of that
 //!   log keeps answering. The holder campaigns, since it has refused a pre-vote (`election.rs`).
 //!
-//! The question is a pre-vote request, whose answer shows the term. A voter with a more recent log also sends a
-//! *report*: a pre-vote request for the term of its own last entry, in which no election can follow. Releases that know no
-//! reports take it for a late request, so the roll call needs no new cluster version.
+//! The question is a pre-vote request, whose answer shows the term. A voter that grants it has no more recent log. One that
+//! refuses also sends a *report*: a pre-vote request for the term of its own last entry, in which no election can follow. It has
+//! answered when both have arrived. Releases that know no reports take one for a late request, so the roll call needs no new cluster
+//! version; beside them it lasts its whole patience.
 //!
-//! Committed entries are still lost if no replica that has them answers in time.
+//! Committed entries are still lost if no replica that has them answers in time. So a replica that has missed an answer, or
+//! passes a reported log over, leaps to a random term first (`leap.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::shared::SharedState;
 use super::{Body, Message};
 use crate::types::{LogPosition, NodeId, Term};
+
+/// The report of a voter that has nothing to report: no message can carry term 0, and the first entry holds no write.
+const NO_LOG: LogPosition = LogPosition { term: 1, index: 1 };
+
+/// The time for which the pre-vote requests of a candidate count as reports, as a multiple of the patience. It is bounded, because
+/// that candidate may never receive a vote.
+const UNASKED_PATIENCES: u64 = 4;
 
 /// The state of a roll call. The default is that of a replica which neither asks nor reports.
 #[derive(Debug, Default)]
@@ -28,11 +37,24 @@ pub(super) struct RollCall {
     /// The number of ticks since the start.
     ticks: u64,
     /// The voters that have not answered; `None` after the wait.
-    unanswered: Option<BTreeSet<NodeId>>,
+    unanswered: Option<BTreeMap<NodeId, PartialAnswer>>,
+    /// The number of ticks that the wait lasts at least.
+    ticks_min: u64,
+    /// True if a voter had not answered by the end of the wait.
+    is_incomplete: bool,
+    /// True once the replica has followed a leader, or has leapt.
+    is_settled: bool,
     /// The highest term at the end of the wait.
     term: Term,
     /// The logs that are more recent than this replica's, by their holders.
     reports: BTreeMap<NodeId, LogReport>,
+}
+
+/// The parts of a voter's answer that have arrived. Either message may be lost.
+#[derive(Debug, Default)]
+struct PartialAnswer {
+    has_term: bool,
+    has_log: bool,
 }
 
 /// The log of another voter.
@@ -53,7 +75,9 @@ impl RollCall {
     /// Returns whether a voter that still answers has reported a log that is more recent than one ending at `last`.
     pub fn outdates(&self, last: LogPosition) -> bool {
         let mut reports = self.reports.values();
-        reports.any(|report| report.last > last && self.ticks < report.tick + self.patience)
+        reports.any(|report| {
+            report.last > last.max(NO_LOG) && self.ticks < report.tick + self.patience
+        })
     }
 
     /// Returns whether the replica may support a candidate for `term` whose log ends at `last`.
@@ -61,27 +85,62 @@ impl RollCall {
         !self.is_waiting() && term > self.term && !self.outdates(last)
     }
 
+    /// Returns whether a leader whose log ends at `last` might lack entries that the replica has forgotten.
+    pub fn needs_leap(&self, last: LogPosition) -> bool {
+        let is_passed_over = |report: &LogReport| report.last > last.max(NO_LOG);
+        !self.is_settled && (self.is_incomplete || self.reports.values().any(is_passed_over))
+    }
+
+    /// Records that the replica is in a term that it cannot have forgotten.
+    pub fn settle(&mut self) {
+        self.is_settled = true;
+    }
+
     /// Records an answer or a report. Returns whether the replica is to handle the message.
     pub fn receive(&mut self, message: &Message) -> bool {
+        let from = message.from;
         match message.body {
             Body::PreVote { last } if self.patience > 0 && message.term == last.term => {
-                let tick = self.ticks;
-                if let Some(report) = self.reports.get_mut(&message.from) {
-                    (report.last, report.tick) = (report.last.min(last), tick);
-                } else if tick < self.patience && self.reports.len() < super::MEMBERS_MAX {
-                    // The answer may have overtaken the report, and ended the wait.
-                    self.reports.insert(message.from, LogReport { last, tick });
-                }
+                self.record_log(from, last);
+                self.record_answer(from, |awaited| awaited.has_log = true);
                 false
             }
-            Body::PreVote { .. } => true,
-            Body::PreVoteReply { .. } => {
-                if let Some(unanswered) = &mut self.unanswered {
-                    unanswered.remove(&message.from);
+            Body::PreVote { last } => {
+                // A holder whose messages arrive may not receive the questions yet (`cluster/processes.rs`).
+                if self.ticks < UNASKED_PATIENCES * self.patience {
+                    self.record_log(from, last);
                 }
                 true
             }
+            Body::PreVoteReply { granted } => {
+                self.record_answer(from, |awaited| {
+                    awaited.has_term = true;
+                    awaited.has_log |= granted;
+                });
+                true
+            }
             _ => !self.is_waiting(),
+        }
+    }
+
+    fn record_log(&mut self, holder: NodeId, last: LogPosition) {
+        let tick = self.ticks;
+        if let Some(report) = self.reports.get_mut(&holder) {
+            report.last = report.last.min(last);
+            report.tick = tick;
+        } else if tick < self.patience && self.reports.len() < super::MEMBERS_MAX {
+            self.reports.insert(holder, LogReport { last, tick });
+        }
+    }
+
+    fn record_answer(&mut self, voter: NodeId, record: impl FnOnce(&mut PartialAnswer)) {
+        if let Some(unanswered) = &mut self.unanswered
+            && let Some(answer) = unanswered.get_mut(&voter)
+        {
+            record(answer);
+            if answer.has_term && answer.has_log {
+                unanswered.remove(&voter);
+            }
         }
     }
 }
@@ -89,8 +148,11 @@ impl RollCall {
 impl SharedState {
     /// Begins a roll call that waits for at most `patience` ticks.
     pub fn begin_roll_call(&mut self, patience: u64) {
-        let mut others: BTreeSet<NodeId> = self.membership().electors().collect();
-        others.remove(&self.id());
+        let others = self
+            .membership()
+            .electors()
+            .filter(|voter| *voter != self.id());
+        let others = BTreeMap::from_iter(others.map(|voter| (voter, PartialAnswer::default())));
         self.roll_call = RollCall {
             patience,
             unanswered: Some(others).filter(|others| !others.is_empty()),
@@ -99,16 +161,28 @@ impl SharedState {
         self.ask_voters();
     }
 
+    /// Has the only voter of a group in term 0 wait for so many ticks.
+    pub fn delay_first_election(&mut self, ticks: u64) {
+        if self.term == 0 && self.membership().electors().eq([self.id()]) {
+            self.roll_call.unanswered = Some(BTreeMap::new());
+            self.roll_call.ticks_min = ticks;
+        }
+    }
+
     /// Advances the roll call by one tick. The wait ends here and not with the last answer, whose term is then known.
     pub fn tick_roll_call(&mut self) {
         let call = &mut self.roll_call;
         let last = self.log.last();
         call.ticks += 1;
-        call.reports.retain(|_, report| report.last > last);
+        call.reports
+            .retain(|_, report| report.last > last.max(NO_LOG));
         let is_late = call.ticks >= call.patience;
-        let has_ended = |unanswered: &mut BTreeSet<NodeId>| is_late || unanswered.is_empty();
-        if call.unanswered.take_if(has_ended).is_some() {
+        let may_end = call.ticks >= call.ticks_min;
+        let has_ended = |silent: &mut BTreeMap<_, _>| is_late || may_end && silent.is_empty();
+        if let Some(silent) = call.unanswered.take_if(has_ended) {
             call.term = self.term;
+            // A new cluster has nothing to forget.
+            call.is_incomplete = !silent.is_empty() && self.term > 0;
         }
         if call
             .ticks
@@ -122,16 +196,21 @@ impl SharedState {
     fn ask_voters(&mut self) {
         let call = &self.roll_call;
         let last = self.log.last();
-        let asked = call.unanswered.iter().flatten().chain(call.reports.keys());
+        let asked = call
+            .unanswered
+            .iter()
+            .flat_map(BTreeMap::keys)
+            .chain(call.reports.keys());
         for to in BTreeSet::from_iter(asked.copied()) {
             self.send_in(self.term + 1, to, Body::PreVote { last });
         }
     }
 
-    /// Reports this log to a replica whose log ends at `other`, if it is more recent and this replica could lead.
-    pub fn report_log(&mut self, to: NodeId, other: LogPosition) {
-        let last = self.log.last();
-        if self.roll_call.patience > 0 && last > other && self.is_eligible() {
+    /// Reports this log to a replica that is refused a pre-vote, if this replica could lead.
+    pub fn report_log(&mut self, to: NodeId) {
+        let own = Some(self.log.last()).filter(|_| self.is_eligible());
+        let last = own.unwrap_or_default().max(NO_LOG);
+        if self.roll_call.patience > 0 {
             self.send_in(last.term, to, Body::PreVote { last });
         }
     }

@@ -12,7 +12,7 @@ use super::{
     Ready, Restored,
 };
 use crate::rng::Rng;
-use crate::types::{Index, NodeId, Term};
+use crate::types::{Index, LogPosition, NodeId, Term};
 
 /// The state that outlives a role.
 #[derive(Debug)]
@@ -33,6 +33,8 @@ pub(super) struct SharedState {
     pub applied: Index,
     /// The number of this process's recovery requests, if the log may lack entries that it acknowledged.
     pub recovering: Option<u64>,
+    /// The last position that the log had before it lost entries, if that is known.
+    pub lost_end: Option<LogPosition>,
     /// What the other voters have answered since the start.
     pub roll_call: RollCall,
     /// A committed entry that another replica contradicts.
@@ -84,6 +86,7 @@ impl SharedState {
             applying: applied,
             applied,
             recovering: damaged.then(|| rng.next_u64()),
+            lost_end: None,
             roll_call: RollCall::default(),
             conflict: None,
             elapsed: 0,
@@ -163,9 +166,15 @@ impl SharedState {
         self.is_eligible() && !self.roll_call.is_waiting()
     }
 
+    /// Returns whether a log that ends at `last` has every committed entry that this replica may have lost.
+    pub fn covers_loss(&self, last: LogPosition) -> bool {
+        self.recovering.is_none() || self.lost_end.is_some_and(|end| last >= end)
+    }
+
     /// Ends a recovery: the log has everything that it ever acknowledged, so this replica may vote again.
     pub fn end_recovery(&mut self) {
         self.recovering = None;
+        self.lost_end = None;
         self.disk.set_damaged(false);
     }
 

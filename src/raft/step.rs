@@ -14,9 +14,9 @@ use crate::types::{LogPosition, NodeId, Term};
 const TERM_MAX: Term = 1 << 62;
 
 /// The largest plausible distance between the term of a message and this replica's. Terms rise by at most a few
-/// per second, so a replica that was away for ten years is not that far behind. One message of a defective peer
-/// could otherwise use up all terms, durably and on all replicas.
-const TERM_STEP_MAX: Term = 1 << 32;
+/// per second, and by one leap per start (`leap.rs`), so it takes millions of starts to get that far. One message of a
+/// defective peer could otherwise use up all terms, durably and on all replicas.
+const TERM_STEP_MAX: Term = 1 << 39;
 
 impl Raft {
     /// Handles a message. `now_us` is this replica's clock in microseconds, read after the message arrived.
@@ -32,13 +32,18 @@ impl Raft {
         let Message {
             from, term, body, ..
         } = message;
+        let retries = self.is_refused_by_leap(term, &body);
         if !self.reconcile_term(from, term, &body) {
             return;
+        }
+        if self.leader().is_some() {
+            self.shared.roll_call.settle();
         }
         match body {
             Body::PreVote { last } => self.handle_pre_vote(from, term, last),
             Body::Vote { last, .. } => self.handle_vote(from, last),
             Body::TimeoutNow => self.campaign_for_transfer(),
+            Body::PreVoteReply { .. } if retries => self.campaign(now_us),
             body => {
                 let transition = self.dispatch(from, body);
                 self.transition(transition);

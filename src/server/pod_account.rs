@@ -17,12 +17,10 @@ use crate::{
     lifecycle::{
         Dialer,
         stateful_set::{
-            KubernetesError, KubernetesServer, PeerPorts, PlannedRollout, PrepareError, StatefulSet,
+            KubernetesError, KubernetesServer, PlannedRollout, PrepareError, StatefulSet,
         },
     },
-    peers::PeerSecurity,
-    ports::ask_peer,
-    proto::etcdserverpb::MemberListResponse,
+    ports::OtherPeers,
     tls::TlsContext,
     types::Endpoint,
 };
@@ -38,9 +36,6 @@ struct PodAccount {
     tls: TlsContext,
     server: Endpoint,
 }
-
-/// The peer ports of the other pods, as this one authenticates to them.
-struct OtherPods(PeerSecurity);
 
 /// Returns the configured StatefulSet, or `None` if the node is not in one. Errors: the node does not have the name of a pod,
 /// or the certificate of the Kubernetes API cannot be read.
@@ -59,16 +54,9 @@ pub(crate) async fn stateful_set(
     };
     let ordinal = StatefulSet::ordinal_of(name, &config.member().name)?;
     let account = PodAccount::load(clock).await?;
-    let peer_ports = Arc::new(OtherPods(certificates.peer.clone()));
+    let peer_ports = Arc::new(OtherPeers(certificates.peer.clone()));
     let set = StatefulSet::new(name, ordinal, account, dialer, peer_ports);
     Ok(Some(set))
-}
-
-#[async_trait]
-impl PeerPorts for OtherPods {
-    async fn members(&self, address: String) -> Result<MemberListResponse, String> {
-        ask_peer(self.0.clone(), address, true).await
-    }
 }
 
 /// Does the same as [`PlannedRollout::prepare_on`] with the service account of this pod.

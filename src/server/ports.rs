@@ -8,7 +8,7 @@ use std::{iter::once, sync::Arc, time::Duration};
 
 use sisyphus_resp::RespServer;
 
-pub(super) use self::member_list::ask_peer;
+pub(super) use self::member_list::{OtherPeers, ask_peer};
 use self::{client_filter::ClientFilter, http_only::HttpOnlyHandler, member_list::PeerHandler};
 use super::{
     certificates::Certificates,

@@ -7,7 +7,7 @@ use super::{
     listen::{Addresses, FurtherListeners, Listeners, check_addresses},
     metrics::Metrics,
     options::{SecurityOptions, Settings},
-    ports::{Ports, ask_peer},
+    ports::{OtherPeers, Ports, ask_peer},
 };
 use crate::{
     api::auth::Tokens,
@@ -184,6 +184,7 @@ impl Server {
             environment,
             dialer,
             listed_url: initial.map(|initial| initial.client_url.clone()),
+            peer_ports: Some(Arc::new(OtherPeers(certificates.peer.clone()))),
             operations_max: startup.max_txn_ops,
             zone: startup.zone.clone(),
             backups: backups.map(|(store, schedule)| BackupTarget {

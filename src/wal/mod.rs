@@ -15,7 +15,8 @@
 //! record after the invalid one proves that the log had been durable beyond it, the invalid one had been
 //! durable too, and the log is corrupt. Otherwise the record had not been durable, or it belonged to the very
 //! last batch, for which no proof exists. So a writer that stops or pauses should commit one more batch whose
-//! loss is harmless, and which reaches into another disk block.
+//! loss is harmless, and which reaches into another disk block. It may also record the durable end in a file
+//! of its own (`durable_end`). Only that shows the loss of a log's whole end.
 //!
 //! Without syncs a torn tail may extend over several segments: the rest of one does not reach the end that
 //! the next segment's link records, and no record proves that it was durable. The log then ends there, and
@@ -77,6 +78,7 @@
 //! * Payloads that imitate records are recognised as payloads only within an intact record.
 //! * An opening begins with new files: recycled files of the previous process are deleted.
 
+mod durable_end;
 mod error;
 mod former;
 mod record;

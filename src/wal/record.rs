@@ -44,6 +44,8 @@ const VERSION_CRC32C: u32 = 1;
 pub(super) const HEADER_BYTES: usize = 32;
 /// The offset of the first record after the header and the link.
 pub(super) const RECORDS_BEGIN: usize = HEADER_BYTES + RECORD_HEAD_BYTES + 8;
+/// The offset of the checksum in a record.
+pub(super) const CHECKSUM_AT: usize = 4;
 /// The largest length of a segment. The positions of the next one begin there.
 pub(super) const SEGMENT_BYTES_MAX: u64 = 1 << OFFSET_BITS;
 /// The largest payload of a record. It is far above any command and far below what would overflow a length.
@@ -54,7 +56,7 @@ const EPOCH_MAX: u64 = u64::MAX >> 1;
 /// The number of lower bits of a position, which contain the offset.
 const OFFSET_BITS: u32 = 34;
 /// The last sequence. At 100 MB per second, segments of 64 MiB last for twenty years.
-const SEQUENCE_MAX: u64 = (1 << (u64::BITS - OFFSET_BITS)) - 2;
+pub(super) const SEQUENCE_MAX: u64 = (1 << (u64::BITS - OFFSET_BITS)) - 2;
 const MAGIC: [u8; 8] = *b"sisywal\n";
 const RECORD_HEAD_BYTES: usize = 40;
 /// The alignment of records.
@@ -129,6 +131,14 @@ impl fmt::Display for SegmentId {
 }
 
 impl SegmentId {
+    /// Returns the segment of a position, and the offset in its file.
+    pub(super) fn locate(position: u64) -> (SegmentId, u64) {
+        (
+            SegmentId(position >> OFFSET_BITS),
+            position % SEGMENT_BYTES_MAX,
+        )
+    }
+
     /// Returns the segment whose file has this name, or `None` if it is not a segment's name.
     pub(super) fn from_name(name: &str) -> Option<SegmentId> {
         let digits = name.strip_suffix(".wal")?;

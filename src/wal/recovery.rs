@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::{
     Record, SegmentId, WalError,
+    durable_end::{self, DurableEnd},
     record::{
         ALIGNMENT, HEADER_BYTES, HeaderError, ParsedRecord, RECORDS_BEGIN, SegmentHeader,
         SegmentLink, read_record, read_record_from,
@@ -61,6 +62,8 @@ pub(super) struct LogListing {
     pub useless: Vec<String>,
     /// The segments, ascending and without gaps.
     pub segments: Vec<SegmentId>,
+    /// True if the file for the durable end exists.
+    pub has_end: bool,
 }
 
 /// The end of the valid records of a segment.
@@ -72,11 +75,12 @@ enum ScanEnd {
 }
 
 /// Reads the segments in `dir` from `first` on. The returned records are durable, and everything else is
-/// removed.
+/// removed. Unless it `may_be_shortened`, the log must reach its recorded end.
 pub(super) async fn recover(
     disk: &dyn Disk,
     dir: &str,
     first: SegmentId,
+    may_be_shortened: bool,
 ) -> Result<RecoveredLog, WalError> {
     let listing = list(disk, dir, first).await?;
     let mut segments = Vec::with_capacity(listing.segments.len());
@@ -90,6 +94,16 @@ pub(super) async fn recover(
         ends,
         durable,
     } = scan(&segments)?;
+    let ids = segments.iter().map(|segment| segment.header.sequence);
+    let valid = Vec::from_iter(ids.zip(ends.iter().copied()));
+    let epoch = newest.unwrap_or_else(|| disk.first_epoch() - 1);
+    if let Some(end) = listing
+        .recorded_end(disk, dir)
+        .await?
+        .filter(|_| !may_be_shortened)
+    {
+        end.check(dir, epoch, &valid)?;
+    }
     rewrite_headers(&segments).await?;
     make_durable(&segments, &ends, durable).await?;
     // The name of a segment must be durable before that of a later one can remain.
@@ -102,12 +116,21 @@ pub(super) async fn recover(
     if let (Some(last), Some(end)) = (segments.last(), ends.last()) {
         last.release_preallocated(*end).await?;
     }
-    let ids = segments.iter().map(|segment| segment.header.sequence);
     Ok(RecoveredLog {
         recovered,
-        segments: ids.zip(ends).collect(),
-        epoch: newest.unwrap_or_else(|| disk.first_epoch() - 1),
+        segments: valid,
+        epoch,
     })
+}
+
+impl LogListing {
+    /// Returns the recorded end of the log, if there is one.
+    pub async fn recorded_end(&self, disk: &dyn Disk, dir: &str) -> DiskResult<Option<DurableEnd>> {
+        if !self.has_end {
+            return Ok(None);
+        }
+        DurableEnd::read(disk, dir).await
+    }
 }
 
 /// The records of all segments.
@@ -186,6 +209,7 @@ pub(super) async fn list(
         match SegmentId::from_name(&name) {
             Some(id) if id >= first => listing.segments.push(id),
             Some(_) => listing.useless.push(path),
+            None if name == durable_end::file_name() => listing.has_end = true,
             None if is_spare(&name) => listing.useless.push(path),
             None => return Err(WalError::Foreign { file: path }),
         }

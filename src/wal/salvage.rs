@@ -22,6 +22,8 @@ pub struct Salvage {
     pub damage: WalError,
     /// The segment of the first damaged place.
     pub segment: SegmentId,
+    /// True if the log also ends before its recorded end.
+    pub(super) is_shortened: bool,
     /// The position of the first damaged place. Up to there the log is durable and complete.
     pub(super) durable: u64,
     /// Every segment with the length of its valid part, ascending.
@@ -62,7 +64,18 @@ impl Salvage {
         let epoch = epochs.max().unwrap_or(0);
         let what = "the damage does not appear when the log is read again";
         let gone = || corrupt(dir, 0, what);
-        survey.split(ends, epoch).ok_or_else(gone)
+        let recorded = list(disk, dir, SegmentId(0))
+            .await?
+            .recorded_end(disk, dir)
+            .await?;
+        let is_shortened = recorded.is_some_and(|end| end.check(dir, epoch, &ends).is_err());
+        survey.split(ends, epoch, is_shortened).ok_or_else(gone)
+    }
+
+    /// Returns true if committed records are known to be missing behind those in [`Salvage::after`].
+    #[doc(hidden)]
+    pub fn is_shortened(&self) -> bool {
+        self.is_shortened
     }
 }
 
@@ -153,7 +166,12 @@ impl Survey {
     }
 
     /// Returns the records before the first damaged place and after the last one, or `None` without damage.
-    fn split(self, segments: Vec<(SegmentId, u64)>, epoch: u64) -> Option<Salvage> {
+    fn split(
+        self,
+        segments: Vec<(SegmentId, u64)>,
+        epoch: u64,
+        is_shortened: bool,
+    ) -> Option<Salvage> {
         let durable = self.durable;
         let holes = self.holes.into_iter();
         let mut damaged = holes.filter(|hole| hole.position < durable);
@@ -174,6 +192,7 @@ impl Survey {
             after,
             damage: first.error,
             segment: first.segment,
+            is_shortened,
             durable: first.position,
             segments,
             epoch,

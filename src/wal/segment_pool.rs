@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use super::{
     SegmentId,
+    durable_end::DurableEndFile,
     record::{HEADER_BYTES, SegmentHeader},
     segment::{ActiveSegment, growth},
     unsynced_files::UnsyncedFiles,
@@ -90,6 +91,11 @@ impl SegmentPool {
             spares: Arc::default(),
             unsynced: Arc::default(),
         }
+    }
+
+    /// Returns the file for the durable end of this log.
+    pub(super) fn end_file(&self) -> DurableEndFile {
+        DurableEndFile::new(self.disk.clone(), &self.dir)
     }
 
     /// Creates a segment durably.
@@ -198,7 +204,7 @@ impl SegmentPool {
     }
 
     fn spare_path(&self, segment: SegmentId) -> String {
-        format!("{}/{:016x}{SPARE}", self.dir, segment.0)
+        format!("{}/{}", self.dir, spare_name(segment))
     }
 }
 
@@ -316,4 +322,9 @@ pub(super) async fn create_log_dir(disk: &dyn Disk, dir: &str) -> DiskResult<()>
         disk.sync_dir(&dir[..at]).await?;
     }
     Ok(())
+}
+
+/// Returns the name of the spare that was, or is to become, this segment.
+pub(super) fn spare_name(segment: SegmentId) -> String {
+    format!("{:016x}{SPARE}", segment.0)
 }

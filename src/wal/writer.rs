@@ -4,7 +4,8 @@ use std::{collections::VecDeque, io::ErrorKind, sync::Arc};
 
 use super::{
     Recovered, Salvage, SegmentId, WalError,
-    record::{HEADER_BYTES, RecordStamp, SEGMENT_BYTES_MAX, put_link, put_record},
+    durable_end::{DurableEnd, DurableEndFile},
+    record::{CHECKSUM_AT, HEADER_BYTES, RecordStamp, SEGMENT_BYTES_MAX, put_link, put_record},
     recovery::{RecoveredLog, recover},
     segment::ActiveSegment,
     segment_pool::{RetiredFiles, SegmentPool, SegmentPreparer, SegmentRemover, create_log_dir},
@@ -41,6 +42,7 @@ pub struct Wal {
     /// The records of the next batch.
     buffer: Vec<u8>,
     health: WriterHealth,
+    end_file: DurableEndFile,
 }
 
 /// The state of the writer after its last disk operation.
@@ -80,11 +82,34 @@ impl Wal {
         retired: RetiredFiles,
     ) -> Result<(Wal, Recovered), WalError> {
         create_log_dir(disk.as_ref(), dir).await?;
+        let log = recover(disk.as_ref(), dir, first, false).await?;
+        Wal::continuing(disk, dir, segment_bytes, retired, log).await
+    }
+
+    /// Does the same as [`Self::open`] with a log that ends before its recorded end.
+    #[doc(hidden)]
+    pub async fn open_shortened(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        segment_bytes: usize,
+    ) -> Result<(Wal, Recovered), WalError> {
+        let log = recover(disk.as_ref(), dir, SegmentId(0), true).await?;
+        Wal::continuing(disk, dir, segment_bytes, RetiredFiles::Recycle, log).await
+    }
+
+    /// Begins a new segment after a recovered log.
+    async fn continuing(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        segment_bytes: usize,
+        retired: RetiredFiles,
+        log: RecoveredLog,
+    ) -> Result<(Wal, Recovered), WalError> {
         let RecoveredLog {
             recovered,
             segments,
             epoch,
-        } = recover(disk.as_ref(), dir, first).await?;
+        } = log;
         let pool = SegmentPool::new(disk, dir, segment_bytes, epoch + 1, &segments, retired);
         let mut wal = Wal::create_after(pool, dir, segment_bytes, segments).await?;
         // This commit records that the recovered part is durable.
@@ -123,6 +148,7 @@ impl Wal {
         let current = pool.make(last.next()).await?.begin(end);
         Ok(Wal {
             next: SegmentPreparer::start(pool.clone()),
+            end_file: pool.end_file(),
             pool,
             dir: dir.to_owned(),
             segment_bytes: (segment_bytes as u64).min(SEGMENT_BYTES_MAX / 2),
@@ -170,6 +196,41 @@ impl Wal {
         self.begin()?;
         let result = self.write_and_sync().await;
         self.end(result)
+    }
+
+    /// Does the same as [`Self::commit`] with two syncs, so that a crash leaves all appended records or none. The first one is
+    /// invalid until the others are durable. Panics if there is none.
+    #[doc(hidden)]
+    pub async fn commit_atomically(&mut self) -> Result<(), WalError> {
+        self.begin()?;
+        let offset = self.current.end + CHECKSUM_AT as u64;
+        let right = [self.buffer[CHECKSUM_AT]];
+        self.buffer[CHECKSUM_AT] = !right[0];
+        let result = async {
+            self.write_buffer(true).await?;
+            self.current.file.sync().await?;
+            self.current.file.write_at(offset, &right).await?;
+            self.write_and_sync().await
+        };
+        let result = result.await;
+        self.end(result)
+    }
+
+    /// Records the position up to which the log is durable, so that an opening notices a log that ends before it. The record
+    /// itself is durable only if it `syncs`. An error does not affect the log.
+    #[doc(hidden)]
+    pub async fn record_end(&mut self, syncs: bool) -> Result<(), WalError> {
+        let (segment, offset) = SegmentId::locate(self.durable);
+        let end = DurableEnd {
+            epoch: self.current.header.epoch,
+            segment,
+            offset,
+        };
+        self.end_file.write(end).await?;
+        if syncs {
+            self.end_file.sync().await?;
+        }
+        Ok(())
     }
 
     /// Passes everything that was appended to the operating system. It survives a crash of this process, and

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     node::Event,
-    raft::{Body, Message},
+    raft::{Body, LEAP_MAX, Message},
     types::{Index, NodeId, ShardId, Term},
 };
 
@@ -26,7 +26,7 @@ use super::{observed_state::ObservedState, state_oracle::StateOracle};
 /// The nodes that supported each candidate in each term, as far as the candidate has received their replies.
 type Ballot = BTreeMap<(ShardId, NodeId, Term), BTreeSet<NodeId>>;
 
-/// The most terms that a node may pass through without a message, as a single voter does.
+/// The most terms that a node may pass through without a message, as a single voter does, beside one leap.
 const SILENT_TERMS_MAX: Term = 1_000;
 
 /// The oracle with the pre-votes, the votes, and the acknowledged log of each follower.
@@ -68,7 +68,7 @@ impl StateOracle for ElectionRules {
             }
             _ => return Ok(()),
         };
-        if message.term > self.known_term + SILENT_TERMS_MAX {
+        if message.term > self.known_term + SILENT_TERMS_MAX + LEAP_MAX {
             let (term, known) = (message.term, self.known_term);
             let what = format!("{node} is in term {term}, but elections have only reached {known}");
             return Err(Violation::new("PRE", what));

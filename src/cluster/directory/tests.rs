@@ -200,17 +200,49 @@ fn a_majority_of_the_other_members_dismisses_a_node() {
     assert!(!is_dismissed(&directory.watch().borrow()));
 }
 
+fn reports(directory: &Directory) -> IdentityReports {
+    directory.shared.reports.borrow().clone()
+}
+
 #[test]
 fn only_a_member_can_report_a_second_process() {
     let sender = view(1, 3).hello(NodeId(2));
     let receiver = directory(2, 3);
-    let _first = receiver.accept_from(sender.clone(), Some(1)).unwrap();
-    let reason = receiver.accept_from(sender, Some(2)).unwrap_err().reason;
+    let process = |number| StatedIds {
+        process: Some(number),
+        receiver_dir: None,
+    };
+    let _first = receiver.accept_from(sender.clone(), process(1)).unwrap();
+    let reason = receiver.accept_from(sender, process(2)).unwrap_err().reason;
     let second = directory(1, 3);
     second.rejected_by(NodeId(9), &reason);
-    assert_eq!(*second.shared.original.borrow(), None);
+    assert_eq!(reports(&second).original, None);
     second.rejected_by(NodeId(2), &reason);
-    assert!(second.shared.original.borrow().is_some());
+    assert!(reports(&second).original.is_some());
+}
+
+#[test]
+fn a_sender_that_expects_another_data_directory_is_rejected() {
+    let receiver = directory(1, 3);
+    receiver.set_former_dirs(vec![7]);
+    let open = |expected| {
+        let stated = StatedIds {
+            process: None,
+            receiver_dir: expected,
+        };
+        receiver.accept_from(view(2, 3).hello(NodeId(1)), stated)
+    };
+    assert!(open(None).is_ok() && open(Some(1)).is_ok());
+
+    let replaced = open(Some(7)).unwrap_err();
+    assert!(replaced.is_permanent);
+    assert_eq!(reports(&receiver), IdentityReports::default());
+    let sender = directory(2, 3);
+    sender.rejected_by(NodeId(1), &replaced.reason);
+    assert!(reports(&sender).successor.is_some());
+
+    assert!(!open(Some(8)).unwrap_err().is_permanent);
+    assert!(reports(&receiver).predecessor.is_some());
 }
 
 #[test]

@@ -177,6 +177,12 @@ impl Reader {
         self.view.borrow().revision
     }
 
+    /// Returns true if no key has ever been written.
+    #[doc(hidden)]
+    pub fn is_unwritten(&self) -> bool {
+        self.revision() == crate::state::FIRST_REVISION
+    }
+
     /// The oldest revision that can be read.
     pub fn compacted(&self) -> Revision {
         self.view.borrow().compacted

@@ -23,7 +23,7 @@ use crate::{
 const KEPT_LOGS_MAX: u32 = 3;
 
 /// The suffix of the names of segments.
-const SEGMENT: &str = ".wal";
+pub(super) const SEGMENT: &str = ".wal";
 
 /// A directory for the segments of one log.
 struct KeptLog {

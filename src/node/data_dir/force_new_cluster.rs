@@ -15,8 +15,8 @@
 //! The data directory gets a new id. By that the backups of the old cluster, which may have the lost entries, are told from
 //! those of the new one and never pruned.
 //!
-//! The other nodes must never start again with their old data. The new cluster would reject them as removed
-//! members, but among themselves they could still form a majority.
+//! The other nodes could still form a majority among themselves. One that calls the survivor by its former id is told that its
+//! cluster was replaced, and stops for good (`removal`).
 
 use std::{io::ErrorKind, ops::RangeInclusive, sync::Arc};
 
@@ -43,8 +43,11 @@ use crate::{
 /// The file in the data directory with a line for each forced cluster.
 pub(crate) const RECORD: &str = "RECOVERED";
 
-/// The length of the longest line of the record, in bytes.
-const LINE_BYTES_MAX: usize = 4 << 10;
+/// The part at the end of the record that is read, in bytes. It holds some hundred lines.
+const READ_BYTES_MAX: usize = 64 << 10;
+
+/// The words of the record before the id that a data directory had, which has 16 hexadecimal digits.
+const FORMER_ID: &str = "former id of the data directory: ";
 
 /// The effect on one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,6 +178,8 @@ async fn force(
     // Before the change itself: a record of a change that was not made is harmless.
     record(&disk, &line(&forced, identity.data_dir_id, clock)).await?;
     store.commit().await?;
+    // The operator has changed their choice of a survivor.
+    removal::remove_mark(&disk, removal::REPLACED).await?;
     // After it: the old cluster would reject the node with another id.
     identity.data_dir_id = Rng::new(identity.data_dir_id ^ clock.wall_ms()).between(1, u64::MAX);
     write_identity(disk.as_ref(), &identity).await?;
@@ -193,18 +198,21 @@ pub async fn is_force_unfinished(disk: &Arc<dyn Disk>) -> Result<bool, StartErro
     let Some(owner) = look(disk.as_ref()).await? else {
         return Ok(false);
     };
-    let file = match disk.open(RECORD).await {
-        Err(error) if error.kind == ErrorKind::NotFound => return Ok(false),
-        opened => opened?,
-    };
-    let start = file.length().await?.saturating_sub(LINE_BYTES_MAX as u64);
-    let end = file.read_at(start, LINE_BYTES_MAX).await?;
-    Ok(String::from_utf8_lossy(&end).contains(&former_id(owner.data_dir_id)))
+    Ok(former_data_dirs(disk).await?.contains(&owner.data_dir_id))
 }
 
-/// Returns the words of the record for the id that a data directory had before.
-fn former_id(data_dir_id: u64) -> String {
-    format!("former id of the data directory: {data_dir_id:016x}")
+/// Returns the ids that the data directory had in the clusters that it has replaced most recently.
+pub async fn former_data_dirs(disk: &Arc<dyn Disk>) -> DiskResult<Vec<u64>> {
+    let file = match disk.open(RECORD).await {
+        Err(error) if error.kind == ErrorKind::NotFound => return Ok(Vec::new()),
+        opened => opened?,
+    };
+    let start = file.length().await?.saturating_sub(READ_BYTES_MAX as u64);
+    let end = file.read_at(start, READ_BYTES_MAX).await?;
+    let text = String::from_utf8_lossy(&end);
+    let ids = text.split(FORMER_ID).skip(1);
+    let ids = ids.filter_map(|rest| u64::from_str_radix(rest.get(..16)?, 16).ok());
+    Ok(ids.collect())
 }
 
 /// The state of a shard on the surviving node.
@@ -294,9 +302,9 @@ fn line(forced: &ForcedCluster, data_dir_id: u64, clock: &Clock) -> String {
         0 => String::new(),
         count => format!("damaged entries skipped: {count}; "),
     };
-    let (ms, former) = (clock.wall_ms(), former_id(data_dir_id));
+    let ms = clock.wall_ms();
     format!(
-        "{ms} ms since 1970: {shard}: {node} made the only voter after entry {last}, of which {applied} were applied; no longer voting: {others:?}; {skipped}{former}\n"
+        "{ms} ms since 1970: {shard}: {node} made the only voter after entry {last}, of which {applied} were applied; no longer voting: {others:?}; {skipped}{FORMER_ID}{data_dir_id:016x}\n"
     )
 }
 

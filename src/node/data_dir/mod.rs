@@ -64,7 +64,10 @@ pub(super) async fn open(
     let claim = identity::claim_and_list(disk.as_ref(), owner(config), &names()).await;
     let (claim, present) = claim.map_err(new_state::explain)?;
     match claim {
-        Claim::Standing => check_log_is_there(disk.as_ref()).await?,
+        Claim::Standing => {
+            removal::check_not_replaced(disk).await?;
+            check_log_is_there(disk.as_ref()).await?;
+        }
         Claim::Fresh => {
             check_founders(config)?;
             removal::complete(disk).await?;
@@ -145,7 +148,13 @@ fn check_founders(config: &NodeConfig) -> Result<(), StartError> {
 async fn check_log_is_there(disk: &dyn Disk) -> Result<(), StartError> {
     let is_absent = |error: &DiskError| error.kind == ErrorKind::NotFound;
     match disk.list(LOG_DIR).await {
-        Ok(names) if !names.is_empty() => Ok(()),
+        Ok(names)
+            if names
+                .iter()
+                .any(|name| name.ends_with(damaged_log::SEGMENT)) =>
+        {
+            Ok(())
+        }
         Err(error) if !is_absent(&error) => Err(error.into()),
         _ => Err(StartError::LogIsGone(LOG_DIR)),
     }
@@ -174,6 +183,7 @@ fn names() -> Vec<String> {
             [
                 quarantine::FILE,
                 removal::MARK,
+                removal::REPLACED,
                 force_new_cluster::RECORD,
                 SCRATCH_FILE,
             ]

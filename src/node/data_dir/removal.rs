@@ -12,6 +12,9 @@
 //! 4. The new member claims the directory, and the mark is removed.
 //!
 //! After a crash at any point, the next start repeats the steps from the second one on.
+//!
+//! A member of a cluster that `force-new-cluster` has replaced may have the only copy of acknowledged writes, and could form a
+//! majority with others like it. Without such a supervisor it keeps its data, and does not start while the mark [`REPLACED`] exists.
 
 use std::sync::Arc;
 
@@ -26,6 +29,9 @@ use crate::{
 
 /// The file that marks the directory of a node that is not a member any more. It contains the reason.
 pub(crate) const MARK: &str = "REMOVED";
+
+/// The file that marks the directory of a member of a replaced cluster. It contains the reason.
+pub(crate) const REPLACED: &str = "REPLACED";
 
 /// Marks the data directory, durably.
 pub(crate) async fn mark(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<()> {
@@ -52,6 +58,21 @@ pub(crate) async fn end_service(
         Ok(()) => failure.restart(reason),
         Err(error) => failure.report(format!("{reason}; {error}")),
     }
+}
+
+/// Marks the directory of a member of a replaced cluster, durably. Returns the reason with the way to undo that.
+pub(crate) async fn mark_replaced(disk: &Arc<dyn Disk>, reason: &str) -> DiskResult<String> {
+    let reason = format!(
+        "{reason} (this node does not start while the file {REPLACED} is in its data directory)"
+    );
+    create_mark(disk, REPLACED, &reason).await?;
+    Ok(reason)
+}
+
+/// Errors: the directory is that of a member of a replaced cluster.
+pub(super) async fn check_not_replaced(disk: &Arc<dyn Disk>) -> Result<(), StartError> {
+    let reason = read_mark(disk, REPLACED).await?;
+    reason.map_or(Ok(()), |reason| Err(StartError::Dismissed(reason)))
 }
 
 /// Returns true if the owner of the data directory is not a member any more, and has to join as a new one.
@@ -93,7 +114,12 @@ pub async fn discard(disk: &Arc<dyn Disk>) -> DiskResult<()> {
 
 /// Removes the mark. To be called when a new member has claimed the directory.
 pub(super) async fn complete(disk: &Arc<dyn Disk>) -> DiskResult<()> {
-    match disk.remove(MARK).await {
+    remove_mark(disk, MARK).await
+}
+
+/// Removes a mark, if it exists, durably.
+pub(super) async fn remove_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<()> {
+    match disk.remove(name).await {
         Err(error) if is_absent(&error) => Ok(()),
         Err(error) => Err(error),
         Ok(()) => disk.sync_dir("").await,

@@ -16,16 +16,14 @@
 //! cannot be distinguished from a batch that never became durable.
 //!
 //! Entries are not written twice. The next batch proves that they had been durable. If none follows soon, or the node stops, the
-//! writer commits a *proof*: the heads of all shards, in another disk block.
+//! writer commits a *proof*: the heads of all shards, in another disk block. It also records the log's durable end, which shows
+//! a loss that takes the proof with it (`shortened`).
 //!
 //! # Left out
 //!
-//! * If the node crashes before the proof, and the last batch is corrupted, its entries are lost without notice. So are they if
-//!   the proof is lost with them, as when the file is cut short.
+//! * If the node crashes before the proof and that record, and the last batch is corrupted, its entries are lost without notice.
 //! * Valid entries after the corruption are not used by a node that starts. The leader sends them again. Only an operator can
 //!   have them put back into the log (`remnant`).
-//! * Entries are never copied to a newer segment, because a batch that is torn would end their log early. So a shard that cannot
-//!   apply its entries, for lack of a quorum, keeps all later segments.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,9 +33,9 @@ use std::{
 use sisyphus_env::task::boxed;
 
 use crate::{
-    env::Disk,
-    raft::{Base, HardState, Membership, Persist, Restored},
-    types::{Index, NodeId, ShardId},
+    env::{Disk, rare},
+    raft::{Base, Entry, HardState, Membership, Persist, Restored},
+    types::{Index, LogPosition, NodeId, ShardId},
     wal::{Recovered, SegmentId, Wal, WalError},
 };
 
@@ -47,6 +45,7 @@ pub(super) mod remnant;
 pub(super) mod reopen;
 mod replay;
 mod salvage;
+mod shortened;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -126,7 +125,14 @@ impl LogStore {
         boxed(async move {
             loop {
                 match Wal::open(disk.clone(), dir, segment_bytes).await {
-                    Ok((wal, recovered)) => return LogStore::replayed(wal, recovered, dir).await,
+                    Ok((wal, recovered)) => {
+                        let (mut store, logs) = LogStore::replayed(wal, recovered, dir)?;
+                        store.begin().await?;
+                        return Ok((store, logs));
+                    }
+                    Err(damage) if damage.is_shortened() => {
+                        return shortened::open(node, disk, dir, segment_bytes, damage).await;
+                    }
                     Err(WalError::Corrupt { .. }) => {}
                     Err(error) => return Err(error.into()),
                 }
@@ -138,7 +144,7 @@ impl LogStore {
         })
     }
 
-    async fn replayed(
+    fn replayed(
         wal: Wal,
         recovered: Recovered,
         dir: &str,
@@ -152,11 +158,14 @@ impl LogStore {
             shards.insert(shard, tail);
             logs.insert(shard, restored);
         }
-        let mut store = LogStore::new(wal, shards);
-        store.append_heads();
-        store.commit().await?;
-        store.remove_unneeded().await?;
-        Ok((store, logs))
+        Ok((LogStore::new(wal, shards), logs))
+    }
+
+    /// Begins the first segment of an opening.
+    async fn begin(&mut self) -> Result<(), LogStoreError> {
+        self.append_heads();
+        self.commit().await?;
+        self.remove_unneeded().await
     }
 
     /// Adds a batch of a shard to the next commit. Panics if its entries are not consecutive, leave a gap after
@@ -206,6 +215,7 @@ impl LogStore {
             ..Base::default()
         };
         tail.damaged = true;
+        tail.former_end = None;
         tail.reset(base.clone());
         let hard_state = tail.hard_state;
         // In this order: if only a part becomes durable, no log is incomplete without being marked.
@@ -281,6 +291,31 @@ impl LogStore {
         shards.filter_map(move |(shard, tail)| Some((*shard, tail.last_before(oldest)?)))
     }
 
+    /// Writes all entries of a shard again, durably, so that they keep no old segment. Does nothing unless `entries` are exactly
+    /// those of its log.
+    pub(crate) async fn copy_forward(
+        &mut self,
+        shard: ShardId,
+        entries: &[Entry],
+    ) -> Result<(), LogStoreError> {
+        let tail = &self.shards[&shard];
+        let ends = entries.first().zip(entries.last());
+        if !ends.is_some_and(|(first, last)| {
+            first.at.index == tail.base.at.index + 1 && last.at == tail.last
+        }) {
+            return Ok(());
+        }
+        let copy = Persist {
+            entries: entries.to_vec(),
+            ..Persist::default()
+        };
+        self.append(shard, &copy);
+        // An entry replaces everything after it, so a torn copy would end the log early.
+        self.wal.commit_atomically().await?;
+        rare::probe("entries that kept an old segment were copied forward");
+        self.remove_unneeded().await
+    }
+
     /// Makes everything appended durable with one sync, and a second one if a term or vote has changed. After an
     /// error, every later call fails.
     pub async fn commit(&mut self) -> Result<(), LogStoreError> {
@@ -314,6 +349,11 @@ impl LogStore {
         self.commit().await?;
         self.needs_proof = false;
         Ok(())
+    }
+
+    /// Returns the end that a shard's log had before this opening salvaged it, if that is known.
+    pub(crate) fn former_end(&self, shard: ShardId) -> Option<LogPosition> {
+        self.shards.get(&shard)?.former_end
     }
 
     /// Returns true if a shard's log may lack entries that it has acknowledged.

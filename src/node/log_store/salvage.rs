@@ -6,6 +6,9 @@
 //! repeats them, and the last repetition counts. If there is none, the log cannot be opened, and the node must
 //! be replaced.
 //!
+//! The same records usually show where the log ended. The replica can then vote, and compares candidates with that end. It is
+//! kept in memory only: after another restart the replica abstains until its log is restored.
+//!
 //! The remaining part is written to a new segment: a head that marks the log as incomplete, and the entries
 //! before the corruption. A second sync then writes the record that invalidates all older segments, and these
 //! are removed. After a crash before that record the recovery begins again; after a crash behind it the new
@@ -28,7 +31,7 @@ use crate::{
     env::{Disk, rare},
     node::{data_dir::damaged_log, shard::SYSTEM},
     raft::{Base, Entry, HardState, Restored},
-    types::{NodeId, ShardId},
+    types::{LogPosition, NodeId, ShardId},
     wal::{LocatedRecord, Salvage, Wal, WalError, remove_before},
 };
 
@@ -60,6 +63,10 @@ pub(super) enum Found {
 struct Witness {
     hard_state: Option<HardState>,
     base: Option<Base>,
+    /// The end of the log, if a record shows it.
+    last: Option<LogPosition>,
+    /// True if the log had lost entries before.
+    was_damaged: bool,
 }
 
 /// The remaining part of a shard's log.
@@ -68,6 +75,8 @@ struct Rest {
     /// The head, without entries after its base.
     head: LogHead,
     entries: Vec<Entry>,
+    /// The end that the log had, if it was complete and the records after the corruption show that.
+    former_end: Option<LogPosition>,
 }
 
 /// Examines a log that could not be opened.
@@ -110,6 +119,7 @@ pub(super) async fn begin_anew(
     }
     let wal = Wal::open_after(disk, dir, segment_bytes, &salvage).await?;
     let mut store = LogStore::new(wal, BTreeMap::new());
+    let is_shortened = salvage.is_shortened();
     store.damage = Some(salvage.damage);
     for rest in &rests {
         store.put(rest).await?;
@@ -122,12 +132,15 @@ pub(super) async fn begin_anew(
     store.append_heads();
     store.wal.commit().await?;
     store.wal.remove_before(store.wal.segment()).await?;
+    if is_shortened {
+        store.wal.record_end(true).await?;
+    }
     let logs = rests.into_iter().map(|rest| (rest.shard, rest.restored()));
     Ok((store, logs.collect()))
 }
 
 /// Checks that each log can be restored by a leader other than `node`.
-async fn check_other_voters(
+pub(super) async fn check_other_voters(
     node: NodeId,
     disk: &dyn Disk,
     dir: &str,
@@ -148,6 +161,11 @@ async fn check_other_voters(
 fn rests(dir: &str, salvage: &mut Salvage) -> Result<Vec<Rest>, LogStoreError> {
     let damage = salvage.damage.clone();
     let mut witnesses = witnesses(dir, &salvage.after)?;
+    if salvage.is_shortened() {
+        witnesses
+            .values_mut()
+            .for_each(|witness| witness.last = None);
+    }
     let mut replay = Replay::new(dir);
     for placed in that_count(std::mem::take(&mut salvage.before)) {
         replay.record(placed)?;
@@ -188,14 +206,18 @@ impl Witness {
             LogRecord::Head(head) => {
                 self.hard_state = Some(head.hard_state);
                 self.base = Some(head.base);
+                self.last = Some(head.last);
+                self.was_damaged = head.damaged;
             }
             LogRecord::HardState(hard_state) => self.hard_state = Some(hard_state),
-            LogRecord::Reset(base) | LogRecord::Compact(base) => self.base = Some(base),
-            LogRecord::Entry(_)
-            | LogRecord::Healed
-            | LogRecord::Lost
-            | LogRecord::Begin
-            | LogRecord::Apart => {}
+            LogRecord::Reset(base) => {
+                self.last = Some(base.at);
+                self.base = Some(base);
+            }
+            LogRecord::Compact(base) => self.base = Some(base),
+            LogRecord::Entry(entry) => self.last = self.last.max(Some(entry.at)),
+            LogRecord::Lost => self.was_damaged = true,
+            LogRecord::Healed | LogRecord::Begin | LogRecord::Apart => {}
         }
     }
 
@@ -214,6 +236,7 @@ impl Witness {
         if hard_state.term < earlier {
             return Err(lost("the term after it is older than the one before it"));
         }
+        let was_damaged = self.was_damaged || before.as_ref().is_some_and(|head| head.damaged);
         let base = before.map(|head| head.base).or(self.base);
         let base = base.ok_or_else(|| lost("the beginning of the log is lost"))?;
         let head = LogHead {
@@ -226,6 +249,7 @@ impl Witness {
             shard,
             head,
             entries,
+            former_end: self.last.filter(|_| !was_damaged),
         })
     }
 }
@@ -263,6 +287,7 @@ impl LogStore {
             }
             self.wal.write().await?;
         }
+        tail.former_end = rest.former_end;
         self.shards.insert(shard, tail);
         Ok(())
     }

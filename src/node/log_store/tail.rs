@@ -30,6 +30,8 @@ pub(super) struct Tail {
     pub last: LogPosition,
     /// See [`LogHead::damaged`].
     pub damaged: bool,
+    /// The end that the log had before this opening salvaged it, if that is known.
+    pub former_end: Option<LogPosition>,
     /// The segments of the entries after the base. Each span ends at the first entry of the next, and the last
     /// one at the end of the log. Segments and indexes are ascending.
     spans: VecDeque<Span>,
@@ -50,6 +52,7 @@ impl Tail {
             base: head.base,
             last: head.last,
             damaged: head.damaged,
+            former_end: None,
             spans: VecDeque::new(),
         }
     }

@@ -11,6 +11,7 @@ use crate::{
 };
 
 mod damage;
+mod ends;
 mod kept;
 mod proof;
 mod records;

@@ -9,7 +9,8 @@
 //!
 //! The few entries of an idle shard would keep all later segments, however much the others have truncated. Rare writes fill
 //! segments with their proofs long before they fill a memtable. So the writer tells each replica which of its entries are in old
-//! segments, and the replica flushes and truncates them (`replica/log_truncation`).
+//! segments, and the replica flushes and truncates them (`replica/log_truncation`). Entries that it cannot apply, for lack of a
+//! quorum, are copied to the newest segment.
 
 use std::{
     collections::BTreeMap,
@@ -34,7 +35,7 @@ use crate::{
         replica::{applier::LOG_PER_MEMTABLE, inputs::StageCompletion, outbox::Outbox},
         resources::NodeResources,
     },
-    raft::{Base, Persist, Restored},
+    raft::{Base, Entry, Persist, Restored},
     types::ShardId,
 };
 
@@ -49,12 +50,21 @@ pub(crate) const QUEUE_JOBS: usize = (JOBS_PER_REPLICA + 2) * (SHARDS_MAX as usi
 /// this is no round number, which a client's period might equal, and leaves a slow disk time to finish within 100 ms.
 const PROOF_DELAY: Duration = Duration::from_millis(70);
 
+/// The time after which a busy log records its durable end again, in microseconds.
+const RECORD_INTERVAL_US: u64 = 100_000;
+
+/// A replica's entries are copied again only after new entries of this multiple of their size. Otherwise the copies of several
+/// replicas could make each other old for ever.
+const WRITTEN_PER_COPY: u64 = 2;
+
 /// A job for the log writer.
 pub(crate) enum WriterJob {
     /// Makes a batch durable, then notifies its replica.
     Persist(ShardId, Persist),
     /// Removes the entries up to this base.
     Compact(ShardId, Base),
+    /// Writes these entries again, if they are the whole log.
+    CopyForward(ShardId, Vec<Entry>),
     /// Returns the empty log of a replica that is to start. It begins at this base, unless it exists.
     Create(ShardId, Base, oneshot::Sender<Restored>),
     /// Adds a replica to notify.
@@ -81,6 +91,11 @@ pub(crate) struct Writer {
     replicas: BTreeMap<ShardId, WriterLink>,
     /// The number of full segments that are not old.
     recent_segments: u64,
+    /// The size of all new commands so far in bytes, and its value at the last copy of each shard.
+    written_bytes: u64,
+    copied_at: BTreeMap<ShardId, u64>,
+    /// The time from which on the durable end is recorded after a batch.
+    record_us: u64,
     /// True from a start with an incomplete log until the logs of all replicas are restored.
     awaits_repair: bool,
     /// The sender of [`WriterJob::Close`], once that has arrived.
@@ -98,6 +113,9 @@ impl Writer {
             jobs,
             replicas: BTreeMap::new(),
             recent_segments: recent_segments(limits),
+            written_bytes: 0,
+            copied_at: BTreeMap::new(),
+            record_us: 0,
             awaits_repair: false,
             closing: None,
             failure: node.failure.clone(),
@@ -141,6 +159,9 @@ impl Writer {
             if self.closing.is_some() {
                 return self.prove().await;
             }
+            if self.reopener.clock.now_us() >= self.record_us {
+                self.record_end().await;
+            }
         }
         Ok(())
     }
@@ -159,9 +180,35 @@ impl Writer {
 
     /// Commits a proof for all batches, as soon as there is space for it.
     async fn prove(&mut self) -> Result<(), LogStoreError> {
-        match self.store.prove().await {
-            Ok(()) => Ok(()),
+        if let Err(error) = self.store.prove().await {
             // The new segment of an opening is a proof as well.
+            self.reopener.reopen(&mut self.store, error, 0, 0).await?;
+        }
+        self.record_end().await;
+        Ok(())
+    }
+
+    /// Records the durable end of the log; durably if the node stops. After an error the earlier record stands.
+    async fn record_end(&mut self) {
+        self.record_us = self.reopener.clock.now_us() + RECORD_INTERVAL_US;
+        if let Err(error) = self.store.wal.record_end(self.closing.is_some()).await {
+            tracing::debug!("the end of the log is not recorded: {error}");
+        }
+    }
+
+    /// Copies the entries of a shard forward, unless that was done too recently.
+    async fn copy_forward(
+        &mut self,
+        shard: ShardId,
+        entries: &[Entry],
+    ) -> Result<(), LogStoreError> {
+        let copied_at = self.copied_at.entry(shard).or_default();
+        if self.written_bytes < *copied_at + WRITTEN_PER_COPY * bytes_of(entries) {
+            return Ok(());
+        }
+        *copied_at = self.written_bytes;
+        match self.store.copy_forward(shard, entries).await {
+            Ok(()) => Ok(()),
             Err(error) => self.reopener.reopen(&mut self.store, error, 0, 0).await,
         }
     }
@@ -183,10 +230,12 @@ impl Writer {
     async fn write(&mut self, batch: Vec<WriterJob>) -> Result<(), LogStoreError> {
         let (mut written, mut cuts) = (Vec::new(), Vec::new());
         let (mut created, mut discarded) = (Vec::new(), Vec::new());
+        let mut copies = Vec::new();
         for job in batch {
             match job {
                 WriterJob::Persist(shard, persist) => written.push((shard, persist)),
                 WriterJob::Compact(shard, base) => cuts.push((shard, base)),
+                WriterJob::CopyForward(shard, entries) => copies.push((shard, entries)),
                 WriterJob::Create(shard, base, done) => created.push((shard, base, done)),
                 WriterJob::Attach(link) => self.attach(link),
                 WriterJob::Discard(shard, done) => discarded.push((shard, done)),
@@ -205,6 +254,9 @@ impl Writer {
                 // The next truncation includes the others.
                 break;
             }
+        }
+        for (shard, entries) in copies {
+            self.copy_forward(shard, &entries).await?;
         }
         // The callers may have gone.
         for (shard, base, done) in created {
@@ -247,6 +299,8 @@ impl Writer {
 
     /// Makes the batches durable, as soon as there is space for them.
     async fn persist(&mut self, written: &[(ShardId, Persist)]) -> Result<(), LogStoreError> {
+        let bytes = written.iter().map(|(_, it)| bytes_of(&it.entries)).sum();
+        self.written_bytes += bytes;
         for attempts in 0.. {
             for (shard, persist) in written {
                 self.store.append(*shard, persist);
@@ -254,7 +308,6 @@ impl Writer {
             let Err(error) = self.store.commit().await else {
                 break;
             };
-            let bytes = written.iter().map(|(_, persist)| bytes_of(persist)).sum();
             let store = &mut self.store;
             self.reopener.reopen(store, error, attempts, bytes).await?;
         }
@@ -293,8 +346,8 @@ fn recent_segments(limits: &Limits) -> u64 {
     bytes.div_ceil(limits.segment_bytes as u64)
 }
 
-/// Returns the size of a batch's commands in bytes.
-fn bytes_of(persist: &Persist) -> u64 {
-    let commands = persist.entries.iter().map(|entry| entry.payload.data());
+/// Returns the size of the commands of these entries in bytes.
+fn bytes_of(entries: &[Entry]) -> u64 {
+    let commands = entries.iter().map(|entry| entry.payload.data());
     commands.map(|data| data.len() as u64).sum()
 }

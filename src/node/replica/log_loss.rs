@@ -42,7 +42,7 @@ impl ReportedLosses {
             );
         } else if losses.recovering && !reported.recovering {
             tracing::error!(
-                "{shard}: the disk has lost log entries after {}; this node does not vote until the leader has \
+                "{shard}: the disk has lost log entries after {}; this node does not campaign until the leader has \
                  restored them. If too few intact voters are left to elect one, restore a backup, or see \
                  `sisyphus force-new-cluster --skip-damaged-entries` (docs/recovery.md)",
                 brief.last

@@ -21,6 +21,8 @@ pub(super) struct LogQueue {
     is_busy: bool,
     /// The last entry that keeps an old segment, as the log writer reports it.
     pinned: Arc<AtomicU64>,
+    /// The time before which the log is not copied forward again, in microseconds.
+    copy_us: u64,
     /// Publishes the membership of the last entry in the log that contains a list of members.
     pending_roster: watch::Sender<Roster>,
 }
@@ -32,6 +34,7 @@ impl LogQueue {
             jobs,
             is_busy: false,
             pinned: Arc::default(),
+            copy_us: 0,
             pending_roster: watch::Sender::new(pending_roster),
         }
     }
@@ -83,6 +86,19 @@ impl LogQueue {
     /// Returns true if a truncation leaves enough room in the queue for the batches of so many replicas.
     pub fn accepts_truncation(&self, replicas: usize) -> bool {
         self.jobs.max_capacity() - self.jobs.capacity() < JOBS_PER_REPLICA * replicas
+    }
+
+    /// Has the whole log written again, at most once per election timeout.
+    pub fn copy_forward(&mut self, group: &RaftGroup) {
+        let now_us = group.now_us();
+        if now_us >= self.copy_us {
+            let limits = &group.limits;
+            self.copy_us = now_us + limits.tick_ms * u64::from(limits.election_ticks) * 1_000;
+            let entries = group.raft.entries().cloned().collect();
+            // If the queue is full, the log writer's next report leads here again.
+            let _ = (self.jobs).try_send(WriterJob::CopyForward(group.outbox.shard, entries));
+            self.unpin();
+        }
     }
 
     /// Has the entries up to `base` removed. False if the queue is full.

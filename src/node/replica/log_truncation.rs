@@ -89,10 +89,13 @@ fn pinned(group: &RaftGroup, log: &LogQueue) -> Option<Index> {
     Some(pinned.min(group.applied())).filter(|index| *index >= group.raft.brief().first)
 }
 
-/// Has the applier flush the entries that keep old segments. If it is busy, the next tick tries again.
-pub(super) fn flush_pinned(group: &RaftGroup, log: &LogQueue) {
+/// Has the applier flush the entries that keep old segments. If it is busy, the next tick tries again. Entries that cannot be
+/// applied are copied forward instead.
+pub(super) fn release_pinned(group: &RaftGroup, log: &mut LogQueue, budget: &Budget) {
     if let Some(pinned) = pinned(group, log) {
         group.applier.offer(ApplierJob::Flush(pinned));
+    } else if log.pinned() > group.applied() && log.accepts_truncation(budget.replicas()) {
+        log.copy_forward(group);
     }
 }
 

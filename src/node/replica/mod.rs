@@ -192,7 +192,7 @@ impl Replica {
         self.space.tick(group);
         self.damage.tick(group);
         self.duties.tick(group, &mut self.proposer);
-        log_truncation::flush_pinned(group, &self.log);
+        log_truncation::release_pinned(group, &mut self.log, &self.budget);
         followers::publish(group, &self.progress.board);
         self.proposer.write_times.tick(group);
         self.transfers.begin_due(group);

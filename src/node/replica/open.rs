@@ -107,6 +107,7 @@ impl Pipeline {
                     reader,
                     status: replica.progress.board.clone(),
                     requests: requests.clone(),
+                    disagreement: node.disagreement.clone(),
                 });
             }
         }
@@ -179,6 +180,7 @@ fn assemble(
         restored,
         machine,
         replaces,
+        log_end,
     } = recovered;
     let outbox = outbox(node, shard);
     outbox.observe(Event::Restored {
@@ -208,6 +210,13 @@ fn assemble(
     // A holder of a more recent log is asked at every heartbeat, and must not expire in between.
     let patience = ROLL_CALL_MS.div_ceil(config.limits.tick_ms);
     raft.call_roll(patience.max(config.limits.election_ticks.into()));
+    // The first node of a grown cluster may have lost its disk. Its peers call it within that time, if it has an address.
+    if shard == SYSTEM && config.founders.iter().all(|founder| founder.peer.is_some()) {
+        raft.delay_first_election(patience);
+    }
+    if let Some(last) = log_end {
+        raft.bound_loss(last);
+    }
     let group = RaftGroup {
         raft,
         outbox,

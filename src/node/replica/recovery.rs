@@ -22,6 +22,8 @@ pub(crate) struct RecoveredShard {
     pub(super) machine: Machine,
     /// The damage for which the state machine is empty, and awaits a snapshot.
     pub(super) replaces: Option<String>,
+    /// The end that the log had before it was damaged, if that is known.
+    pub(super) log_end: Option<LogPosition>,
 }
 
 impl RecoveredShard {
@@ -37,6 +39,7 @@ impl RecoveredShard {
             _ => restored,
         };
         let mut recovered = RecoveredShard::beside_log(node, shard, restored).await?;
+        recovered.log_end = store.former_end(shard);
         let (restored, machine) = (&mut recovered.restored, &recovered.machine);
         if machine.members().was_removed(node.config.node) {
             let error = StartError::Removed(node.config.node.0);
@@ -90,6 +93,7 @@ impl RecoveredShard {
             restored,
             machine,
             replaces,
+            log_end: None,
         })
     }
 
@@ -107,7 +111,7 @@ impl RecoveredShard {
     }
 }
 
-/// Opens the state machine. If its files are damaged, moves them aside, opens an empty one, and returns the
+/// Opens the state machine. If its files are damaged or missing, moves them aside, opens an empty one, and returns the
 /// damage that a snapshot must repair.
 async fn open_machine(
     node: &NodeResources,
@@ -122,15 +126,25 @@ async fn open_machine(
     };
     let failed = |error| StartError::Machine { shard, error };
     let mut damage = replacement::set_aside(disk, shard).await?;
-    let opened = match open().await {
-        Err(error) if error.is_damaged_file() && has_other_voters(log) => {
-            tracing::error!("{shard}: {error}; replacing the state by a snapshot");
-            replacement::mark(disk, shard, &error.to_string()).await?;
-            damage = replacement::set_aside(disk, shard).await?;
-            open().await
+    let mut opened = open().await;
+    let found = match &opened {
+        Err(error) => error.is_damaged_file().then(|| error.to_string()),
+        Ok(machine) if damage.is_none() && machine.applied().index < log.base.at.index => {
+            Some(format!(
+                "`{dir}` ends at entry {}, and the log begins after {}: files are missing, or the end of `{dir}/manifest`",
+                machine.applied(),
+                log.base.at
+            ))
         }
-        opened => opened,
+        Ok(_) => None,
     };
+    if let Some(reason) = found.filter(|_| has_other_voters(log)) {
+        tracing::error!("{shard}: {reason}; replacing the state by a snapshot");
+        drop(opened);
+        replacement::mark(disk, shard, &reason).await?;
+        damage = replacement::set_aside(disk, shard).await?;
+        opened = open().await;
+    }
     let machine = opened.map_err(failed)?;
     if damage.is_some() && log.base.at.index == 0 {
         tracing::info!("{shard}: the log contains everything that the damaged state did");

@@ -11,6 +11,7 @@
 use crate::{
     machine::{Install, MachineError, ResumePoint},
     node::replica::applier::Applier,
+    raft::is_same_history,
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
     types::{LogPosition, NodeId, Term},
 };
@@ -50,7 +51,7 @@ impl Applier {
             // A duplicate offer, or one that a later offer has overtaken.
             Some(incoming) if incoming.from == from && incoming.transfer >= transfer => {
                 let is_unanswered = incoming.transfer == transfer && incoming.next == 0;
-                let word = is_unanswered.then(|| self.welcome(incoming.resume_point()));
+                let word = is_unanswered.then(|| self.welcome(offer, incoming.resume_point()));
                 self.incoming = Some(incoming);
                 match word {
                     Some(word) => word,
@@ -61,7 +62,7 @@ impl Applier {
                 let incoming = IncomingSnapshot::offered(from, transfer, before);
                 let resume_point = incoming.resume_point();
                 self.incoming = Some(incoming);
-                self.welcome(resume_point)
+                self.welcome(offer, resume_point)
             }
         };
         self.say(from, offer.transfer, word);
@@ -157,10 +158,16 @@ impl Applier {
         Ok(ChunkStep::Word(word))
     }
 
-    fn welcome(&self, resume_point: Option<ResumePoint>) -> SnapshotWord {
+    fn welcome(&self, offer: SnapshotOffer, resume_point: Option<ResumePoint>) -> SnapshotWord {
+        // Changes on top of writes that the others have lost would hide those for good.
+        let is_common = is_same_history(self.machine.applied().term, offer.at.term);
         SnapshotWord::Welcome {
             resume_point,
-            known: self.machine.known_revision(),
+            known: if is_common {
+                self.machine.known_revision()
+            } else {
+                0
+            },
         }
     }
 

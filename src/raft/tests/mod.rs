@@ -2,6 +2,7 @@
 
 mod conflict;
 mod group;
+mod leap;
 mod log;
 mod members;
 mod membership;

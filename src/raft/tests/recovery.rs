@@ -177,3 +177,18 @@ fn a_learner_is_promoted_only_after_its_recovery() {
         assert!(group.membership(1).is_voter(NodeId(4)));
     }
 }
+
+#[test]
+fn a_damaged_replica_votes_only_for_a_log_that_reaches_its_former_end() {
+    for (lacking, leader) in [(0, Some(1)), (1, None)] {
+        let mut group = Group::new(2, 0);
+        group.elect(1);
+        group.propose(1);
+        let end = group.status(2).last;
+        group.restart(1, lacking, false);
+        group.restart(2, 2, true);
+        group.raft(2).bound_loss(end);
+        group.tick(60);
+        assert_eq!(group.leader(), leader);
+    }
+}

@@ -5,13 +5,13 @@ use super::group::Group;
 use crate::types::{LogPosition, NodeId};
 
 /// The patience of a roll call, in ticks.
-const PATIENCE: u32 = 10;
+pub const PATIENCE: u32 = 10;
 
 /// More ticks than a roll call and an election take here.
-const LONG: u32 = 60;
+pub const LONG: u32 = 60;
 
 /// Returns three restarted replicas. The first has a committed entry, which the second has forgotten and the third never had.
-fn rolled_back() -> Group {
+pub fn rolled_back() -> Group {
     let mut group = Group::new(3, 0);
     group.elect(1);
     group.cut.insert(NodeId(3));
@@ -58,6 +58,30 @@ fn a_report_that_its_answer_has_overtaken_counts() {
     group.lose = is_campaign_of_holder;
     group.tick(LONG);
     assert_eq!(group.leader(), None);
+}
+
+#[test]
+fn an_answer_whose_report_is_lost_does_not_end_the_wait() {
+    let mut group = rolled_back();
+    group.lose =
+        |message| message.from == NodeId(1) && matches!(message.body, Body::PreVote { .. });
+    group.tick(PATIENCE - 2);
+    group.raft(2).campaign(0);
+    group.settle();
+    assert_eq!(group.leader(), None);
+}
+
+#[test]
+fn a_holder_that_campaigns_counts_for_a_while_although_it_receives_nothing() {
+    let mut group = rolled_back();
+    group.lose = |message| message.to == NodeId(1);
+    for _ in 0..3 * PATIENCE {
+        group.raft(1).campaign(0);
+        group.tick(1);
+        assert_eq!(group.leader(), None);
+    }
+    group.tick(2 * LONG);
+    assert!(matches!(group.leader(), Some(2 | 3)));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::rng::Rng;
 use crate::types::{LogPosition, NodeId, Term};
 
 /// The largest distance that is accepted.
-const STEP: Term = 1 << 32;
+const STEP: Term = 1 << 39;
 
 /// Returns a message of each kind that would make a replica enter its term.
 fn messages(term: Term) -> impl Iterator<Item = Message> {

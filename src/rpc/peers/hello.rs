@@ -4,7 +4,7 @@ use tonic::{Request, metadata::MetadataMap};
 
 use super::secret::{Signer, hello_text};
 use crate::{
-    cluster::{Hello, NotStartedClaim, StatedOrigin},
+    cluster::{Hello, NotStartedClaim, StatedIds, StatedOrigin},
     proto::peer,
     types::{InvalidEndpoint, NodeId},
 };
@@ -21,16 +21,21 @@ const NOT_STARTED: &str = "sisyphus-not-started";
 /// The metadata with the number that the sender has drawn at its start. Release 0.3 neither sends nor reads it.
 const PROCESS: &str = "sisyphus-process";
 
-/// Returns the request for a stream of a sender with this origin, this claim and this number.
+/// The metadata with the id of the data directory that the sender expects of the receiver. Release 0.3 neither sends nor reads it.
+const RECEIVER_DIR: &str = "sisyphus-receiver-dir";
+
+/// Returns the request for a stream of a sender with this origin, this claim and these ids.
 pub(super) fn request<T>(
     stream: T,
     origin: Option<StatedOrigin>,
     claim: Option<NotStartedClaim>,
-    process: Option<u64>,
+    ids: StatedIds,
 ) -> Request<T> {
     let mut request = Request::new(stream);
-    if let Some(process) = process {
-        request.metadata_mut().insert(PROCESS, process.into());
+    for (key, id) in [(PROCESS, ids.process), (RECEIVER_DIR, ids.receiver_dir)] {
+        if let Some(id) = id {
+            request.metadata_mut().insert(key, id.into());
+        }
     }
     if let Some(NotStartedClaim { is_initial }) = claim {
         (request.metadata_mut()).insert(NOT_STARTED, u32::from(is_initial).into());
@@ -47,7 +52,7 @@ pub(super) fn request<T>(
 /// Returns the origin that the sender of a stream states.
 pub(super) fn origin(metadata: &MetadataMap) -> Option<StatedOrigin> {
     Some(StatedOrigin {
-        digest: metadata.get(ORIGIN)?.to_str().ok()?.parse().ok()?,
+        digest: number(metadata, ORIGIN)?,
         lacks_data: metadata.contains_key(LACKS_DATA),
     })
 }
@@ -58,9 +63,16 @@ pub(super) fn claim(metadata: &MetadataMap) -> Option<NotStartedClaim> {
     Some(NotStartedClaim { is_initial })
 }
 
-/// Returns the number of the process that opens a stream.
-pub(super) fn process(metadata: &MetadataMap) -> Option<u64> {
-    metadata.get(PROCESS)?.to_str().ok()?.parse().ok()
+/// Returns the ids that the sender of a stream states.
+pub(super) fn ids(metadata: &MetadataMap) -> StatedIds {
+    StatedIds {
+        process: number(metadata, PROCESS),
+        receiver_dir: number(metadata, RECEIVER_DIR),
+    }
+}
+
+fn number(metadata: &MetadataMap, key: &str) -> Option<u64> {
+    metadata.get(key)?.to_str().ok()?.parse().ok()
 }
 
 /// Converts a hello for sending, and signs it if there is a secret.

@@ -9,7 +9,7 @@ use super::{
     secret::{REMEDY, Signer, hello_text, rejection_text},
 };
 use crate::{
-    cluster::{AcceptedStream, Directory, Hello, PeerRejected},
+    cluster::{AcceptedStream, Directory, Hello, PeerRejected, StatedIds},
     env::{
         Inbound,
         task::{select, watch},
@@ -64,11 +64,11 @@ impl PeerService {
         let security = security.unwrap_or(Security::Plain);
         let origin = hello::origin(request.metadata());
         let claim = hello::claim(request.metadata());
-        let process = hello::process(request.metadata());
+        let ids = hello::ids(request.metadata());
         let mut stream = request.into_inner();
         let mut stopping = self.stopping.clone();
         let mut changes = self.directory.watch();
-        let (hello, signer, accepted) = self.accept(&mut stream, security, process).await?;
+        let (hello, signer, accepted) = self.accept(&mut stream, security, ids).await?;
         let admitted = self.directory.admit(hello.from, claim, origin);
         admitted.map_err(|reason| self.refuse(&hello, Code::FailedPrecondition, reason))?;
         let traffic = self.traffic.of(accepted.from());
@@ -101,7 +101,7 @@ impl PeerService {
         &self,
         stream: &mut Streaming<Batch>,
         security: Security,
-        process: Option<u64>,
+        ids: StatedIds,
     ) -> Result<(Hello, Signer<'_>, AcceptedStream), StreamEnd> {
         let first = stream.message().await?;
         let Some(received) = first.and_then(|batch| batch.hello) else {
@@ -115,7 +115,7 @@ impl PeerService {
             Security::Plain => self.authenticate(&hello, &received.mac)?,
             Security::Tls => Signer::default(),
         };
-        match self.directory.accept_from(hello.clone(), process) {
+        match self.directory.accept_from(hello.clone(), ids) {
             Ok(accepted) => Ok((hello, signer, accepted)),
             Err(rejected) => Err(reject(&hello, signer, rejected)),
         }

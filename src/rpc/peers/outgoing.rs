@@ -286,7 +286,7 @@ impl LaneTask {
         tracing::debug!(peer = self.to.0, lane = ?self.lane, endpoint = %url, "connected");
         let mut peer = PeerClient::new(channel);
         let claim = directory.claim_about(self.to);
-        let request = hello::request(batches, origin, claim, directory.process());
+        let request = hello::request(batches, origin, claim, directory.stated_ids(self.to));
         let mut stream = pin!(async {
             select! {
                 biased;

@@ -97,6 +97,16 @@ impl<H> PeerHandler<H> {
     }
 }
 
+/// The ports for peers of the other nodes.
+pub(crate) struct OtherPeers(pub PeerSecurity);
+
+#[async_trait::async_trait]
+impl crate::lifecycle::PeerPorts for OtherPeers {
+    async fn members(&self, address: String) -> Result<MemberListResponse, String> {
+        ask_peer(self.0.clone(), address, true).await
+    }
+}
+
 /// Requests the members from the node whose address for peers is `address`. The caller sets the timeout. Errors: the
 /// cause in words.
 pub(crate) async fn ask_peer(

@@ -4,6 +4,7 @@
 //! * [`access`]: access is denied by default.
 //! * [`answers`]: an answer is complete and true.
 //! * [`copies`]: a copy of a data directory loses no write of the original.
+//! * [`identity`]: a lost disk, file or majority leads to no second cluster and no silent loss.
 //! * [`events`]: an ordinary event fails no request.
 //! * [`restores`]: restored clusters differ from their originals, and from each other.
 
@@ -11,6 +12,7 @@ mod access;
 mod answers;
 mod copies;
 mod events;
+mod identity;
 mod old_state;
 mod rebuild;
 mod restores;

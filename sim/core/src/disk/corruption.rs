@@ -82,9 +82,10 @@ impl Platter {
         }
     }
 
-    /// Inverts the `nth` of the sectors that were synced last, in the last file with `prefix` that has any.
+    /// Inverts the `nth` of the sectors that were synced last, in the last file with `prefix` that has any and is no spare.
     pub fn invert_latest(&mut self, prefix: &str, nth: usize) {
-        for (path, number) in self.durable_files(prefix).into_iter().rev() {
+        let files = self.durable_files(prefix).into_iter().rev();
+        for (path, number) in files.filter(|(path, _)| !path.ends_with(".spare")) {
             let latest = self.inode(number).previous().map(|(sector, _)| sector);
             let latest = BTreeSet::from_iter(latest);
             if let Some(sector) = latest.iter().rev().take(nth + 1).next_back() {

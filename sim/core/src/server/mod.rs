@@ -122,6 +122,7 @@ impl EnteredNode {
             },
             dialer: forked(&self.dialer, "presence"),
             listed_url: self.listed_url,
+            peer_ports: None,
             operations_max: None,
             zone: String::new(),
             backups: None,

@@ -46,7 +46,7 @@ impl AcceptedStreams {
         let mut streams = self.streams.lock();
         let origin = sender.origin().borrow().stated();
         let opener = (
-            sender.process(),
+            sender.stated_ids(self.node).process,
             sender.watch().borrow().data_dir_id,
             origin,
         );
@@ -89,7 +89,7 @@ pub(crate) fn open_stream(
     to: NodeId,
     receiver: &Directory,
 ) -> Result<AcceptedStream, PeerRejected> {
-    let stream = receiver.accept_from(sender.hello(to), sender.process())?;
+    let stream = receiver.accept_from(sender.hello(to), sender.stated_ids(to))?;
     let origin = sender.origin().borrow().stated();
     let admitted = receiver.admit(stream.from(), sender.claim_about(to), origin);
     admitted.map_err(|reason| PeerRejected {

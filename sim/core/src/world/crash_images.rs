@@ -13,6 +13,7 @@ use sisyphus::{
     machine::Machine,
     node::{LogStore, LogStoreError, look},
     types::{NodeId, ShardId},
+    wal::{WalError, intact_records},
 };
 
 use super::World;
@@ -31,8 +32,15 @@ pub(super) struct CrashImage {
     /// The demands on each replica, beginning with the system group.
     expected: Vec<(ShardId, Box<dyn RecoveryCheck>)>,
     drive: Drive,
-    /// True if one of the last sectors of its log is damaged too. Only term and vote are stored twice.
-    is_damaged: bool,
+    damage: Option<ImageDamage>,
+}
+
+/// Damage to an image beside the loss of power.
+enum ImageDamage {
+    /// One of the last sectors of its log is inverted. Only term and vote are stored twice.
+    Sector,
+    /// Its log, which was closed, lacks its last record.
+    End,
 }
 
 impl World {
@@ -59,7 +67,7 @@ impl World {
             node,
             expected: shards.iter().map(demand).collect(),
             drive: drive.image(number),
-            is_damaged: false,
+            damage: None,
         });
         let damaged = (0..LATEST_SECTORS.min(self.plan.images as usize)).map(|nth| {
             let drive = drive.image(0);
@@ -68,12 +76,25 @@ impl World {
                 node,
                 expected: shards.iter().map(demand).collect(),
                 drive,
-                is_damaged: true,
+                damage: Some(ImageDamage::Sector),
             }
         });
         let images = images.chain(damaged).collect();
         drop(monitor);
         self.nemesis.recover_images(images, self.now_us());
+    }
+
+    /// Takes an image of a node that has stopped gracefully, whose log is to lose its end.
+    pub(super) fn take_shortened_image(&self, node: NodeId) {
+        if self.is_sound(node) && !self.is_beyond() {
+            let image = CrashImage {
+                node,
+                expected: Vec::new(),
+                drive: self.drive(node).image(0),
+                damage: Some(ImageDamage::End),
+            };
+            self.nemesis.recover_images(vec![image], self.now_us());
+        }
     }
 
     /// Recovers an image, and reports what is missing.
@@ -82,17 +103,37 @@ impl World {
             node,
             expected,
             drive,
-            is_damaged,
+            damage,
         } = image;
         let limits = self.limits(node);
-        let recovered = match is_damaged {
-            true => recover_votes(drive.boot(), &limits, &expected).await,
-            false => recover(drive.boot(), &limits, &expected).await,
+        let recovered = match damage {
+            Some(ImageDamage::Sector) => recover_votes(drive.boot(), &limits, &expected).await,
+            Some(ImageDamage::End) => notice_lost_end(drive.boot(), &limits).await,
+            None => recover(drive.boot(), &limits, &expected).await,
         };
         if let Err(why) = recovered {
             let what = format!("in a possible disk image of {node} after a power loss: {why}");
             self.report(Violation::new("PROM", what));
         }
+    }
+}
+
+/// Cuts a log short before its last record, and checks that it then counts as incomplete, or does not open.
+async fn notice_lost_end(disk: Arc<dyn Disk>, limits: &Limits) -> Result<(), String> {
+    let cut = async {
+        let Some(last) = intact_records(&*disk, LOG_DIR).await?.pop() else {
+            return Ok(false);
+        };
+        let file = disk.open(&format!("{LOG_DIR}/{}", last.segment)).await?;
+        file.truncate(last.offset).await?;
+        Ok::<_, WalError>(true)
+    };
+    let is_cut = cut.await.map_err(|error| error.to_string())?;
+    match LogStore::open(disk, LOG_DIR, limits.segment_bytes).await {
+        Ok((_, logs)) if is_cut && logs.values().any(|log| !log.damaged) => {
+            Err("a log that lacks its last record counts as complete".to_owned())
+        }
+        _ => Ok(()),
     }
 }
 

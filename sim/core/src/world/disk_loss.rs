@@ -10,8 +10,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use serde_json::json;
 use sisyphus::types::NodeId;
 
-use super::{World, fleet::votes};
-use crate::trace::EventSource;
+use super::{World, fleet::votes, nemesis::CALM};
+use crate::{plan::Deployment, trace::EventSource};
 
 /// The pause before the process of a node is started again, in microseconds.
 const RESTART_PAUSE_US: u64 = 100_000;
@@ -55,9 +55,31 @@ impl World {
         self.fleet.lock().returning == Some(machine)
     }
 
+    /// Returns whether `node` would bootstrap a cluster by itself on an empty disk.
+    pub(super) fn is_sole_founder(&self, node: NodeId) -> bool {
+        let is_first = self.with_node(node, |it| {
+            it.machine == NodeId(1) && it.launch.join.is_empty()
+        });
+        is_first && self.plan.nodes == 1 && self.plan.deployment == Deployment::Listed
+    }
+
+    /// Lets `node` start after a fault that may have emptied its disk. A sole founder asks nobody, so it is safe only if its peers
+    /// can call it.
+    pub(super) fn release_emptied(&self, node: NodeId) {
+        self.release(node);
+        if self.is_returning(node) && self.is_sole_founder(node) {
+            self.begin_calm(Some(CALM));
+        }
+    }
+
     /// Empties the disk of `node` once more, and starts it.
     pub(super) fn empty_again(&self, node: NodeId) {
         if self.is_present(node) && self.is_returning(node) {
+            if self.is_sole_founder(node) {
+                self.saw("the first node of a grown cluster did not bootstrap again");
+                let join = self.addresses_for(node);
+                self.with_node(node, |state| state.launch.join = join);
+            }
             self.restart_after(node, || self.wipe(node));
         }
     }

@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 use sisyphus::{
-    cluster::{AdminCommand, Member, Roster},
+    cluster::{AdminCommand, Roster},
     gateway::SHARD,
     node::RequestError,
     raft::Aim,
@@ -205,12 +205,9 @@ impl World {
         let roster = server.roster(SHARD).map(|roster| roster.borrow().clone());
         let members = roster.map_or_else(|_| Default::default(), |roster| roster.members);
         let present = self.node_ids();
-        // It learns of members that have moved or left at the client port of another one.
-        let has_left = |member: &Member| member.id != node && !present.contains(&member.id);
-        let is_outdated =
-            present.iter().any(|other| self.has_moved(*other)) || members.iter().any(has_left);
         let mut known = present.iter().filter_map(|other| members.get(*other));
-        let knows_member = known.any(|member| member.client.is_some() || !is_outdated);
+        let knows_member =
+            known.any(|member| member.client.is_some() || !self.has_moved(member.id));
         server.status().failure.is_none() && knows_member
     }
 

@@ -82,7 +82,12 @@ impl World {
     }
 
     /// Opens a stream to a node of the world. `None` if no member runs there.
-    fn call_from_outside(&self, sender: &Directory, to: NodeId, description: &str) -> Option<()> {
+    pub(super) fn call_from_outside(
+        &self,
+        sender: &Directory,
+        to: NodeId,
+        description: &str,
+    ) -> Option<()> {
         // A removed node may never have learned the directories of the others.
         let is_member = self.is_present(to) && self.progress(to).applied > 0;
         self.server(to).filter(|_| is_member)?;

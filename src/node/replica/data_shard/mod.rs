@@ -4,8 +4,11 @@
 //! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
 //! is cut off from the system group hands the shard to another voter.
 
+mod lost_revisions;
 mod members;
 mod sequencer;
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -15,7 +18,7 @@ use crate::{
     cluster::Roster,
     env::{
         rare,
-        task::{Sender, oneshot, watch},
+        task::{Notify, Sender, oneshot, watch},
     },
     machine::{Reader, ShardCommand, ShardPlace, ShardReport},
     node::status::StatusCell,
@@ -38,6 +41,8 @@ pub(crate) struct SystemLink {
     pub reader: Reader,
     pub status: StatusCell,
     pub requests: Sender<LocalRequest>,
+    /// Has the node raise the alarm `CORRUPT` for the whole cluster.
+    pub disagreement: Arc<Notify>,
 }
 
 /// The state of these duties in one replica.

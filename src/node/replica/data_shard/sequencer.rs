@@ -12,7 +12,7 @@ use std::{collections::VecDeque, future::pending, pin::Pin, time::Duration};
 
 use bytes::Bytes;
 
-use super::{SYSTEM_TIMEOUTS, SystemLink};
+use super::{SYSTEM_TIMEOUTS, SystemLink, lost_revisions::LostRevisions};
 use crate::{
     env::{
         rare,
@@ -53,6 +53,7 @@ pub(in crate::replica) struct Sequencer {
     load: (usize, usize),
     /// True if an allocation has got no result in time, until that is taken.
     has_timed_out: bool,
+    lost: LostRevisions,
 }
 
 struct QueuedWrite {
@@ -91,6 +92,7 @@ impl Sequencer {
             allocated: VecDeque::new(),
             load: (0, 0),
             has_timed_out: false,
+            lost: LostRevisions::None,
         }
     }
 
@@ -149,6 +151,9 @@ impl Sequencer {
         if self.term.is_some() && self.proposed.is_none() && group.has_applied_own_term() {
             self.proposed = self.is_ordered().then(|| self.reader.revision());
         }
+        if let Some(proposed) = self.proposed {
+            self.lost.check(group, &self.system, &self.reader, proposed);
+        }
         if let Some(allocation) = self.allocation.take_if(|it| it.result.is_some()) {
             self.assign(group, allocation);
         }
@@ -170,6 +175,7 @@ impl Sequencer {
             group.refuse(write.waiter, "the leader changed");
         }
         (self.proposed, self.load, self.has_timed_out) = (None, (0, 0), false);
+        self.lost = LostRevisions::None;
     }
 
     fn allocate(&mut self, group: &RaftGroup) {

@@ -3,10 +3,7 @@
 use std::sync::OnceLock;
 
 /// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
-const OFF: [(&str, Feature); 6] = [
-    ("lost-files", Feature::LostFiles),
-    ("reused-terms", Feature::ReusedTerms),
-    ("foreign-clusters", Feature::ForeignClusters),
+const OFF: [(&str, Feature); 3] = [
     ("wrong-values", Feature::WrongValues),
     ("shard-links", Feature::ShardLinks),
     ("lost-shards", Feature::LostShards),
@@ -69,6 +66,8 @@ pub enum Feature {
     Clones,
     /// Another cluster calls a node as its own member.
     ForeignClusters,
+    /// A cluster grows from one node, which then loses its disk.
+    FirstNodes,
     /// A stored value is wrong under a valid checksum.
     WrongValues,
     /// A link stays cut in a cluster with shards.
@@ -85,7 +84,7 @@ pub enum Feature {
 
 impl Feature {
     /// The other features with their names.
-    const ON: [(&'static str, Feature); 24] = [
+    const ON: [(&'static str, Feature); 28] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -109,7 +108,11 @@ impl Feature {
         ("idle-hours", Feature::IdleHours),
         ("needed-damage", Feature::NeededDamage),
         ("clones", Feature::Clones),
+        ("lost-files", Feature::LostFiles),
         ("rollbacks", Feature::Rollbacks),
+        ("reused-terms", Feature::ReusedTerms),
+        ("foreign-clusters", Feature::ForeignClusters),
+        ("first-nodes", Feature::FirstNodes),
     ];
 
     /// Returns true if plans may have the feature.

@@ -14,6 +14,9 @@ use crate::{
 /// The share of runs with each kind of episode, among those that can have it.
 const EPISODE: f64 = 0.04;
 
+/// The share of single nodes whose clusters grow before they lose their disks.
+const GROWN: f64 = 0.15;
+
 /// The share of rollbacks that exceed the fault budget.
 const BEYOND: f64 = 0.4;
 
@@ -48,6 +51,9 @@ pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
         Feature::ForeignClusters,
         Feature::WrongValues,
     ];
+    if plan.nodes == 1 && rng.fork("first node").chance(GROWN) {
+        return lose_first_node(plan, &mut rng);
+    }
     let feature = *rng.pick(&features);
     let has_room = match feature {
         Feature::ForeignClusters => true,
@@ -73,6 +79,26 @@ pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
         rng,
     };
     generator.episode(feature);
+}
+
+/// Has a single node gain two peers, and then lose its disk.
+fn lose_first_node(plan: &mut Plan, rng: &mut Rng) {
+    if plan.deployment != Deployment::Listed || !Feature::FirstNodes.is_enabled() {
+        return;
+    }
+    let share = *rng.pick(&[0.0, 0.2]);
+    plan.faults.retain(|_| rng.chance(share));
+    let wipe = FaultKind::Wipe {
+        who: FaultTarget::Nodes(vec![NodeId(1)]),
+        directory: String::new(),
+    };
+    let mut ms = ROLL_CALL_MS;
+    for what in [FaultKind::Grow, FaultKind::Grow, wipe] {
+        ms += rng.between(400, 900);
+        let length_ms = log_uniform(rng, 1, 400);
+        plan.add_fault(Trigger::At { ms }, what, Until::After { ms: length_ms });
+    }
+    plan.safety_ms = plan.safety_ms.max(ms + 2 * ROLL_CALL_MS);
 }
 
 impl EpisodeGenerator<'_> {

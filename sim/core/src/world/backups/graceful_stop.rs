@@ -19,6 +19,9 @@ const DRAIN: Duration = Duration::from_millis(10);
 /// The time that a node spends on its archive at most, in microseconds, less a margin.
 const ARCHIVE_US: u64 = 3_900_000;
 
+/// The time that a node waits for its log to close at most, in microseconds, less a margin.
+const CLOSE_US: u64 = 500_000;
+
 impl World {
     /// Returns the signal that asks the serving process of `node` to stop.
     pub(in crate::world) fn stop_signal(&self, node: NodeId) -> oneshot::Receiver<()> {
@@ -69,7 +72,9 @@ impl World {
             let ids: BTreeSet<u64> = gateway.members().data_dir_ids().collect();
             *drained.lock() = Some((self.now_us(), applied, ids, failures()));
         };
+        let closed_us = Mutex::new(None);
         let close_peers = async {
+            *closed_us.lock() = Some(self.now_us());
             let port = self.with_node(node, |state| state.peer_service.take());
             self.nemesis
                 .drop_later(Box::new((port, self.net.stop(node))));
@@ -92,6 +97,12 @@ impl World {
             }
         };
         Box::pin(running.stop(|_| drain, |_| close_peers)).await;
+        let closed_us = closed_us.lock().take();
+        if closed_us.is_some_and(|us| self.now_us() < us + CLOSE_US)
+            && host.failure().reason().is_none()
+        {
+            self.take_shortened_image(node);
+        }
         self.saw("a node stopped gracefully");
         self.with_node(node, |state| state.has_obeyed_signal = true);
         self.stop(node);

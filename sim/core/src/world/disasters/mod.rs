@@ -7,6 +7,7 @@
 //! [`divergence`] and [`wrong_value`] are smaller disasters: the hash or the data of one replica is wrong.
 
 mod divergence;
+mod former_members;
 mod remedies;
 mod succession;
 mod wrong_value;

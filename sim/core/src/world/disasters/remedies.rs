@@ -143,6 +143,7 @@ impl World {
         let next = self.succeed(plan, self, Some(&inheritance));
         next.saw("a new cluster was forced");
         next.start_survivor(self, node, &bench.drive);
+        Box::pin(next.return_former_member(self, node, rng.fork("former member"))).await;
         Ok(Some(next))
     }
 

@@ -159,7 +159,7 @@ impl World {
         self.roster_at(observer).is_some_and(knows)
     }
 
-    /// Returns whether `node` reaches a member that refuses its old id, and an unused id is left for it.
+    /// Returns whether `node` reaches a member that refuses its old id, or is called by one, and an unused id is left for it.
     fn can_return(&self, node: NodeId) -> bool {
         let (machine, is_unusable, join) = self.with_node(node, |state| {
             (state.machine, state.unusable, state.launch.join.clone())
@@ -177,7 +177,9 @@ impl World {
         let members = rosters.iter().flat_map(|roster| roster.members.iter());
         let last_used = members.map(|member| member.id.0).max().unwrap_or(0);
         let last = self.plan.nodes + SPARES;
-        !is_unusable && nodes.iter().any(is_asked) && last_used + IDS_LEFT_MIN <= last
+        let is_found =
+            nodes.iter().any(is_asked) || self.is_sole_founder(node) && !self.has_moved(node);
+        !is_unusable && is_found && last_used + IDS_LEFT_MIN <= last
     }
 
     /// Returns whether the cluster can do without `node`.

@@ -10,7 +10,8 @@ use sisyphus::{gateway::SHARD, types::NodeId};
 
 use crate::{
     disk::Drive,
-    plan::FaultKind,
+    plan::{Corruption, FaultKind},
+    stored_state::LOG_DIR,
     trace::EventSource,
     world::{World, processes::Falsification},
 };
@@ -39,7 +40,10 @@ impl World {
                 self.restart_after(node, || self.roll_back(node, &copy));
             }
             (FaultKind::NeededDamage { how, prefix, .. }, _) => {
-                self.restart_after(node, || self.corrupt(index, node, *how, prefix));
+                self.restart_after(node, || {
+                    self.corrupt(index, node, *how, prefix);
+                    self.allow_for_lost_end(node, *how);
+                });
             }
             _ => return,
         }
@@ -63,6 +67,14 @@ impl World {
     /// Lets faults begin again.
     pub(in crate::world) fn end_calm(&self) {
         self.nemesis.state.lock().calm_until_us = 0;
+    }
+
+    /// Lets the oracles expect what a log without its end shows: the terms and votes of an earlier copy.
+    fn allow_for_lost_end(&self, node: NodeId, how: Corruption) {
+        let is_log = self.drive(node).damaged().contains(LOG_DIR);
+        if is_log && matches!(how, Corruption::Removed | Corruption::Truncated) {
+            self.forget_promises(node);
+        }
     }
 
     fn roll_back(&self, node: NodeId, copy: &Drive) {

@@ -179,7 +179,7 @@ impl World {
                 self.end_impersonation(active.nodes[0]);
                 self.release(active.nodes[0]);
             }
-            FaultKind::Wipe { .. } => self.release(active.nodes[0]),
+            FaultKind::Wipe { .. } => self.release_emptied(active.nodes[0]),
             FaultKind::Pause { .. } => each(&|node| self.resume(node)),
             FaultKind::Partition { .. } => self.mend_cut(active),
             FaultKind::Links { way, .. } => {

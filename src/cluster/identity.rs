@@ -1,0 +1,93 @@
+//! A cluster is identified by the data directories of its members.
+//!
+//! Names and member ids repeat: two clusters with the default name both have a node 1. The id of a data directory is random,
+//! and every member publishes its own in the replicated list. So each stream states the directory that its sender expects at
+//! the other end, and the receiver compares:
+//!
+//! | the sender expects | the sender is | the receiver |
+//! |---|---|---|
+//! | this directory | a peer | applies the other rules (`admission.rs`) |
+//! | none: the member has never started | a peer, or a rival (`rivals.rs`) | does the same |
+//! | the one from before `force-new-cluster` | a member of the replaced cluster | tells it so, and it stops for good |
+//! | any other | a stranger, or the peer of a lost disk | rejects it, and gives way if it is alone and empty |
+//!
+//! A restore, an import and `force-new-cluster` draw new ids. A copy that is forced for a test is never called by the members of
+//! its original, so it cannot stop them.
+//!
+//! A UUID of the cluster in its first log entry would tell the same. It would need a new cluster version, and would not protect
+//! a cluster until its last member is upgraded.
+
+use super::{ClusterView, Hello, PeerRejected};
+use crate::types::NodeId;
+
+/// The beginning of the reason for rejecting a member of a replaced cluster. Only the reason of a rejection is authenticated, so
+/// it has to tell the kind.
+const REPLACED: &str = "the cluster was replaced";
+
+/// What a sender states beside its [`Hello`]. Release 0.3 states neither.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StatedIds {
+    /// The number that its process has drawn.
+    pub process: Option<u64>,
+    /// The id of the data directory that its list has for the receiver.
+    pub receiver_dir: Option<u64>,
+}
+
+/// The evidence that something else has the place of this node. Each is a sentence for the operator.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IdentityReports {
+    /// Another process runs as this member.
+    pub original: Option<String>,
+    /// A member has been forced into a new cluster.
+    pub successor: Option<String>,
+    /// A caller knows this member with another data directory.
+    pub predecessor: Option<String>,
+}
+
+/// Returns true if a rejection is that of a member of a replaced cluster.
+pub(super) fn is_replaced(reason: &str) -> bool {
+    reason.starts_with(REPLACED)
+}
+
+impl ClusterView {
+    /// Returns the ids of the data directory that a member has published, the newest first. The pending list counts as well,
+    /// because only the member itself publishes its directory.
+    ///
+    /// A list from before this node was added does not count. The node passes through such lists while it reads the log, and
+    /// the survivor of a forced cluster has had another directory in them.
+    pub(super) fn data_dirs(&self, id: NodeId) -> impl Iterator<Item = u64> {
+        let was_added = self.agreed.get(self.node).is_some() || self.agreed.was_removed(self.node);
+        let lists = [&self.pending, &self.agreed].into_iter();
+        let lists = lists.filter(move |members| was_added || members.get(self.node).is_some());
+        let ids = lists.filter_map(move |members| Some(members.get(id)?.data_dir_id));
+        ids.filter(|data_dir_id| *data_dir_id != 0)
+    }
+
+    /// Returns the data directory that a sender expects of this member, unless it is the present one.
+    pub(super) fn other_dir(&self, hello: &Hello, stated: StatedIds) -> Option<u64> {
+        let is_addressed = hello.cluster == self.cluster && hello.to == self.node;
+        (stated.receiver_dir).filter(|expected| is_addressed && *expected != self.data_dir_id)
+    }
+}
+
+impl PeerRejected {
+    /// Returns the rejection of a member of the cluster that the receiver has replaced.
+    pub(super) fn replaced(hello: &Hello) -> PeerRejected {
+        PeerRejected {
+            reason: format!("{REPLACED} by `force-new-cluster` on {}", hello.to),
+            is_permanent: true,
+        }
+    }
+
+    /// Returns the rejection of a sender that knows the receiver with another data directory.
+    pub(super) fn stranger(hello: &Hello) -> PeerRejected {
+        let Hello { from, to, .. } = hello;
+        PeerRejected {
+            reason: format!(
+                "{from} belongs to a cluster whose member {to} has another data directory than the node at its address: \
+                 remove or replace {to} in that cluster"
+            ),
+            is_permanent: false,
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Elections after a roll call that has missed an answer.
+
+use super::super::{RoleName, is_same_history};
+use super::group::Group;
+use super::roll_call::{LONG, PATIENCE, rolled_back};
+use crate::types::NodeId;
+
+#[test]
+fn a_majority_that_may_have_forgotten_a_term_elects_in_a_distant_one() {
+    let mut group = rolled_back();
+    group.cut.insert(NodeId(1));
+    group.tick(LONG);
+    let leader = group.leader().expect("two of three elect a leader");
+    assert!(!is_same_history(1, group.status(leader).term));
+}
+
+#[test]
+fn a_complete_roll_call_is_followed_by_the_next_term() {
+    let mut group = rolled_back();
+    group.tick(LONG);
+    assert_eq!(group.leader(), Some(1));
+    assert_eq!(group.status(1).term, 2);
+}
+
+#[test]
+fn a_leap_costs_no_timeout() {
+    let mut group = rolled_back();
+    group.cut.insert(NodeId(1));
+    group.tick(PATIENCE);
+    group.raft(2).campaign(0);
+    group.settle();
+    assert!(group.leader().is_some());
+}
+
+#[test]
+fn a_replica_that_has_followed_a_leader_does_not_leap() {
+    let mut group = Group::new(5, 0);
+    group.elect(1);
+    group.cut.insert(NodeId(5));
+    group.restart(2, 0, false);
+    group.raft(2).call_roll(PATIENCE.into());
+    group.tick(LONG);
+    assert_eq!(group.status(1).role, RoleName::Leader);
+    group.cut.insert(NodeId(1));
+    group.tick(LONG);
+    let term = group.status(2).term;
+    assert!(term > 1 && is_same_history(1, term), "{term}");
+}

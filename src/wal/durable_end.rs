@@ -1,0 +1,150 @@
+//! The record of a log's durable end, by which a log that has lost its last segment, or the end of it, is told from one that
+//! simply ends there.
+//!
+//! ```text
+//!  0        8          16        24
+//!  +--------+----------+---------+----------+
+//!  | epoch  | segment  | offset  | checksum |    numbers little-endian, CRC-32 of all bytes before it
+//!  +--------+----------+---------+----------+
+//! ```
+//!
+//! The record is written after the sync that it describes, so it is a lower bound whenever it is read. One that is late, torn
+//! or missing only proves less. It therefore needs neither a sync of its own nor a second copy.
+//!
+//! The file has the name of a spare for the last possible segment, which no log reaches. Releases that do not keep the record up to date delete
+//! it as an unused spare, so it needs no new cluster version.
+
+use std::{io::ErrorKind, sync::Arc};
+
+use super::{
+    SegmentId, WalError, record::SEQUENCE_MAX, recovery::corrupt, segment_pool::spare_name,
+};
+use crate::{
+    codec::{self, DecodeError, Decoder},
+    env::{Disk, DiskResult, File},
+};
+
+/// The violated rule of a log that does not reach the record.
+const SHORTENED: &str =
+    "the log had been durable beyond this place, and its end is missing or damaged";
+
+/// The length of the record without its checksum.
+const BODY_BYTES: usize = 24;
+
+/// The greatest distance between two epochs of one log. After a power loss the file may show the record of a removed log, whose
+/// epochs began at another random number.
+const EPOCHS_MAX: u64 = 1 << 20;
+
+/// A place up to which a log has been durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct DurableEnd {
+    /// The epoch of the opening that wrote up to there.
+    pub epoch: u64,
+    /// The segment.
+    pub segment: SegmentId,
+    /// The offset in its file.
+    pub offset: u64,
+}
+
+/// The file with the record.
+pub(super) struct DurableEndFile {
+    disk: Arc<dyn Disk>,
+    dir: String,
+    file: Option<Arc<dyn File>>,
+}
+
+/// Returns the name of the file in the log's directory.
+pub(super) fn file_name() -> String {
+    spare_name(SegmentId(SEQUENCE_MAX))
+}
+
+impl DurableEnd {
+    /// Reads the record in `dir`, whose file exists. `None` if it is not intact.
+    pub async fn read(disk: &dyn Disk, dir: &str) -> DiskResult<Option<DurableEnd>> {
+        let file = disk.open(&format!("{dir}/{}", file_name())).await?;
+        let bytes = file.read_at(0, BODY_BYTES + 4).await?;
+        Ok(DurableEnd::decode(Decoder::new(bytes.clone()))
+            .ok()
+            .filter(|end| end.encode() == bytes))
+    }
+
+    /// Checks a log whose newest epoch is `epoch`, and whose segments have these valid lengths. Errors: it ends before this place.
+    pub fn check(
+        self,
+        dir: &str,
+        epoch: u64,
+        segments: &[(SegmentId, u64)],
+    ) -> Result<(), WalError> {
+        let is_removed = segments
+            .first()
+            .is_none_or(|(first, _)| *first > self.segment);
+        let found = segments.iter().find(|(id, _)| *id == self.segment);
+        let length = found.map_or(0, |(_, length)| *length);
+        if is_removed || length >= self.offset || epoch.abs_diff(self.epoch) > EPOCHS_MAX {
+            return Ok(());
+        }
+        Err(corrupt(
+            &format!("{dir}/{}", self.segment),
+            length as usize,
+            SHORTENED,
+        ))
+    }
+
+    fn encode(self) -> Vec<u8> {
+        let mut out = [self.epoch, self.segment.0, self.offset]
+            .map(u64::to_le_bytes)
+            .concat();
+        out.extend_from_slice(&codec::checksum(&out).to_le_bytes());
+        out
+    }
+
+    fn decode(mut input: Decoder) -> Result<DurableEnd, DecodeError> {
+        Ok(DurableEnd {
+            epoch: input.u64("an epoch")?,
+            segment: SegmentId(input.u64("a segment")?),
+            offset: input.u64("an offset")?,
+        })
+    }
+}
+
+impl DurableEndFile {
+    /// Returns the file of the log in `dir`. It is opened or created by the first write.
+    pub fn new(disk: Arc<dyn Disk>, dir: &str) -> DurableEndFile {
+        DurableEndFile {
+            disk,
+            dir: dir.to_owned(),
+            file: None,
+        }
+    }
+
+    /// Passes a record to the operating system.
+    pub async fn write(&mut self, end: DurableEnd) -> DiskResult<()> {
+        self.file().await?.write_at(0, &end.encode()).await
+    }
+
+    /// Makes the last record durable.
+    pub async fn sync(&mut self) -> DiskResult<()> {
+        self.file().await?.sync().await?;
+        self.disk.sync_dir(&self.dir).await
+    }
+
+    async fn file(&mut self) -> DiskResult<Arc<dyn File>> {
+        if let Some(file) = &self.file {
+            return Ok(file.clone());
+        }
+        let path = format!("{}/{}", self.dir, file_name());
+        let file = match self.disk.open(&path).await {
+            Err(error) if error.kind == ErrorKind::NotFound => self.disk.create(&path).await?,
+            opened => opened?,
+        };
+        Ok(self.file.insert(file).clone())
+    }
+}
+
+impl WalError {
+    /// Returns true if all records are intact as far as the log goes, and it ends before its recorded end.
+    #[doc(hidden)]
+    pub fn is_shortened(&self) -> bool {
+        matches!(self, WalError::Corrupt { what, .. } if *what == SHORTENED)
+    }
+}
