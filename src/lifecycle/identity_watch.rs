@@ -50,7 +50,7 @@ async fn predecessor_of_empty_cluster(host: &Node, directory: &Directory, clock:
 }
 
 /// Returns true if the node's log has no other member.
-fn is_alone(host: &Node) -> bool {
+pub(super) fn is_alone(host: &Node) -> bool {
     let roster = host.pending_roster(SHARD);
     roster.is_ok_and(|roster| roster.borrow().membership.members() == [host.id()].into())
 }

@@ -6,6 +6,7 @@
 //! | `etcd_directory` | the start from a directory that etcd's restore has written |
 //! | `assembly` | the order in which the parts of a node start and stop |
 //! | `membership_sync` | keeps the members up to date |
+//! | `identity_watch` | stops a node whose place something else has |
 //! | `corruption_alarms` | raises the alarm `CORRUPT` |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them |
 //! | [`stateful_set`] | scaling and rollouts in Kubernetes |

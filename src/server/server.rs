@@ -212,9 +212,10 @@ impl Server {
             traffic,
             certificates,
             tokens,
-            clock,
+            clock: clock.clone(),
         };
         let (clients, peers) = ports.serve(listeners, further, &mut running.tasks);
+        running.await_first_election(&clock).await;
         tracing::info!(node = node.0, cluster = config.cluster, %addresses, "serving");
         Ok(Server {
             node,
