@@ -28,10 +28,7 @@ mod simulated {
     const ORDERS: u64 = 30;
 
     /// The oracle that shows why each fault is off by default.
-    const FAILURES: [(&str, &str); 6] = [
-        ("lost-files", "MONO"),
-        ("reused-terms", "LINE"),
-        ("foreign-clusters", "IDEN"),
+    const FAILURES: [(&str, &str); 3] = [
         ("wrong-values", "QUAR"),
         ("shard-links", "LIVE"),
         ("lost-shards", "LIVE"),

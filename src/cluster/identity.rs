@@ -84,8 +84,8 @@ impl PeerRejected {
         let Hello { from, to, .. } = hello;
         PeerRejected {
             reason: format!(
-                "{from} belongs to a cluster whose member {to} has another data directory than the node at its address: \
-                 remove or replace {to} in that cluster"
+                "{from} knows {to} with another data directory: it belongs to another cluster, or one of them has lost its \
+                 disk or has data from before a restore. Keep the data of the members that serve requests together"
             ),
             is_permanent: false,
         }

@@ -7,7 +7,7 @@
 //!
 //! * A voter that knows of a committed entry which the candidate lacks says so, and the candidate gives up. Thus
 //!   a replica with the entry is elected, if one is available, and nothing is lost.
-//! * A follower compares the positions in every append with its committed entries.
+//! * A follower compares the positions in every append with its committed entries, also those of an earlier process.
 //! * A leader compares the position in every acknowledgement with its own log.
 //!
 //! Once the leader has committed another entry, a majority has decided against the follower's. Then its state has
@@ -38,7 +38,9 @@ impl SharedState {
     /// `entries` are a part.
     pub fn contradicted(&self, prev: LogPosition, entries: &[Entry]) -> Option<LogPosition> {
         let positions = std::iter::once(prev).chain(entries.iter().map(|entry| entry.at));
-        let mut committed = positions.take_while(|at| at.index <= self.commit);
+        let recalled = self.recalled_commit.filter(|at| self.log.has(*at));
+        let commit = self.commit.max(recalled.map_or(0, |at| at.index));
+        let mut committed = positions.take_while(|at| at.index <= commit);
         committed.find_map(|at| self.log.other_entry(at))
     }
 

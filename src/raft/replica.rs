@@ -59,6 +59,12 @@ impl Raft {
         self.shared.lost_end = Some(last);
     }
 
+    /// Records an entry that an earlier process knew to be committed. It counts for conflicts only, if the log still has it.
+    #[doc(hidden)]
+    pub fn recall_commit(&mut self, at: LogPosition) {
+        self.shared.recalled_commit = Some(at);
+    }
+
     /// Advances the timers by one tick. `now_us` is this replica's clock after it.
     pub fn tick(&mut self, now_us: u64) {
         self.shared.update_clock(now_us);

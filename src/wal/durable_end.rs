@@ -3,9 +3,10 @@
 //!
 //! ```text
 //!  0        8          16        24
-//!  +--------+----------+---------+----------+
-//!  | epoch  | segment  | offset  | checksum |    numbers little-endian, CRC-32 of all bytes before it
-//!  +--------+----------+---------+----------+
+//!  +--------+----------+---------+----------------+------+----------+
+//!  | epoch  | segment  | offset  | length, varint | note | checksum |
+//!  +--------+----------+---------+----------------+------+----------+
+//!   numbers little-endian, CRC-32 of all bytes before it; the note is the writer's
 //! ```
 //!
 //! The record is written after the sync that it describes, so it is a lower bound whenever it is read. One that is late, torn
@@ -16,8 +17,10 @@
 
 use std::{io::ErrorKind, sync::Arc};
 
+use bytes::Bytes;
+
 use super::{
-    SegmentId, WalError, record::SEQUENCE_MAX, recovery::corrupt, segment_pool::spare_name,
+    SegmentId, Wal, WalError, record::SEQUENCE_MAX, recovery::corrupt, segment_pool::spare_name,
 };
 use crate::{
     codec::{self, DecodeError, Decoder},
@@ -28,15 +31,15 @@ use crate::{
 const SHORTENED: &str =
     "the log had been durable beyond this place, and its end is missing or damaged";
 
-/// The length of the record without its checksum.
-const BODY_BYTES: usize = 24;
+/// The greatest length of a record.
+const BYTES_MAX: usize = 16 << 10;
 
 /// The greatest distance between two epochs of one log. After a power loss the file may show the record of a removed log, whose
 /// epochs began at another random number.
 const EPOCHS_MAX: u64 = 1 << 20;
 
 /// A place up to which a log has been durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DurableEnd {
     /// The epoch of the opening that wrote up to there.
     pub epoch: u64,
@@ -44,6 +47,8 @@ pub(super) struct DurableEnd {
     pub segment: SegmentId,
     /// The offset in its file.
     pub offset: u64,
+    /// What the writer has recorded with it.
+    pub note: Bytes,
 }
 
 /// The file with the record.
@@ -51,6 +56,8 @@ pub(super) struct DurableEndFile {
     disk: Arc<dyn Disk>,
     dir: String,
     file: Option<Arc<dyn File>>,
+    /// The note that the opening has found; empty if there was none.
+    pub found_note: Bytes,
 }
 
 /// Returns the name of the file in the log's directory.
@@ -62,15 +69,20 @@ impl DurableEnd {
     /// Reads the record in `dir`, whose file exists. `None` if it is not intact.
     pub async fn read(disk: &dyn Disk, dir: &str) -> DiskResult<Option<DurableEnd>> {
         let file = disk.open(&format!("{dir}/{}", file_name())).await?;
-        let bytes = file.read_at(0, BODY_BYTES + 4).await?;
+        let bytes = file.read_at(0, BYTES_MAX).await?;
         Ok(DurableEnd::decode(Decoder::new(bytes.clone()))
             .ok()
-            .filter(|end| end.encode() == bytes))
+            .filter(|end| bytes.starts_with(&end.encode())))
+    }
+
+    /// Returns true if this is the record of the log whose newest epoch is `epoch`.
+    pub fn is_of(&self, epoch: u64) -> bool {
+        epoch.abs_diff(self.epoch) <= EPOCHS_MAX
     }
 
     /// Checks a log whose newest epoch is `epoch`, and whose segments have these valid lengths. Errors: it ends before this place.
     pub fn check(
-        self,
+        &self,
         dir: &str,
         epoch: u64,
         segments: &[(SegmentId, u64)],
@@ -80,7 +92,7 @@ impl DurableEnd {
             .is_none_or(|(first, _)| *first > self.segment);
         let found = segments.iter().find(|(id, _)| *id == self.segment);
         let length = found.map_or(0, |(_, length)| *length);
-        if is_removed || length >= self.offset || epoch.abs_diff(self.epoch) > EPOCHS_MAX {
+        if is_removed || length >= self.offset || !self.is_of(epoch) {
             return Ok(());
         }
         Err(corrupt(
@@ -90,10 +102,11 @@ impl DurableEnd {
         ))
     }
 
-    fn encode(self) -> Vec<u8> {
+    fn encode(&self) -> Vec<u8> {
         let mut out = [self.epoch, self.segment.0, self.offset]
             .map(u64::to_le_bytes)
             .concat();
+        codec::put_bytes(&mut out, &self.note);
         out.extend_from_slice(&codec::checksum(&out).to_le_bytes());
         out
     }
@@ -103,6 +116,7 @@ impl DurableEnd {
             epoch: input.u64("an epoch")?,
             segment: SegmentId(input.u64("a segment")?),
             offset: input.u64("an offset")?,
+            note: input.bytes("a note")?,
         })
     }
 }
@@ -114,18 +128,8 @@ impl DurableEndFile {
             disk,
             dir: dir.to_owned(),
             file: None,
+            found_note: Bytes::new(),
         }
-    }
-
-    /// Passes a record to the operating system.
-    pub async fn write(&mut self, end: DurableEnd) -> DiskResult<()> {
-        self.file().await?.write_at(0, &end.encode()).await
-    }
-
-    /// Makes the last record durable.
-    pub async fn sync(&mut self) -> DiskResult<()> {
-        self.file().await?.sync().await?;
-        self.disk.sync_dir(&self.dir).await
     }
 
     async fn file(&mut self) -> DiskResult<Arc<dyn File>> {
@@ -138,6 +142,33 @@ impl DurableEndFile {
             opened => opened?,
         };
         Ok(self.file.insert(file).clone())
+    }
+}
+
+#[doc(hidden)]
+impl Wal {
+    /// Records the position up to which the log is durable, so that an opening notices a log that ends before it. The record
+    /// itself is durable only if it `syncs`. An error does not affect the log.
+    pub async fn record_end(&mut self, note: Bytes, syncs: bool) -> Result<(), WalError> {
+        let (segment, offset) = SegmentId::locate(self.durable);
+        let end = DurableEnd {
+            epoch: self.current.header.epoch,
+            segment,
+            offset,
+            note,
+        };
+        let file = self.end_file.file().await?;
+        file.write_at(0, &end.encode()).await?;
+        if syncs {
+            file.sync().await?;
+            self.end_file.disk.sync_dir(&self.end_file.dir).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the note of the record that this opening has found; empty if there was none.
+    pub fn recorded_note(&self) -> &Bytes {
+        &self.end_file.found_note
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct RecoveredLog {
     pub segments: Vec<(SegmentId, u64)>,
     /// The greatest epoch of all files; if there are none, the one before the first.
     pub epoch: u64,
+    /// The note that was recorded with the durable end; empty if there is none.
+    pub note: Bytes,
 }
 
 /// A segment in memory.
@@ -97,11 +99,8 @@ pub(super) async fn recover(
     let ids = segments.iter().map(|segment| segment.header.sequence);
     let valid = Vec::from_iter(ids.zip(ends.iter().copied()));
     let epoch = newest.unwrap_or_else(|| disk.first_epoch() - 1);
-    if let Some(end) = listing
-        .recorded_end(disk, dir)
-        .await?
-        .filter(|_| !may_be_shortened)
-    {
+    let recorded = listing.recorded_end(disk, dir).await?;
+    if let Some(end) = recorded.as_ref().filter(|_| !may_be_shortened) {
         end.check(dir, epoch, &valid)?;
     }
     rewrite_headers(&segments).await?;
@@ -120,6 +119,10 @@ pub(super) async fn recover(
         recovered,
         segments: valid,
         epoch,
+        note: recorded
+            .filter(|end| end.is_of(epoch))
+            .map(|end| end.note)
+            .unwrap_or_default(),
     })
 }
 

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, io::ErrorKind, sync::Arc};
 
 use super::{
     Recovered, Salvage, SegmentId, WalError,
-    durable_end::{DurableEnd, DurableEndFile},
+    durable_end::DurableEndFile,
     record::{CHECKSUM_AT, HEADER_BYTES, RecordStamp, SEGMENT_BYTES_MAX, put_link, put_record},
     recovery::{RecoveredLog, recover},
     segment::ActiveSegment,
@@ -32,17 +32,17 @@ pub struct Wal {
     next: SegmentPreparer,
     /// The segments before the current one with the length of their valid parts.
     closed: VecDeque<(SegmentId, u64)>,
-    current: ActiveSegment,
+    pub(super) current: ActiveSegment,
     /// The position up to which the log is written.
     written: u64,
     /// The position up to which the log is durable.
-    durable: u64,
+    pub(super) durable: u64,
     /// The number of bytes written since the log was opened.
     written_bytes: u64,
     /// The records of the next batch.
     buffer: Vec<u8>,
     health: WriterHealth,
-    end_file: DurableEndFile,
+    pub(super) end_file: DurableEndFile,
 }
 
 /// The state of the writer after its last disk operation.
@@ -109,9 +109,11 @@ impl Wal {
             recovered,
             segments,
             epoch,
+            note,
         } = log;
         let pool = SegmentPool::new(disk, dir, segment_bytes, epoch + 1, &segments, retired);
         let mut wal = Wal::create_after(pool, dir, segment_bytes, segments).await?;
+        wal.end_file.found_note = note;
         // This commit records that the recovered part is durable.
         wal.begin_segment();
         wal.commit().await?;
@@ -206,31 +208,15 @@ impl Wal {
         let offset = self.current.end + CHECKSUM_AT as u64;
         let right = [self.buffer[CHECKSUM_AT]];
         self.buffer[CHECKSUM_AT] = !right[0];
+        let file = self.current.file.clone();
         let result = async {
             self.write_buffer(true).await?;
-            self.current.file.sync().await?;
-            self.current.file.write_at(offset, &right).await?;
+            file.sync().await?;
+            file.write_at(offset, &right).await?;
             self.write_and_sync().await
         };
         let result = result.await;
         self.end(result)
-    }
-
-    /// Records the position up to which the log is durable, so that an opening notices a log that ends before it. The record
-    /// itself is durable only if it `syncs`. An error does not affect the log.
-    #[doc(hidden)]
-    pub async fn record_end(&mut self, syncs: bool) -> Result<(), WalError> {
-        let (segment, offset) = SegmentId::locate(self.durable);
-        let end = DurableEnd {
-            epoch: self.current.header.epoch,
-            segment,
-            offset,
-        };
-        self.end_file.write(end).await?;
-        if syncs {
-            self.end_file.sync().await?;
-        }
-        Ok(())
     }
 
     /// Passes everything that was appended to the operating system. It survives a crash of this process, and

@@ -146,7 +146,7 @@ impl Workbench {
     }
 
     fn count(&self, event: DiskEvent, path: &str) {
-        self.trace.disk_event(self.node, event, path);
+        self.trace.disk_event(self.node, event.name(), path);
         let Some(cut) = self.cut.lock().take_if(|cut| cut.count(event, path)) else {
             return;
         };

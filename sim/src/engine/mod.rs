@@ -37,7 +37,7 @@ use sisyphus::{
 use tokio::task::JoinHandle;
 
 use crate::{
-    disk::{DiskFaults, Drive},
+    disk::{DiskEvent, DiskFaults, Drive},
     draw::{Stream, draw},
     trace::SideTrace,
 };
@@ -107,8 +107,8 @@ impl EngineRun {
         let trigger = Arc::new(CrashTrigger::default());
         let counting = Arc::clone(&trigger);
         let disk_trace = trace.clone();
-        let hook = Arc::new(move |event, path: &str| {
-            disk_trace.disk_event(NODE, event, path);
+        let hook = Arc::new(move |event: DiskEvent, path: &str| {
+            disk_trace.disk_event(NODE, event.name(), path);
             counting.count();
         });
         let drive = Drive::new(plan.seed, NODE, plan.disk, hook);

@@ -39,6 +39,7 @@ use crate::{
     wal::{Recovered, SegmentId, Wal, WalError},
 };
 
+mod applied;
 mod change;
 mod error;
 pub(super) mod remnant;

@@ -133,7 +133,7 @@ pub(super) async fn begin_anew(
     store.wal.commit().await?;
     store.wal.remove_before(store.wal.segment()).await?;
     if is_shortened {
-        store.wal.record_end(true).await?;
+        store.record_end(std::iter::empty(), true).await?;
     }
     let logs = rests.into_iter().map(|rest| (rest.shard, rest.restored()));
     Ok((store, logs.collect()))

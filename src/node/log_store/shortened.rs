@@ -44,6 +44,6 @@ pub(super) async fn open(
     store.wal.rotate().await?;
     store.begin().await?;
     // Only now that the marks are durable. Otherwise the next start would find the loss again, after its repair.
-    store.wal.record_end(true).await?;
+    store.record_end(std::iter::empty(), true).await?;
     Ok((store, logs))
 }

@@ -21,6 +21,8 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
+
 use crate::{
     config::Limits,
     env::{
@@ -36,7 +38,7 @@ use crate::{
         resources::NodeResources,
     },
     raft::{Base, Entry, Persist, Restored},
-    types::ShardId,
+    types::{LogPosition, ShardId},
 };
 
 /// A truncation is queued while there are fewer jobs than this for each replica.
@@ -82,6 +84,8 @@ pub(crate) struct WriterLink {
     pub completions: Sender<StageCompletion>,
     /// The last entry of the replica that keeps an old segment.
     pub pinned: Arc<AtomicU64>,
+    /// The last entry that the replica is known to have applied.
+    pub applied: Arc<Mutex<LogPosition>>,
 }
 
 /// The log writer. It owns the log store, whose file is the only one that is synced on the path of a write.
@@ -191,7 +195,9 @@ impl Writer {
     /// Records the durable end of the log; durably if the node stops. After an error the earlier record stands.
     async fn record_end(&mut self) {
         self.record_us = self.reopener.clock.now_us() + RECORD_INTERVAL_US;
-        if let Err(error) = self.store.wal.record_end(self.closing.is_some()).await {
+        let replicas = self.replicas.iter();
+        let applied = replicas.map(|(shard, link)| (*shard, *link.applied.lock()));
+        if let Err(error) = self.store.record_end(applied, self.closing.is_some()).await {
             tracing::debug!("the end of the log is not recorded: {error}");
         }
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::{
     cluster::Roster,
@@ -84,6 +85,8 @@ pub(crate) struct Applier {
     pub(crate) incoming: Option<IncomingSnapshot>,
     /// The log begins after this index. A snapshot that ends before it cannot be used.
     pub(crate) log_base: Index,
+    /// Shows the log writer the last entry that is known to have been applied.
+    pub(crate) applied: Arc<Mutex<LogPosition>>,
     /// The size of the log entries since the last checkpoint, in bytes.
     pub(crate) log_bytes: usize,
     /// The tasks that send snapshots.
@@ -185,6 +188,7 @@ impl Applier {
                 due.push(self.state_hash());
             }
         }
+        *self.applied.lock() = self.machine.applied();
         self.forget_overtaken();
         self.system.resolve();
         let (applied, durable) = (self.machine.applied().index, self.machine.durable());

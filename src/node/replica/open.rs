@@ -140,6 +140,7 @@ impl Pipeline {
             outbox: self.applier.outbox.clone(),
             completions: self.completions.clone(),
             pinned: self.replica.log.pinned_cell(),
+            applied: self.applier.applied.clone(),
         }
     }
 
@@ -181,6 +182,7 @@ fn assemble(
         machine,
         replaces,
         log_end,
+        committed,
     } = recovered;
     let outbox = outbox(node, shard);
     outbox.observe(Event::Restored {
@@ -216,6 +218,10 @@ fn assemble(
     }
     if let Some(last) = log_end {
         raft.bound_loss(last);
+    }
+    if let Some(at) = committed {
+        raft.recall_commit(at);
+        *applier.applied.lock() = at;
     }
     let group = RaftGroup {
         raft,
@@ -309,6 +315,7 @@ fn applier(
         history: node.config.history,
         incoming: None,
         log_base: 0,
+        applied: Arc::default(),
         log_bytes: 0,
         senders: Tasks::default(),
     }

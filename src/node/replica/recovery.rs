@@ -24,6 +24,8 @@ pub(crate) struct RecoveredShard {
     pub(super) replaces: Option<String>,
     /// The end that the log had before it was damaged, if that is known.
     pub(super) log_end: Option<LogPosition>,
+    /// An entry that an earlier process has applied, whether or not the state machine still has it.
+    pub(super) committed: Option<LogPosition>,
 }
 
 impl RecoveredShard {
@@ -39,6 +41,7 @@ impl RecoveredShard {
             _ => restored,
         };
         let mut recovered = RecoveredShard::beside_log(node, shard, restored).await?;
+        recovered.committed = store.recorded_applied(shard);
         recovered.log_end = store.former_end(shard);
         let (restored, machine) = (&mut recovered.restored, &recovered.machine);
         if machine.members().was_removed(node.config.node) {
@@ -94,6 +97,7 @@ impl RecoveredShard {
             machine,
             replaces,
             log_end: None,
+            committed: None,
         })
     }
 

@@ -10,6 +10,15 @@ pub const PATIENCE: u32 = 10;
 /// More ticks than a roll call and an election take here.
 pub const LONG: u32 = 60;
 
+/// Returns a new group whose replicas have completed their roll calls, and so answer those of others.
+fn started(voters: u64) -> Group {
+    let mut group = Group::new(voters, 0);
+    (1..=voters).for_each(|id| group.raft(id).call_roll(PATIENCE.into()));
+    group.settle();
+    group.tick(1);
+    group
+}
+
 /// Returns three restarted replicas. The first has a committed entry, which the second has forgotten and the third never had.
 pub fn rolled_back() -> Group {
     let mut group = Group::new(3, 0);
@@ -98,7 +107,7 @@ fn a_holder_that_stops_answering_blocks_no_election() {
 #[test]
 fn a_replica_acknowledges_nothing_until_all_voters_have_answered_or_its_patience_ends() {
     for (absent, ticks) in [(None, 1), (Some(NodeId(5)), PATIENCE)] {
-        let mut group = Group::new(5, 0);
+        let mut group = started(5);
         group.elect(1);
         group.cut.extend(absent);
         group.restart(2, 0, false);
@@ -114,7 +123,7 @@ fn a_replica_acknowledges_nothing_until_all_voters_have_answered_or_its_patience
 
 #[test]
 fn a_replica_does_not_vote_in_a_term_that_had_begun_before_its_start() {
-    let mut group = Group::new(3, 0);
+    let mut group = started(3);
     group.cut.insert(NodeId(2));
     group.elect(1);
     group.cut.clear();

@@ -18,7 +18,7 @@ async fn filled(name: &str, size: usize, arguments: &[&str]) -> Cluster {
 }
 
 async fn stop(cluster: &mut Cluster, at: usize) {
-    cluster.signal(at, "TERM");
+    cluster.signal(at, "-TERM");
     assert_eq!(cluster.ended(at).await, Some(0));
 }
 

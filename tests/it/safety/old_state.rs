@@ -75,7 +75,7 @@ async fn a_node_that_restarts_alone_shows_nothing_of_its_last_flush() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_alarm() {
+async fn a_node_whose_writes_a_majority_has_lost_sets_its_data_aside_and_raises_an_alarm() {
     const MARK: &str = "the disk of node 2 loses this write";
     let mut cluster = Cluster::start("lost-log-tail", 3);
     let [one, two] = [Caller::of(&cluster, 0).await, Caller::of(&cluster, 1).await];
@@ -100,7 +100,7 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
     one.must("lease/grant", json!({ "TTL": 600 })).await;
     cluster.kill(0);
     two.put("key", MARK).await;
-    // The log of node 3 ends in a later term than any that the others will have.
+    // The log of node 3 ends in a later term than the others remember.
     for target in [2, 3].repeat(4) {
         two.call(
             "maintenance/transfer-leadership",
@@ -112,6 +112,11 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
     [1, 2].into_iter().for_each(|at| cluster.kill(at));
     for file in fs::read_dir(cluster.data_dir(1).join("log")).unwrap() {
         let path = file.unwrap().path();
+        // Without the record of its durable end, the node cannot notice the loss.
+        if path.extension().is_some_and(|it| it == "spare") {
+            fs::remove_file(path).unwrap();
+            continue;
+        }
         let mut bytes = fs::read(&path).unwrap();
         let head = &bytes[..bytes.len().min(1 << 20)];
         if let Some(at) = head
@@ -139,7 +144,6 @@ async fn a_leader_that_a_majority_contradicts_sets_its_data_aside_and_raises_an_
     let three = Caller::of(&cluster, 2).await.ready().await;
     let read = three.must("kv/range", json!({ "key": b64("other") })).await;
     assert_eq!(read["kvs"][0]["value"], b64("without node 3"));
-    // If the others' last entry had the index and term of one of node 3, they have also taken over the rest of its log.
     let key = json!({ "key": b64("key") });
     let read = three.must("kv/range", key.clone()).await;
     assert_eq!(read["kvs"], one.must("kv/range", key).await["kvs"]);

@@ -130,7 +130,8 @@ async fn a_survivor_does_not_advise_emptying_the_restored_majority() {
     [0, 1, 2].into_iter().for_each(|at| cluster.restart(at));
     let says = |at, text| cluster.log(at).contains(text);
     eventually("each side has rejected the other", async || {
-        says(2, "began with") && (0..2).all(|at| says(at, "n3 may be the outdated one"))
+        says(2, "with another data directory")
+            && (0..2).all(|at| says(at, "n3 may be the outdated one"))
     })
     .await;
     for log in (0..3).map(|at| cluster.log(at)) {

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use sisyphus::types::NodeId;
 
 use super::{EventSource, Journal, Lines};
-use crate::disk::DiskEvent;
 
 /// A shared journal. The caller of the run keeps a clone, so the events survive a panic.
 #[derive(Clone, Debug, Default)]
@@ -26,8 +25,8 @@ impl SideTrace {
     }
 
     /// Records an event of a node's disk.
-    pub fn disk_event(&self, node: NodeId, event: DiskEvent, path: &str) {
-        self.record(node, event.name(), || json!({ "path": path }));
+    pub fn disk_event(&self, node: NodeId, kind: &str, path: &str) {
+        self.record(node, kind, || json!({ "path": path }));
     }
 
     /// The hash of all events so far.

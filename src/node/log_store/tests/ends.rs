@@ -14,7 +14,7 @@ async fn recorded() -> (MemDisk, String) {
         store.append(SHARD, &entries(1, index..=index));
         store.commit().await.unwrap();
     }
-    store.wal.record_end(true).await.unwrap();
+    store.record_end(std::iter::empty(), true).await.unwrap();
     let last = intact_records(&disk, "raft").await.unwrap().pop().unwrap();
     (disk.restart(), format!("raft/{}", last.segment))
 }
@@ -76,9 +76,9 @@ fn a_crash_at_any_step_of_an_opening_hides_no_lost_end() {
 fn a_salvaged_log_knows_where_it_ended_until_the_next_opening() {
     block_on(async {
         let (disk, _) = recorded().await;
-        flip_entry(&disk, 1, 3).await;
+        flip_entry(&disk, 1, 13).await;
         let (store, logs) = open(&disk).await;
-        assert_eq!(last(&logs[&SHARD]), at(1, 2));
+        assert_eq!(last(&logs[&SHARD]), at(1, 12));
         assert_eq!(store.former_end(SHARD), Some(at(1, 20)));
         assert_eq!(open(&disk.restart()).await.0.former_end(SHARD), None);
     });

@@ -138,6 +138,7 @@ impl Receiving {
             history: HistoryLimit::Forever,
             incoming: None,
             log_base: 0,
+            applied: Arc::default(),
             log_bytes: 0,
             senders: Tasks::default(),
             resources: resources(TO, &wire, 0),

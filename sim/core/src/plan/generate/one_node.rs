@@ -41,7 +41,7 @@ struct EpisodeGenerator<'a> {
     to_ms: u64,
 }
 
-/// Adds at most one episode to a share of the plans.
+/// Adds at most one episode to a share of the plans that have faults.
 pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
     let features = [
         Feature::NeededDamage,
@@ -51,6 +51,9 @@ pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
         Feature::ForeignClusters,
         Feature::WrongValues,
     ];
+    if plan.faults.is_empty() {
+        return;
+    }
     if plan.nodes == 1 && rng.fork("first node").chance(GROWN) {
         return lose_first_node(plan, &mut rng);
     }
