@@ -15,7 +15,8 @@
 //! its original, so it cannot stop them.
 //!
 //! A UUID of the cluster in its first log entry would tell the same. It would need a new cluster version, and would not protect
-//! a cluster until its last member is upgraded.
+//! a cluster until its last member is upgraded. It would cover one more case: a stream between two clusters of which neither has
+//! a directory in its list for the other end.
 
 use super::{ClusterView, Hello, PeerRejected};
 use crate::types::NodeId;

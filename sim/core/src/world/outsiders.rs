@@ -14,7 +14,6 @@ use std::{
 use sisyphus::{
     cluster::Directory,
     config::{Advertise, Config, InitialMember},
-    gateway::SHARD,
     lifecycle::AssembledNode,
     types::NodeId,
 };
@@ -238,17 +237,12 @@ impl World {
                     .ok()?,
             );
         }
-        let roster = servers.last()?.host.roster(SHARD).ok()?;
-        let started = || {
-            roster
-                .borrow()
-                .members
-                .iter()
-                .filter(|it| it.started)
-                .count()
+        let knows_all = |server: &AssembledNode| {
+            let listed = server.gateway.members();
+            listed.iter().filter(|it| it.started).count() == members.len() - absent
         };
         let know_each_other = async {
-            while started() < members.len() - absent {
+            while !servers.iter().all(knows_all) {
                 sleep(POLL).await;
             }
         };
