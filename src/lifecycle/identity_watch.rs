@@ -39,7 +39,7 @@ async fn predecessor_of_empty_cluster(host: &Node, directory: &Directory, clock:
             Ok(_) => {
                 tracing::error!(
                     "{report}. If this node has lost its disk, it now serves a second cluster: back up what clients have \
-                     written to it, empty its data directory and start it with --join"
+                     written to it, empty its data directory and add it to that cluster as a new member"
                 );
                 break;
             }

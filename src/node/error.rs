@@ -63,7 +63,7 @@ pub enum StartError {
     /// The node has started before, but its log is missing.
     #[error(
         "the data directory has no files in `{0}`, which contains this node's votes and acknowledged \
-         entries: replace this node"
+         entries: replace this node, or restore a backup if no majority is left without it"
     )]
     LogIsGone(&'static str),
     /// The state machine lacks entries that were removed from the log.
@@ -124,8 +124,8 @@ pub enum StartError {
     /// A majority of the members permanently rejects this node: it is not a member, or has lost its votes.
     #[error(
         "this node cannot continue as a member; the others report: {0}. If they serve requests without this node \
-         (`sicli cluster status`), empty its data directory and start it with --join. If they do not, keep the data \
-         of all nodes"
+         (`sicli cluster status`), empty its data directory and start it with --join; with etcd's flags, remove and add \
+         its member, and start it with --initial-cluster-state=existing. If they do not, keep the data of all nodes"
     )]
     Dismissed(String),
 }

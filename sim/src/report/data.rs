@@ -264,14 +264,19 @@ fn result(
         property,
         reference,
     } = descriptions::oracle(oracle);
+    let mut shown = readable(message);
+    if shown.starts_with("panicked at") {
+        // The reason is on the line after the place.
+        shown = shown.replacen(":\n", ": ", 1);
+    }
     RunResult {
         failed,
         oracle: oracle.to_owned(),
         title,
         property,
         reference,
-        headline: readable(message.lines().next().unwrap_or_default()),
-        message: readable(message),
+        headline: shown.lines().next().unwrap_or_default().to_owned(),
+        message: shown,
         // A violation found at the end of the run occurred at the later of the contradicting events.
         us: contradicting
             .map(|event| event.us)

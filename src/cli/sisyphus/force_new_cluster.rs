@@ -54,7 +54,7 @@ impl ForceNewCluster {
 
 fn describe_skipped(skipped: &[RangeInclusive<Index>]) -> String {
     if skipped.is_empty() {
-        return "Damaged entries: none is known to be lost.".to_owned();
+        return "Damaged entries: none before the last intact one. If the log has lost its end, the writes there are lost.".to_owned();
     }
     let describe = |range: &RangeInclusive<Index>| match (range.start(), range.end()) {
         (first, last) if first == last => first.to_string(),

@@ -135,6 +135,7 @@ async fn force(
     if let Some(reason) = quarantined.or(damaged) {
         return Err(StartError::WrongSurvivor(reason));
     }
+    super::check_log_is_there(disk.as_ref()).await?;
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
     super::check_unsharded(&logs, node)?;
     let shard = SYSTEM;

@@ -52,7 +52,10 @@ impl StateDamage {
     pub fn installed(&mut self, group: &mut RaftGroup) {
         if group.applier.installed() {
             rare::probe("a damaged state machine was replaced by a snapshot");
-            tracing::info!("a snapshot has replaced the damaged state");
+            tracing::info!(
+                "{}: a snapshot has replaced the damaged state",
+                group.outbox.shard
+            );
             self.reason.send_replace(None);
             self.successor = None;
         }
