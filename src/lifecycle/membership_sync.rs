@@ -211,7 +211,7 @@ impl MembershipSync {
     }
 
     /// Makes further streams announce the listed peer URL. If the configured one differs, either may be outdated, so they
-    /// announce none until the node has caught up.
+    /// announce none until the node has caught up, or no leader is elected: a lagging voter may then lack the listed URL.
     async fn announce_listed_url(self, own: Member) {
         let view = self.directory.watch();
         loop {
@@ -226,7 +226,9 @@ impl MembershipSync {
                     view.peer_url.clone(),
                 )
             };
-            let is_current = listed == own.peer || self.gateway.has_caught_up();
+            let is_current = listed == own.peer
+                || self.gateway.has_caught_up()
+                || self.gateway.is_leader_absent();
             let url = listed.filter(|_| is_current);
             if url != announced {
                 self.directory.set_peer_url(url);
