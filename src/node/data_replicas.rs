@@ -151,7 +151,10 @@ impl Node {
             running.stop(&handle.reader).await;
             tracing::info!("{shard}: stopped the replica; removing its data");
         }
-        discard(node, shard).await
+        self.inner.half_removed.lock().insert(shard);
+        discard(node, shard).await?;
+        self.inner.half_removed.lock().remove(&shard);
+        Ok(())
     }
 }
 

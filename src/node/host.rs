@@ -2,7 +2,7 @@
 
 use std::{
     borrow::Cow,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock, atomic::AtomicU64},
 };
 
@@ -104,6 +104,8 @@ pub(super) struct NodeShared {
     pub(super) claims: ClaimBoard,
     /// The zone; empty if it is unknown.
     pub(super) zone: Mutex<String>,
+    /// The stopped replicas whose files an error has left behind.
+    pub(super) half_removed: Mutex<BTreeSet<ShardId>>,
     /// The size of what the present split has copied here, in bytes.
     pub(super) copied_bytes: AtomicU64,
     /// The origin in the tags of this process, and the number of those so far.

@@ -54,7 +54,8 @@ impl Node {
     /// Returns the replicas of this node that no shard counts on.
     fn surplus_shards(&self) -> Vec<ShardId> {
         let mut shards = self.shards_where(PlacedShard::is_without);
-        shards.retain(|shard| self.replica(*shard).is_some());
+        let has_files = |shard| self.inner.half_removed.lock().contains(&shard);
+        shards.retain(|shard| self.replica(*shard).is_some() || has_files(*shard));
         shards
     }
 

@@ -90,6 +90,7 @@ fn start_tasks(
         remote_writes: RemoteWrites::new(environment.rng.fork("remote writes").next_u64()),
         claims: ClaimBoard::new(BTreeMap::new()),
         zone: Mutex::default(),
+        half_removed: Mutex::default(),
         copied_bytes: 0.into(),
         tags: (environment.rng.fork("tags").next_u64(), 0.into()),
         tasks: Mutex::new(Some(NodeTasks {
