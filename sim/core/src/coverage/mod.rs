@@ -123,7 +123,7 @@ pub const PROBES: [&str; 99] = [
 ];
 
 /// Rare events that may need more than 2,000 runs.
-const SCARCE: [&str; 11] = [
+const SCARCE: [&str; 12] = [
     "a decision was too large for the log",
     "a query was left to a new local replica",
     "a write to another node's shard was found to be lost",
@@ -132,6 +132,7 @@ const SCARCE: [&str; 11] = [
     "a node restarted with an empty disk",
     "a snapshot was installed below the end of the log",
     "messages of a node that lost its disk were ignored",
+    "the first node of a grown cluster did not bootstrap again",
     "the leader executed a read for a node with a stalled disk",
     "the log was opened again after the disk had been full",
     "watches shared a segment of the history",
