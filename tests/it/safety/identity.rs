@@ -1,5 +1,7 @@
 //! Nodes that have lost a part of their disk, or all of it, and those of a cluster that was replaced.
 
+#![expect(clippy::disallowed_methods, reason = "a test shortens a log")]
+
 use std::{fs, process::Command};
 
 use super::{Caller, b64, eventually, value_at};
