@@ -136,9 +136,9 @@
 //! be repaired:
 //!
 //! * The disk reports the loss ([`Restored::damaged`]). The replica does not campaign, and votes only if it knows
-//!   where its log ended. It asks its leader for the end of the leader's log, follows, and has recovered when its own log reaches that index
-//!   (`follower.rs` explains why). The leader discards the replica's earlier acknowledgements. If too few
-//!   replicas are left to elect a leader, the shard waits instead of guessing.
+//!   where its log ended. It asks its leader for the end of the leader's log, follows, and has recovered when its
+//!   own log reaches that index (`follower.rs` explains why). The leader discards the replica's earlier
+//!   acknowledgements. If too few replicas are left to elect a leader, the shard waits instead of guessing.
 //! * The disk does not report the loss, and the leader that received the acknowledgement still leads. Its
 //!   heartbeats contain the last position that the replica acknowledged. A replica that lacks this entry treats
 //!   its log as damaged from then on.

@@ -25,9 +25,10 @@ use crate::types::{LogPosition, NodeId, Term};
 /// The report of a voter that has nothing to report: no message can carry term 0, and the first entry holds no write.
 const NO_LOG: LogPosition = LogPosition { term: 1, index: 1 };
 
-/// The time for which the pre-vote requests of a candidate count as reports, as a multiple of the patience. It is bounded, because
-/// that candidate may never receive a vote.
-const UNASKED_PATIENCES: u64 = 4;
+/// The time after the start for which the pre-vote requests of a candidate count as reports, in percent of the patience. A peer
+/// rejects a restarted member for up to three seconds (`cluster/processes.rs`), and the member then connects within half a second.
+/// Any longer would only delay the election beside a candidate that receives nothing.
+const UNASKED_PERCENT: u64 = 350;
 
 /// The state of a roll call. The default is that of a replica which neither asks nor reports.
 #[derive(Debug, Default)]
@@ -62,8 +63,15 @@ struct PartialAnswer {
 struct LogReport {
     /// Its oldest reported end. Later entries cannot have been acknowledged by an earlier process of this replica.
     last: LogPosition,
-    /// The tick of the last report.
-    tick: u64,
+    /// The tick at which the holder counts as silent.
+    expiry: u64,
+}
+
+impl LogReport {
+    /// Returns whether this log is more recent than one that ends at `last`.
+    fn is_ahead_of(&self, last: LogPosition) -> bool {
+        self.last > last.max(NO_LOG)
+    }
 }
 
 impl RollCall {
@@ -75,9 +83,7 @@ impl RollCall {
     /// Returns whether a voter that still answers has reported a log that is more recent than one ending at `last`.
     pub fn outdates(&self, last: LogPosition) -> bool {
         let mut reports = self.reports.values();
-        reports.any(|report| {
-            report.last > last.max(NO_LOG) && self.ticks < report.tick + self.patience
-        })
+        reports.any(|report| report.is_ahead_of(last) && self.ticks < report.expiry)
     }
 
     /// Returns whether the replica may support a candidate for `term` whose log ends at `last`.
@@ -87,8 +93,8 @@ impl RollCall {
 
     /// Returns whether a leader whose log ends at `last` might lack entries that the replica has forgotten.
     pub fn needs_leap(&self, last: LogPosition) -> bool {
-        let is_passed_over = |report: &LogReport| report.last > last.max(NO_LOG);
-        !self.is_settled && (self.is_incomplete || self.reports.values().any(is_passed_over))
+        let is_passed_over = self.reports.values().any(|it| it.is_ahead_of(last));
+        !self.is_settled && (self.is_incomplete || is_passed_over)
     }
 
     /// Records that the replica is in a term that it cannot have forgotten.
@@ -99,17 +105,17 @@ impl RollCall {
     /// Records an answer or a report. Returns whether the replica is to handle the message.
     pub fn receive(&mut self, message: &Message) -> bool {
         let from = message.from;
+        let expiry = self.ticks + self.patience;
         match message.body {
             Body::PreVote { last } if self.patience > 0 && message.term == last.term => {
-                self.record_log(from, last);
+                self.record_log(from, LogReport { last, expiry });
                 self.record_answer(from, |awaited| awaited.has_log = true);
                 false
             }
             Body::PreVote { last } => {
-                // A holder whose messages arrive may not receive the questions yet (`cluster/processes.rs`).
-                if self.ticks < UNASKED_PATIENCES * self.patience {
-                    self.record_log(from, last);
-                }
+                // A holder whose messages arrive may not receive the questions yet.
+                let expiry = expiry.min(self.patience * UNASKED_PERCENT / 100);
+                self.record_log(from, LogReport { last, expiry });
                 true
             }
             Body::PreVoteReply { granted } => {
@@ -123,13 +129,12 @@ impl RollCall {
         }
     }
 
-    fn record_log(&mut self, holder: NodeId, last: LogPosition) {
-        let tick = self.ticks;
-        if let Some(report) = self.reports.get_mut(&holder) {
-            report.last = report.last.min(last);
-            report.tick = tick;
-        } else if tick < self.patience && self.reports.len() < super::MEMBERS_MAX {
-            self.reports.insert(holder, LogReport { last, tick });
+    fn record_log(&mut self, holder: NodeId, report: LogReport) {
+        if let Some(known) = self.reports.get_mut(&holder) {
+            known.last = known.last.min(report.last);
+            known.expiry = known.expiry.max(report.expiry);
+        } else if self.ticks < self.patience && self.reports.len() < super::MEMBERS_MAX {
+            self.reports.insert(holder, report);
         }
     }
 
@@ -174,8 +179,7 @@ impl SharedState {
         let call = &mut self.roll_call;
         let last = self.log.last();
         call.ticks += 1;
-        call.reports
-            .retain(|_, report| report.last > last.max(NO_LOG));
+        call.reports.retain(|_, report| report.is_ahead_of(last));
         let is_late = call.ticks >= call.patience;
         let may_end = call.ticks >= call.ticks_min;
         let has_ended = |silent: &mut BTreeMap<_, _>| is_late || may_end && silent.is_empty();

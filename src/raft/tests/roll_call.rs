@@ -89,7 +89,10 @@ fn a_holder_that_campaigns_counts_for_a_while_although_it_receives_nothing() {
         group.tick(1);
         assert_eq!(group.leader(), None);
     }
-    group.tick(2 * LONG);
+    for _ in 0..3 * PATIENCE {
+        group.raft(1).campaign(0);
+        group.tick(1);
+    }
     assert!(matches!(group.leader(), Some(2 | 3)));
 }
 
