@@ -23,7 +23,7 @@ use crate::{
         resources::{NodeLink, NodeResources},
         shard::SYSTEM,
     },
-    raft::{Base, Membership},
+    raft::{Aim, Base, Membership},
     types::ShardId,
 };
 
@@ -164,7 +164,10 @@ impl SplitProgress {
     async fn report(&mut self, node: &Node, shards: u32, began_us: u64) {
         let now_us = node.inner.clock.now_us();
         let since = |us: u64| Duration::from_micros(now_us - us);
-        let patience = rare::interval("the wait for all copies", PATIENCE, ROUND_TIME_MAX);
+        let patience = match node.is_replacing_a_voter() {
+            true => Duration::ZERO,
+            false => rare::interval("the wait for all copies", PATIENCE, ROUND_TIME_MAX),
+        };
         let is_impatient = match self.reported {
             None if since(began_us) > ROUND_TIME_MAX && self.rounds < ROUNDS_MAX => return,
             None => false,
@@ -252,6 +255,13 @@ impl Node {
 }
 
 impl Node {
+    /// Returns true if a learner is to take the place of a voter. That voter is lost, and its successor waits for the split.
+    fn is_replacing_a_voter(&self) -> bool {
+        let roster = self.inner.system.roster.borrow();
+        let mut aims = roster.membership.learners.values();
+        aims.any(|aim| matches!(aim, Aim::Replace(_)))
+    }
+
     pub(super) fn resources(&self) -> Result<Arc<NodeResources>, RequestError> {
         let tasks = self.inner.tasks.lock();
         Ok(tasks.as_ref().ok_or_else(stopping)?.resources.clone())
