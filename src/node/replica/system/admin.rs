@@ -17,6 +17,9 @@ use crate::{
 /// The reason for postponing a command while the applied membership is not the last one in the log.
 const CHANGE_IN_PROGRESS: &str = "another change of members is in progress";
 
+/// The number of election timeouts for which the first new member waits for the cluster version.
+const VERSION_TIMEOUTS: u64 = 2;
+
 /// The state that the leader plans changes of members with.
 pub(super) struct Admin {
     /// Reads the applied users.
@@ -25,6 +28,8 @@ pub(super) struct Admin {
     roster: watch::Receiver<Roster>,
     /// The last entry with a list of members that this node proposed.
     listed: LogPosition,
+    /// The time until which new members wait for the cluster version, in microseconds; `None` before the first one.
+    version_deadline_us: Option<u64>,
     pub departures: Departures,
 }
 
@@ -36,6 +41,7 @@ impl Admin {
             reader,
             roster,
             listed: LogPosition::default(),
+            version_deadline_us: None,
         }
     }
 
@@ -64,6 +70,9 @@ impl Admin {
                     false => rejected(AdminErrorKind::Denied, "permission denied"),
                 }
             }
+            AdminCommand::Add { .. } if self.awaits_version(group, proposer) => {
+                RequestStep::Busy("the cluster has just been founded")
+            }
             AdminCommand::Lead(to) => transfer_leadership(group, to),
             command => self.change_membership(group, proposer, command),
         };
@@ -78,6 +87,16 @@ impl Admin {
             _ => {}
         }
         step
+    }
+
+    /// Returns true for a short time while a new cluster is at its first version. A member that is added then, and does not
+    /// run, would keep it there.
+    fn awaits_version(&mut self, group: &RaftGroup, proposer: &Proposer) -> bool {
+        let now_us = group.now_us();
+        let limits = &group.limits;
+        let wait_us = VERSION_TIMEOUTS * u64::from(limits.election_ticks) * limits.tick_ms * 1_000;
+        proposer.cluster_version() == 1
+            && now_us < *self.version_deadline_us.get_or_insert(now_us + wait_us)
     }
 
     fn change_membership(
