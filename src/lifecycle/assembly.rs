@@ -28,9 +28,8 @@ use crate::{
 /// Timeout of the leadership transfer at shutdown. Raft abandons a single attempt after an election timeout.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The longest wait for the first election of a sole initial member, and the interval between two looks at it.
+/// The longest wait for the first election of a sole initial member.
 const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
-const ELECTION_POLL: Duration = Duration::from_millis(10);
 
 /// The parts of a node that knows which member it is.
 pub struct NodeAssembly {
@@ -177,18 +176,11 @@ impl BackupTarget {
 impl AssembledNode {
     /// Waits until a sole initial member has listened for the members of a lost cluster, and leads or has failed. Its caller can
     /// then send requests with short timeouts. Other nodes do not wait.
-    pub async fn await_first_election(&self, clock: &Clock) {
-        let is_listening = || {
-            let has_failed = self.host.failure().reason().is_some();
-            self.host.term(SHARD) == 0 && is_alone(&self.host) && !has_failed
-        };
-        let elected = async {
-            while is_listening() {
-                clock.sleep(ELECTION_POLL).await;
-            }
-        };
-        // Otherwise its requests wait for the leader themselves.
-        let _ = timeout(FIRST_ELECTION_TIMEOUT, elected).await;
+    pub async fn await_first_election(&self) {
+        if self.host.term(SHARD) == 0 && is_alone(&self.host) {
+            // After the timeout its requests wait for the leader themselves.
+            let _ = timeout(FIRST_ELECTION_TIMEOUT, self.host.fresh(SHARD)).await;
+        }
     }
 
     /// Stops gracefully: transfers leadership, serves the last clients, archives the last writes, and leaves the cluster if it

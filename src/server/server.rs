@@ -215,7 +215,7 @@ impl Server {
             clock: clock.clone(),
         };
         let (clients, peers) = ports.serve(listeners, further, &mut running.tasks);
-        running.await_first_election(&clock).await;
+        running.await_first_election().await;
         tracing::info!(node = node.0, cluster = config.cluster, %addresses, "serving");
         Ok(Server {
             node,
