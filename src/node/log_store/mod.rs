@@ -297,7 +297,7 @@ impl LogStore {
     pub(crate) async fn copy_forward(
         &mut self,
         shard: ShardId,
-        entries: &[Entry],
+        entries: Vec<Entry>,
     ) -> Result<(), LogStoreError> {
         let tail = &self.shards[&shard];
         let ends = entries.first().zip(entries.last());
@@ -307,7 +307,7 @@ impl LogStore {
             return Ok(());
         }
         let copy = Persist {
-            entries: entries.to_vec(),
+            entries,
             ..Persist::default()
         };
         self.append(shard, &copy);

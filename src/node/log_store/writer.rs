@@ -55,10 +55,6 @@ const PROOF_DELAY: Duration = Duration::from_millis(70);
 /// The time after which a busy log records its durable end again, in microseconds.
 const RECORD_INTERVAL_US: u64 = 100_000;
 
-/// A replica's entries are copied again only after new entries of this multiple of their size. Otherwise the copies of several
-/// replicas could make each other old for ever.
-const WRITTEN_PER_COPY: u64 = 2;
-
 /// A job for the log writer.
 pub(crate) enum WriterJob {
     /// Makes a batch durable, then notifies its replica.
@@ -77,13 +73,21 @@ pub(crate) enum WriterJob {
     Close(oneshot::Sender<()>),
 }
 
+/// The log writer's report to a replica that keeps an old segment.
+#[derive(Default)]
+pub(crate) struct PinReport {
+    /// The last entry of the replica that does so; 0 if there is none.
+    pub index: AtomicU64,
+    /// The size of the commands that all replicas have written until then, in bytes.
+    pub written_bytes: AtomicU64,
+}
+
 /// The way from the log writer to a replica.
 pub(crate) struct WriterLink {
     pub outbox: Outbox,
     /// The replica has at most one batch in progress, so there is always room in this queue.
     pub completions: Sender<StageCompletion>,
-    /// The last entry of the replica that keeps an old segment.
-    pub pinned: Arc<AtomicU64>,
+    pub pin: Arc<PinReport>,
     /// The last entry that the replica is known to have applied.
     pub applied: Arc<Mutex<LogPosition>>,
 }
@@ -95,9 +99,8 @@ pub(crate) struct Writer {
     replicas: BTreeMap<ShardId, WriterLink>,
     /// The number of full segments that are not old.
     recent_segments: u64,
-    /// The size of all new commands so far in bytes, and its value at the last copy of each shard.
+    /// The size of all new commands so far, in bytes.
     written_bytes: u64,
-    copied_at: BTreeMap<ShardId, u64>,
     /// The time from which on the durable end is recorded after a batch.
     record_us: u64,
     /// True from a start with an incomplete log until the logs of all replicas are restored.
@@ -118,7 +121,6 @@ impl Writer {
             replicas: BTreeMap::new(),
             recent_segments: recent_segments(limits),
             written_bytes: 0,
-            copied_at: BTreeMap::new(),
             record_us: 0,
             awaits_repair: false,
             closing: None,
@@ -202,23 +204,6 @@ impl Writer {
         }
     }
 
-    /// Copies the entries of a shard forward, unless that was done too recently.
-    async fn copy_forward(
-        &mut self,
-        shard: ShardId,
-        entries: &[Entry],
-    ) -> Result<(), LogStoreError> {
-        let copied_at = self.copied_at.entry(shard).or_default();
-        if self.written_bytes < *copied_at + WRITTEN_PER_COPY * bytes_of(entries) {
-            return Ok(());
-        }
-        *copied_at = self.written_bytes;
-        match self.store.copy_forward(shard, entries).await {
-            Ok(()) => Ok(()),
-            Err(error) => self.reopener.reopen(&mut self.store, error, 0, 0).await,
-        }
-    }
-
     /// Returns true if the log of a replica is incomplete. Those of removed replicas always are, and do not count.
     fn has_damaged_log(&self) -> bool {
         let mut shards = self.replicas.keys();
@@ -262,7 +247,9 @@ impl Writer {
             }
         }
         for (shard, entries) in copies {
-            self.copy_forward(shard, &entries).await?;
+            if let Err(error) = self.store.copy_forward(shard, entries).await {
+                self.reopener.reopen(&mut self.store, error, 0, 0).await?;
+            }
         }
         // The callers may have gone.
         for (shard, base, done) in created {
@@ -274,7 +261,9 @@ impl Writer {
         }
         for (shard, index) in self.store.pinned(self.recent_segments) {
             if let Some(replica) = self.replicas.get(&shard) {
-                replica.pinned.store(index, Ordering::Relaxed);
+                let pin = &replica.pin;
+                pin.index.store(index, Ordering::Relaxed);
+                (pin.written_bytes).store(self.written_bytes, Ordering::Relaxed);
             }
         }
         Ok(())

@@ -1,28 +1,28 @@
 //! The replica's end of the log writer's queue. The log writer has one batch of each replica at a time.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
-};
+use std::sync::{Arc, atomic::Ordering};
 
 use super::{group::RaftGroup, membership::last_members};
 use crate::{
     cluster::Roster,
     env::task::{Sender, watch},
-    node::log_store::writer::{JOBS_PER_REPLICA, WriterJob},
+    node::log_store::writer::{JOBS_PER_REPLICA, PinReport, WriterJob},
     raft::{Base, Persist},
     types::{Index, ShardId},
 };
+
+/// A replica's entries are copied again only after new entries of this multiple of their size. Otherwise the copies of several
+/// replicas could make each other old for ever.
+const WRITTEN_PER_COPY: u64 = 2;
 
 /// The input of the log writer, as one replica uses it.
 pub(super) struct LogQueue {
     jobs: Sender<WriterJob>,
     /// True while the log writer has a batch of this replica.
     is_busy: bool,
-    /// The last entry that keeps an old segment, as the log writer reports it.
-    pinned: Arc<AtomicU64>,
-    /// The time before which the log is not copied forward again, in microseconds.
-    copy_us: u64,
+    pin: Arc<PinReport>,
+    /// The [`PinReport::written_bytes`] at which the log was last copied forward.
+    copied_at: u64,
     /// Publishes the membership of the last entry in the log that contains a list of members.
     pending_roster: watch::Sender<Roster>,
 }
@@ -33,8 +33,8 @@ impl LogQueue {
         LogQueue {
             jobs,
             is_busy: false,
-            pinned: Arc::default(),
-            copy_us: 0,
+            pin: Arc::default(),
+            copied_at: 0,
             pending_roster: watch::Sender::new(pending_roster),
         }
     }
@@ -69,18 +69,18 @@ impl LogQueue {
     }
 
     /// Returns the place in which the log writer reports [`Self::pinned`].
-    pub fn pinned_cell(&self) -> Arc<AtomicU64> {
-        self.pinned.clone()
+    pub fn pin_report(&self) -> Arc<PinReport> {
+        self.pin.clone()
     }
 
     /// Returns the last entry that keeps an old segment of the shared log; 0 if there is none.
     pub fn pinned(&self) -> Index {
-        self.pinned.load(Ordering::Relaxed)
+        self.pin.index.load(Ordering::Relaxed)
     }
 
     /// Forgets that entry. The log writer reports any that is left after its next batch.
     pub fn unpin(&self) {
-        self.pinned.store(0, Ordering::Relaxed);
+        self.pin.index.store(0, Ordering::Relaxed);
     }
 
     /// Returns true if a truncation leaves enough room in the queue for the batches of so many replicas.
@@ -88,15 +88,18 @@ impl LogQueue {
         self.jobs.max_capacity() - self.jobs.capacity() < JOBS_PER_REPLICA * replicas
     }
 
-    /// Has the whole log written again, at most once per election timeout.
+    /// Has the whole log written again, unless too little was written since the last time.
     pub fn copy_forward(&mut self, group: &RaftGroup) {
-        let now_us = group.now_us();
-        if now_us >= self.copy_us {
-            let limits = &group.limits;
-            self.copy_us = now_us + limits.tick_ms * u64::from(limits.election_ticks) * 1_000;
-            let entries = group.raft.entries().cloned().collect();
-            // If the queue is full, the log writer's next report leads here again.
-            let _ = (self.jobs).try_send(WriterJob::CopyForward(group.outbox.shard, entries));
+        let written_bytes = self.pin.written_bytes.load(Ordering::Relaxed);
+        let own_bytes = group.raft.bytes_between(0, Index::MAX);
+        if written_bytes <= self.copied_at + WRITTEN_PER_COPY * own_bytes {
+            return;
+        }
+        let entries = group.raft.entries().cloned().collect();
+        let job = WriterJob::CopyForward(group.outbox.shard, entries);
+        // If the queue is full, the next tick tries again.
+        if self.jobs.try_send(job).is_ok() {
+            self.copied_at = written_bytes;
             self.unpin();
         }
     }

@@ -139,7 +139,7 @@ impl Pipeline {
         WriterLink {
             outbox: self.applier.outbox.clone(),
             completions: self.completions.clone(),
-            pinned: self.replica.log.pinned_cell(),
+            pin: self.replica.log.pin_report(),
             applied: self.applier.applied.clone(),
         }
     }

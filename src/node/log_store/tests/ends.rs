@@ -95,7 +95,7 @@ fn copied_entries_keep_no_old_segment_and_no_crash_loses_one() {
             store.compact(OTHER, base(1, 1)).await.unwrap();
             let first = store.wal.segment();
             disk.stop_after(disk.operations() + steps);
-            if store.copy_forward(SHARD, &all).await.is_ok() {
+            if store.copy_forward(SHARD, all.clone()).await.is_ok() {
                 assert!(store.wal.first_segment() >= first);
             }
             for disk in [disk.restart(), disk.restart_keeping_unsynced()] {
