@@ -13,21 +13,32 @@ use crate::{
 /// The time that the node has to provide its state or its log.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The last resort of an operator whose cluster has no data shards.
+const SURVIVOR_REMEDY: &str = ", or save the data of a lone survivor with `sicli backup save DESTINATION --survivor DATA_DIR`";
+
 impl Gateway {
     /// Returns the state of this node, with every write that was acknowledged before. Errors: no quorum confirms that.
     pub async fn snapshot(&self) -> Result<Snapshot, RequestError> {
+        self.confirmed_snapshot().await.map_err(|error| {
+            let RequestError::Unavailable(reason) = error else {
+                return error;
+            };
+            let alone = match self.host.data_shards() {
+                Some(_) => "",
+                None => SURVIVOR_REMEDY,
+            };
+            RequestError::Unavailable(format!(
+                "{reason}, so this node may lack writes: ask another one{alone}"
+            ))
+        })
+    }
+
+    async fn confirmed_snapshot(&self) -> Result<Snapshot, RequestError> {
         let context = self.context(self.request_timeout());
-        let fresh = match self.await_leader(&context).await {
-            true => self.linearizable_reader(&context).await.map(drop),
-            false => Err(RequestError::Unavailable("there is no leader".to_owned())),
-        };
-        if let Err(RequestError::Unavailable(reason)) = fresh {
-            return Err(RequestError::Unavailable(format!(
-                "{reason}, so this node may lack writes: ask another one, or save the data of a lone survivor with \
-                 `sicli backup save DESTINATION --survivor DATA_DIR`"
-            )));
+        if !self.await_leader(&context).await {
+            return Err(RequestError::Unavailable("there is no leader".to_owned()));
         }
-        fresh?;
+        self.linearizable_reader(&context).await?;
         let (reader, all) = (self.host.stale(SHARD)?, KeyRange::all());
         loop {
             let snapshot = timeout(NODE_TIMEOUT, self.host.snapshot(SHARD)).await;
@@ -79,5 +90,5 @@ impl Gateway {
 }
 
 fn busy() -> RequestError {
-    RequestError::Unavailable("this node is busy: ask another one".to_owned())
+    RequestError::Unavailable("its state machine does not respond in time".to_owned())
 }
