@@ -57,9 +57,8 @@ impl ClusterView {
     /// A list from before this node was added does not count. The node passes through such lists while it reads the log, and
     /// the survivor of a forced cluster has had another directory in them.
     pub(super) fn data_dirs(&self, id: NodeId) -> impl Iterator<Item = u64> {
-        let was_added = self.agreed.get(self.node).is_some() || self.agreed.was_removed(self.node);
         let lists = [&self.pending, &self.agreed].into_iter();
-        let lists = lists.filter(move |members| was_added || members.get(self.node).is_some());
+        let lists = lists.filter(|it| it.get(self.node).is_some() || it.was_removed(self.node));
         let ids = lists.filter_map(move |members| Some(members.get(id)?.data_dir_id));
         ids.filter(|data_dir_id| *data_dir_id != 0)
     }

@@ -379,3 +379,15 @@ fn a_node_tries_no_stored_url_if_its_configuration_has_moved_all_members() {
     assert_eq!(tried(["x1", "x2", "h3"]), ["h2:1", "x2:1"]);
     assert_eq!(tried(["h1", "x2", "x3"]), ["h2:1", "x2:1"]);
 }
+
+#[test]
+fn a_node_that_has_joined_ignores_the_directories_in_earlier_lists() {
+    let joined = directory(3, 3);
+    let earlier = members(2);
+    let earlier = earlier.iter().map(|member| Member {
+        data_dir_id: 99,
+        ..member.clone()
+    });
+    joined.set_pending(Members::founding(earlier));
+    assert!(joined.accept(directory(1, 3).hello(NodeId(3))).is_ok());
+}
