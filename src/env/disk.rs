@@ -42,6 +42,12 @@ impl DiskError {
         )
     }
 
+    /// Returns true if a part of a file cannot be read, although the device works.
+    #[doc(hidden)]
+    pub fn is_bad_sector(&self) -> bool {
+        self.op == "read" && self.kind == io::ErrorKind::InvalidData
+    }
+
     /// Creates an error that does not come from the operating system.
     pub fn because(op: &'static str, path: &str, kind: io::ErrorKind, reason: &str) -> Self {
         DiskError {

@@ -21,6 +21,7 @@
 //! and `tests/tidy` enforce it.
 
 mod background;
+mod bad_sectors;
 mod blocking;
 mod clock;
 mod disk;
@@ -51,6 +52,7 @@ pub mod watch;
 use sisyphus_base::{rng, types};
 
 pub use background::start_background_threads;
+pub use bad_sectors::read_past_bad_sectors;
 pub use blocking::{run_blocking, start_on_new_thread};
 pub use clock::{Clock, Timer};
 pub use disk::{Disk, DiskError, DiskResult, DiskSpace, File};

@@ -15,7 +15,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::Instant,
+    time::{Instant, SystemTime},
 };
 
 use async_trait::async_trait;
@@ -46,6 +46,9 @@ const COLD_READS_MAX: usize = 64;
 const COLD_READ_BYTES: usize = 256 << 10;
 
 static COLD_READS: Semaphore = Semaphore::const_new(COLD_READS_MAX);
+
+/// The errors of a read for which the medium may be to blame: that of the device, and that of a file system's own checksum.
+const MEDIUM_ERRORS: [Errno; 2] = [Errno::IO, Errno::BADMSG];
 
 /// The longest duration of a sync that counts as fast, in microseconds. A read that the device must answer
 /// takes about as long.
@@ -253,8 +256,32 @@ impl OsFile {
 }
 
 impl TimedFile {
-    /// Reads up to the end of the file, into memory that is not cleared first.
+    /// Reads up to the end of the file. Errors: `InvalidData` for a bad sector.
     fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
+        let is_of_medium = |error: &io::Error| {
+            Errno::from_io_error(error).is_some_and(|errno| MEDIUM_ERRORS.contains(&errno))
+        };
+        let read = match self.read_once(offset, length) {
+            // An outage of a shared storage gives the same errors, on all nodes at once. They must not discard their data for it.
+            Err(error) if is_of_medium(&error) && self.is_device_working() => {
+                self.read_once(offset, length)
+            }
+            read => return read,
+        };
+        read.map_err(|error| match is_of_medium(&error) {
+            true => io::Error::new(ErrorKind::InvalidData, error),
+            false => error,
+        })
+    }
+
+    /// Returns true if the device stores a change of the file's time of access.
+    fn is_device_working(&self) -> bool {
+        let times = fs::FileTimes::new().set_accessed(SystemTime::now());
+        self.file.set_times(times).is_ok() && self.file.sync_all().is_ok()
+    }
+
+    /// Reads into memory that is not cleared first.
+    fn read_once(&self, offset: u64, length: usize) -> io::Result<Bytes> {
         let mut length = length;
         if length > READ_UNCHECKED_BYTES_MAX {
             let rest = self.file.metadata()?.len().saturating_sub(offset);

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Disk, DiskError, DiskResult, File, MemDisk};
+use super::{Disk, DiskError, DiskResult, File, MemDisk, read_past_bad_sectors};
 
 /// A disk in memory in front of another one, for one user at a time. Writes cost memory: a file of the base
 /// disk is copied as a whole before its first byte changes.
@@ -80,7 +80,7 @@ impl Overlay {
 
 /// Copies a file into memory, under a name that is free there.
 async fn copy(memory: &MemDisk, file: &dyn File, path: &str) -> DiskResult<Arc<dyn File>> {
-    let bytes = file.read_at(0, file.length().await? as usize).await?;
+    let bytes = read_past_bad_sectors(file, 0, file.length().await? as usize).await?;
     let copy = create(memory, path).await?;
     copy.append(&bytes).await?;
     Ok(copy)

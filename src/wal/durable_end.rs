@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     codec::{self, DecodeError, Decoder},
-    env::{Disk, DiskResult, File},
+    env::{Disk, DiskResult, File, read_past_bad_sectors},
 };
 
 /// The violated rule of a log that does not reach the record.
@@ -69,7 +69,7 @@ impl DurableEnd {
     /// Reads the record in `dir`, whose file exists. `None` if it is not intact.
     pub async fn read(disk: &dyn Disk, dir: &str) -> DiskResult<Option<DurableEnd>> {
         let file = disk.open(&format!("{dir}/{}", file_name())).await?;
-        let bytes = file.read_at(0, BYTES_MAX).await?;
+        let bytes = read_past_bad_sectors(file.as_ref(), 0, BYTES_MAX).await?;
         Ok(DurableEnd::decode(Decoder::new(bytes.clone()))
             .ok()
             .filter(|end| bytes.starts_with(&end.encode())))

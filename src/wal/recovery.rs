@@ -13,7 +13,7 @@ use super::{
     },
     segment_pool::is_spare,
 };
-use crate::env::{Disk, DiskResult, File, rare};
+use crate::env::{Disk, DiskResult, File, rare, read_past_bad_sectors};
 
 /// The content of a log when it was opened.
 #[derive(Debug, Default)]
@@ -250,7 +250,7 @@ pub(super) async fn load(
     let path = format!("{dir}/{id}");
     let file = disk.open(&path).await?;
     let length = file.length().await?;
-    let bytes = file.read_at(0, length as usize).await?;
+    let bytes = read_past_bad_sectors(file.as_ref(), 0, length as usize).await?;
     let decoded = SegmentHeader::decode(&bytes);
     let header = match decoded {
         Ok(header) if header.sequence == id => header,

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     config::Limits,
-    env::Disk,
+    env::{Disk, read_past_bad_sectors},
     gateway::SHARD,
     machine::Machine,
     node::{LogStore, RaftStatus},
@@ -52,7 +52,7 @@ pub(crate) async fn files_of(drive: &Drive) -> DriveFiles {
             let length = file.length().await.expect("the drive works");
             files.insert(
                 path,
-                file.read_at(0, length as usize)
+                read_past_bad_sectors(file.as_ref(), 0, length as usize)
                     .await
                     .expect("the drive works"),
             );

@@ -8,7 +8,7 @@ use super::{
     frame::{self, BadHeader, HEADER_BYTES, VERSION},
 };
 use crate::{
-    env::Disk,
+    env::{Disk, read_past_bad_sectors},
     lsm::error::{LsmError, Result},
 };
 
@@ -16,7 +16,7 @@ use crate::{
 pub(crate) async fn read(disk: &dyn Disk, path: &str) -> Result<(Catalog, u64)> {
     let file = disk.open(path).await?;
     let length = file.length().await?;
-    let bytes = file.read_at(0, length as usize).await?;
+    let bytes = read_past_bad_sectors(file.as_ref(), 0, length as usize).await?;
     replay(&bytes, path)
 }
 

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     codec::DecodeError,
-    env::File,
+    env::{File, read_past_bad_sectors},
     lsm::{
         error::{LsmError, Result},
         key_version::{Seq, ValuePart},
@@ -220,7 +220,7 @@ impl Table {
         ];
         let total = footer.tail_bytes() as usize - FOOTER_BYTES;
         let mut offset = footer.filter_offset;
-        let mut bytes = file.read_at(offset, total).await?;
+        let mut bytes = read_past_bad_sectors(file, offset, total).await?;
         if bytes.len() != total {
             return Err(LsmError::decode(&self.path, offset, short_read()));
         }
@@ -265,7 +265,8 @@ impl Table {
     pub(super) async fn read_block(&self, handle: Handle, kind: BlockKind) -> Result<Block> {
         let id = self.file_of(kind);
         let file = self.access.file(id, &self.path_of(id)).await?;
-        let bytes = file.read_at(handle.offset, handle.length as usize).await?;
+        let bytes =
+            read_past_bad_sectors(file.as_ref(), handle.offset, handle.length as usize).await?;
         let payload = match bytes.len() as u64 == handle.length {
             true => self.payload(&bytes, id, handle.offset),
             false => Err(short_read()),
@@ -320,7 +321,7 @@ async fn read_footer(file: &dyn File, path: &str, info: &TableInfo) -> Result<Fo
         ));
     }
     let offset = length - FOOTER_BYTES as u64;
-    let bytes = file.read_at(offset, FOOTER_BYTES).await?;
+    let bytes = read_past_bad_sectors(file, offset, FOOTER_BYTES).await?;
     let footer = Footer::decode(bytes).map_err(|bad| match bad {
         BadFooter::Corrupt(error) => LsmError::decode(path, offset, error),
         BadFooter::Version(found) => LsmError::Version {

@@ -2,7 +2,7 @@
 
 use std::{io::ErrorKind, sync::Arc};
 
-use crate::env::{Disk, DiskError, DiskResult};
+use crate::env::{Disk, DiskError, DiskResult, read_past_bad_sectors};
 
 /// Maximum length of a reason in bytes.
 const REASON_BYTES_MAX: usize = 1 << 10;
@@ -24,7 +24,7 @@ pub(super) async fn read_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<Op
         Err(error) if is_absent(&error) => return Ok(None),
         opened => opened?,
     };
-    let bytes = file.read_at(0, REASON_BYTES_MAX).await?;
+    let bytes = read_past_bad_sectors(file.as_ref(), 0, REASON_BYTES_MAX).await?;
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 

@@ -23,7 +23,7 @@ use std::{io::ErrorKind, ops::RangeInclusive, sync::Arc};
 use crate::{
     cluster::Members,
     config::Limits,
-    env::{Clock, Disk, DiskResult, Overlay, task::boxed},
+    env::{Clock, Disk, DiskResult, Overlay, read_past_bad_sectors, task::boxed},
     machine::Machine,
     node::{
         LogStore, StartError,
@@ -209,7 +209,7 @@ pub async fn former_data_dirs(disk: &Arc<dyn Disk>) -> DiskResult<Vec<u64>> {
         opened => opened?,
     };
     let start = file.length().await?.saturating_sub(READ_BYTES_MAX as u64);
-    let end = file.read_at(start, READ_BYTES_MAX).await?;
+    let end = read_past_bad_sectors(file.as_ref(), start, READ_BYTES_MAX).await?;
     let text = String::from_utf8_lossy(&end);
     let ids = text.split(FORMER_ID).skip(1);
     let ids = ids.filter_map(|rest| u64::from_str_radix(rest.get(..16)?, 16).ok());

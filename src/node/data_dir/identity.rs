@@ -31,7 +31,7 @@ use thiserror::Error;
 use super::removal;
 use crate::{
     codec::{self, DecodeError, Decoder, put_bytes},
-    env::{Disk, DiskError},
+    env::{Disk, DiskError, read_past_bad_sectors},
     types::NodeId,
 };
 
@@ -216,7 +216,7 @@ fn check(found: Identity, wanted: Identity) -> Result<(), IdentityError> {
 
 async fn read(disk: &dyn Disk, name: &'static str) -> Result<Identity, IdentityError> {
     let file = disk.open(name).await?;
-    let (version, identity) = decode(file.read_at(0, BYTES_MAX).await?)
+    let (version, identity) = decode(read_past_bad_sectors(file.as_ref(), 0, BYTES_MAX).await?)
         .map_err(|error| IdentityError::Broken { file: name, error })?;
     identity.ok_or(IdentityError::Version(version))
 }

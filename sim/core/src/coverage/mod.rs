@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 99] = [
+pub const PROBES: [&str; 100] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -90,6 +90,7 @@ pub const PROBES: [&str; 99] = [
     "a wrong start was refused",
     "a node noticed that its log had lost its end",
     "entries that kept an old segment were copied forward",
+    "an unreadable sector was taken for damage",
     "the first node of a grown cluster did not bootstrap again",
     "a member of a replaced cluster stopped for good",
     "replicas without a majority raised an alarm",

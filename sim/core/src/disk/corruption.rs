@@ -44,7 +44,7 @@ impl Platter {
             return self.lose_directory(prefix);
         }
         let places: Vec<SectorPlace> = match how {
-            Corruption::Flip | Corruption::Garbage => {
+            Corruption::Flip | Corruption::Garbage | Corruption::Unreadable => {
                 let count = *rng.pick(&DECAYED);
                 (0..count)
                     .map_while(|_| self.decay(how, prefix, rng))
@@ -171,6 +171,9 @@ impl Platter {
             _ => bytes.fill_with(|| rng.next_u64() as u8),
         }
         inode.corrupt(sector, &bytes);
+        if how == Corruption::Unreadable {
+            inode.make_unreadable(sector);
+        }
         self.note_damage(&place);
         Some(place)
     }

@@ -168,6 +168,25 @@ async fn damaged(how: Corruption, seed: u64) -> Vec<u8> {
 }
 
 #[test]
+fn an_unreadable_sector_fails_its_reads_until_it_is_written_again() {
+    run(async {
+        let drive = drive(1);
+        let bytes = [1; 40 * SECTOR_BYTES + 7];
+        let file = synced_file(&drive.boot(), &bytes).await;
+        drive.damage(Corruption::Unreadable, "f", 1);
+        let error = file.read_at(0, usize::MAX).await.unwrap_err();
+        assert!(error.is_bad_sector(), "{error}");
+        let read = sisyphus::env::read_past_bad_sectors(file.as_ref(), 3, usize::MAX);
+        let read = read.await.unwrap();
+        let lost = read.iter().filter(|byte| **byte != 1).count();
+        assert_eq!(read.len(), bytes.len() - 3);
+        assert!((1..=10 * SECTOR_BYTES).contains(&lost), "{lost}");
+        file.write_at(0, &bytes).await.unwrap();
+        assert_eq!(file.read_at(0, usize::MAX).await.unwrap(), bytes[..]);
+    });
+}
+
+#[test]
 fn bits_flip_and_sectors_turn_to_garbage() {
     run(async {
         let mut alone = 0;

@@ -15,6 +15,9 @@ use super::{
     platter::{DiskFaults, Platter},
 };
 
+/// The reason of a read that meets an unreadable sector.
+pub(crate) const BAD_SECTOR: &str = "the medium has a bad sector";
+
 /// The drive of one process.
 pub struct SimDisk {
     session: DriveSession,
@@ -274,9 +277,14 @@ impl File for SimFile {
         {
             return Err(failed("read", &self.path));
         }
-        let work =
-            |p: &mut Platter| Bytes::copy_from_slice(p.inode(self.inode).read(offset, length));
-        self.act("read", work).await
+        let work = |platter: &mut Platter| {
+            let inode = platter.inode(self.inode);
+            let is_readable = !inode.is_unreadable(offset, length);
+            is_readable.then(|| Bytes::copy_from_slice(inode.read(offset, length)))
+        };
+        self.act("read", work).await?.ok_or_else(|| {
+            DiskError::because("read", &self.path, io::ErrorKind::InvalidData, BAD_SECTOR)
+        })
     }
 
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {

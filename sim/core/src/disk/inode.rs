@@ -1,7 +1,7 @@
 //! The contents of one file: the view of processes, the durable one, and the sectors that differ.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Range,
 };
 
@@ -30,6 +30,8 @@ pub(super) struct Inode {
     durable: Vec<u8>,
     /// Sectors that were changed since their last sync, with the number of the change.
     dirty: BTreeMap<usize, u64>,
+    /// Sectors whose reads fail. None of them is dirty.
+    unreadable: BTreeSet<usize>,
     /// The number of changes: a sync does not cover later ones.
     changes: u64,
     /// The latest synced sectors, with their previous contents.
@@ -57,6 +59,21 @@ impl Inode {
         let start = self.live.len().min(offset as usize);
         let end = self.live.len().min(start.saturating_add(length));
         &self.live[start..end]
+    }
+
+    /// Returns true if a read of `length` bytes from `offset` meets an unreadable sector.
+    pub fn is_unreadable(&self, offset: u64, length: usize) -> bool {
+        let length = self.read(offset, length).len();
+        let start = offset as usize;
+        let sectors = start / SECTOR_BYTES..(start + length).div_ceil(SECTOR_BYTES);
+        length > 0 && self.unreadable.range(sectors).next().is_some()
+    }
+
+    /// Makes the reads of a sector fail until it is written again, unless the page cache has newer contents.
+    pub fn make_unreadable(&mut self, sector: usize) {
+        if !self.dirty.contains_key(&sector) {
+            self.unreadable.insert(sector);
+        }
     }
 
     /// Returns the contents of the medium.
@@ -103,6 +120,7 @@ impl Inode {
         }
         for sector in bytes.start / SECTOR_BYTES..=(bytes.end - 1) / SECTOR_BYTES {
             self.dirty.insert(sector, self.changes);
+            self.unreadable.remove(&sector);
         }
     }
 

@@ -51,6 +51,7 @@ mod fault_tests;
 mod tests;
 
 pub use drive::{DiskEvent, Drive, Hook, Usage};
+pub(crate) use handle::BAD_SECTOR;
 pub use handle::SimDisk;
 pub use inode::SECTOR_BYTES;
 pub use platter::DiskFaults;

@@ -80,6 +80,8 @@ pub enum Corruption {
     Flip,
     /// One or several sectors turn to garbage.
     Garbage,
+    /// One or several sectors cannot be read until they are written again.
+    Unreadable,
     /// One of the latest acknowledged writes was never done: the sector has its previous contents.
     Lost,
     /// One of the latest writes went to another sector, of the same or another file.

@@ -54,10 +54,12 @@ impl FaultGenerator {
                 syncs_only: self.rng.chance(0.5),
             },
             FaultClass::Rot => {
-                let how =
-                    *self
-                        .rng
-                        .pick(&[Corruption::Flip, Corruption::Flip, Corruption::Garbage]);
+                let how = *self.rng.pick(&[
+                    Corruption::Flip,
+                    Corruption::Flip,
+                    Corruption::Garbage,
+                    Corruption::Unreadable,
+                ]);
                 self.damage(who, how)
             }
             FaultClass::Lost => self.damage(who, Corruption::Lost),

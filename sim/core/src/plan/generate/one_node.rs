@@ -21,9 +21,10 @@ const GROWN: f64 = 0.15;
 const BEYOND: f64 = 0.4;
 
 /// The kinds of damage to the contents of a file.
-const CORRUPTIONS: [Corruption; 4] = [
+const CORRUPTIONS: [Corruption; 5] = [
     Corruption::Flip,
     Corruption::Garbage,
+    Corruption::Unreadable,
     Corruption::Lost,
     Corruption::Misdirected,
 ];

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use sisyphus::{node::Status, types::NodeId};
 
-use crate::{oracle::Violation, trace::EventSource, world::World};
+use crate::{disk::BAD_SECTOR, oracle::Violation, trace::EventSource, world::World};
 
 /// The part of a failure's reason that asks to start again on an empty disk.
 const EMPTY_IT: &str = "empty its data directory";
@@ -52,6 +52,10 @@ impl NodeFacts {
         }
         if !self.is_present {
             return Some(Excuse::Removed);
+        }
+        // It would meet the same sector after every start, although it can repair damage.
+        if reason.contains(BAD_SECTOR) {
+            return None;
         }
         let failing = self.drive_failed.then_some(Excuse::FailingDrive);
         if self.is_leaving && !self.is_returning {
@@ -211,6 +215,7 @@ mod tests {
             Some(Excuse::DamagedData)
         );
         assert_eq!(facts.excuse("log/8: bad checksum"), None);
+        assert_eq!(facts.excuse(&format!("read log/7: {BAD_SECTOR}")), None);
         let drive_failed = true;
         let facts = NodeFacts {
             drive_failed,
