@@ -138,6 +138,7 @@ pub use data_dir::{
     force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
     identity::write_identity,
     is_own_name,
+    salvage::salvage,
     survivor::read_survivor,
 };
 pub use disk_space::SpaceStatus;

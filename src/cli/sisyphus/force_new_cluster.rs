@@ -52,7 +52,8 @@ impl ForceNewCluster {
     }
 }
 
-fn describe_skipped(skipped: &[RangeInclusive<Index>]) -> String {
+/// Describes the entries that a damaged log has lost.
+pub(super) fn describe_skipped(skipped: &[RangeInclusive<Index>]) -> String {
     if skipped.is_empty() {
         return "Damaged entries: none before the last intact one. If the log has lost its end, the writes there are lost.".to_owned();
     }

@@ -4,6 +4,7 @@
 //! `import` bootstraps a cluster with the data of an etcd.
 //! `migrate` converts a directory of release 0.1.
 //! `force-new-cluster` restores service from one survivor after permanent loss of the majority.
+//! `salvage` continues a node whose log is damaged, in a copy of its data directory.
 //! Under the name `etcd`, the program has no commands: it serves, with the settings and defaults of etcd.
 //!
 //! The addresses that a node listens on go to standard output, its log to standard error. SIGTERM and
@@ -24,6 +25,7 @@ mod output;
 #[cfg(test)]
 mod reference_tests;
 mod run;
+mod salvage;
 mod serve;
 #[cfg(test)]
 mod settings_tests;
@@ -82,6 +84,11 @@ enum ServerCommand {
     Migrate(migrate::Migrate),
     /// Make this node the only member after permanent loss of the majority
     ForceNewCluster(Box<force_new_cluster::ForceNewCluster>),
+    /// Copy the intact data of a node whose log is damaged, and print what is lost
+    ///
+    /// For a node that no leader can repair. It must be stopped. The copy is a cluster with this node as its only
+    /// voter; the data directory is not changed.
+    Salvage(Box<salvage::Salvage>),
     /// Run a local cluster in one process, for development
     Dev(dev::Dev),
     /// Print the reference of etcd's settings, as the manual has it
@@ -164,6 +171,7 @@ pub fn main() -> ExitCode {
         ServerCommand::Import(import) => run::block_on_all_cores(import.run()),
         ServerCommand::Migrate(migrate) => run::block_on_all_cores(migrate.run()),
         ServerCommand::ForceNewCluster(command) => run::block_on(command.run()),
+        ServerCommand::Salvage(command) => run::block_on(command.run()),
         ServerCommand::Dev(dev) => run::block_on(dev.run()),
         ServerCommand::EtcdSettings => {
             run::say(etcd::manual());

@@ -7,6 +7,7 @@
 //! * [`replicas`]: the data shards that a node has, and those that it has left.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
 //! * [`force_new_cluster`]: the last resort of an operator if the majority is permanently lost.
+//! * [`salvage`]: the same in a copy, for a node whose log is damaged.
 //! * [`survivor`]: the data of such a node is read for a backup, with its whole log.
 //! * [`new_state`]: a new cluster begins with a state from elsewhere: the history of an etcd ([`import`]), or a backup
 //!   ([`restore`]).
@@ -22,6 +23,7 @@ pub(super) mod removal;
 pub(super) mod replacement;
 pub(super) mod replicas;
 pub(super) mod restore;
+pub(super) mod salvage;
 pub(super) mod survivor;
 
 use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};

@@ -40,7 +40,8 @@ const WRITTEN_ENTRIES: usize = 1024;
 
 /// The cause and the remedy if the only voter of a cluster without data shards has a corrupt log.
 const ONLY_VOTER: &str = "this node is the only voter, so no leader can repair it; no file was changed: restore \
-    a backup, or continue with all intact entries by `sisyphus force-new-cluster --skip-damaged-entries`";
+    a backup, or continue with all intact entries: in a copy by `sisyphus salvage`, or in place by \
+    `sisyphus force-new-cluster --skip-damaged-entries`";
 
 /// The same for a cluster with data shards.
 const ONLY_VOTER_OF_SHARD: &str = "this node is the only voter of the shard, so no leader can repair it; no file \

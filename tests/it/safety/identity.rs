@@ -2,7 +2,11 @@
 
 #![expect(clippy::disallowed_methods, reason = "a test shortens a log")]
 
-use std::{fs, process::Command};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use super::{Caller, b64, eventually, value_at};
 use crate::support::{Cluster, introduced};
@@ -38,6 +42,20 @@ fn remove_segments_from(cluster: &Cluster, at: usize, text: &str) {
         }
     }
     panic!("no segment contains {text}");
+}
+
+/// Flips a bit of a text in the log. Returns its segment, with the new contents.
+fn damage_log(data_dir: &Path, text: &[u8]) -> (PathBuf, Vec<u8>) {
+    for file in fs::read_dir(data_dir.join("log")).unwrap() {
+        let path = file.unwrap().path();
+        let mut bytes = fs::read(&path).unwrap();
+        if let Some(offset) = bytes.windows(text.len()).position(|found| found == text) {
+            bytes[offset] ^= 1;
+            fs::write(&path, &bytes).unwrap();
+            return (path, bytes);
+        }
+    }
+    panic!("no segment contains the text");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,6 +119,38 @@ async fn a_lost_segment_is_restored_by_a_leader_and_stops_a_single_node() {
             assert!(cluster.log(0).contains("its end is missing"));
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_node_continues_in_a_salvaged_copy_without_its_damaged_entry() {
+    let mut cluster = filled("salvage", 1, &[]).await;
+    let node = Caller::of(&cluster, 0).await;
+    node.put("other", "a value that rots").await;
+    node.put("key", "new").await;
+    let original = cluster.data_dir(0);
+    let copy = original.with_extension("copy");
+    let arguments = cluster.arguments(0);
+    let salvage = |to: &Path| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sisyphus"));
+        command.args(["salvage", "--to"]).arg(to).args(&arguments);
+        command.output().unwrap()
+    };
+    assert!(!salvage(&copy).status.success(), "the node runs");
+    assert!(!copy.exists());
+    stop(&mut cluster, 0).await;
+    let (segment, damaged) = damage_log(&original, b"a value that rots");
+
+    let output = salvage(&copy);
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("whose writes are lost"));
+    for used in [&copy, &original, &original.join("log/copy")] {
+        assert!(!salvage(used).status.success(), "{used:?}");
+    }
+    assert!(fs::read(segment).unwrap() == damaged);
+    fs::remove_dir_all(&original).unwrap();
+    fs::rename(&copy, &original).unwrap();
+    cluster.restart(0);
+    assert_eq!(value_at(&cluster, 0).await, b64("new"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

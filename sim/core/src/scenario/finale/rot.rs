@@ -12,7 +12,7 @@ use sisyphus::{
     env::Clock,
     gateway::SHARD,
     machine::{KeyRange, Query, Reader},
-    node::{ForceOptions, Node, force_with, read_survivor},
+    node::{Node, read_survivor, salvage},
     rng::Rng,
     types::NodeId,
 };
@@ -83,8 +83,8 @@ impl World {
         }
         self.saw("a node noticed the damage of an acknowledged entry");
         if nodes.len() < 3 || rot.strikes_all {
-            let forced = force(self.drive(first).clone(), self.limits(first), intact);
-            return as_process(forced).await.map_err(violation);
+            let salvaged = check_salvage(self.drive(first).clone(), self.limits(first), intact);
+            return as_process(salvaged).await.map_err(violation);
         }
         self.await_repair(nodes, &keys).await
     }
@@ -232,19 +232,21 @@ async fn awaits_lost_entries(host: &Node) -> bool {
     }
 }
 
-/// Forces a cluster of the node on a drive. Errors: that fails, or the cluster lacks one of the `intact` keys.
-async fn force(drive: Drive, limits: Limits, intact: Vec<Bytes>) -> Result<(), String> {
-    let options = ForceOptions {
-        is_confirmed: true,
-        skips_damage: true,
-    };
-    let forced = force_with(drive.boot(), &limits, &Clock::system(), options).await;
-    forced.map_err(|error| format!("the cluster cannot be forced: {error}"))?;
-    drive.lose_power();
-    let survivor = read_survivor(drive.boot(), &limits).await;
+/// Salvages the node on a drive. Errors: that fails or changes the drive, or the copy lacks one of the `intact` keys.
+async fn check_salvage(drive: Drive, limits: Limits, intact: Vec<Bytes>) -> Result<(), String> {
+    let before = files_of(&drive).await;
+    let copy = drive.image(0);
+    copy.wipe();
+    let salvaged = salvage(drive.boot(), || Ok(copy.boot()), &limits, &Clock::system()).await;
+    salvaged.map_err(|error| format!("the node cannot be salvaged: {error}"))?;
+    if files_of(&drive).await != before {
+        return Err("the salvage changes the original".to_owned());
+    }
+    copy.lose_power();
+    let survivor = read_survivor(copy.boot(), &limits).await;
     let (_, machine) = survivor.map_err(|error| error.to_string())?;
     match missing_key(&machine.reader(), &intact).await {
-        Some(key) => Err(format!("the forced cluster lacks the intact {key}")),
+        Some(key) => Err(format!("the salvaged copy lacks the intact {key}")),
         None => Ok(()),
     }
 }
