@@ -243,6 +243,8 @@ pub use conflict::LogConflict;
 pub use leap::{LEAP_MAX, is_same_history};
 pub use membership::{Aim, MEMBERS_MAX, Membership, NewMembership};
 pub use message::{Body, Entry, Message, Payload};
+#[doc(hidden)]
+pub use ready::RecalledLog;
 pub use ready::{Base, Capacity, HardState, Persist, Ready, Restored};
 pub use replica::Raft;
 pub use status::{PeerState, PeerStatus, ReplicaStatus, RoleName};

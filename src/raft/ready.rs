@@ -42,6 +42,15 @@ pub struct Restored {
     pub damaged: bool,
 }
 
+/// Positions in the log of an earlier process, which the disk has recorded beside the entries.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RecalledLog {
+    /// The last position of a log that was damaged since. The replica may vote for a candidate whose log is at least as recent.
+    pub lost_end: Option<LogPosition>,
+    /// An entry that was known to be committed. It counts for conflicts only, if the log still has it.
+    pub commit: Option<LogPosition>,
+}
+
 /// The capacity of the stages behind the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capacity {

@@ -9,7 +9,7 @@ use super::role::{Role, Transition};
 use super::shared::SharedState;
 use super::{
     Base, Body, Capacity, Entry, Membership, MembershipChange, MembershipError, Message, NotLeader,
-    Payload, ProposeError, RaftConfig, Ready, ReplicaStatus, Restored, TransferError,
+    Payload, ProposeError, RaftConfig, Ready, RecalledLog, ReplicaStatus, Restored, TransferError,
 };
 use crate::rng::Rng;
 use crate::types::{Index, LogPosition, NodeId, Term};
@@ -27,7 +27,21 @@ impl Raft {
     /// microseconds since any moment, here and in all other calls. Panics if `config` or `restored` is
     /// inconsistent.
     pub fn new(config: RaftConfig, restored: Restored, rng: Rng, now_us: u64) -> Raft {
-        let shared = SharedState::new(config, restored, rng, now_us);
+        Raft::recalling(config, restored, RecalledLog::default(), rng, now_us)
+    }
+
+    /// Creates a replica that knows more about its earlier log than `restored` contains.
+    #[doc(hidden)]
+    pub fn recalling(
+        config: RaftConfig,
+        restored: Restored,
+        recalled: RecalledLog,
+        rng: Rng,
+        now_us: u64,
+    ) -> Raft {
+        let mut shared = SharedState::new(config, restored, rng, now_us);
+        shared.lost_end = recalled.lost_end;
+        shared.recalled_commit = recalled.commit;
         let role = Role::Follower(Follower::new(None, shared.commit));
         Raft { shared, role }
     }
@@ -50,19 +64,6 @@ impl Raft {
     #[doc(hidden)]
     pub fn delay_first_election(&mut self, ticks: u64) {
         self.shared.delay_first_election(ticks);
-    }
-
-    /// Records the last position that the damaged log of a replica that was just created had. It may then vote for a candidate
-    /// whose log is at least as recent.
-    #[doc(hidden)]
-    pub fn bound_loss(&mut self, last: LogPosition) {
-        self.shared.lost_end = Some(last);
-    }
-
-    /// Records an entry that an earlier process knew to be committed. It counts for conflicts only, if the log still has it.
-    #[doc(hidden)]
-    pub fn recall_commit(&mut self, at: LogPosition) {
-        self.shared.recalled_commit = Some(at);
     }
 
     /// Advances the timers by one tick. `now_us` is this replica's clock after it.

@@ -181,8 +181,7 @@ fn assemble(
         restored,
         machine,
         replaces,
-        log_end,
-        committed,
+        recalled,
     } = recovered;
     let outbox = outbox(node, shard);
     outbox.observe(Event::Restored {
@@ -203,9 +202,10 @@ fn assemble(
     let incarnation = rng.fork("incarnation").next_u64();
     let forwards = Forwards::new(incarnation, restored.hard_state.term);
     let (since, members) = last_members(&restored.entries).unwrap_or_default();
-    let mut raft = Raft::new(
+    let mut raft = Raft::recalling(
         raft_config(config),
         restored,
+        recalled,
         rng.fork("raft"),
         clock.now_us(),
     );
@@ -216,13 +216,7 @@ fn assemble(
     if shard == SYSTEM && config.founders.iter().all(|founder| founder.peer.is_some()) {
         raft.delay_first_election(patience);
     }
-    if let Some(last) = log_end {
-        raft.bound_loss(last);
-    }
-    if let Some(at) = committed {
-        raft.recall_commit(at);
-        *applier.applied.lock() = at;
-    }
+    *applier.applied.lock() = recalled.commit.unwrap_or_default();
     let group = RaftGroup {
         raft,
         outbox,

@@ -11,7 +11,7 @@ use crate::{
         resources::NodeResources,
         shard::SYSTEM,
     },
-    raft::{Base, Entry, HardState, Membership, Persist, Restored},
+    raft::{Base, Entry, HardState, Membership, Persist, RecalledLog, Restored},
     types::{Index, LogPosition, ShardId},
 };
 
@@ -22,10 +22,7 @@ pub(crate) struct RecoveredShard {
     pub(super) machine: Machine,
     /// The damage for which the state machine is empty, and awaits a snapshot.
     pub(super) replaces: Option<String>,
-    /// The end that the log had before it was damaged, if that is known.
-    pub(super) log_end: Option<LogPosition>,
-    /// An entry that an earlier process has applied, whether or not the state machine still has it.
-    pub(super) committed: Option<LogPosition>,
+    pub(super) recalled: RecalledLog,
 }
 
 impl RecoveredShard {
@@ -41,8 +38,10 @@ impl RecoveredShard {
             _ => restored,
         };
         let mut recovered = RecoveredShard::beside_log(node, shard, restored).await?;
-        recovered.committed = store.recorded_applied(shard);
-        recovered.log_end = store.former_end(shard);
+        recovered.recalled = RecalledLog {
+            lost_end: store.former_end(shard),
+            commit: store.recorded_applied(shard),
+        };
         let (restored, machine) = (&mut recovered.restored, &recovered.machine);
         if machine.members().was_removed(node.config.node) {
             let error = StartError::Removed(node.config.node.0);
@@ -96,8 +95,7 @@ impl RecoveredShard {
             restored,
             machine,
             replaces,
-            log_end: None,
-            committed: None,
+            recalled: RecalledLog::default(),
         })
     }
 
