@@ -71,7 +71,7 @@ impl Admin {
                 }
             }
             AdminCommand::Add { .. } if self.awaits_version(group, proposer) => {
-                RequestStep::Busy("the cluster has just been founded")
+                RequestStep::Busy("the cluster has just been bootstrapped")
             }
             AdminCommand::Lead(to) => transfer_leadership(group, to),
             command => self.change_membership(group, proposer, command),
