@@ -46,7 +46,10 @@ pub(super) fn execute(args: &ReportArgs) -> Result<ExitCode, String> {
                         "{}",
                         save_side_report(plan, violation, "plan").map_err(unsaved)?
                     ),
-                    None => outln!("the run of {} passed", plan.kind().subject()),
+                    None => outln!(
+                        "the run of {} passed, so it has no report",
+                        plan.kind().subject()
+                    ),
                 }
                 violation
             }
