@@ -1,12 +1,19 @@
 //! A canary for the simulator: `.ci/run` must find a few planted bugs, two of them in the simulator
 //! itself. If one is missed, the simulator no longer detects it, or the mutants can no longer be built.
-//! Most of their witnesses must detect them, too.
+//! Most of their witnesses must detect them, too. The same program runs the commands of the tutorial.
 
 #[cfg(madsim)]
 mod canary {
-    use std::path::{Path, PathBuf};
+    use std::{
+        fs,
+        path::{Path, PathBuf},
+        process::Command,
+        sync::LazyLock,
+    };
 
-    use sisyphus_sim::mutants::{Build, MutantResult, ScoreOptions, WitnessMode, WitnessState};
+    use sisyphus_sim::mutants::{
+        Build, Mutant, MutantResult, ScoreOptions, WitnessMode, WitnessState,
+    };
 
     /// Mutants of many kinds that a few seeds find: votes, syncs, reads, the log, the engine and sessions; and mutants of
     /// the simulator.
@@ -16,6 +23,23 @@ mod canary {
 
     /// The maximum number of seeds, far more than any of them needs.
     const SEEDS: u64 = 400;
+
+    /// The file that the tutorial edits, and the mutant that makes the same edit.
+    const EDITED: &str = "src/raft/leader.rs";
+    const TUTORIAL_MUTANT: &str = "R13";
+
+    /// The start of the tutorial's script. Instead of a build after each edit, `cargo sim` switches the mutant on or off.
+    const TUTORIAL_PRELUDE: &str = r#"
+git init --quiet && git add .
+cargo() {
+  shift
+  if git diff --quiet; then "$COMBINED" "$@"; else cp "$EDITED" edited && SISYPHUS_MUTANT=$MUTANT "$COMBINED" "$@"; fi
+  echo "$1 $?" >>exits
+}
+"#;
+
+    /// The results of the canaries. Their hunt builds the combined program.
+    static RESULTS: LazyLock<Vec<MutantResult>> = LazyLock::new(hunt_canaries);
 
     fn root() -> PathBuf {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -29,8 +53,7 @@ mod canary {
         deps.parent().unwrap_or(deps).to_owned()
     }
 
-    #[test]
-    fn planted_bugs_are_found() {
+    fn hunt_canaries() -> Vec<MutantResult> {
         let programs = program_dir();
         let options = ScoreOptions {
             root: root(),
@@ -49,7 +72,48 @@ mod canary {
             updates_repository: false,
             skips_build: false,
         };
-        let results = options.score(|_| {}).expect("the mutants can be built");
+        options.score(|_| {}).expect("the mutants can be built")
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "the test runs a shell")]
+    fn the_commands_of_the_tutorial_find_its_bug_and_keep_the_plan() {
+        LazyLock::force(&RESULTS);
+        let clone = tempfile::tempdir().unwrap();
+        let clone = clone.path();
+        for dir in ["src/raft", "sim/plans"] {
+            fs::create_dir_all(clone.join(dir)).unwrap();
+        }
+        fs::copy(root().join(EDITED), clone.join(EDITED)).unwrap();
+        let read = |path: PathBuf| fs::read_to_string(path).unwrap();
+        let page = read(root().join("docs/tutorial.md"));
+        let commands = page.lines().filter_map(|line| line.strip_prefix("$ "));
+        let script = TUTORIAL_PRELUDE.to_owned() + &Vec::from_iter(commands).join("\n");
+        let output = Command::new("bash")
+            .args(["-c", &script])
+            .current_dir(clone)
+            .env("COMBINED", program_dir().join("canary/bin/combined"))
+            .envs([("EDITED", EDITED), ("MUTANT", TUTORIAL_MUTANT)])
+            .output()
+            .unwrap();
+
+        let exits = read(clone.join("exits"));
+        let expected = ["run 1", "replay 1", "shrink 0", "report 1", "replay 0"];
+        assert_eq!(Vec::from_iter(exits.lines()), expected, "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("oracle LIN"));
+        let mutant = read(root().join(format!("sim/mutants/{TUTORIAL_MUTANT}.toml")));
+        let mutant: Mutant = toml::from_str(&mutant).unwrap();
+        let change = &mutant.replacements[0];
+        let planted = read(root().join(EDITED)).replace(&change.find, &change.replace);
+        assert!(
+            read(clone.join("edited")) == planted,
+            "the edit is not the mutant"
+        );
+    }
+
+    #[test]
+    fn planted_bugs_are_found() {
+        let results = &*RESULTS;
         assert_eq!(results.len(), CANARIES.len());
         let missed: Vec<&MutantResult> =
             results.iter().filter(|result| !result.is_found()).collect();
