@@ -275,6 +275,7 @@ fn a_member_with_another_data_directory_is_rejected_permanently() {
         data_dir_id: 1,
         ..receiver.agreed.get(NodeId(1)).unwrap().clone()
     };
+    receiver.pending = receiver.agreed.clone();
     receiver.pending.put(published).unwrap();
     let rejected = receiver.check(&hello).unwrap_err();
     let expected = "node 1 of cluster c1 has lost its disk";
