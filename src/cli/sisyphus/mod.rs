@@ -88,7 +88,7 @@ enum ServerCommand {
     ///
     /// For a node that no leader can repair. It must be stopped. The copy is a cluster with this node as its only
     /// voter; the data directory is not changed.
-    Salvage(Box<salvage::Salvage>),
+    Salvage(Box<salvage::SalvageArguments>),
     /// Run a local cluster in one process, for development
     Dev(dev::Dev),
     /// Print the reference of etcd's settings, as the manual has it

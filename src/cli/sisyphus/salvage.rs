@@ -17,7 +17,7 @@ use crate::{
 
 /// The arguments of `salvage`.
 #[derive(Debug, Args)]
-pub(super) struct Salvage {
+pub(super) struct SalvageArguments {
     /// Empty or new directory for the copy
     #[arg(long, value_name = "DIR")]
     to: PathBuf,
@@ -25,7 +25,7 @@ pub(super) struct Salvage {
     source: ConfigSource,
 }
 
-impl Salvage {
+impl SalvageArguments {
     /// Writes the copy, and prints what it lacks.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
         let config = self.source.load()?;
