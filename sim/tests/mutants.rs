@@ -25,8 +25,8 @@ mod canary {
     const SEEDS: u64 = 400;
 
     /// The file that the tutorial edits, and the mutant that makes the same edit.
-    const EDITED: &str = "src/raft/leader.rs";
-    const TUTORIAL_MUTANT: &str = "R13";
+    const EDITED: &str = "src/machine/state/session.rs";
+    const TUTORIAL_MUTANT: &str = "K01";
 
     /// The start of the tutorial's script. Instead of a build after each edit, `cargo sim` switches the mutant on or off.
     const TUTORIAL_PRELUDE: &str = r#"
@@ -81,7 +81,7 @@ cargo() {
         LazyLock::force(&RESULTS);
         let clone = tempfile::tempdir().unwrap();
         let clone = clone.path();
-        for dir in ["src/raft", "sim/plans"] {
+        for dir in ["src/machine/state", "sim/plans"] {
             fs::create_dir_all(clone.join(dir)).unwrap();
         }
         fs::copy(root().join(EDITED), clone.join(EDITED)).unwrap();
@@ -100,7 +100,7 @@ cargo() {
         let exits = read(clone.join("exits"));
         let expected = ["run 1", "replay 1", "shrink 0", "report 1", "replay 0"];
         assert_eq!(Vec::from_iter(exits.lines()), expected, "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stdout).contains("oracle LIN"));
+        assert!(String::from_utf8_lossy(&output.stdout).contains("oracle XO"));
         let mutant = read(root().join(format!("sim/mutants/{TUTORIAL_MUTANT}.toml")));
         let mutant: Mutant = toml::from_str(&mutant).unwrap();
         let change = &mutant.replacements[0];
