@@ -33,16 +33,16 @@ pub(super) async fn open(
         let what = "nothing else is left of any log";
         return Err(LogStoreError::Lost { damage, what });
     }
+    // Before the marks: a replay begins at this segment once the older ones are removed.
+    store.append_heads();
     for (shard, tail) in &mut store.shards {
         tail.damaged = true;
         LogRecord::Lost.append(&mut store.wal, *shard);
     }
     logs.values_mut().for_each(|log| log.damaged = true);
     store.damage = Some(damage);
-    // A replay may begin at the heads, so they need a segment without the marks.
-    store.wal.commit().await?;
-    store.wal.rotate().await?;
-    store.begin().await?;
+    store.commit().await?;
+    store.remove_unneeded().await?;
     // Only now that the marks are durable. Otherwise the next start would find the loss again, after its repair.
     store.record_end(std::iter::empty(), true).await?;
     Ok((store, logs))
