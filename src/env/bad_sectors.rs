@@ -13,7 +13,8 @@ const SECTOR_BYTES: u64 = 512;
 /// The content of an unreadable sector. Zeros would look like space that was never written.
 const GARBAGE: u8 = 0xa5;
 
-/// Does the same as [`File::read_at`], but returns garbage for unreadable sectors. Only for data whose reader notices garbage.
+/// Does the same as [`File::read_at`], but returns garbage for unreadable sectors. Only for data whose reader notices garbage,
+/// and for text that may be incomplete.
 pub async fn read_past_bad_sectors(
     file: &dyn File,
     offset: u64,
@@ -22,7 +23,6 @@ pub async fn read_past_bad_sectors(
     match file.read_at(offset, length).await {
         Err(error) if error.is_bad_sector() => {
             rare::probe("an unreadable sector was taken for damage");
-            tracing::error!("{error}; taking the unreadable sectors for damaged data");
             Box::pin(read_by_sector(file, offset, length)).await
         }
         read => read,

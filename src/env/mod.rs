@@ -34,6 +34,7 @@ mod log_output;
 mod machine_probe;
 mod mem_disk;
 mod net;
+mod os_bad_sectors;
 mod os_disk;
 mod os_resources;
 mod overlay;

@@ -15,7 +15,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Instant, SystemTime},
+    time::Instant,
 };
 
 use async_trait::async_trait;
@@ -30,7 +30,7 @@ use tokio::{
 use super::{
     Disk, DiskError, DiskResult, DiskSpace, File,
     disk::{check_dir, check_path},
-    platform,
+    os_bad_sectors, platform,
 };
 
 /// The file in the root whose lock marks the directory as in use. Hidden from `list`.
@@ -46,9 +46,6 @@ const COLD_READS_MAX: usize = 64;
 const COLD_READ_BYTES: usize = 256 << 10;
 
 static COLD_READS: Semaphore = Semaphore::const_new(COLD_READS_MAX);
-
-/// The errors of a read for which the medium may be to blame: that of the device, and that of a file system's own checksum.
-const MEDIUM_ERRORS: [Errno; 2] = [Errno::IO, Errno::BADMSG];
 
 /// The longest duration of a sync that counts as fast, in microseconds. A read that the device must answer
 /// takes about as long.
@@ -256,32 +253,8 @@ impl OsFile {
 }
 
 impl TimedFile {
-    /// Reads up to the end of the file. Errors: `InvalidData` for a bad sector.
+    /// Reads up to the end of the file, into memory that is not cleared first.
     fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
-        let is_of_medium = |error: &io::Error| {
-            Errno::from_io_error(error).is_some_and(|errno| MEDIUM_ERRORS.contains(&errno))
-        };
-        let read = match self.read_once(offset, length) {
-            // An outage of a shared storage gives the same errors, on all nodes at once. They must not discard their data for it.
-            Err(error) if is_of_medium(&error) && self.is_device_working() => {
-                self.read_once(offset, length)
-            }
-            read => return read,
-        };
-        read.map_err(|error| match is_of_medium(&error) {
-            true => io::Error::new(ErrorKind::InvalidData, error),
-            false => error,
-        })
-    }
-
-    /// Returns true if the device stores a change of the file's time of access.
-    fn is_device_working(&self) -> bool {
-        let times = fs::FileTimes::new().set_accessed(SystemTime::now());
-        self.file.set_times(times).is_ok() && self.file.sync_all().is_ok()
-    }
-
-    /// Reads into memory that is not cleared first.
-    fn read_once(&self, offset: u64, length: usize) -> io::Result<Bytes> {
         let mut length = length;
         if length > READ_UNCHECKED_BYTES_MAX {
             let rest = self.file.metadata()?.len().saturating_sub(offset);
@@ -324,14 +297,20 @@ impl File for OsFile {
             match platform::read_cached(&self.file.file, &mut bytes, offset.min(u64::MAX - 1)) {
                 Some(read) if read == length => return Ok(bytes.into()),
                 Some(_) => {}
-                None => return self.named("read", self.file.read(offset, length)),
+                None => {
+                    if let Ok(read) = self.file.read(offset, length) {
+                        return Ok(read);
+                    }
+                }
             }
         }
         let share = length.div_ceil(COLD_READ_BYTES).clamp(1, COLD_READS_MAX);
         let share = COLD_READS.acquire_many(share as u32).await;
-        let file = self.file.clone();
+        let (file, path) = (self.file.clone(), self.path.clone());
+        let read =
+            move || os_bad_sectors::classify(&file.file, &path, || file.read(offset, length));
         // The share lasts until this task has the bytes, or until a read that was cancelled has ended.
-        let read = move || Ok((file.read(offset, length)?, share));
+        let read = move || Ok((read()?, share));
         Ok(blocking("read", &self.path, read).await?.0)
     }
 
