@@ -62,6 +62,14 @@ impl ReadOnlyDisk {
         })
     }
 
+    /// Does the same as [`Self::locked`] for the source of a copy. `None` if the directory `to` lies within it.
+    #[doc(hidden)]
+    pub fn source_of(from: &Path, to: &Path) -> DiskResult<Option<ReadOnlyDisk>> {
+        let from = resolve_path(from)?;
+        let is_apart = !resolve_path(to)?.starts_with(&from);
+        is_apart.then(|| ReadOnlyDisk::locked(&from)).transpose()
+    }
+
     fn names(&self, dir: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(self.root.join(dir))? {

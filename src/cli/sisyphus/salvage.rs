@@ -10,7 +10,7 @@ use clap::Args;
 
 use super::{ProgramError, force_new_cluster::describe_skipped, run::say, serve::ConfigSource};
 use crate::{
-    env::{Clock, Disk, DiskError, DiskResult, OsDisk, ReadOnlyDisk, resolve_path},
+    env::{Clock, Disk, DiskError, DiskResult, OsDisk, ReadOnlyDisk},
     lifecycle::StartError,
     node::{self, ForcedCluster},
 };
@@ -51,24 +51,16 @@ impl SalvageArguments {
 
 /// Opens the original for reading. Errors: its node runs, or the copy would lie within it.
 fn open_source(from: &Path, to: &Path) -> DiskResult<ReadOnlyDisk> {
-    let from = resolve_path(from)?;
-    if resolve_path(to)?.starts_with(&from) {
-        let reason = "it lies within the data directory: choose another --to";
-        let to = to.to_string_lossy();
-        return Err(DiskError::because(
-            "create",
-            &to,
-            ErrorKind::InvalidInput,
-            reason,
-        ));
-    }
-    ReadOnlyDisk::locked(&from).map_err(|error| match error.kind {
+    let source = ReadOnlyDisk::source_of(from, to).map_err(|error| match error.kind {
         ErrorKind::ResourceBusy => DiskError {
             reason: "the node runs: stop it first".to_owned(),
             ..error
         },
         _ => error,
-    })
+    })?;
+    let reason = "it lies within the data directory: choose another --to";
+    let to = to.to_string_lossy();
+    source.ok_or_else(|| DiskError::because("create", &to, ErrorKind::InvalidInput, reason))
 }
 
 fn describe(salvaged: &ForcedCluster, from: &Path, to: &Path) -> String {

@@ -45,15 +45,12 @@ pub fn migrate_with_progress<'a>(
     report: ReportProgress<'a>,
 ) -> Pin<Box<dyn Future<Output = Result<Migrated>> + Send + 'a>> {
     Box::pin(async move {
-        let from = resolve_path(from).map_err(MigrateError::Read)?;
         let to = resolve_path(to).map_err(unwritable)?;
-        if to.starts_with(&from) {
-            return Err(MigrateError::TargetInSource(to));
-        }
-        let source = ReadOnlyDisk::locked(&from).map_err(|error| match error.kind {
+        let source = ReadOnlyDisk::source_of(from, &to).map_err(|error| match error.kind {
             ErrorKind::ResourceBusy => MigrateError::InUse(error.path),
             _ => MigrateError::Read(error),
         })?;
+        let source = source.ok_or_else(|| MigrateError::TargetInSource(to.clone()))?;
         let old = OldDirectory::read(&source).await?;
         // Opening the target creates its lock, which must not appear among foreign files.
         match ReadOnlyDisk::unlocked(&to).list("").await {
