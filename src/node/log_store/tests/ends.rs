@@ -47,6 +47,24 @@ fn a_log_without_its_end_is_incomplete_until_it_is_healed() {
     });
 }
 
+/// Returns a log that needs none of its entries, so that an opening removes all its segments, and that has lost its last record.
+async fn truncated_without_its_end() -> MemDisk {
+    let (disk, _) = recorded().await;
+    let (mut store, _) = open(&disk).await;
+    store.compact(OTHER, base(1, 1)).await.unwrap();
+    store.compact(SHARD, base(1, 20)).await.unwrap();
+    store.commit().await.unwrap();
+    let disk = disk.restart();
+    let (mut store, _) = open(&disk).await;
+    store.append(SHARD, &entries(1, 21..=21));
+    store.commit().await.unwrap();
+    store.record_end(std::iter::empty(), true).await.unwrap();
+    let last = intact_records(&disk, "raft").await.unwrap().pop().unwrap();
+    let disk = disk.restart();
+    remove_from(&disk, &format!("raft/{}", last.segment)).await;
+    disk
+}
+
 /// Removes a segment, and the empty one after it.
 async fn remove_from(disk: &MemDisk, first: &str) {
     for name in disk.list("raft").await.unwrap() {
@@ -61,13 +79,15 @@ async fn remove_from(disk: &MemDisk, first: &str) {
 #[test]
 fn a_crash_at_any_step_of_an_opening_hides_no_lost_end() {
     block_on(async {
-        let (pristine, last) = recorded().await;
-        pristine.truncate_file(&last, 100);
-        for steps in 0..60 {
-            let disk = pristine.restart();
-            disk.stop_after(disk.operations() + steps);
-            drop(try_open(&disk).await);
-            assert!(open(&disk.restart()).await.1[&SHARD].damaged, "{steps}");
+        let (whole, last) = recorded().await;
+        whole.truncate_file(&last, 100);
+        for pristine in [whole, truncated_without_its_end().await] {
+            for steps in 0..60 {
+                let disk = pristine.restart();
+                disk.stop_after(disk.operations() + steps);
+                drop(try_open(&disk).await);
+                assert!(open(&disk.restart()).await.1[&SHARD].damaged, "{steps}");
+            }
         }
     });
 }
