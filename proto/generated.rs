@@ -56,6 +56,16 @@ pub mod peer {
     tonic::include_proto!("sisyphus.peer");
 }
 
+/// The repairs that need an operator.
+#[allow(
+    missing_docs,
+    clippy::all,
+    reason = "generated from proto/repair.proto"
+)]
+pub mod repair {
+    tonic::include_proto!("sisyphus.repair");
+}
+
 /// The administration of shards.
 #[allow(
     missing_docs,

@@ -22,8 +22,8 @@
 //!   member supports the next one.
 //! * *Data directory id*: a random number that distinguishes a data directory from every other one. A member
 //!   that returns with another id has lost its data.
-//! * *Quarantine*: the state of a replica whose state differs from that of the others. It discards its data
-//!   and starts again from a snapshot.
+//! * *Repair*: a replica whose state is damaged, or differs from that of the others, sets it aside and starts again
+//!   from a snapshot. The simulator calls the second case a *quarantine*.
 //! * *Lane*: the priority class of a frame between peers.
 //! * *Plan*: everything that a simulated run does, generated from its seed.
 //! * *Oracle*: the check of one property during or after a simulated run.

@@ -28,11 +28,7 @@ mod simulated {
     const ORDERS: u64 = 30;
 
     /// The oracle that shows why each fault is off by default.
-    const FAILURES: [(&str, &str); 3] = [
-        ("wrong-values", "QUAR"),
-        ("shard-links", "LIVE"),
-        ("lost-shards", "LIVE"),
-    ];
+    const FAILURES: [(&str, &str); 2] = [("shard-links", "LIVE"), ("lost-shards", "LIVE")];
 
     /// Returns a range of seeds that is derived from the commit. A failing test therefore fails for everybody who checks out
     /// the commit, and the next commit tests other seeds. With uncommitted changes the range depends on the time.

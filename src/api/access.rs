@@ -68,6 +68,7 @@ const TABLE: &[(&str, Need)] = &[
     ("Maintenance/MoveLeader", Need::Root),
     ("Shards/List", Need::Login),
     ("Shards/Place", Need::Root),
+    ("Repair/KeepReplica", Need::Root),
     ("Shards/Split", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
     ("Auth/AuthStatus", Need::Login),

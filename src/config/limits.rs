@@ -1,5 +1,7 @@
 //! Configurable sizes and timings, their valid ranges, and a set of small values for tests.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::ConfigError;
@@ -50,7 +52,7 @@ pub struct Limits {
     pub disk_reserve_bytes: u64,
     /// Size in bytes of a snapshot chunk.
     pub snapshot_chunk_bytes: usize,
-    /// Maximum rate, in bytes per second, at which a node sends snapshots to all peers together.
+    /// Maximum rate, in bytes per second, at which a node sends snapshots to all peers together. It verifies its data at the same rate.
     pub snapshot_bytes_per_second: u64,
     /// Maximum bytes of entries in one append message, and in one batch for the state machine.
     pub append_bytes_max: usize,
@@ -288,6 +290,12 @@ const BOUNDS: [Bound; 24] = [
 ];
 
 impl Limits {
+    /// Returns the shortest time after which a follower begins an election.
+    #[doc(hidden)]
+    pub fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.tick_ms) * self.election_ticks
+    }
+
     /// The lease promise in microseconds: for this long after a message from its leader a node votes for
     /// no other candidate. It is shorter than any election timeout, so it never delays an election. Nodes
     /// keep the promise whether or not `lease_reads` is set, so that the option can be changed one node

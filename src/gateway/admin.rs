@@ -97,7 +97,7 @@ impl Gateway {
             return self.members_as_of(LogPosition::default(), context).await;
         }
         // The command may have been lost with its leader. The caller needs the rest of its time to send it again.
-        let patience_us = 2 * u64::from(self.limits.election_ticks) * self.limits.tick_ms * 1_000;
+        let patience_us = 2 * self.election_timeout().as_micros() as u64;
         let mut unfulfilled_since_us = None;
         loop {
             match self.roster(Consistency::Linearizable, context).await {

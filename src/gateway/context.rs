@@ -70,7 +70,7 @@ impl Gateway {
     }
 
     pub(super) fn election_timeout(&self) -> Duration {
-        Duration::from_millis(self.limits.tick_ms) * self.limits.election_ticks
+        self.limits.election_timeout()
     }
 
     pub(super) fn margin(&self) -> Duration {

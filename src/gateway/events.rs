@@ -20,7 +20,7 @@ impl Gateway {
         &self,
         revision: Revision,
     ) -> Result<(u32, Revision, Revision), RequestError> {
-        let reader = self.event_reader(&Caller::Cluster)?;
+        let reader = self.event_reader(&Caller::Cluster)?.stale_from(0);
         let (all, context) = (KeyRange::all(), self.context(self.request_timeout()));
         match (self.await_shards(&reader, &all, &context, Box::pin(reader.hash(revision)))).await? {
             Ok((hash, revision)) => Ok((hash, revision, reader.compacted())),

@@ -173,7 +173,7 @@ impl Gateway {
 
     /// Returns the shortest duration in seconds: one and a half election timeouts, as in etcd.
     fn lease_ttl_min(&self) -> u64 {
-        let election_ms = u64::from(self.limits.election_ticks) * self.limits.tick_ms;
+        let election_ms = self.election_timeout().as_millis() as u64;
         (election_ms * 3 / 2).div_ceil(1_000).max(1)
     }
 

@@ -11,7 +11,7 @@ use crate::{
         Access, Caller, Expiry, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand,
         ShardPhase, ShardSet, owner_of, since,
     },
-    node::{RequestError, WriteResult},
+    node::{DISPUTED, RequestError, WriteResult},
     types::{Revision, ShardId},
 };
 
@@ -86,7 +86,8 @@ impl Gateway {
         Ok(())
     }
 
-    /// Completes a read of these keys, which may wait for data shards. Errors: one of them is not up to date by the deadline.
+    /// Completes a read of these keys, which may wait for data shards. Errors: one of them is not up to date by the deadline,
+    /// or is disputed.
     pub(super) async fn await_shards<T>(
         &self,
         reader: &Reader,
@@ -94,6 +95,15 @@ impl Gateway {
         context: &RequestContext,
         mut read: impl Future<Output = T> + Unpin,
     ) -> Result<T, RequestError> {
+        let needed = || ShardSet::of_keys(keys, reader.data_shards().unwrap_or(1));
+        while let Some(shard) = self.host.disputed_shard(needed)
+            && !reader.is_stale()
+        {
+            if !Box::pin(self.pause(context)).await {
+                let reason = format!("shard {}: {DISPUTED}", shard.0);
+                return Err(RequestError::Unavailable(reason));
+            }
+        }
         if reader.phase() == ShardPhase::Whole {
             return Ok(read.await);
         }

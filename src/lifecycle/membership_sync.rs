@@ -240,7 +240,7 @@ impl MembershipSync {
     /// Requests the change of this node's entry, once.
     async fn publish(&self, own: &Member, source: PeerUrlSource) -> Result<(), RequestError> {
         let (gateway, limits) = (&self.gateway, &self.config.limits);
-        let election = Duration::from_millis(limits.tick_ms) * limits.election_ticks;
+        let election = limits.election_timeout();
         let context = gateway.context((election * PUBLISH_ELECTIONS).max(PUBLISH_TIMEOUT_MIN));
         let context = context.for_caller(machine::Caller::Cluster);
         let entry = match source {

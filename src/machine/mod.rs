@@ -81,7 +81,10 @@ pub use command::{
     members_of_command, stores_values, version_of_command,
 };
 #[doc(hidden)]
-pub use command::{CommandTag, carry_over, is_carried_over, revisions_of_command, tag_of_command};
+pub use command::{
+    CommandTag, carry_over, is_carried_over, is_corruption_alarm, revisions_of_command,
+    tag_of_command,
+};
 pub use error::{MachineError, QueryError};
 pub use kv::scan_turns::ScanTurn;
 pub use kv::selection::{Selection, Selector, SortBy};
@@ -103,6 +106,8 @@ pub use sharding::{
 };
 pub use snapshot::audit::{SnapshotAudit, SnapshotSummary};
 pub use snapshot::chunk::ChunkReader;
+#[doc(hidden)]
+pub use snapshot::digest::DigestScan;
 #[doc(hidden)]
 pub use snapshot::history::{HistoryItem, PutDetails, StoredHistory};
 pub use snapshot::import::StateImport;

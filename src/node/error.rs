@@ -80,10 +80,10 @@ pub enum StartError {
         /// The last entry in the state machine.
         applied: LogPosition,
     },
-    /// The node's state was corrupt again after it had been rebuilt.
+    /// A replica of the node has needed too many repairs.
     #[error(
-        "{0}; the rebuilt state is corrupt as well, so memory or disk of this machine are suspect: keep \
-         the data directory for analysis, and replace the node"
+        "{0}; this would be the third repair of the shard within a day, so memory or disk of this machine are suspect: keep \
+         the data directory for analysis, and replace the node; to allow another repair, remove the files `damaged/repair-*`"
     )]
     Fenced(String),
     /// A new cluster cannot be created from a corrupt state.

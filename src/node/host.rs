@@ -14,7 +14,7 @@ use crate::{
     config::{HistoryLimit, Limits},
     env::{
         Clock, Disk, LogLimit, Transport,
-        task::{Notify, Semaphore, Tasks, oneshot, watch},
+        task::{Semaphore, Tasks, oneshot, watch},
     },
     machine::{self, Caller, ClusterSettings, MachineError},
     node::{
@@ -23,6 +23,7 @@ use crate::{
         claims::ClaimBoard,
         data_dir::removal,
         remote::{QueryQueue, RemoteWrites},
+        repair::findings::Findings,
         replica::{applied_log::AppliedEntries, inputs::LocalRequest, open::ReplicaTasks},
         resources::NodeResources,
         shard::{SYSTEM, Shard, data_shards, owner_of_file},
@@ -85,8 +86,7 @@ pub(super) struct NodeShared {
     pub(super) clock: Clock,
     pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) failure: Failure,
-    /// Notified while replicas differ and no majority agrees.
-    pub(super) disagreement: Arc<Notify>,
+    pub(super) findings: Arc<Findings>,
     /// The limit on log messages about invalid frames.
     pub(super) warnings: LogLimit,
     pub(super) space: watch::Receiver<SpaceStatus>,
@@ -391,7 +391,11 @@ impl Node {
         self.inner.failure.clone()
     }
 
-    async fn request(&self, shard: ShardId, request: LocalRequest) -> Result<(), RequestError> {
+    pub(super) async fn request(
+        &self,
+        shard: ShardId,
+        request: LocalRequest,
+    ) -> Result<(), RequestError> {
         self.send(&*self.shard(shard)?, request).await
     }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     env::Inbound,
     machine::{CallBody, ShardCall},
-    node::Node,
+    node::{Node, replica::inbox::PeerMessage},
     rpc::{self, ConvertError, PeerBody},
     types::NodeId,
 };
@@ -38,13 +38,20 @@ impl Node {
             let (address, claim) = rpc::decode_claim(frame)?;
             return check(address).map(|()| self.take_claim(from, claim));
         }
-        let envelope = rpc::decode(frame)?;
+        let envelope = rpc::decode(frame.clone())?;
         check((envelope.cluster, envelope.from, envelope.to))?;
         match (envelope.body, self.replica(envelope.shard)) {
             (PeerBody::ForwardReply(reply), _) if inner.remote_writes.owns(&reply) => {
                 inner.remote_writes.replied(reply);
             }
-            (body, Some(shard)) => shard.peers.put(from, body, frame_bytes),
+            (body, Some(shard)) => {
+                let report = match body {
+                    PeerBody::StateHash(_) => rpc::decode_report(frame)?,
+                    _ => None,
+                };
+                let message = PeerMessage { from, body, report };
+                shard.peers.put(message, frame_bytes);
+            }
             (_, None) => {}
         }
         Ok(())

@@ -7,12 +7,14 @@ use std::{
 
 use crate::{
     cluster::ClusterOrigin,
-    env::{Disk, DiskResult},
-    machine::{CommandTag, MachineResources, ShardPhase},
+    env::{Disk, DiskResult, task::oneshot},
+    machine::{CommandTag, MachineResources, ShardPhase, ShardSet},
     node::{
-        Node,
-        data_dir::{quarantine, removal},
-        replica::log_truncation,
+        Node, RequestError,
+        data_dir::removal,
+        data_replicas::stopping,
+        repair::marks,
+        replica::{inputs::LocalRequest, log_truncation},
         shard::SYSTEM,
     },
     types::ShardId,
@@ -57,8 +59,7 @@ impl Node {
 
     /// Returns the shortest time after which a follower begins an election.
     pub fn election_timeout(&self) -> Duration {
-        let limits = &self.inner.config.limits;
-        Duration::from_millis(limits.tick_ms) * limits.election_ticks
+        self.inner.config.limits.election_timeout()
     }
 
     /// Returns the time for which this node has known no leader; `None` if it knows one. Of a shard on other nodes it knows only
@@ -99,16 +100,34 @@ impl Node {
     /// Waits until a comparison shows that replicas differ, and that no majority agrees, or that a shard has lost
     /// revisions. One waiter at a time.
     pub async fn replicas_disagree(&self) {
-        self.inner.disagreement.notified().await;
+        self.inner.findings.disagreement.notified().await;
+    }
+
+    /// Returns a shard whose replica on this node is disputed: the system group, or one of the data shards that are `needed`.
+    pub fn disputed_shard(&self, needed: impl FnOnce() -> ShardSet) -> Option<ShardId> {
+        self.inner.findings.disputed_among(needed)
+    }
+
+    /// Returns true while the state of the system group has come in a snapshot, and is about to be compared with the others.
+    pub fn is_verifying(&self) -> bool {
+        self.inner.findings.is_verifying.load(Ordering::Relaxed)
+    }
+
+    /// Ends the dispute about a shard: the replicas that differ from this node's are replaced.
+    pub async fn keep_replica(&self, shard: ShardId) -> Result<(), RequestError> {
+        let (waiter, kept) = oneshot::channel();
+        self.request(shard, LocalRequest::Keep { waiter }).await?;
+        let kept = kept.await.map_err(|_| stopping())?;
+        kept.map_err(RequestError::Invalid)
     }
 
     /// Returns true if this node has set a wrong state aside, and has not raised an alarm for it.
     pub async fn has_unreported_quarantine(&self) -> DiskResult<bool> {
-        quarantine::is_unreported(&self.inner.disk).await
+        marks::is_unreported(&self.inner.disk).await
     }
 
     /// Records that the alarm was raised, so that it does not return after an operator has ended it.
     pub async fn quarantine_reported(&self) -> DiskResult<()> {
-        quarantine::mark_reported(&self.inner.disk).await
+        marks::reported(&self.inner.disk).await
     }
 }

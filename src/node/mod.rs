@@ -29,8 +29,9 @@
 //! | `shard`, `data_replicas`, `resources` | the handle of a replica; its start and removal; the resources of all replicas |
 //! | `replica` | the replica loop, the applier, and the state of requests in progress |
 //! | `log_store` | the Raft logs of all shards, and the log writer |
-//! | `snapshot` | sending and receiving snapshots |
-//! | `data_dir` | the owner of the data directory, quarantine, and forcing a new cluster |
+//! | `snapshot`, `pace` | sending and receiving snapshots; the pace of such work |
+//! | `repair` | the comparison of replicas, and the repair of one that is damaged or wrong |
+//! | `data_dir` | the owner of the data directory, and forcing a new cluster |
 //! | `disk_space` | the free space on the disk, and its reserve |
 //!
 //! # The node and its groups
@@ -40,8 +41,8 @@
 //!
 //! | owner | duties |
 //! |---|---|
-//! | the node | the log on disk, the free space, its failure and quarantine, one budget of memory and background work |
-//! | each replica | Raft, forwarding, reads, snapshots, log truncation, the consistency check, its damaged tables |
+//! | the node | the log on disk, the free space, its failure, one budget of memory and background work |
+//! | each replica | Raft, forwarding, reads, snapshots, log truncation, its comparison and its repair |
 //! | the system group | members, leases, the cluster version, compactions, transactions over several slots, the placement (`replica/system`), and the reports of free space |
 //! | a data shard | revisions for its requests, its directives, its members and its preferred leader (`replica/data_shard`) |
 //!
@@ -57,8 +58,8 @@
 //!   duplicated and leaders restart (`replica/forwards`). If that leader is deposed, the sender's own log tells the outcome.
 //! * A snapshot replaces the state machine in one atomic step, and the log is truncated after that. In the opposite order a
 //!   crash could leave a log that begins after the state.
-//! * Replicas that have applied the same entries have the same state. One that differs stops (`replica/consistency_check`),
-//!   and is rebuilt from the others (`data_dir/quarantine`).
+//! * Replicas that have applied the same entries have the same state. One that differs stops, and is rebuilt from the
+//!   others (`repair`).
 //! * After a failed write to the log nothing is acknowledged any more: the node fails permanently. If the disk was only
 //!   full, the log is opened again when there is space (`log_store/reopen`).
 //!
@@ -78,7 +79,7 @@
 //!
 //! # Left out
 //!
-//! * The repair of one replica while the others run. A node with damaged tables starts again, because only a start reads the log.
+//! * The repair of one replica while the others run. Its node starts again, because only a start reads the log.
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
 
@@ -95,8 +96,10 @@ mod inbound;
 mod internals;
 mod log_store;
 mod observe;
+mod pace;
 mod placed_replicas;
 mod remote;
+mod repair;
 mod replica;
 mod resources;
 mod result;
@@ -147,6 +150,8 @@ pub use failure::Failure;
 pub use host::{Environment, Node, NodeConfig};
 pub use log_store::{LogStore, LogStoreError};
 pub use observe::{Event, Observer};
+#[doc(hidden)]
+pub use repair::findings::DISPUTED;
 pub use replica::applied_log::AppliedEntries;
 #[doc(hidden)]
 pub use replica::open::ROLL_CALL_MS;

@@ -3,16 +3,15 @@
 use std::sync::{Arc, OnceLock, Weak, atomic::AtomicU64};
 
 use crate::{
-    env::{
-        RateLimiter,
-        task::{Notify, WeakSender, watch},
-    },
+    env::task::{WeakSender, watch},
     machine::{Courier, MachineResources},
     node::{
         Environment, Failure, Node, NodeConfig, SpaceStatus,
         host::NodeShared,
         log_store::writer::WriterJob,
+        pace::Pace,
         remote::CallSender,
+        repair::findings::Findings,
         replica::{
             data_shard::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers,
             space::SpaceReports,
@@ -25,8 +24,7 @@ pub(super) struct NodeResources {
     pub config: NodeConfig,
     pub environment: Environment,
     pub failure: Failure,
-    /// Notified while replicas differ and no majority agrees.
-    pub disagreement: Arc<Notify>,
+    pub findings: Arc<Findings>,
     /// The input of the log writer, which ends with the last replica.
     pub writer: WeakSender<WriterJob>,
     /// The space on this node's disk.
@@ -41,8 +39,10 @@ pub(super) struct NodeResources {
     pub answers: SentAnswers,
     /// The sender of queries about shards, and of their answers.
     pub courier: Arc<dyn Courier>,
-    /// The rate of all snapshots that are sent.
-    pub snapshot_rate: Arc<RateLimiter>,
+    /// The pace of all snapshots that are sent.
+    pub snapshot_pace: Pace,
+    /// The pace of all verifications.
+    pub verification_pace: Pace,
     /// The number of replicas of data shards that this process has started.
     pub starts: AtomicU64,
     /// The replica of the system group, once it is assembled.
@@ -78,7 +78,8 @@ impl NodeResources {
     ) -> Self {
         let bytes_per_second = config.limits.snapshot_bytes_per_second;
         NodeResources {
-            snapshot_rate: RateLimiter::new(environment.clock.clone(), bytes_per_second).into(),
+            snapshot_pace: Pace::new(&environment.clock, bytes_per_second),
+            verification_pace: Pace::new(&environment.clock, bytes_per_second),
             courier: Arc::new(CallSender {
                 cluster: config.cluster,
                 node: config.node,
@@ -87,7 +88,7 @@ impl NodeResources {
             config,
             environment,
             failure: Failure::default(),
-            disagreement: Arc::default(),
+            findings: Arc::default(),
             writer,
             space,
             space_reports: SpaceReports::default(),

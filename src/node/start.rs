@@ -37,7 +37,8 @@ impl Node {
             if let Some(space) = environment.disk.space().await {
                 config.limits = config.limits.for_disk(space.total_bytes);
             }
-            let (mut store, mut logs) = data_dir::open(&config, &environment.disk).await?;
+            let opened = data_dir::open(&config, &environment.disk, environment.clock.wall_ms());
+            let (mut store, mut logs) = opened.await?;
             let (log, jobs) = channel(QUEUE_JOBS);
             let (disk, clock) = (environment.disk.clone(), environment.clock.clone());
             let space = SpaceMonitor::new(disk, clock, config.limits.disk_reserve_bytes).await;
@@ -81,7 +82,7 @@ fn start_tasks(
         clock: environment.clock.clone(),
         warnings: LogLimit::new(environment.clock.clone()),
         failure: node.failure.clone(),
-        disagreement: node.disagreement.clone(),
+        findings: node.findings.clone(),
         space: node.space.clone(),
         system: shards.remove(&SYSTEM).expect("every node has this replica"),
         data: RwLock::new(shards),

@@ -69,7 +69,6 @@ impl Leader {
         shared: &mut SharedState,
         payload: Payload,
     ) -> Result<LogPosition, ProposeError> {
-        assert!(!payload.data().is_empty(), "a command must not be empty");
         if self.is_transferring_leadership() {
             return Err(ProposeError::NotLeader { leader: None });
         }

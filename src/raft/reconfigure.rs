@@ -122,7 +122,9 @@ impl Leader {
     fn caught_up(&mut self, shared: &SharedState) -> Option<NodeId> {
         let membership = shared.membership();
         let hopeful = |id: &NodeId| {
-            !membership.promotion(*id).is_empty() && !shared.held_learners.contains(id)
+            let is_held =
+                shared.held_learners.contains(id) || shared.unverified_learners.contains(id);
+            !membership.promotion(*id).is_empty() && !is_held
         };
         self.rounds.retain(|id, _| hopeful(id));
         let last = shared.log.last().index;

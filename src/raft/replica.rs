@@ -121,11 +121,20 @@ impl Raft {
     /// It is committed if `Ready::apply` returns it at this very position. If an entry of another term appears
     /// at that index, the command will never be applied.
     pub fn propose(&mut self, log_time_ms: u64, data: Bytes) -> Result<LogPosition, ProposeError> {
+        assert!(!data.is_empty(), "a command must not be empty");
+        self.append(Payload::Command { log_time_ms, data })
+    }
+
+    /// Does the same for a no-op.
+    #[doc(hidden)]
+    pub fn propose_noop(&mut self) -> Result<LogPosition, ProposeError> {
+        self.append(Payload::Noop)
+    }
+
+    fn append(&mut self, payload: Payload) -> Result<LogPosition, ProposeError> {
         let leader = self.leader();
         match &mut self.role {
-            Role::Leader(role) => {
-                role.propose(&mut self.shared, Payload::Command { log_time_ms, data })
-            }
+            Role::Leader(role) => role.propose(&mut self.shared, payload),
             _ => Err(ProposeError::NotLeader { leader }),
         }
     }
@@ -159,6 +168,15 @@ impl Raft {
     #[doc(hidden)]
     pub fn hold_learners(&mut self, learners: impl IntoIterator<Item = NodeId>) {
         self.shared.held_learners = learners.into_iter().collect();
+    }
+
+    /// Does the same for one member, for as long as its state `is_verifying`.
+    #[doc(hidden)]
+    pub fn hold_unverified(&mut self, member: NodeId, is_verifying: bool) {
+        let mut held = std::mem::take(&mut self.shared.unverified_learners);
+        held.retain(|id| *id != member && self.membership().learners.contains_key(id));
+        held.extend(is_verifying.then_some(member));
+        self.shared.unverified_learners = held;
     }
 
     /// Begins a leadership transfer (thesis §3.10) to this voter, or to the most suitable one, and returns

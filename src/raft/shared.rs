@@ -59,6 +59,8 @@ pub(super) struct SharedState {
     pub is_needed: bool,
     /// The learners that are not promoted yet, although they may have caught up.
     pub held_learners: BTreeSet<NodeId>,
+    /// The learners that are not promoted before their state is verified.
+    pub unverified_learners: BTreeSet<NodeId>,
     /// The output for the next `ready`.
     pub out: Ready,
 }
@@ -101,6 +103,7 @@ impl SharedState {
             timeout: 0,
             is_needed: false,
             held_learners: BTreeSet::new(),
+            unverified_learners: BTreeSet::new(),
             out: Ready::default(),
             config,
             rng,

@@ -16,6 +16,7 @@ use super::{
     json,
     messages::MessageRules,
     ports::Ports,
+    repair::RepairService,
     shards::ShardsService,
 };
 use crate::{
@@ -33,6 +34,7 @@ use crate::{
             lease_server::LeaseServer, maintenance_server::MaintenanceServer,
             watch_server::WatchServer,
         },
+        repair::repair_server::RepairServer,
         shards::shards_server::ShardsServer,
         v3electionpb::election_server::ElectionServer,
         v3lockpb::lock_server::LockServer,
@@ -104,6 +106,10 @@ impl Ports<'_> {
         .add_service(KvServer::new(kv.clone()))
         .add_service(MaintenanceServer::new(self.maintenance(frontend.clone())))
         .add_service(ShardsServer::new(ShardsService {
+            frontend: frontend.clone(),
+            gateway: self.gateway.clone(),
+        }))
+        .add_service(RepairServer::new(RepairService {
             frontend: frontend.clone(),
             gateway: self.gateway.clone(),
         }))

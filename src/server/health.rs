@@ -61,6 +61,7 @@ async fn update(
 fn is_serving(gateway: &Gateway) -> bool {
     let status = gateway.status();
     status.failure.is_none()
+        && !gateway.is_verifying()
         && status
             .shards
             .iter()

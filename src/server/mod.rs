@@ -10,7 +10,7 @@
 //! | `certificates`, `data_directory`, `pod_account` | the files of the machine that a node reads |
 //! | `connections` | limits, timeouts and encryption of connections |
 //! | `messages` | the checks of a message before it is decoded: size, caller, fields, memory |
-//! | `dispatch`, `unary`, `health`, `shards` | dispatch of gRPC calls to their service; gRPC's health service; the administration of shards |
+//! | `dispatch`, `unary`, `health`, `shards`, `repair` | dispatch of gRPC calls to their service; gRPC's health service; the administration of shards and of their repairs |
 //! | `list_message`, `pieces` | large responses, encoded as fast as their client reads |
 //! | [`http`] | HTTP API, probes |
 //! | `json` | etcd's protocol as JSON over HTTP |
@@ -36,6 +36,7 @@ pub mod options;
 mod pieces;
 mod pod_account;
 mod ports;
+mod repair;
 mod server;
 mod shards;
 mod unary;

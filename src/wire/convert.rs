@@ -62,6 +62,11 @@ type Result<T> = std::result::Result<T, ConvertError>;
 
 /// Encodes an envelope as a frame. Panics if a Raft message names other nodes than its envelope.
 pub fn encode(envelope: &Envelope) -> Bytes {
+    encode_with(envelope, &())
+}
+
+/// Does the same, with the fields of another message after those of the envelope.
+pub(super) fn encode_with(envelope: &Envelope, more: &impl prost::Message) -> Bytes {
     let message = peer::Envelope {
         cluster: envelope.cluster,
         shard: envelope.shard.0,
@@ -69,8 +74,10 @@ pub fn encode(envelope: &Envelope) -> Bytes {
         to: envelope.to.0,
         body: Some(body_out(envelope)),
     };
-    let mut frame = BytesMut::with_capacity(message.encoded_len() + CHECKSUM_BYTES);
+    let bytes = message.encoded_len() + more.encoded_len();
+    let mut frame = BytesMut::with_capacity(bytes + CHECKSUM_BYTES);
     message.encode_raw(&mut frame);
+    more.encode_raw(&mut frame);
     let checksum = codec::checksum(&frame);
     frame.put_u32_le(checksum);
     frame.freeze()

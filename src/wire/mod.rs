@@ -9,6 +9,7 @@ mod claim;
 mod convert;
 mod envelope;
 mod forward;
+mod report;
 mod transfer;
 
 // The names by which the files of this crate import other layers.
@@ -27,4 +28,6 @@ pub use claim::{SlotClaim, decode_claim, encode_claim, is_claim};
 pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};
 pub use envelope::{Envelope, PeerBody, StateHash};
 pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};
+#[doc(hidden)]
+pub use report::{StateReport, Trust, decode_report, encode_report};
 pub use transfer::{SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord};

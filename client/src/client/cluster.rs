@@ -10,6 +10,7 @@ use crate::{
         MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest, cluster_client::ClusterClient,
         maintenance_client::MaintenanceClient,
     },
+    rpc::proto::repair::{KeepReplicaRequest, repair_client::RepairClient},
     rpc::proto::shards::{
         ListRequest, PlaceRequest, ShardMap, SplitRequest, place_request,
         shards_client::ShardsClient,
@@ -112,6 +113,18 @@ impl Client {
         };
         // It may be repeated like a read.
         self.read(send).await
+    }
+
+    /// Ends the dispute about a shard: the replicas that differ from that of `member` are replaced. That member must be among the
+    /// endpoints.
+    pub async fn keep_replica(&mut self, shard: u32, member: NodeId) -> Result<(), ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let member_id = member.0;
+            let request = metadata.request(KeepReplicaRequest { shard, member_id });
+            async move { RepairClient::new(channel).keep_replica(request).await }
+        };
+        // It may be repeated like a read.
+        self.read(send).await.map(drop)
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter if it is `None`. Waits until the new leader

@@ -34,8 +34,6 @@ pub(super) struct DisasterChecks {
     backups: BackupPromises,
     pruning: Pruning,
     quarantine: QuarantineRules,
-    /// True once the state of a replica was falsified.
-    has_diverged: bool,
 }
 
 impl DisasterChecks {
@@ -46,7 +44,6 @@ impl DisasterChecks {
             backups: BackupPromises::new(plan),
             pruning: Pruning::new(plan),
             quarantine: QuarantineRules::default(),
-            has_diverged: false,
         }
     }
 }
@@ -61,13 +58,6 @@ impl OracleSet {
         event: &Event<'_>,
     ) -> OracleResult {
         self.disasters.times.event(now_us, event);
-        if let Event::Restored { applied, .. } = event
-            && applied.index == 0
-            && self.disasters.has_diverged
-        {
-            // A quarantine discards the log with the state. Term and vote still bind the node.
-            self.drive_damaged(node);
-        }
         counted(self.disasters.quarantine.event(node, shard, event))
     }
 }
@@ -132,7 +122,6 @@ impl DisasterOracles for OracleSet {
     }
 
     fn diverged(&mut self) {
-        self.disasters.has_diverged = true;
         self.state_machine_safety.ignore_hashes();
     }
 

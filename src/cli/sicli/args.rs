@@ -233,6 +233,8 @@ pub(super) enum ClusterCommand {
     Replace(ReplaceArgs),
     /// Transfer leadership and wait until the new leader is elected
     TransferLeader(TransferArgs),
+    /// Choose the right replica of a shard whose replicas differ without a majority; those that differ from it are replaced
+    KeepReplica(KeepArgs),
 }
 
 #[derive(Debug, ClapArgs)]
@@ -268,6 +270,15 @@ pub(super) struct ReplaceArgs {
 pub(super) struct TransferArgs {
     /// Name or id of the new leader; the most up-to-date voter if omitted
     pub to: Option<String>,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(super) struct KeepArgs {
+    /// Name or id of the member whose data is right; it must be among the endpoints
+    pub member: String,
+    /// Number of the shard
+    #[arg(long, default_value_t = 0)]
+    pub shard: u32,
 }
 
 #[derive(Debug, Subcommand)]

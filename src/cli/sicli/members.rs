@@ -1,10 +1,10 @@
-//! `sicli cluster members`, `add`, `remove`, `promote`, `replace` and `transfer-leader`.
+//! `sicli cluster members`, `add`, `remove`, `promote`, `replace`, `transfer-leader` and `keep-replica`.
 
 use serde_json::{Value, json};
 
 use super::{
     CommandError, CommandResult, NO,
-    args::{AddArgs, ClusterCommand, ReplaceArgs},
+    args::{AddArgs, ClusterCommand, KeepArgs, ReplaceArgs},
     cluster::format_id,
     output::{Output, table},
 };
@@ -45,6 +45,17 @@ pub(super) async fn run(
             show(&text, Some(&member), &all.map_err(change_error)?, output)
         }
         ClusterCommand::TransferLeader(args) => transfer(client, args.to, output).await,
+        ClusterCommand::KeepReplica(KeepArgs { member, shard }) => {
+            let member = find(&mut client, &member).await?;
+            let kept = client.keep_replica(shard, NodeId(member.id)).await;
+            kept.map_err(change_error)?;
+            let text = format!(
+                "keeping the replica of shard {shard} on {}; those that differ are being replaced",
+                describe(&member)
+            );
+            output.answer(&text, &json!({ "shard": shard, "kept": member.id }))?;
+            Ok(0)
+        }
     }
 }
 

@@ -102,6 +102,11 @@ pub fn is_compaction(data: &[u8]) -> bool {
     data.first() == Some(&COMPACT)
 }
 
+/// Returns true if an encoded command raises or ends the alarm `CORRUPT`.
+pub fn is_corruption_alarm(data: &[u8]) -> bool {
+    data.first() == Some(&CORRUPTION_ALARM)
+}
+
 /// Returns true if an encoded command would add a directive for data shards, and can wait. The end of a lease cannot.
 pub fn adds_directive(data: &[u8]) -> bool {
     matches!(

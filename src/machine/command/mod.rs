@@ -61,8 +61,9 @@ mod types;
 
 pub use decode::{TXN_DEPTH_MAX, list};
 pub use kind::{
-    adds_directive, carried_command, carry_over, is_carried_over, is_compaction, is_txn,
-    members_of_command, revisions_of_command, stores_values, tag_of_command, version_of_command,
+    adds_directive, carried_command, carry_over, is_carried_over, is_compaction,
+    is_corruption_alarm, is_txn, members_of_command, revisions_of_command, stores_values,
+    tag_of_command, version_of_command,
 };
 pub use outcome::{decode_outcome, encode_outcome};
 pub(crate) use outcome::{kv, put_kv};

@@ -162,6 +162,12 @@ impl Reader {
         Reader { floor, ..self }
     }
 
+    /// Returns true if the reader may show an older state than the latest.
+    #[doc(hidden)]
+    pub fn is_stale(&self) -> bool {
+        self.floor.is_some()
+    }
+
     /// Returns the cluster version.
     pub fn cluster_version(&self) -> u32 {
         self.view.borrow().version

@@ -10,7 +10,7 @@
 //! have arrived (`install`).
 //!
 //! `audit` verifies a backup, and `restore` begins a cluster with one. `import` and `history` exchange the history with a store of
-//! another kind.
+//! another kind. `digest` hashes the same state, for the comparison of replicas.
 //!
 //! # Invariants
 //!
@@ -18,6 +18,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod chunk;
+pub(crate) mod digest;
 pub(crate) mod history;
 pub(crate) mod import;
 pub(crate) mod install;

@@ -167,7 +167,7 @@ pub(crate) fn carried_hash(at: LogPosition) -> u64 {
 
 /// One step of the chain: for each word a bijection of the hash, for each hash one of the words, so
 /// that no difference is ever lost in a step.
-fn mix(hash: u64, word: u64) -> u64 {
+pub(crate) fn mix(hash: u64, word: u64) -> u64 {
     let product = (hash ^ word)
         .wrapping_add(0x9e37_79b9_7f4a_7c15)
         .wrapping_mul(0xd6e8_feb8_6659_fd93);
@@ -175,7 +175,7 @@ fn mix(hash: u64, word: u64) -> u64 {
 }
 
 /// The length first, so that where one piece ends and the next begins is part of the hash.
-fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
+pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
     let hash = mix(hash, bytes.len() as u64);
     let mut words = bytes.chunks_exact(8);
     let hash = words.by_ref().fold(hash, |hash, word| {

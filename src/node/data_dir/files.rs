@@ -7,19 +7,39 @@ use crate::env::{Disk, DiskError, DiskResult, read_past_bad_sectors};
 /// Maximum length of a reason in bytes.
 const REASON_BYTES_MAX: usize = 1 << 10;
 
-/// Creates a file that contains `reason`, durably. An existing one is kept.
-pub(super) async fn create_mark(disk: &Arc<dyn Disk>, name: &str, reason: &str) -> DiskResult<()> {
-    let file = match disk.create(name).await {
-        Err(error) if error.kind == ErrorKind::AlreadyExists => return disk.sync_dir("").await,
-        created => created?,
-    };
-    file.append(reason.as_bytes()).await?;
-    file.sync().await?;
-    disk.sync_dir("").await
+/// Creates a file that contains `reason`, and its directory, durably. An existing one is kept.
+pub(crate) async fn create_mark(disk: &Arc<dyn Disk>, path: &str, reason: &str) -> DiskResult<()> {
+    let dir = parent(path);
+    if !dir.is_empty() {
+        disk.create_dir(dir).await?;
+        disk.sync_dir("").await?;
+    }
+    match disk.create(path).await {
+        Err(error) if error.kind == ErrorKind::AlreadyExists => {}
+        created => {
+            let file = created?;
+            file.append(reason.as_bytes()).await?;
+            file.sync().await?;
+        }
+    }
+    disk.sync_dir(dir).await
+}
+
+/// Removes a mark, if it exists, durably.
+pub(crate) async fn remove_mark(disk: &Arc<dyn Disk>, path: &str) -> DiskResult<()> {
+    match disk.remove(path).await {
+        Err(error) if is_absent(&error) => Ok(()),
+        Err(error) => Err(error),
+        Ok(()) => disk.sync_dir(parent(path)).await,
+    }
+}
+
+fn parent(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(dir, _)| dir)
 }
 
 /// Returns the reason in a file, or `None` if it does not exist.
-pub(super) async fn read_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<Option<String>> {
+pub(crate) async fn read_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<Option<String>> {
     let file = match disk.open(name).await {
         Err(error) if is_absent(&error) => return Ok(None),
         opened => opened?,
@@ -29,7 +49,7 @@ pub(super) async fn read_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<Op
 }
 
 /// Returns the names of the files in a directory, which may not exist.
-pub(super) async fn files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<Vec<String>> {
+pub(crate) async fn files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<Vec<String>> {
     match disk.list(dir).await {
         Err(error) if is_absent(&error) => Ok(Vec::new()),
         Err(error) => Err(error),
@@ -41,15 +61,28 @@ pub(super) async fn files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<Vec<Str
 }
 
 /// Creates a hard link, unless it exists.
-pub(super) async fn link(disk: &Arc<dyn Disk>, from: &str, to: &str) -> DiskResult<()> {
+pub(crate) async fn link(disk: &Arc<dyn Disk>, from: &str, to: &str) -> DiskResult<()> {
     match disk.link(from, to).await {
         Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
         linked => linked,
     }
 }
 
+/// Links the files of `dir` to a directory of the same name in `keeper`, durably. Files that are there already stay.
+pub(crate) async fn link_all(disk: &Arc<dyn Disk>, dir: &str, keeper: &str) -> DiskResult<()> {
+    let kept = format!("{keeper}/{dir}");
+    disk.create_dir(&kept).await?;
+    for name in files(disk, dir).await? {
+        link(disk, &format!("{dir}/{name}"), &format!("{kept}/{name}")).await?;
+    }
+    for dir in [&kept, keeper, ""] {
+        disk.sync_dir(dir).await?;
+    }
+    Ok(())
+}
+
 /// Removes all files in a directory, durably.
-pub(super) async fn remove_files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<()> {
+pub(crate) async fn remove_files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<()> {
     let names = files(disk, dir).await?;
     if names.is_empty() {
         return Ok(());
@@ -60,6 +93,6 @@ pub(super) async fn remove_files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<
     disk.sync_dir(dir).await
 }
 
-pub(super) fn is_absent(error: &DiskError) -> bool {
+pub(crate) fn is_absent(error: &DiskError) -> bool {
     error.kind == ErrorKind::NotFound
 }

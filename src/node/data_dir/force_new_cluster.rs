@@ -28,10 +28,10 @@ use crate::{
     node::{
         LogStore, StartError,
         data_dir::{
-            LOG_DIR, damaged_log, identity::write_identity, look, quarantine, removal, replacement,
-            shard_dir,
+            LOG_DIR, files::remove_mark, identity::write_identity, look, removal, shard_dir,
         },
         log_store::remnant::Continuation,
+        repair::{damaged_log, marks},
         replica::{membership::last_members, recovery::reconcile},
         shard::SYSTEM,
     },
@@ -86,7 +86,7 @@ pub struct ForcedCluster {
 /// Makes the node that owns the data directory the only voter of its shards. Unless `confirmed`, only returns
 /// the effect and writes nothing: necessary repairs are made in memory. The node must not be running.
 ///
-/// Errors: the node does not vote, has lost log entries, was removed, is quarantined, or has data shards.
+/// Errors: the node does not vote, has lost log entries, was removed, awaits a repair, or has data shards.
 pub async fn force_new_cluster(
     disk: Arc<dyn Disk>,
     limits: &Limits,
@@ -118,7 +118,7 @@ pub async fn force_with(
 }
 
 /// Makes the owner of the data directory the only voter, durably.
-async fn force(
+pub(super) async fn force(
     disk: Arc<dyn Disk>,
     limits: &Limits,
     clock: &Clock,
@@ -130,11 +130,7 @@ async fn force(
     if removal::reason(&disk).await?.is_some() {
         return Err(StartError::Removed(node.0));
     }
-    let quarantined = quarantine::reason(&disk).await?;
-    let damaged = replacement::reason(&disk, SYSTEM).await?;
-    if let Some(reason) = quarantined.or(damaged) {
-        return Err(StartError::WrongSurvivor(reason));
-    }
+    marks::check_survivor(&disk).await?;
     super::check_log_is_there(disk.as_ref()).await?;
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
     super::check_unsharded(&logs, node)?;
@@ -180,7 +176,7 @@ async fn force(
     record(&disk, &line(&forced, identity.data_dir_id, clock)).await?;
     store.commit().await?;
     // The operator has changed their choice of a survivor.
-    removal::remove_mark(&disk, removal::REPLACED).await?;
+    remove_mark(&disk, removal::REPLACED).await?;
     // After it: the old cluster would reject the node with another id.
     identity.data_dir_id = Rng::new(identity.data_dir_id ^ clock.wall_ms()).between(1, u64::MAX);
     write_identity(disk.as_ref(), &identity).await?;

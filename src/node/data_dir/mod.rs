@@ -1,9 +1,6 @@
 //! The data directory of a node: its owner, its contents, and the exceptional ways to start on it.
 //!
 //! * [`identity`]: the cluster and the node that own the directory.
-//! * [`quarantine`]: a state that differs from a majority's is never served again. It is rebuilt once.
-//! * [`replacement`]: a state machine whose files are damaged is replaced by a snapshot.
-//! * [`damaged_log`]: the segments of a corrupt log are kept until a leader has restored it.
 //! * [`replicas`]: the data shards that a node has, and those that it has left.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
 //! * [`force_new_cluster`]: the last resort of an operator if the majority is permanently lost.
@@ -12,15 +9,12 @@
 //! * [`new_state`]: a new cluster begins with a state from elsewhere: the history of an etcd ([`import`]), or a backup
 //!   ([`restore`]).
 
-pub(super) mod damaged_log;
-mod files;
+pub(super) mod files;
 pub(super) mod force_new_cluster;
 pub(super) mod identity;
 pub(super) mod import;
 mod new_state;
-pub(super) mod quarantine;
 pub(super) mod removal;
-pub(super) mod replacement;
 pub(super) mod replicas;
 pub(super) mod restore;
 pub(super) mod salvage;
@@ -34,6 +28,7 @@ use crate::{
     machine::{Machine, ShardCommand},
     node::{
         Identity, LogStore, NodeConfig, StartError,
+        repair::{damaged_log, marks},
         shard::{SYSTEM, data_shards},
     },
     raft::{Entry, Restored},
@@ -62,6 +57,7 @@ pub async fn look(disk: &dyn Disk) -> Result<Option<Identity>, StartError> {
 pub(super) async fn open(
     config: &NodeConfig,
     disk: &Arc<dyn Disk>,
+    wall_ms: u64,
 ) -> Result<(LogStore, BTreeMap<ShardId, Restored>), StartError> {
     let claim = identity::claim_and_list(disk.as_ref(), owner(config), &names()).await;
     let (claim, present) = claim.map_err(new_state::explain)?;
@@ -75,18 +71,11 @@ pub(super) async fn open(
             removal::complete(disk).await?;
         }
     }
-    let shards = [SYSTEM]
-        .into_iter()
-        .chain(replicas::with_directory(&present));
-    let machines: Vec<String> = shards.map(shard_dir).collect();
-    let is_quarantined = quarantine::keep_evidence(disk, &machines).await?;
     let segment_bytes = config.limits.segment_bytes;
     let opened = LogStore::open_for(Some(config.node), disk.clone(), LOG_DIR, segment_bytes);
     let (mut store, mut logs) = opened.await?;
-    if is_quarantined {
-        quarantine::begin_anew(disk, &mut store, &mut logs, &machines).await?;
-    }
     replicas::recover(disk, &present, &mut store, &mut logs).await?;
+    marks::convert_fence(disk, logs.keys().copied(), wall_ms).await?;
     if claim == Claim::Fresh {
         identity::confirm(disk.as_ref()).await?;
     }
@@ -173,17 +162,12 @@ pub fn is_own_name(name: &str) -> bool {
 fn names() -> Vec<String> {
     let shards = [SYSTEM].into_iter().chain(data_shards());
     shards
-        .flat_map(|shard| {
-            [
-                format!("{}/", shard_dir(shard)),
-                replacement::mark_name(shard),
-            ]
-        })
+        .flat_map(|shard| [format!("{}/", shard_dir(shard)), marks::mark_name(shard)])
         .chain(data_shards().map(replicas::mark_name))
-        .chain([LOG_DIR, quarantine::EVIDENCE, replacement::OLD_FILES].map(|dir| format!("{dir}/")))
+        .chain([LOG_DIR, marks::EVIDENCE, marks::OLD_FILES].map(|dir| format!("{dir}/")))
         .chain(
             [
-                quarantine::FILE,
+                marks::FENCED,
                 removal::MARK,
                 removal::REPLACED,
                 force_new_cluster::RECORD,

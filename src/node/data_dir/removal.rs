@@ -19,7 +19,7 @@
 use std::sync::Arc;
 
 use super::{
-    files::{create_mark, is_absent, read_mark, remove_files},
+    files::{create_mark, read_mark, remove_files, remove_mark},
     identity,
 };
 use crate::{
@@ -115,15 +115,6 @@ pub async fn discard(disk: &Arc<dyn Disk>) -> DiskResult<()> {
 /// Removes the mark. To be called when a new member has claimed the directory.
 pub(super) async fn complete(disk: &Arc<dyn Disk>) -> DiskResult<()> {
     remove_mark(disk, MARK).await
-}
-
-/// Removes a mark, if it exists, durably.
-pub(super) async fn remove_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<()> {
-    match disk.remove(name).await {
-        Err(error) if is_absent(&error) => Ok(()),
-        Err(error) => Err(error),
-        Ok(()) => disk.sync_dir("").await,
-    }
 }
 
 #[cfg(test)]

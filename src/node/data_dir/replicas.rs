@@ -16,11 +16,11 @@ use std::{collections::BTreeMap, sync::Arc};
 use super::{
     LOG_DIR,
     files::{create_mark, files, read_mark, remove_files},
-    replacement, shard_dir,
+    shard_dir,
 };
 use crate::{
     env::{Disk, DiskResult},
-    node::{LogStore, StartError, shard::data_shards},
+    node::{LogStore, StartError, repair::marks::RepairMarks, shard::data_shards},
     raft::Restored,
     types::ShardId,
 };
@@ -48,10 +48,10 @@ pub(crate) async fn unmark(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<(
     disk.sync_dir("").await
 }
 
-/// Removes the state machine of a marked replica, with any damaged predecessor.
+/// Removes the state machine of a marked replica, with the files of its repairs.
 pub(crate) async fn remove_state(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()> {
     remove_files(disk, &shard_dir(shard)).await?;
-    replacement::complete(disk, shard).await
+    RepairMarks::new(disk, shard).clear().await
 }
 
 /// Returns the data shards that have a directory among these names.

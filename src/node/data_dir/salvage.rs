@@ -5,8 +5,10 @@
 
 use std::sync::Arc;
 
+use sisyphus_env::task::boxed;
+
 use super::{
-    force_new_cluster::{ForceOptions, ForcedCluster, force_with},
+    force_new_cluster::{ForceOptions, ForcedCluster, force, force_with},
     identity,
 };
 use crate::{
@@ -27,17 +29,17 @@ pub async fn salvage(
     limits: &Limits,
     clock: &Clock,
 ) -> Result<ForcedCluster, StartError> {
-    let options = |is_confirmed| ForceOptions {
-        is_confirmed,
+    let options = ForceOptions {
+        is_confirmed: false,
         skips_damage: true,
     };
-    force_with(source.clone(), limits, clock, options(false)).await?;
+    force_with(source.clone(), limits, clock, options).await?;
     let target = open_target()?;
     if super::look(target.as_ref()).await?.is_some() {
         return Err(StartError::NotEmpty);
     }
     copy_directory(source.as_ref(), target.as_ref()).await?;
-    force_with(target, limits, clock, options(true)).await
+    boxed(force(target, limits, clock, true)).await
 }
 
 /// Copies the files that a node has created, durably.

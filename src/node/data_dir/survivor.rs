@@ -6,18 +6,20 @@
 
 use std::sync::Arc;
 
-use super::{LOG_DIR, look, quarantine, removal, replacement, shard_dir};
+use super::{LOG_DIR, look, removal, shard_dir};
 use crate::{
     cluster::Members,
     config::Limits,
     env::{Disk, Overlay},
     machine::Machine,
-    node::{Identity, LogStore, StartError, replica::recovery::reconcile, shard::SYSTEM},
+    node::{
+        Identity, LogStore, StartError, repair::marks, replica::recovery::reconcile, shard::SYSTEM,
+    },
 };
 
 /// Returns the owner of a data directory, and its state after the last entry of its log. Nothing is written to `disk`.
 ///
-/// Errors: the directory is empty, damaged or quarantined, or the node was removed.
+/// Errors: the directory is empty, damaged or wrong, or the node was removed.
 pub async fn read_survivor(
     disk: Arc<dyn Disk>,
     limits: &Limits,
@@ -62,10 +64,7 @@ async fn usable_owner(disk: &Arc<dyn Disk>) -> Result<Identity, StartError> {
     if removal::reason(disk).await?.is_some() {
         return Err(StartError::Removed(owner.node.0));
     }
-    let quarantined = quarantine::reason(disk).await?;
-    if let Some(reason) = quarantined.or(replacement::reason(disk, SYSTEM).await?) {
-        return Err(StartError::WrongSurvivor(reason));
-    }
+    marks::check_survivor(disk).await?;
     super::check_log_is_there(disk.as_ref()).await?;
     Ok(owner)
 }

@@ -14,7 +14,7 @@ use crate::{
     machine::{Command, KeyRange, Op, Query, Request, Txn, VERSION},
     node::{
         AdminResult, Environment, LOG_DIR, LeaseResult, LogStore, Node, NodeConfig, RequestError,
-        StartError, WriteResult, data_dir::quarantine, force_new_cluster, read_survivor,
+        StartError, WriteResult, data_dir::files::create_mark, force_new_cluster, read_survivor,
     },
     raft::{Membership, Persist},
     rng::Rng,
@@ -233,11 +233,11 @@ fn an_idle_shard_does_not_keep_the_segments_that_others_fill() {
 }
 
 #[test]
-fn a_quarantine_keeps_the_files_of_all_shards_and_serves_none() {
+fn the_mark_of_release_0_3_keeps_the_files_of_all_shards_and_serves_none() {
     block_on(async {
         let disk = MemDisk::new();
         let node = with_data(&disk).await;
-        quarantine::mark(&node.inner.disk, "a reason")
+        create_mark(&node.inner.disk, "FENCED", "a reason")
             .await
             .unwrap();
         node.stop();

@@ -15,7 +15,7 @@
 //! segment counts.
 //!
 //! The entries after the corruption may exist nowhere else. So the old segments are set aside first
-//! (`data_dir/damaged_log`). The only voter of a shard has no leader to wait for: it changes nothing, and does
+//! (`repair/damaged_log`). The only voter of a shard has no leader to wait for: it changes nothing, and does
 //! not start.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     env::{Disk, rare},
-    node::{data_dir::damaged_log, shard::SYSTEM},
+    node::{repair::damaged_log, shard::SYSTEM},
     raft::{Base, Entry, HardState, Restored},
     types::{LogPosition, NodeId, ShardId},
     wal::{LocatedRecord, Salvage, Wal, WalError, remove_before},

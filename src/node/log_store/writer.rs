@@ -32,8 +32,8 @@ use crate::{
     machine::SHARDS_MAX,
     node::{
         Event, Failure, LOG_DIR, LogStore, LogStoreError,
-        data_dir::damaged_log,
         log_store::reopen::LogReopener,
+        repair::damaged_log,
         replica::{applier::LOG_PER_MEMTABLE, inputs::StageCompletion, outbox::Outbox},
         resources::NodeResources,
     },

@@ -92,13 +92,14 @@ async fn answer(
 ) -> Option<ShardAnswer> {
     let node = link.upgrade().filter(|node| node.check_serving().is_ok())?;
     let (replica, limits) = (node.replica(shard)?.into_owned(), &node.inner.config.limits);
-    let patience = Duration::from_millis(limits.tick_ms) * limits.election_ticks * WAIT_TIMEOUTS;
+    let patience = limits.election_timeout() * WAIT_TIMEOUTS;
     match query {
         ShardQuery::Leader => return replica.as_leader().map(ShardAnswer::Leader),
         ShardQuery::Trace { after, term, tag } => {
             let is_lost = node.is_lost(shard, after, term, tag).await;
             return is_lost.map(ShardAnswer::IsLost);
         }
+        _ if node.inner.findings.is_disputed(shard) => return None,
         _ => drop(node),
     }
     let answered = resources.answer((shard, &replica.reader), query, patience);

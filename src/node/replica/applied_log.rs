@@ -1,7 +1,10 @@
 //! The applied part of the log, for an archive.
 
-use super::{consistency_check::ConsistencyCheck, group::RaftGroup, log_clock::LogClock};
-use crate::{raft::Entry, rpc::StateHash, types::LogPosition};
+use super::{group::RaftGroup, log_clock::LogClock};
+use crate::{
+    node::repair::consistency_check::ConsistencyCheck, raft::Entry, rpc::StateHash,
+    types::LogPosition,
+};
 
 /// Consecutive entries of the log that a node has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]

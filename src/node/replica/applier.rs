@@ -10,19 +10,21 @@ use crate::{
     cluster::Roster,
     config::HistoryLimit,
     env::{
-        Disk, rare,
+        Disk, DiskResult, rare,
         task::{Receiver, Sender, Tasks, oneshot, watch},
     },
     machine::{Machine, MachineError, Reader, Snapshot, members_of_command},
     node::{
         Event, Failure, StartError,
-        data_dir::{quarantine, removal, replacement},
-        replica::{
+        data_dir::removal,
+        pace::Pace,
+        repair::{
             consistency_check::{self, BatchHashes},
-            inputs::StageCompletion,
-            membership::applied_roster,
-            outbox::Outbox,
-            waiter::Waiter,
+            marks::{Doubt, Repair, RepairMarks},
+            verification,
+        },
+        replica::{
+            inputs::StageCompletion, membership::applied_roster, outbox::Outbox, waiter::Waiter,
         },
         snapshot::{
             receiver::IncomingSnapshot,
@@ -64,10 +66,12 @@ pub(crate) enum ApplierJob {
     Flush(Index),
     /// Reclaims the space of deleted keys and compacted revisions; with more effort if true.
     ReclaimSpace(bool),
-    /// Quarantines the state machine, for this reason.
-    Quarantine(String),
-    /// Has the state machine replaced at the next start, because its files are damaged.
-    ReplaceState(String),
+    /// Has the replica repaired at the next start, and ends the node's service.
+    Repair(Repair),
+    /// Records that the state after this entry has agreed with the others.
+    MarkVerified(Index),
+    /// Records whether the state is disputed.
+    MarkDisputed(bool),
 }
 
 /// The applier of one shard.
@@ -83,8 +87,14 @@ pub(crate) struct Applier {
     pub(crate) returns: bool,
     pub(crate) history: HistoryLimit,
     pub(crate) incoming: Option<IncomingSnapshot>,
-    /// The log begins after this index. A snapshot that ends before it cannot be used.
-    pub(crate) log_base: Index,
+    /// While a repair awaits its snapshot, the index after which the log begins. An earlier snapshot cannot be used.
+    pub(crate) log_base: Option<Index>,
+    pub(crate) marks: RepairMarks,
+    /// The entry of the last snapshot that was installed.
+    pub(crate) installed: Index,
+    /// The task that computes a digest, and its pace.
+    pub(crate) scan: Tasks,
+    pub(crate) scan_pace: Pace,
     /// Shows the log writer the last entry that is known to have been applied.
     pub(crate) applied: Arc<Mutex<LogPosition>>,
     /// The size of the log entries since the last checkpoint, in bytes.
@@ -102,7 +112,7 @@ impl Applier {
     pub(crate) async fn run(mut self, done: Sender<StageCompletion>) {
         while let Some(job) = self.jobs.recv().await {
             let result = match job {
-                ApplierJob::Apply(entries) => self.apply_all(entries).await.map(Some),
+                ApplierJob::Apply(entries) => self.apply_all(entries, &done).await.map(Some),
                 ApplierJob::Offer(from, offer) => {
                     self.take_offer(from, offer);
                     Ok(None)
@@ -129,8 +139,17 @@ impl Applier {
                     let reclaimed = self.machine.reclaim_space(is_urgent).await;
                     reclaimed.map(|()| None)
                 }
-                ApplierJob::Quarantine(why) => return self.quarantine(why).await,
-                ApplierJob::ReplaceState(why) => return self.replace_state(why).await,
+                ApplierJob::Repair(repair) => return self.restart_for(repair).await,
+                // A later snapshot needs its own verification.
+                ApplierJob::MarkVerified(index) if index < self.installed => Ok(None),
+                ApplierJob::MarkVerified(_) => {
+                    self.warn_of(self.marks.verified().await);
+                    Ok(None)
+                }
+                ApplierJob::MarkDisputed(is_disputed) => {
+                    self.warn_of(self.marks.set(Doubt::Disputed, is_disputed).await);
+                    Ok(None)
+                }
             };
             match result {
                 // A closed channel means that the node is stopping.
@@ -160,7 +179,9 @@ impl Applier {
     async fn apply_all(
         &mut self,
         entries: Vec<(Entry, Option<Waiter>)>,
+        done: &Sender<StageCompletion>,
     ) -> Result<StageCompletion, MachineError> {
+        let mut scanned = None;
         let (mut due, mut has_stamp) = (Vec::new(), false);
         let stalled_us = self.machine.stalled_us();
         let commands = entries
@@ -183,7 +204,14 @@ impl Applier {
             }
             has_stamp |= matches!(entry.payload, Payload::Command { .. });
             let before_ms = self.machine.log_time_ms();
+            let verifies = verification::begins(&entry, self.machine.applied());
             self.apply(&entry, waiter).await?;
+            if verifies {
+                let (scan, pace) = (self.machine.begin_digest(), self.scan_pace.clone());
+                self.scan = Tasks::default();
+                (self.scan).spawn(verification::scan(scan, pace, done.clone()));
+                scanned = Some(entry.at.index);
+            }
             if consistency_check::is_due(&entry, before_ms, self.machine.log_time_ms()) {
                 due.push(self.state_hash());
             }
@@ -198,6 +226,7 @@ impl Applier {
             states: BatchHashes {
                 due,
                 last: self.state_hash(),
+                scanned,
             },
             stalled_us: self.machine.stalled_us() - stalled_us,
             log_time_ms: has_stamp.then(|| self.machine.log_time_ms()),
@@ -214,29 +243,27 @@ impl Applier {
         }
     }
 
-    /// Marks the data directory, so that the node never serves this state again, and ends the node's service.
-    async fn quarantine(&self, why: String) {
-        if let Err(error) = quarantine::mark(&self.disk, &why).await {
-            tracing::error!("cannot quarantine the data directory: {error}");
+    /// Has the replica repaired at the next start, and ends the node's service.
+    async fn restart_for(&self, repair: Repair) {
+        let wall_ms = self.scan_pace.clock.wall_ms();
+        match self.marks.request(&repair, wall_ms).await {
+            Ok(()) => self.failure.restart(repair.reason),
+            Err(error) => self.failure.report(format!("{}; {error}", repair.reason)),
         }
-        self.failure.restart(why);
     }
 
-    /// Has the state machine replaced at the next start, and ends the node's service.
-    async fn replace_state(&self, why: String) {
-        match replacement::mark(&self.disk, self.outbox.shard, &why).await {
-            Ok(()) => self.failure.restart(why),
-            Err(error) => self.failure.report(format!("{why}; {error}")),
+    /// Logs that a mark could not be changed. The next start then repeats a snapshot or a comparison.
+    fn warn_of(&self, marked: DiskResult<()>) {
+        if let Err(error) = marked {
+            tracing::warn!("{}: cannot update a mark: {error}", self.outbox.shard);
         }
     }
 
     /// Discards all jobs until the state machine is replaced.
     async fn await_replacement(mut self) {
         while let Some(job) = self.jobs.recv().await {
-            match job {
-                ApplierJob::Quarantine(why) => return self.quarantine(why).await,
-                ApplierJob::ReplaceState(why) => return self.replace_state(why).await,
-                _ => {}
+            if let ApplierJob::Repair(repair) = job {
+                return self.restart_for(repair).await;
             }
         }
     }
@@ -303,12 +330,11 @@ impl Applier {
         let Some(at) = self.take_chunk(from, chunk).await? else {
             return Ok(None);
         };
-        if std::mem::take(&mut self.log_base) > 0
-            && let Err(error) = replacement::complete(&self.disk, self.outbox.shard).await
-        {
-            // The next start requests another snapshot.
-            tracing::warn!("cannot remove the damaged files: {error}");
+        if self.log_base.take().is_some() {
+            self.warn_of(self.marks.replaced().await);
         }
+        self.installed = at.index;
+        self.scan = Tasks::default();
         self.log_bytes = 0;
         self.system.resolve();
         self.show_members(at).await;

@@ -4,7 +4,7 @@ use super::{applier::ApplierJob, waiter::Waiter};
 use crate::{env::task::Sender, raft::Entry};
 
 /// The input of the applier, and its condition.
-pub(super) struct ApplierQueue {
+pub(crate) struct ApplierQueue {
     jobs: Sender<ApplierJob>,
     /// True while the applier has a batch.
     is_busy: bool,

@@ -14,7 +14,8 @@ use super::{
 };
 use crate::{
     env::{rare, task::oneshot},
-    machine::{Caller, ClientTxn, since},
+    machine::{Caller, ClientTxn, SHARDS_MAX, ShardSet, is_corruption_alarm, since},
+    node::DISPUTED,
     raft::Entry,
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
     types::{Index, NodeId},
@@ -64,6 +65,7 @@ impl Dispatch<'_> {
             Duties::System(system) => system.is_sealed(),
             Duties::Data(_) => false,
         };
+        let is_disputed = group.is_leader() && group.findings.is_disputed(group.outbox.shard);
         let (command, caller) = match request {
             _ if group.is_leader() && group.applier.cannot_apply() => {
                 let why = "the state of the leader is damaged, and another node will lead";
@@ -71,6 +73,9 @@ impl Dispatch<'_> {
             }
             LeaderRequest::Write(_) if group.is_leader() && is_sealed() => {
                 return RequestStep::Busy("the restored cluster has not chosen its revision yet");
+            }
+            LeaderRequest::Write(command) if is_disputed && !is_corruption_alarm(&command) => {
+                return RequestStep::Busy(DISPUTED);
             }
             LeaderRequest::Write(command) if self.space.refuses(group, &command) => {
                 return RequestStep::Settled(LeaderResult::NoSpace);
@@ -104,9 +109,18 @@ impl Dispatch<'_> {
             Duties::System(system) if system.is_sharded() => ClientTxn::decode(&command),
             _ => None,
         };
+        let findings = &self.group.findings;
         match txn {
             // Its retries have to meet the session in its shard.
             Some(txn) if txn.has_one_slot() => RequestStep::Busy("the cluster has just been split"),
+            // It may read any replica on this node.
+            Some(_)
+                if findings
+                    .disputed_among(|| ShardSet::all(SHARDS_MAX))
+                    .is_some() =>
+            {
+                RequestStep::Busy(DISPUTED)
+            }
             Some(txn) => RequestStep::Unreserved(Box::new(txn)),
             None => self.proposer.propose(self.group, command),
         }

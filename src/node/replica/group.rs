@@ -1,19 +1,19 @@
 //! The Raft group as one replica takes part in it. Every other component of the replica reads it, and acts through it.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use super::{applier_queue::ApplierQueue, outbox::Outbox, waiter::Waiter};
 use crate::{
     config::Limits,
     env::Clock,
-    node::{Failure, shard::SYSTEM},
+    node::{Failure, repair::findings::Findings, shard::SYSTEM},
     raft::Raft,
     rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Term},
 };
 
 /// Raft, and the ways from it to the peers, the state machine and the node.
-pub(super) struct RaftGroup {
+pub(crate) struct RaftGroup {
     /// The protocol's state.
     pub raft: Raft,
     /// Sends to peers and callers.
@@ -26,6 +26,8 @@ pub(super) struct RaftGroup {
     pub limits: Limits,
     /// Ends the node's service.
     pub failure: Failure,
+    /// The findings of the node's replicas about their states.
+    pub findings: Arc<Findings>,
 }
 
 impl RaftGroup {
@@ -76,12 +78,16 @@ impl RaftGroup {
         term == self.raft.term() && self.raft.leader() == Some(from) && at.term <= term
     }
 
+    /// Returns the other members.
+    pub fn others(&self) -> impl Iterator<Item = NodeId> {
+        let members = self.raft.membership().members().into_iter();
+        members.filter(|member| *member != self.outbox.node)
+    }
+
     /// Sends a message to all other members.
     pub fn broadcast(&self, body: &PeerBody) {
-        for member in self.raft.membership().members() {
-            if member != self.outbox.node {
-                self.outbox.send(member, body.clone());
-            }
+        for member in self.others() {
+            self.outbox.send(member, body.clone());
         }
     }
 

@@ -11,7 +11,7 @@ use crate::{
         rare,
         task::{Receiver, Sender, channel},
     },
-    rpc::PeerBody,
+    rpc::{PeerBody, StateReport},
     types::NodeId,
 };
 
@@ -32,7 +32,16 @@ struct CountedBytes {
     bytes: usize,
 }
 
-type QueuedMessage = (NodeId, PeerBody, CountedBytes);
+/// The message of a peer.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct PeerMessage {
+    pub from: NodeId,
+    pub body: PeerBody,
+    /// The report that goes with a state hash.
+    pub report: Option<StateReport>,
+}
+
+type QueuedMessage = (PeerMessage, CountedBytes);
 
 /// The input of the queue.
 pub(crate) struct Inbox {
@@ -63,7 +72,7 @@ impl Drop for CountedBytes {
 impl Inbox {
     /// Queues a message that arrived in a frame of `frame_bytes`. The message may keep the whole frame in
     /// memory.
-    pub(crate) fn put(&self, from: NodeId, body: PeerBody, frame_bytes: usize) {
+    pub(crate) fn put(&self, message: PeerMessage, frame_bytes: usize) {
         let waiting = self.bytes.0.fetch_add(frame_bytes, Ordering::Relaxed);
         let counted = CountedBytes {
             all: self.bytes.clone(),
@@ -74,22 +83,22 @@ impl Inbox {
             || waiting + frame_bytes
                 <= rare::bound("the size of frames from peers", BYTES_MAX, 16384);
         if has_room {
-            let _ = self.messages.try_send((from, body, counted));
+            let _ = self.messages.try_send((message, counted));
         }
     }
 }
 
 impl InboxReceiver {
     /// Returns the oldest message, or waits for one. `None` if the node has ended.
-    pub(crate) async fn recv(&mut self) -> Option<(NodeId, PeerBody)> {
-        let (from, body, _) = self.messages.recv().await?;
-        Some((from, body))
+    pub(crate) async fn recv(&mut self) -> Option<PeerMessage> {
+        let (message, _) = self.messages.recv().await?;
+        Some(message)
     }
 
     /// Returns the oldest message, if there is one.
-    pub(crate) fn try_recv(&mut self) -> Option<(NodeId, PeerBody)> {
-        let (from, body, _) = self.messages.try_recv().ok()?;
-        Some((from, body))
+    pub(crate) fn try_recv(&mut self) -> Option<PeerMessage> {
+        let (message, _) = self.messages.try_recv().ok()?;
+        Some(message)
     }
 }
 
@@ -98,24 +107,26 @@ mod tests {
     use super::*;
     use crate::rpc::StateHash;
 
-    const PEER: NodeId = NodeId(2);
-
-    fn body() -> PeerBody {
-        PeerBody::StateHash(StateHash { index: 1, hash: 1 })
+    fn message() -> PeerMessage {
+        PeerMessage {
+            from: NodeId(2),
+            body: PeerBody::StateHash(StateHash { index: 1, hash: 1 }),
+            report: None,
+        }
     }
 
     #[test]
     fn frames_beyond_the_bytes_are_dropped_until_others_are_taken() {
         let (inbox, mut messages) = inbox(InboxBytes::default());
         for _ in 0..3 {
-            inbox.put(PEER, body(), BYTES_MAX / 2);
+            inbox.put(message(), BYTES_MAX / 2);
         }
-        assert_eq!(messages.try_recv(), Some((PEER, body())));
-        inbox.put(PEER, body(), BYTES_MAX / 2);
-        inbox.put(PEER, body(), 1);
+        assert_eq!(messages.try_recv(), Some(message()));
+        inbox.put(message(), BYTES_MAX / 2);
+        inbox.put(message(), 1);
         let waiting = std::iter::from_fn(|| messages.try_recv()).count();
         assert_eq!(waiting, 2);
-        inbox.put(PEER, body(), 2 * BYTES_MAX);
+        inbox.put(message(), 2 * BYTES_MAX);
         assert!(messages.try_recv().is_some(), "alone, the largest has room");
     }
 
@@ -123,23 +134,23 @@ mod tests {
     fn the_queues_of_a_node_share_their_size_and_one_that_ends_gives_up_its_part() {
         let bytes = InboxBytes::default();
         let ((first, ending), (second, mut messages)) = (inbox(bytes.clone()), inbox(bytes));
-        first.put(PEER, body(), BYTES_MAX);
-        second.put(PEER, body(), 1);
+        first.put(message(), BYTES_MAX);
+        second.put(message(), 1);
         assert_eq!(messages.try_recv(), None);
         drop(ending);
-        second.put(PEER, body(), BYTES_MAX);
-        assert_eq!(messages.try_recv(), Some((PEER, body())));
+        second.put(message(), BYTES_MAX);
+        assert_eq!(messages.try_recv(), Some(message()));
     }
 
     #[test]
     fn frames_beyond_their_number_are_dropped() {
         let (inbox, mut messages) = inbox(InboxBytes::default());
         for _ in 0..FRAMES_MAX + 10 {
-            inbox.put(PEER, body(), 1);
+            inbox.put(message(), 1);
         }
         let waiting = std::iter::from_fn(|| messages.try_recv()).count();
         assert_eq!(waiting, FRAMES_MAX);
-        inbox.put(PEER, body(), BYTES_MAX);
+        inbox.put(message(), BYTES_MAX);
         assert!(
             messages.try_recv().is_some(),
             "the dropped ones weigh nothing"

@@ -1,9 +1,10 @@
 //! The inputs of a replica beside ticks and messages of peers: requests of this node's callers, and completed work.
 
-use super::{applied_log::AppliedEntries, consistency_check::BatchHashes, inbox::InboxReceiver};
+use super::{applied_log::AppliedEntries, inbox::InboxReceiver};
 use crate::{
     env::task::{Receiver, oneshot},
-    machine::{LeaseChange, Snapshot},
+    machine::{LeaseChange, MachineError, Snapshot},
+    node::repair::consistency_check::BatchHashes,
     raft::Base,
     rpc::{LeaderRequest, LeaderResult, StateHash},
     types::{Index, LogPosition, NodeId, Revision},
@@ -25,6 +26,11 @@ pub(crate) enum LocalRequest {
     },
     /// Reports that a read found a damaged file, with the error that names it.
     Damaged(String),
+    /// Has the replicas that differ from this one replaced.
+    Keep {
+        /// Receives the reason why not.
+        waiter: oneshot::Sender<Result<(), String>>,
+    },
     /// Takes a snapshot of the state machine.
     Snapshot {
         /// Receives it; dropped if the state machine is busy or damaged.
@@ -59,6 +65,7 @@ impl LocalRequest {
         match self {
             LocalRequest::Leader { waiter, .. } => waiter.is_closed(),
             LocalRequest::Damaged(_) | LocalRequest::ReclaimSpace => false,
+            LocalRequest::Keep { waiter } => waiter.is_closed(),
             LocalRequest::Snapshot { waiter } => waiter.is_closed(),
             LocalRequest::Log { waiter, .. } => waiter.is_closed(),
             LocalRequest::Read { waiter } | LocalRequest::StepDown { waiter } => waiter.is_closed(),
@@ -99,6 +106,13 @@ pub(crate) enum StageCompletion {
         reason: String,
         /// True if the applier has stopped at an entry.
         is_blocked: bool,
+    },
+    /// The scan for a verification has ended.
+    Scanned {
+        /// The entry that began the verification.
+        index: Index,
+        /// The digest of the state after it.
+        result: Result<u64, MachineError>,
     },
     /// A snapshot has replaced the state machine, durably.
     Installed {

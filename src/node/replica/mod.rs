@@ -14,7 +14,7 @@
 //! | the stages beside the loop | `log_queue`, `applier_queue`, `applier` |
 //! | requests | `dispatch`, `proposer`, `forwards`, `reads` |
 //! | followers | `commit_notice`, `snapshots`, `log_truncation`, `followers` |
-//! | faults of this replica | `damage`, `consistency_check`, `log_loss` |
+//! | faults of this replica | [`repair`](super::repair) |
 //! | the node's memory, its disk and its stop | `budget`, `slow_disk`, `space`, `step_down` |
 //! | the `duties` of its group | `system`, `data_shard` |
 
@@ -23,14 +23,12 @@ use self::{
     applier::ApplierJob,
     budget::Budget,
     commit_notice::CommitNotice,
-    consistency_check::ConsistencyCheck,
-    damage::StateDamage,
     dispatch::Dispatch,
     duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
+    inbox::PeerMessage,
     inputs::{Inputs, LocalRequest, StageCompletion},
-    log_loss::ReportedLosses,
     log_queue::LogQueue,
     progress::ProgressReports,
     proposer::Proposer,
@@ -43,10 +41,17 @@ use self::{
 use crate::{
     env::{Timer, rare, task::select},
     machine::Reader,
-    node::Event,
+    node::{
+        Event,
+        repair::{
+            consistency_check::ConsistencyCheck,
+            log_loss::{self, ReportedLosses},
+            replacement::StateDamage,
+        },
+    },
     raft::{Body, Capacity, Message, Ready},
     rpc::PeerBody,
-    types::{Index, NodeId},
+    types::Index,
 };
 
 pub(super) mod applied_log;
@@ -54,18 +59,15 @@ pub(super) mod applier;
 mod applier_queue;
 mod budget;
 mod commit_notice;
-pub(super) mod consistency_check;
-mod damage;
 pub(super) mod data_shard;
 mod dispatch;
 mod duties;
 mod followers;
 mod forwards;
-mod group;
+pub(super) mod group;
 pub(super) mod inbox;
 pub(super) mod inputs;
 mod log_clock;
-mod log_loss;
 mod log_queue;
 pub(super) mod log_truncation;
 pub(super) mod membership;
@@ -127,7 +129,7 @@ impl Replica {
                 }
                 Some(completion) = inputs.completions.recv() => self.complete(completion),
                 () = self.duties.awaited() => {}
-                Some((from, body)) = inputs.peers.recv() => self.receive(from, body),
+                Some(message) = inputs.peers.recv() => self.receive(message),
                 request = inputs.requests.recv() => match request {
                     Some(request) => self.request(request),
                     None => return,
@@ -157,7 +159,7 @@ impl Replica {
         }
         for _ in 0..most {
             match inputs.peers.try_recv() {
-                Some((from, body)) => self.receive(from, body),
+                Some(message) => self.receive(message),
                 None => break,
             }
         }
@@ -198,7 +200,7 @@ impl Replica {
         self.transfers.begin_due(group);
         let is_stalled = self.is_stalled();
         self.dispatch().tick(is_stalled);
-        self.consistency.tick(&self.group);
+        self.consistency.tick(&mut self.group);
         for id in self.reads.tick(self.group.limits.election_ticks) {
             self.ask(id);
         }
@@ -240,8 +242,12 @@ impl Replica {
                 (self.proposer.write_times).record_applied(group, applied, stalled_us);
                 self.reads.applied(applied);
                 self.forwards.applied(applied);
-                self.consistency.publish_batch(group, states);
+                self.consistency.applied(group, states);
                 self.truncate(durable.index);
+            }
+            StageCompletion::Scanned { index, result } => {
+                let digest = result.map_err(|error| self.damage.failed(group, &error));
+                self.consistency.scanned(group, index, digest.ok());
             }
             StageCompletion::Installed {
                 base,
@@ -251,7 +257,7 @@ impl Replica {
                 leases,
             } => {
                 let index = base.at.index;
-                self.consistency.installed(state, group.now_us());
+                self.consistency.installed(group, state);
                 self.proposer.applied(group, Some(log_time_ms), version);
                 self.duties.applied(leases, group.now_us());
                 self.damage.installed(group);
@@ -270,8 +276,8 @@ impl Replica {
         log_truncation::truncate(group, &self.log, transfers, &self.budget, durable);
     }
 
-    fn receive(&mut self, from: NodeId, body: PeerBody) {
-        let group = &self.group;
+    fn receive(&mut self, PeerMessage { from, body, report }: PeerMessage) {
+        let group = &mut self.group;
         match body {
             PeerBody::Raft(message) => self.step(message),
             PeerBody::Forward(forward) => self.dispatch().forwarded(from, forward),
@@ -286,7 +292,7 @@ impl Replica {
             PeerBody::SnapshotOffer(_) | PeerBody::SnapshotChunk(_) => {}
             PeerBody::SnapshotAck(ack) => self.transfers.acknowledged(group, from, ack),
             PeerBody::SnapshotRequest => self.transfers.requested(group, from),
-            PeerBody::StateHash(state) => self.consistency.receive(group, from, state),
+            PeerBody::StateHash(state) => self.consistency.receive(group, from, state, report),
             PeerBody::SpaceReport(is_low) => self.space.receive(group, from, is_low),
         }
     }
@@ -328,6 +334,7 @@ impl Replica {
             } => (self.dispatch()).local(request, waiter, arrived_us, expires_us),
             LocalRequest::Read { waiter } => self.reads.arrive(waiter),
             LocalRequest::Damaged(reason) => self.damage.found(group, reason),
+            LocalRequest::Keep { waiter } => _ = waiter.send(self.consistency.keep(group)),
             // If the queue is full, the dropped waiter tells the caller.
             LocalRequest::Snapshot { waiter } => {
                 _ = group.applier.offer(ApplierJob::Snapshot(waiter))

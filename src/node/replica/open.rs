@@ -8,15 +8,12 @@ use super::{
     applier_queue::ApplierQueue,
     budget::Budget,
     commit_notice::CommitNotice,
-    consistency_check::ConsistencyCheck,
-    damage::StateDamage,
     data_shard::{DataDuties, SystemLink},
     duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
     inbox::inbox,
     inputs::{Inputs, StageCompletion},
-    log_loss::ReportedLosses,
     log_queue::LogQueue,
     membership::{applied_roster, last_members},
     outbox::Outbox,
@@ -41,6 +38,10 @@ use crate::{
         Event, NodeConfig,
         data_dir::shard_dir,
         log_store::writer::{WriterJob, WriterLink},
+        repair::{
+            consistency_check::ConsistencyCheck, log_loss::ReportedLosses, marks::RepairMarks,
+            replacement::StateDamage,
+        },
         resources::NodeResources,
         shard::{SYSTEM, Shard},
         snapshot::sender::{TransferResources, WINDOW_CHUNKS},
@@ -107,7 +108,6 @@ impl Pipeline {
                     reader,
                     status: replica.progress.board.clone(),
                     requests: requests.clone(),
-                    disagreement: node.disagreement.clone(),
                 });
             }
         }
@@ -181,6 +181,7 @@ fn assemble(
         restored,
         machine,
         replaces,
+        doubts,
         recalled,
     } = recovered;
     let outbox = outbox(node, shard);
@@ -194,9 +195,7 @@ fn assemble(
     outbox.observe_mark(restored.damaged);
     let (jobs, queued) = channel::<ApplierJob>(APPLIER_JOBS);
     let mut applier = applier(node, &outbox, machine, queued);
-    if replaces.is_some() {
-        applier.log_base = restored.base.at.index;
-    }
+    applier.log_base = replaces.is_some().then_some(restored.base.at.index);
 
     let rng = replica_rng(node, shard);
     let incarnation = rng.fork("incarnation").next_u64();
@@ -224,6 +223,7 @@ fn assemble(
         clock: clock.clone(),
         limits: config.limits.clone(),
         failure: node.failure.clone(),
+        findings: node.findings.clone(),
     };
     let pending_roster = Roster {
         since,
@@ -251,7 +251,7 @@ fn assemble(
         commit_notice: CommitNotice::default(),
         transfers: Transfers::new(incarnation),
         damage: StateDamage::new(machine.reader(), replaces),
-        consistency: ConsistencyCheck::new(state, now_us, node.disagreement.clone()),
+        consistency: ConsistencyCheck::new(&group, state, doubts),
         losses: ReportedLosses::default(),
         disk: DiskWatch::new(config.limits.election_ticks),
         space: ClusterSpace::new(config.node, node.space.clone(), reports, now_us),
@@ -298,8 +298,7 @@ fn applier(
         outbox: outbox.clone(),
         resources: TransferResources {
             outbox: outbox.clone(),
-            clock: node.environment.clock.clone(),
-            rate: Arc::clone(&node.snapshot_rate),
+            pace: node.snapshot_pace.clone(),
             chunk_bytes: node.config.limits.snapshot_chunk_bytes,
         },
         disk: node.environment.disk.clone(),
@@ -308,7 +307,11 @@ fn applier(
         returns: node.config.returns,
         history: node.config.history,
         incoming: None,
-        log_base: 0,
+        log_base: None,
+        marks: RepairMarks::new(&node.environment.disk, outbox.shard),
+        installed: 0,
+        scan: Tasks::default(),
+        scan_pace: node.verification_pace.clone(),
         applied: Arc::default(),
         log_bytes: 0,
         senders: Tasks::default(),

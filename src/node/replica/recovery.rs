@@ -7,7 +7,11 @@ use crate::{
     machine::Machine,
     node::{
         LogStore, NodeConfig, StartError,
-        data_dir::{removal, replacement, shard_dir},
+        data_dir::{removal, shard_dir},
+        repair::{
+            consistency_check::Doubts,
+            marks::{Doubt, Repair, RepairCause, RepairMarks},
+        },
         resources::NodeResources,
         shard::SYSTEM,
     },
@@ -20,8 +24,9 @@ pub(crate) struct RecoveredShard {
     pub(super) shard: ShardId,
     pub(super) restored: Restored,
     pub(super) machine: Machine,
-    /// The damage for which the state machine is empty, and awaits a snapshot.
+    /// The reason for which the state machine is empty, and awaits a snapshot.
     pub(super) replaces: Option<String>,
+    pub(super) doubts: Doubts,
     pub(super) recalled: RecalledLog,
 }
 
@@ -33,11 +38,20 @@ impl RecoveredShard {
         restored: Restored,
         store: &mut LogStore,
     ) -> Result<Self, StartError> {
+        let marks = RepairMarks::new(&node.environment.disk, shard);
+        let repair = marks.begin(node.environment.clock.wall_ms()).await?;
+        let restored = match repair.as_ref().map(|repair| repair.cause) {
+            Some(RepairCause::Conflict) => {
+                let membership = last_membership(&restored).clone();
+                store.forget(shard, membership).await?
+            }
+            _ => restored,
+        };
         let restored = match shard {
             SYSTEM => found(&node.config.founders, restored, store),
             _ => restored,
         };
-        let mut recovered = RecoveredShard::beside_log(node, shard, restored).await?;
+        let mut recovered = RecoveredShard::beside_log(node, shard, restored, repair).await?;
         recovered.recalled = RecalledLog {
             lost_end: store.former_end(shard),
             commit: store.recorded_applied(shard),
@@ -64,20 +78,33 @@ impl RecoveredShard {
         shard: ShardId,
         restored: Restored,
     ) -> Result<Self, StartError> {
-        let created = RecoveredShard::beside_log(node, shard, restored).await?;
+        let created = RecoveredShard::beside_log(node, shard, restored, None).await?;
         if created.replaces.is_none() {
             check_gap(shard, created.restored.base.at, &created.machine)?;
         }
         Ok(created)
     }
 
-    /// Opens the state machine beside a log.
+    /// Opens the state machine beside a log. It is empty if a `repair` has begun.
     async fn beside_log(
         node: &NodeResources,
         shard: ShardId,
         restored: Restored,
+        mut repair: Option<Repair>,
     ) -> Result<Self, StartError> {
-        let (mut machine, replaces) = open_machine(node, shard, &restored).await?;
+        let marks = RepairMarks::new(&node.environment.disk, shard);
+        let mut machine = open_machine(node, shard, &restored, &mut repair).await?;
+        // The entries of a replica that was outvoted may be the cause.
+        let replays =
+            |it: &mut Repair| restored.base.at.index == 0 && it.cause != RepairCause::Outvoted;
+        if repair.take_if(replays).is_some() {
+            tracing::info!("{shard}: rebuilding the state from the first entry on");
+            marks.clear().await?;
+        }
+        let doubts = Doubts {
+            is_unverified: marks.has(Doubt::Unverified).await?,
+            is_disputed: marks.has(Doubt::Disputed).await?,
+        };
         machine.set_supported(node.config.supported_version);
         if restored.base.at.index == 0 {
             // Only the system group has the names and addresses of nodes.
@@ -94,7 +121,8 @@ impl RecoveredShard {
             shard,
             restored,
             machine,
-            replaces,
+            replaces: repair.map(|repair| repair.reason),
+            doubts,
             recalled: RecalledLog::default(),
         })
     }
@@ -113,25 +141,23 @@ impl RecoveredShard {
     }
 }
 
-/// Opens the state machine. If its files are damaged or missing, moves them aside, opens an empty one, and returns the
-/// damage that a snapshot must repair.
+/// Opens the state machine. If its files are damaged or missing, begins a `repair` and opens an empty one.
 async fn open_machine(
     node: &NodeResources,
     shard: ShardId,
     log: &Restored,
-) -> Result<(Machine, Option<String>), StartError> {
+    repair: &mut Option<Repair>,
+) -> Result<Machine, StartError> {
     let (disk, limits) = (&node.environment.disk, &node.config.limits);
     let dir = shard_dir(shard);
     let open = || async {
         let opened = Machine::open_sharing(disk.clone(), &dir, limits, node.machines.clone());
         opened.await?.unless_foreign(shard, &dir).await
     };
-    let failed = |error| StartError::Machine { shard, error };
-    let mut damage = replacement::set_aside(disk, shard).await?;
     let mut opened = open().await;
     let found = match &opened {
         Err(error) => error.is_damaged_file().then(|| error.to_string()),
-        Ok(machine) if damage.is_none() && machine.applied().index < log.base.at.index => {
+        Ok(machine) if repair.is_none() && machine.applied().index < log.base.at.index => {
             Some(format!(
                 "`{dir}` ends at entry {}, and the log begins after {}: files are missing, or the end of `{dir}/manifest`",
                 machine.applied(),
@@ -140,20 +166,17 @@ async fn open_machine(
         }
         Ok(_) => None,
     };
-    if let Some(reason) = found.filter(|_| has_other_voters(log)) {
+    // Only another voter can have the state that this log belongs to.
+    if let Some(reason) = found.filter(|_| last_membership(log).voters.len() > 1) {
         tracing::error!("{shard}: {reason}; replacing the state by a snapshot");
         drop(opened);
-        replacement::mark(disk, shard, &reason).await?;
-        damage = replacement::set_aside(disk, shard).await?;
+        let marks = RepairMarks::new(disk, shard);
+        let (cause, wall_ms) = (RepairCause::Damage, node.environment.clock.wall_ms());
+        marks.request(&Repair { cause, reason }, wall_ms).await?;
+        *repair = marks.begin(wall_ms).await?;
         opened = open().await;
     }
-    let machine = opened.map_err(failed)?;
-    if damage.is_some() && log.base.at.index == 0 {
-        tracing::info!("{shard}: the log contains everything that the damaged state did");
-        replacement::complete(disk, shard).await?;
-        damage = None;
-    }
-    Ok((machine, damage))
+    opened.map_err(|error| StartError::Machine { shard, error })
 }
 
 /// Sets the founding membership if the log begins without one. This is the case in a new cluster, and if the
@@ -194,11 +217,11 @@ fn are_founders_in_doubt(log: &Restored, applied: Index) -> bool {
     is_untold && (log.damaged || log.entries.iter().any(is_change))
 }
 
-/// Returns true if another node can have the state that this log belongs to.
-fn has_other_voters(log: &Restored) -> bool {
+/// Returns the last membership in a log.
+fn last_membership(log: &Restored) -> &Membership {
     let mut entries = log.entries.iter().rev();
     let newest = entries.find_map(|entry| entry.payload.membership());
-    newest.unwrap_or(&log.base.membership).voters.len() > 1
+    newest.unwrap_or(&log.base.membership)
 }
 
 /// Errors: the state machine ends before the base of its log, because its files have lost their last changes.

@@ -9,8 +9,9 @@
 //! machine itself, where they stay invisible until all have arrived.
 
 use crate::{
+    lsm::LsmError,
     machine::{Install, MachineError, ResumePoint},
-    node::replica::applier::Applier,
+    node::{repair::marks::Doubt, replica::applier::Applier},
     raft::is_same_history,
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
     types::{LogPosition, NodeId, Term},
@@ -41,7 +42,7 @@ impl Applier {
         if offer.at.index <= self.machine.applied().index {
             return self.say(from, offer.transfer, SnapshotWord::Installed);
         }
-        if offer.at.index < self.log_base {
+        if self.log_base.is_some_and(|base| offer.at.index < base) {
             // Entries would be missing between this snapshot and the log. The leader will have a later one.
             return self.say(from, offer.transfer, SnapshotWord::Refused);
         }
@@ -149,6 +150,8 @@ impl Applier {
             taken => taken?,
         }
         if let Some(install) = incoming.install.take_if(|_| chunk.last) {
+            let marked = self.marks.set(Doubt::Unverified, true).await;
+            marked.map_err(LsmError::from)?;
             let at = self.machine.finish_install(install).await?;
             return Ok(ChunkStep::Installed(at));
         }

@@ -17,17 +17,18 @@
 //! window. A lost chunk is sent again when the receiver reports it, or after a timeout. Every other problem ends the transfer.
 //! Raft then requests another one, which continues where this one ended.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, time::Duration};
 
 use crate::{
     env::{
-        Clock, RateLimiter, rare,
-        task::{Receiver, Sender, select, yield_now},
+        rare,
+        task::{Receiver, Sender, select},
     },
     lsm::LsmError,
     machine::{MachineError, Snapshot},
     node::{
         Event,
+        pace::Pace,
         replica::{inputs::StageCompletion, outbox::Outbox},
     },
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
@@ -47,17 +48,6 @@ const PATIENCE_MIN: Duration = Duration::from_millis(100);
 
 /// The longest time between two retransmissions.
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
-
-/// After reading a chunk the transfer pauses for a multiple of the time that this took, including the time that
-/// other tasks waited meanwhile. Reading chunks competes with client requests for threads, so the transfer slows
-/// down under load.
-const REST_SHARE: u32 = 3;
-
-/// Shorter pauses are skipped.
-const REST_MIN: Duration = Duration::from_millis(1);
-
-/// The longest pause. A busy node still sends a few megabytes per second.
-const REST_MAX: Duration = Duration::from_millis(20);
 
 /// The time without progress after which a transfer is abandoned. The last acknowledgement arrives only after
 /// the receiver has installed the snapshot, which can take its disk a while.
@@ -80,9 +70,8 @@ pub(crate) struct OutgoingSnapshot {
 #[derive(Clone)]
 pub(crate) struct TransferResources {
     pub(crate) outbox: Outbox,
-    pub(crate) clock: Clock,
-    /// The rate limit of all transfers together.
-    pub(crate) rate: Arc<RateLimiter>,
+    /// The pace of all transfers together.
+    pub(crate) pace: Pace,
     pub(crate) chunk_bytes: usize,
 }
 
@@ -149,7 +138,7 @@ pub(crate) async fn send(
 impl ActiveTransfer {
     fn new(outgoing: OutgoingSnapshot, resources: TransferResources) -> Self {
         ActiveTransfer {
-            progress_us: resources.clock.now_us(),
+            progress_us: resources.pace.clock.now_us(),
             outgoing,
             resources,
             resumed: false,
@@ -236,14 +225,14 @@ impl ActiveTransfer {
 
     /// Returns the receiver's next reply, or `None` after a timeout. Errors: the transfer must be abandoned.
     async fn hear(&mut self) -> Result<Option<SnapshotWord>, Ended> {
-        let TransferResources { clock, .. } = &self.resources;
+        let clock = &self.resources.pace.clock;
         select! {
             biased;
             // The replica has cancelled the transfer.
             ack = self.outgoing.acks.recv() => ack.map(|ack| Some(ack.word)).ok_or(Ended(false)),
             () = clock.sleep(self.patience) => {
                 self.patience = (self.patience * 2).min(PATIENCE_MAX);
-                let silent_us = self.resources.clock.now_us() - self.progress_us;
+                let silent_us = clock.now_us() - self.progress_us;
                 match silent_us > rare::interval("the silence of a transfer", GIVE_UP, Duration::from_millis(300)).as_micros() as u64 {
                     true => Err(Ended(false)),
                     false => Ok(None),
@@ -289,7 +278,7 @@ impl ActiveTransfer {
 
     fn made_progress(&mut self) {
         self.patience = PATIENCE_MIN;
-        self.progress_us = self.resources.clock.now_us();
+        self.progress_us = self.resources.pace.clock.now_us();
     }
 
     fn has_room(&self) -> bool {
@@ -301,11 +290,10 @@ impl ActiveTransfer {
 
     /// Sends the next chunk as soon as the load and the rate limit allow it.
     async fn send_next(&mut self, snapshot: &mut Snapshot) -> Result<(), MachineError> {
-        let began_us = self.resources.clock.now_us();
+        let began_us = self.resources.pace.clock.now_us();
         let chunk = snapshot.next_chunk(self.resources.chunk_bytes).await?;
         let bytes = chunk.expect("the snapshot has not ended");
-        self.rest(began_us).await;
-        self.resources.rate.acquire(bytes.len() as u64).await;
+        self.resources.pace.rest(began_us, bytes.len()).await;
         let chunk = self.chunk(snapshot.at(), snapshot.is_at_end(), bytes);
         self.next += 1;
         self.resources.outbox.observe(Event::ChunkSent {
@@ -315,17 +303,6 @@ impl ActiveTransfer {
         self.send(PeerBody::SnapshotChunk(chunk.clone()));
         self.window.push_back(chunk);
         Ok(())
-    }
-
-    /// Yields to other tasks, and pauses in proportion to the time since `began_us`.
-    async fn rest(&self, began_us: u64) {
-        let clock = &self.resources.clock;
-        yield_now().await;
-        let took = Duration::from_micros(clock.now_us() - began_us);
-        let rest = (took * REST_SHARE).min(REST_MAX);
-        if rest >= REST_MIN {
-            clock.sleep(rest).await;
-        }
     }
 
     fn chunk(&self, at: LogPosition, last: bool, bytes: bytes::Bytes) -> SnapshotChunk {

@@ -149,6 +149,10 @@ impl App {
                         let reason = format!("the state of this node is being replaced: {damage}");
                         failed(StatusCode::SERVICE_UNAVAILABLE, reason)
                     }
+                    None if self.gateway.is_verifying() => {
+                        let reason = "the state of this node is being verified".to_owned();
+                        failed(StatusCode::SERVICE_UNAVAILABLE, reason)
+                    }
                     None if self.gateway.corruption_alarms().is_empty() => CheckFinding::Passed,
                     None => CheckFinding::Harmless("alarm activated: CORRUPT"),
                 }

@@ -129,7 +129,7 @@ async fn make_diverge(cluster: &Cluster, index: u64) -> String {
 }
 
 #[tokio::test]
-async fn a_diverged_replica_rebuilds_its_state_once() {
+async fn a_diverged_replica_is_repaired_twice_a_day() {
     let mut cluster = Cluster::new(3, Limits::test_min()).await;
     let host = cluster.net.nodes.lock()[&NodeId(3)].clone();
     // The states are equal at several indexes: no node stops.
@@ -156,12 +156,11 @@ async fn a_diverged_replica_rebuilds_its_state_once() {
     cluster.power_loss(NodeId(3));
     cluster.start(NodeId(3)).await;
     let disk = cluster.disks[&NodeId(3)].clone();
-    let kept = String::from_utf8(disk.contents("evidence/FENCED")).unwrap();
+    let kept = String::from_utf8(disk.contents("evidence/REASON-0")).unwrap();
     assert!(kept.contains("after entry 384"), "{kept}");
     for dir in ["evidence/shard-0", "evidence/log"] {
         assert!(!disk.list(dir).await.unwrap().is_empty(), "{dir}");
     }
-    assert!(disk.open("FENCED").await.is_err());
     wait_for_recovery(&cluster, NodeId(3)).await;
     write_with_retries(cluster.at(1), "k", "the others go on").await;
     let read = value(cluster.at(3), "k").await;
@@ -170,14 +169,16 @@ async fn a_diverged_replica_rebuilds_its_state_once() {
     cluster.power_loss(NodeId(1));
     write_with_retries(cluster.at(2), "k", "with it").await;
     cluster.start(NodeId(1)).await;
-    // A state from a snapshot may be rebuilt again until a majority has confirmed it, so two comparisons pass first.
-    for number in 0..130 {
-        write_with_retries(cluster.at(3), &format!("k{number}"), "y").await;
+    for is_last in [false, true] {
+        value(cluster.at(3), "k").await;
+        let applied = cluster.at(3).status().shards[0].raft.applied;
+        make_diverge(&cluster, (applied / 64 + 2) * 64).await;
+        cluster.power_loss(NodeId(3));
+        if !is_last {
+            cluster.start(NodeId(3)).await;
+            wait_for_recovery(&cluster, NodeId(3)).await;
+        }
     }
-    // After a second divergence the node no longer starts.
-    let applied = cluster.at(3).status().shards[0].raft.applied;
-    make_diverge(&cluster, (applied / 64 + 1) * 64).await;
-    cluster.power_loss(NodeId(3));
     let error = cluster.try_start(NodeId(3)).await.expect_err("a refusal");
     let told = error.to_string();
     assert!(

@@ -18,6 +18,7 @@ use sisyphus::{
         LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient,
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
+    rpc::proto::repair::{KeepReplicaRequest, repair_client::RepairClient},
     rpc::proto::shards::{
         ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
     },
@@ -189,6 +190,16 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
             Err(status) => status,
         };
         assert!(refused.message().contains(refusal), "{refused:?}");
+        let keep = KeepReplicaRequest {
+            shard: 0,
+            member_id: 1,
+        };
+        let mut repair = RepairClient::new(channel.clone());
+        let refused = repair
+            .keep_replica(as_caller(caller, keep))
+            .await
+            .unwrap_err();
+        assert!(refused.message().contains(refusal), "{refused:?}");
         let mut shards = ShardsClient::new(channel);
         let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
@@ -222,11 +233,13 @@ fn every_method_and_route_is_tried() {
     let services = pool.services().filter(|service| service.name() != "Peer");
     let methods = services.flat_map(|service| service.methods().collect::<Vec<_>>());
     let methods: BTreeSet<String> = methods.map(|method| method.name().to_owned()).collect();
-    let tried =
-        METHODS
-            .iter()
-            .map(|(name, ..)| *name)
-            .chain(["RangeStream", "List", "Place", "Split"]);
+    let tried = METHODS.iter().map(|(name, ..)| *name).chain([
+        "RangeStream",
+        "KeepReplica",
+        "List",
+        "Place",
+        "Split",
+    ]);
     assert_eq!(methods, tried.map(String::from).collect());
     // `tests/tidy` checks that the description has all routes.
     let text = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/openapi.json")).unwrap();

@@ -7,6 +7,7 @@
 //! * [`identity`]: a lost disk, file or majority leads to no second cluster and no silent loss.
 //! * [`events`]: an ordinary event fails no request.
 //! * [`restores`]: restored clusters differ from their originals, and from each other.
+//! * [`wrong_values`]: a stored value that is wrong never replaces the right one.
 
 mod access;
 mod answers;
@@ -17,6 +18,7 @@ mod old_state;
 mod rebuild;
 mod restores;
 mod reused_term;
+mod wrong_values;
 
 use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
 

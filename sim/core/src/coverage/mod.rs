@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 100] = [
+pub const PROBES: [&str; 103] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -96,6 +96,9 @@ pub const PROBES: [&str; 100] = [
     "replicas without a majority raised an alarm",
     "a cluster was restored",
     "a diverged replica was quarantined",
+    "a state was verified",
+    "replicas differed without a majority",
+    "an operator ended a dispute",
     "a new cluster was forced",
     "a new cluster was forced again after a power loss",
     "a node stopped gracefully",

@@ -100,11 +100,13 @@ impl Platter {
         let changed = value.iter().zip(CRC_POLYNOMIAL).map(|(a, b)| a ^ b);
         let changed = Vec::from_iter(changed);
         let mut is_found = false;
-        for (_, number) in self.durable_files(prefix) {
+        for (path, number) in self.durable_files(prefix) {
             let inode = self.inode(number);
             let mut places = inode.durable().windows(value.len());
             if let Some(start) = places.position(|bytes| bytes == value) {
                 inode.corrupt_bytes(start, &changed);
+                // The engine notices if a key has another beginning of its value than the value block.
+                self.damaged.insert((path, number));
                 is_found = true;
             }
         }

@@ -58,7 +58,7 @@ pub enum NodeEvent {
     ManifestRenamed,
     /// An obsolete table was removed.
     TableRemoved,
-    /// A step on the file that marks a quarantine, or on its copy in the evidence.
+    /// A step on the file that marks a replica as outvoted, or on its copy in the evidence.
     QuarantineMarked,
     /// Another step in the directory of the evidence.
     EvidenceKept,

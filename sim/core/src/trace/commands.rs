@@ -21,7 +21,7 @@ pub fn request_name(request: RequestId) -> String {
 /// Describes the effect of a log entry. Also returns the name of its request, if it has one.
 pub(super) fn describe_entry(data: &Bytes) -> (String, Option<String>) {
     if data.is_empty() {
-        return ("no-op entry of a new leader".to_owned(), None);
+        return ("no-op entry".to_owned(), None);
     }
     match Command::decode(data.clone()) {
         Ok(command) => (

@@ -30,11 +30,16 @@ pub(crate) struct GroupRecord {
     /// The nodes that have started a replica, and have not begun to remove it. Each has the last entry of the state that it
     /// has started with, or has installed.
     pub holders: BTreeMap<NodeId, Index>,
+    /// The nodes that have installed a snapshot since a state was falsified.
+    pub copies: BTreeSet<NodeId>,
 }
 
 impl GroupRecord {
     /// Records an event of the replica on `node`.
     pub fn observe(&mut self, node: NodeId, event: &Event<'_>) {
+        if matches!(event, Event::Installed { .. }) {
+            self.copies.insert(node);
+        }
         match *event {
             Event::Restored { applied: at, .. } | Event::Installed { at, .. } => {
                 self.holders.insert(node, at.index);

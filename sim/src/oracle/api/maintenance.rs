@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 
 use sisyphus::{
-    cluster::Roster, codec::checksum_append, machine::KeyRange, rpc::proto::etcdserverpb as pb,
-    types::Revision,
+    cluster::Roster,
+    codec::checksum_append,
+    machine::KeyRange,
+    rpc::proto::etcdserverpb as pb,
+    types::{NodeId, Revision},
 };
 use sisyphus_sim_core::api::ApiResponse;
 
@@ -106,31 +109,33 @@ impl ReadCheck<'_> {
         // During a transfer a leader is named that takes no requests.
         let lacks_leader = !window.facts.has_leader && found.leader == 0;
         let states = window.reference.since(window.start.local);
-        let states = states.map(|moment| (moment.revision(), !moment.alarms().is_empty()));
-        let empty = window.began_empty().then_some((1, false));
-        let statuses = empty
-            .into_iter()
-            .chain(states)
-            .map(|(revision, has_alarm)| {
-                let mut owed = Vec::from_iter(has_alarm.then_some("memberID:0 alarm:NOSPACE "));
-                owed.extend(lacks_leader.then_some("etcdserver: no leader"));
-                let checked = found.errors.iter().filter(|error| is_checked(error));
-                let errors = match checked.eq(&owed) {
-                    true => found.errors.clone(),
-                    false => owed.into_iter().map(str::to_owned).collect(),
-                };
-                Ok(ApiResponse::Status(pb::StatusResponse {
-                    header: self.header.at(revision),
-                    version: "3.6.0".to_owned(),
-                    server_version: env!("CARGO_PKG_VERSION").to_owned(),
-                    leader: found.leader.max(u64::from(!lacks_leader)),
-                    raft_term: self.header.0.raft_term,
-                    raft_applied_index: found.raft_applied_index.min(window.reference.applied()),
-                    is_learner: self.roster.map_or(found.is_learner, is_learner),
-                    errors,
-                    ..found.clone()
-                }))
-            });
+        let states = states.map(|moment| {
+            let no_space = (!moment.alarms().is_empty()).then_some("memberID:0 alarm:NOSPACE ");
+            let is_corrupt = moment.corrupt().contains(&NodeId(0));
+            let alarms = [no_space, is_corrupt.then_some("memberID:0 alarm:CORRUPT ")];
+            (moment.revision(), alarms)
+        });
+        let empty = window.began_empty().then_some((1, [None; 2]));
+        let statuses = empty.into_iter().chain(states).map(|(revision, alarms)| {
+            let mut owed = Vec::from_iter(alarms.into_iter().flatten());
+            owed.extend(lacks_leader.then_some("etcdserver: no leader"));
+            let checked = found.errors.iter().filter(|error| is_checked(error));
+            let errors = match checked.eq(&owed) {
+                true => found.errors.clone(),
+                false => owed.into_iter().map(str::to_owned).collect(),
+            };
+            Ok(ApiResponse::Status(pb::StatusResponse {
+                header: self.header.at(revision),
+                version: "3.6.0".to_owned(),
+                server_version: env!("CARGO_PKG_VERSION").to_owned(),
+                leader: found.leader.max(u64::from(!lacks_leader)),
+                raft_term: self.header.0.raft_term,
+                raft_applied_index: found.raft_applied_index.min(window.reference.applied()),
+                is_learner: self.roster.map_or(found.is_learner, is_learner),
+                errors,
+                ..found.clone()
+            }))
+        });
         statuses.collect()
     }
 

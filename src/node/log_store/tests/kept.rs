@@ -1,7 +1,7 @@
 //! The intact entries of a corrupt log, which may exist nowhere else.
 
 use super::*;
-use crate::node::{data_dir::damaged_log, log_store::remnant::Remnants};
+use crate::node::{log_store::remnant::Remnants, repair::damaged_log};
 
 const NODE: NodeId = NodeId(1);
 

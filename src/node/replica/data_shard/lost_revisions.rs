@@ -47,12 +47,12 @@ impl LostRevisions {
                     "{shard}: the disks of a majority have lost writes up to revision {revision}; if the shard refuses \
                      requests, restore a backup (docs/recovery.md)"
                 );
-                system.disagreement.notify_one();
+                group.findings.disagreement.notify_one();
                 *self = LostRevisions::Confirmed { revision };
             }
             // A disarmed alarm returns while the shard cannot go on.
             LostRevisions::Confirmed { revision } if state.revision() < revision => {
-                system.disagreement.notify_one()
+                group.findings.disagreement.notify_one()
             }
             LostRevisions::Suspected { .. } | LostRevisions::Confirmed { .. } => {}
         }

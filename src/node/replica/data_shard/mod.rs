@@ -8,8 +8,6 @@ mod lost_revisions;
 mod members;
 mod sequencer;
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 
 use self::sequencer::Sequencer;
@@ -18,7 +16,7 @@ use crate::{
     cluster::Roster,
     env::{
         rare,
-        task::{Notify, Sender, oneshot, watch},
+        task::{Sender, oneshot, watch},
     },
     machine::{Reader, ShardCommand, ShardPlace, ShardReport},
     node::status::StatusCell,
@@ -41,8 +39,6 @@ pub(crate) struct SystemLink {
     pub reader: Reader,
     pub status: StatusCell,
     pub requests: Sender<LocalRequest>,
-    /// Has the node raise the alarm `CORRUPT` for the whole cluster.
-    pub disagreement: Arc<Notify>,
 }
 
 /// The state of these duties in one replica.

@@ -93,8 +93,7 @@ impl Admin {
     /// run, would keep it there.
     fn awaits_version(&mut self, group: &RaftGroup, proposer: &Proposer) -> bool {
         let now_us = group.now_us();
-        let limits = &group.limits;
-        let wait_us = VERSION_TIMEOUTS * u64::from(limits.election_ticks) * limits.tick_ms * 1_000;
+        let wait_us = VERSION_TIMEOUTS * group.limits.election_timeout().as_micros() as u64;
         proposer.cluster_version() == 1
             && now_us < *self.version_deadline_us.get_or_insert(now_us + wait_us)
     }

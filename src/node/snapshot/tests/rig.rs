@@ -9,12 +9,14 @@ use crate::{
     cluster::Roster,
     config::{HistoryLimit, Limits},
     env::{
-        Clock, Disk, Lane, MemDisk, RateLimiter, Transport,
+        Clock, Disk, Lane, MemDisk, Transport,
         task::{Receiver, Sender, Tasks, channel, spawn, watch, yield_now},
     },
     machine::{Command, Machine, Op, Request, Txn},
     node::{
         Failure,
+        pace::Pace,
+        repair::marks::RepairMarks,
         replica::{
             applier::{Applier, ApplierJob},
             inputs::StageCompletion,
@@ -70,11 +72,9 @@ fn outbox(node: NodeId, wire: &Wire) -> Outbox {
 }
 
 fn resources(node: NodeId, wire: &Wire, bytes_per_second: u64) -> TransferResources {
-    let clock = Clock::system();
     TransferResources {
         outbox: outbox(node, wire),
-        rate: Arc::new(RateLimiter::new(clock.clone(), bytes_per_second)),
-        clock,
+        pace: Pace::new(&Clock::system(), bytes_per_second),
         chunk_bytes: CHUNK_BYTES,
     }
 }
@@ -137,7 +137,11 @@ impl Receiving {
             returns: false,
             history: HistoryLimit::Forever,
             incoming: None,
-            log_base: 0,
+            log_base: None,
+            marks: RepairMarks::new(&(Arc::new(disk.clone()) as Arc<dyn Disk>), ShardId(0)),
+            installed: 0,
+            scan: Tasks::default(),
+            scan_pace: Pace::new(&Clock::system(), 0),
             applied: Arc::default(),
             log_bytes: 0,
             senders: Tasks::default(),

@@ -229,7 +229,7 @@ impl DisasterGenerator<'_> {
         }
     }
 
-    /// Keeps whole logs, and replaces a founder before `ms`. A quarantined replica then applies entries of other members again.
+    /// Keeps whole logs, and replaces a founder before `ms`. A replica that is outvoted then could apply entries of other members again.
     fn rebuild_from_log(&mut self, ms: u64) {
         let usual = Limits::default();
         self.plan.limits.log_entries_kept = usual.log_entries_kept;

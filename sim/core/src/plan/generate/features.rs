@@ -3,8 +3,7 @@
 use std::sync::OnceLock;
 
 /// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
-const OFF: [(&str, Feature); 3] = [
-    ("wrong-values", Feature::WrongValues),
+const OFF: [(&str, Feature); 2] = [
     ("shard-links", Feature::ShardLinks),
     ("lost-shards", Feature::LostShards),
 ];
@@ -84,7 +83,7 @@ pub enum Feature {
 
 impl Feature {
     /// The other features with their names.
-    const ON: [(&'static str, Feature); 28] = [
+    const ON: [(&'static str, Feature); 29] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -113,6 +112,7 @@ impl Feature {
         ("reused-terms", Feature::ReusedTerms),
         ("foreign-clusters", Feature::ForeignClusters),
         ("first-nodes", Feature::FirstNodes),
+        ("wrong-values", Feature::WrongValues),
     ];
 
     /// Returns true if plans may have the feature.

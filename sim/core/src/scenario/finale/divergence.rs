@@ -1,7 +1,7 @@
 //! Replicas whose states differ so that no majority agrees, as when disks lose synced data and a term is used twice.
 //!
-//! No replica can tell that it is wrong, so the cluster must raise an alarm, and raise it again after an operator has ended it. A
-//! snapshot may give one state a majority; the other replicas are then rebuilt, and no alarm is owed any more.
+//! No replica can tell that it is wrong, so the cluster must raise an alarm, and raise it again after an operator has ended it. It
+//! takes no write until the operator chooses a replica, and then all have that one's state.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -35,7 +35,33 @@ impl World {
         self.expect_alarm(nodes, "the replicas differ").await?;
         self.end_corruption_alarm(nodes[0]).await?;
         let cause = "the replicas still differ after it was ended";
-        self.expect_alarm(nodes, cause).await
+        self.expect_alarm(nodes, cause).await?;
+        if self.states_agree(nodes) {
+            return Ok(());
+        }
+        self.end_dispute(nodes, *rng.pick(nodes)).await
+    }
+
+    /// Checks that a disputed cluster takes no write, and that it serves again once the replica of `kept` is chosen.
+    async fn end_dispute(&self, nodes: &[NodeId], kept: NodeId) -> OracleResult {
+        if self.put_own_name(kept, "%finale".into()).await && !self.states_agree(nodes) {
+            let what = format!("{kept} acknowledged a write, although the replicas differ");
+            return Err(Violation::new("QUAR", what));
+        }
+        let deadline = self.deadline();
+        while !self.states_agree(nodes) {
+            self.keep_replica(kept, SHARD).await;
+            self.pause_owed(deadline, "the replicas differ after one was chosen")
+                .await?;
+        }
+        self.await_writes(nodes).await
+    }
+
+    fn states_agree(&self, nodes: &[NodeId]) -> bool {
+        self.group(SHARD, |group| {
+            let states = BTreeSet::from_iter(nodes.iter().map(|node| group.states.get(node)));
+            states.len() == 1
+        })
     }
 
     /// Restarts all nodes with states of which none has a majority. A state that has no entry to apply stays.
@@ -58,15 +84,9 @@ impl World {
     /// Checks that all nodes soon know the alarm, unless their states come to agree.
     async fn expect_alarm(&self, nodes: &[NodeId], cause: &str) -> OracleResult {
         let deadline = self.now_us() + ALARM_US;
-        let agree = || {
-            self.group(SHARD, |group| {
-                let states = BTreeSet::from_iter(nodes.iter().map(|node| group.states.get(node)));
-                states.len() == 1
-            })
-        };
         self.await_writes_or_alarm(nodes, deadline).await;
         while !nodes.iter().all(|node| self.has_corruption_alarm(*node)) {
-            if agree() {
+            if self.states_agree(nodes) {
                 return Ok(());
             }
             let what = format!("there is no alarm, although {cause}");

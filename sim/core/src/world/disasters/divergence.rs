@@ -24,9 +24,6 @@ use crate::{
     world::{World, processes::Falsification},
 };
 
-/// The part of a failure's reason that names a quarantine because of the hash.
-const WRONG_HASH: &str = "that of a majority";
-
 /// Returns true if a millisecond more in an entry changes no deadline of a key, neither in it nor in the next one.
 fn is_timeless(entry: &Entry, next: Option<&Entry>) -> bool {
     let Payload::Command { log_time_ms, data } = &entry.payload else {
@@ -58,7 +55,7 @@ impl World {
         let is_untouched = self.is_sound(node) && self.impaired().is_empty();
         if falsified.flatten().is_some() && is_untouched {
             drive.load(&bench.drive);
-            self.with_node(node, |state| state.falsified = Some(Falsification::Hash));
+            self.begin_falsehood(node, Falsification::Hash);
             let detail = || json!({ "text": format!("the state of {node} is falsified") });
             self.note(EventSource::World, "state-diverged", &[node.0], detail);
             self.monitor.lock().oracles.diverged();
@@ -105,23 +102,6 @@ impl World {
     pub(crate) fn has_corruption_alarm(&self, node: NodeId) -> bool {
         let services = self.with_node(node, |state| state.service.clone());
         services.is_some_and(|it| it.gateway.corruption_alarms().contains(&WHOLE_CLUSTER))
-    }
-
-    /// Returns true if a node may end its service for this reason because states differ. A snapshot may have spread the false
-    /// state to a majority, so any node may.
-    pub(in crate::world) fn is_quarantine(&self, reason: &str) -> bool {
-        self.diverged().is_some()
-            && reason.contains(WRONG_HASH)
-            && !reason.starts_with("refuses to start")
-    }
-
-    /// Restarts a node that has marked its data directory for a quarantine, or has tried to on a failing drive.
-    pub(in crate::world) fn restart_quarantined(&self, node: NodeId) {
-        self.saw("a diverged replica was quarantined");
-        if self.is_sound(node) {
-            self.monitor.lock().oracles.quarantined(node);
-        }
-        self.start_later(node);
     }
 
     /// Waits until all replicas have the same state again, if one was falsified. Otherwise there must be no alarm.

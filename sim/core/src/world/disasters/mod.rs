@@ -4,8 +4,10 @@
 //! world continues the plan ([`succession`]). It has the same trace and the same place of backups. Its oracles are fresh,
 //! except that their reference store is the old one up to the restored entry.
 //!
-//! [`divergence`] and [`wrong_value`] are smaller disasters: the hash or the data of one replica is wrong.
+//! [`divergence`] and [`wrong_value`] are smaller disasters: the hash or the data of one replica is wrong. [`disputes`]
+//! follows both.
 
+mod disputes;
 mod divergence;
 mod former_members;
 mod remedies;

@@ -1,11 +1,11 @@
 //! A stored value that is wrong on one node under valid checksums, as after an error of its memory during a compaction.
 //!
-//! The node may serve it until it has verified its data, so the value has a key that no client reads. It must never reach another
-//! node, and must be right everywhere in the end.
+//! The node may serve it until it has verified its data, so the value has a key that no client reads. A snapshot may spread
+//! it, but it never outvotes a right copy (`disputes`). In the end it is right everywhere, unless snapshots have overwritten all right
+//! copies before they could be compared.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
     gateway::Consistency,
@@ -40,7 +40,7 @@ impl World {
                     });
                 is_written = written.await == Some(true);
             } else if self.may_lose_needed(node) && self.drive(node).falsify("shard-", VALUE) {
-                self.with_node(node, |state| state.falsified = Some(Falsification::Value));
+                self.begin_falsehood(node, Falsification::Value);
                 let detail = || json!({ "text": format!("a value of {node} is falsified") });
                 self.note(EventSource::World, "value-falsified", &[node.0], detail);
                 return self.restart_after(node, || {});
@@ -49,41 +49,33 @@ impl World {
         }
     }
 
-    /// Waits until every node has the right value, if one was falsified.
+    /// Waits until all nodes have the same value, if one was falsified.
     pub(crate) async fn await_right_value(&self) -> OracleResult {
-        let Some(victim) = self.falsified(Falsification::Value) else {
-            return Ok(());
-        };
         let deadline = self.deadline();
-        let mut nodes = self.node_ids();
-        nodes.sort_by_key(|node| *node == victim);
-        for node in nodes {
-            loop {
-                let value = self.stored_value(node).await;
-                if value.as_deref() == Some(VALUE) {
-                    break;
-                }
-                if value.is_some() && node != victim && self.plan.shards == 1 {
-                    let what = format!(
-                        "the wrong value of `%falsified` has spread from {victim} to {node}"
-                    );
-                    return Err(Violation::new("QUAR", what));
-                }
-                let what =
-                    format!("after all faults ended, {node} keeps the wrong value of `%falsified`");
-                self.pause_until(deadline, || Violation::new("QUAR", what))
-                    .await?;
+        while self.falsified(Falsification::Value).is_some() {
+            let mut found = BTreeMap::new();
+            for node in self.node_ids() {
+                found.insert(node, self.has_right_value(node).await);
             }
+            let is_all = |is_right| found.values().all(|it| *it == Some(is_right));
+            if is_all(true) || is_all(false) {
+                break;
+            }
+            let what = format!(
+                "after all faults ended, only some nodes have the right value of `%falsified`: {found:?}"
+            );
+            self.pause_until(deadline, || Violation::new("QUAR", what))
+                .await?;
         }
         Ok(())
     }
 
-    /// Returns the value by a stale read at `node`; `None` after an error, or if the node has none yet.
-    async fn stored_value(&self, node: NodeId) -> Option<Bytes> {
+    /// Returns whether a stale read at `node` finds the right value; `None` after an error, or if the node has none yet.
+    pub(super) async fn has_right_value(&self, node: NodeId) -> Option<bool> {
         let query = Query::of(KeyRange::single(KEY.into()));
         let read = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
             gateway.read(query, Consistency::Stale(0), &context).await
         });
-        Some(read.await?.ok()?.page.kvs.pop()?.value)
+        Some(read.await?.ok()?.page.kvs.pop()?.value == VALUE)
     }
 }

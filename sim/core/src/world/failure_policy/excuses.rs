@@ -92,7 +92,7 @@ impl World {
         if self.is_removed_pod(node) {
             return Some(Excuse::RemovedPod);
         }
-        match self.is_quarantine(reason) && self.is_present(node) {
+        match self.may_be_outvoted(node, reason) && self.is_present(node) {
             true => Some(Excuse::Quarantine),
             false => self.facts(node).excuse(reason),
         }
@@ -118,7 +118,7 @@ impl World {
     pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &str) {
         match self.excuse(node, reason) {
             Some(Excuse::DamagedData) => self.start_later(node),
-            Some(Excuse::Quarantine) => self.restart_quarantined(node),
+            Some(Excuse::Quarantine) => self.restart_outvoted(node, reason),
             _ => self.process_failed(node, reason),
         }
     }

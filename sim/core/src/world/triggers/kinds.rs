@@ -90,7 +90,9 @@ pub(in crate::world) fn events_of_disk(event: DiskEvent, path: &str) -> [Option<
         DiskEvent::DirSynced => (NodeEvent::DirSynced, None),
     };
     let special = match path {
-        _ if path.ends_with("FENCED") => Some(NodeEvent::QuarantineMarked),
+        _ if path.starts_with("damaged/OUTVOTED") || path.starts_with("evidence/REASON") => {
+            Some(NodeEvent::QuarantineMarked)
+        }
         _ if path.starts_with("evidence") => Some(NodeEvent::EvidenceKept),
         _ => special,
     };

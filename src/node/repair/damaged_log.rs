@@ -9,13 +9,14 @@
 
 use std::sync::Arc;
 
-use super::{
-    files::{files, link},
-    replacement::OLD_FILES,
-};
+use super::marks::OLD_FILES;
 use crate::{
     env::{Disk, DiskResult},
-    node::{LogStoreError, log_store::remnant::Remnants},
+    node::{
+        LogStoreError,
+        data_dir::files::{files, link},
+        log_store::remnant::Remnants,
+    },
     wal::WalError,
 };
 
@@ -23,7 +24,7 @@ use crate::{
 const KEPT_LOGS_MAX: u32 = 3;
 
 /// The suffix of the names of segments.
-pub(super) const SEGMENT: &str = ".wal";
+pub(crate) const SEGMENT: &str = ".wal";
 
 /// A directory for the segments of one log.
 struct KeptLog {
@@ -54,7 +55,7 @@ pub(crate) async fn set_aside(disk: &Arc<dyn Disk>, log_dir: &str) -> DiskResult
 }
 
 /// Returns the intact records of all kept logs.
-pub(super) async fn read(disk: &Arc<dyn Disk>) -> Result<Remnants, LogStoreError> {
+pub(crate) async fn read(disk: &Arc<dyn Disk>) -> Result<Remnants, LogStoreError> {
     let mut logs = kept_logs(disk).await.map_err(WalError::from)?;
     logs.retain(|log| !log.segments.is_empty());
     logs.sort_by(|one, other| one.segments.cmp(&other.segments));

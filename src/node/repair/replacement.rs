@@ -1,27 +1,28 @@
-//! Damaged tables: a replica whose state machine cannot read its own files.
+//! The replacement of a state by a snapshot. A wrong state is given up at once, and begins at step 3.
 //!
-//! A read, an entry, a compaction or the scrub finds the damage. The replica then reports that it is not ready, and
+//! A read, an entry, a compaction or the scrub finds damaged files. The replica then reports that it is not ready, and
 //! has its state replaced by a snapshot from the leader:
 //!
 //! 1. If it leads, it transfers its leadership: first to the most suitable voter, then to each in turn. The successor
 //!    may be damaged too, and would always pass it back.
-//! 2. When another node leads, it marks its data directory and starts again (`data_dir/replacement`).
+//! 2. When another node leads, it marks its data directory and starts again (`marks`).
 //! 3. It starts with its log and an empty state machine, and requests a snapshot from the leader. Until that is
 //!    installed it votes and acknowledges entries, but applies none, accepts no requests as a leader, and serves
 //!    no reads.
 //!
 //! A node that is the only voter continues with what it can read, and stops at an entry that it cannot apply.
 
-use super::{applier::ApplierJob, group::RaftGroup};
+use super::marks::{Repair, RepairCause};
 use crate::{
     env::{rare, task::watch},
-    machine::Reader,
+    machine::{MachineError, Reader},
+    node::replica::{applier::ApplierJob, group::RaftGroup},
     rpc::PeerBody,
     types::NodeId,
 };
 
 /// The damage of a replica's state machine.
-pub(super) struct StateDamage {
+pub(crate) struct StateDamage {
     /// Reports the damage that the storage engine finds by itself.
     reader: Reader,
     /// The reason why the replica is not ready; `None` while there is no damage.
@@ -73,6 +74,14 @@ impl StateDamage {
         }
     }
 
+    /// Records the error of a scan. One that shows no damage may not recur.
+    pub fn failed(&mut self, group: &RaftGroup, error: &MachineError) {
+        match error.is_damaged_file() {
+            true => self.found(group, error.to_string()),
+            false => tracing::warn!("{}: cannot verify the state: {error}", group.outbox.shard),
+        }
+    }
+
     /// Takes the next step towards a new state, if this one is damaged.
     pub fn tick(&mut self, group: &mut RaftGroup) {
         let Some(reason) = self.reason.borrow().clone() else {
@@ -91,7 +100,8 @@ impl StateDamage {
             return;
         };
         if !group.applier.lacks_state() {
-            group.applier.offer(ApplierJob::ReplaceState(reason));
+            let cause = RepairCause::Damage;
+            (group.applier).offer(ApplierJob::Repair(Repair { cause, reason }));
         } else if self.request_in > 0 {
             self.request_in -= 1;
         } else {

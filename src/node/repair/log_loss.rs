@@ -1,8 +1,9 @@
 //! Reports of log entries that a disk has lost, and of peers with implausible messages.
 //!
 //! Raft repairs a log that lacks entries, as long as a majority has them. If a majority has committed other entries
-//! instead, this replica's state is wrong. It is then quarantined, and rebuilt from the others.
+//! instead, this replica's state is wrong. It is then rebuilt from the others, with its log.
 
+use super::marks::{Repair, RepairCause};
 use crate::{
     node::replica::{applier::ApplierJob, group::RaftGroup},
     raft::{LogConflict, Message},
@@ -19,8 +20,8 @@ pub(crate) struct ReportedLosses {
 }
 
 impl ReportedLosses {
-    /// Reports a change of the losses that Raft knows of, and quarantines a state that contradicts a majority.
-    pub(super) fn report(&mut self, group: &RaftGroup) {
+    /// Reports a change of the losses that Raft knows of, and has a replica that contradicts a majority repaired.
+    pub(crate) fn report(&mut self, group: &RaftGroup) {
         let brief = group.raft.brief();
         let losses = ReportedLosses {
             recovering: brief.recovering,
@@ -51,13 +52,11 @@ impl ReportedLosses {
             tracing::warn!("{shard}: all lost log entries are restored");
         }
         if let Some(conflict) = losses.conflict.filter(|_| losses != reported) {
-            let text = describe(&conflict);
+            let reason = format!("{shard}: {}", describe(&conflict));
+            let cause = RepairCause::Conflict;
             if !conflict.is_outvoted {
-                tracing::error!("{shard}: {text}");
-            } else if !group
-                .applier
-                .offer(ApplierJob::Quarantine(format!("{shard}: {text}")))
-            {
+                tracing::error!("{reason}");
+            } else if !(group.applier).offer(ApplierJob::Repair(Repair { cause, reason })) {
                 // The applier is busy. The next step of Raft tries again.
                 return;
             }
@@ -67,7 +66,7 @@ impl ReportedLosses {
 }
 
 /// Reports the first message of a term that the cluster cannot have reached.
-pub(super) fn report_if_implausible(group: &RaftGroup, message: &Message) {
+pub(crate) fn report_if_implausible(group: &RaftGroup, message: &Message) {
     let Message { from, term, .. } = message;
     if !group.raft.is_plausible(*term) && group.raft.brief().implausible_terms == 0 {
         let (shard, own) = (group.outbox.shard, group.raft.term());

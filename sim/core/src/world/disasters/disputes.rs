@@ -1,0 +1,124 @@
+//! The outcome of a comparison after the state of one node was falsified: who may be outvoted, and the operator who ends a dispute.
+//!
+//! An *original* is a replica on another node that has installed no snapshot since. It is right, and as a voter it is never
+//! outvoted. Any other replica may have the false state.
+
+use std::{sync::Arc, time::Duration};
+
+use sisyphus::{
+    gateway::SHARD,
+    machine::{SHARDS_MAX, ShardSet},
+    types::{NodeId, ShardId},
+};
+use tokio::time::sleep;
+
+use super::REQUEST_TIMEOUT;
+use crate::{
+    draw::{Stream, draw},
+    world::{World, processes::Falsification},
+};
+
+/// The choice whether the operator acts before the faults have ended.
+const EAGER: Stream = Stream::new("eager operator of a dispute");
+
+/// The interval at which the operator looks for an alarm.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// The number of those looks after the faults have ended.
+const LOOKS_MAX: u32 = 240;
+
+impl World {
+    /// Records that the state of `victim` is falsified, and has an operator watch the cluster.
+    pub(super) fn begin_falsehood(self: &Arc<Self>, victim: NodeId, how: Falsification) {
+        self.with_node(victim, |state| state.falsified = Some(how));
+        for group in self.monitor.lock().groups.values_mut() {
+            group.copies.clear();
+        }
+        drop(madsim::task::spawn(self.clone().end_disputes()));
+    }
+
+    /// Returns true if `node` may end its service for this reason because it was outvoted.
+    pub(in crate::world) fn may_be_outvoted(&self, node: NodeId, reason: &str) -> bool {
+        outvoted_shard(reason).is_some_and(|shard| {
+            self.is_beyond() || self.victim().is_some() && !self.originals(shard).contains(&node)
+        })
+    }
+
+    /// Restarts a node that has marked a replica as outvoted, or has tried to on a failing drive.
+    pub(in crate::world) fn restart_outvoted(&self, node: NodeId, reason: &str) {
+        self.saw("a diverged replica was quarantined");
+        if self.is_sound(node) && outvoted_shard(reason) == Some(SHARD) {
+            self.monitor.lock().oracles.quarantined(node);
+        }
+        self.start_later(node);
+    }
+
+    /// Chooses the replica of `node` in its dispute. Returns true if the node has accepted that.
+    pub(crate) async fn keep_replica(&self, node: NodeId, shard: ShardId) -> bool {
+        let kept = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
+            gateway.keep_replica(shard, node, &context).await.is_ok()
+        });
+        let is_kept = kept.await == Some(true);
+        if is_kept {
+            self.tell("replica-kept", || format!("{node} is right in {shard}"));
+            self.saw("an operator ended a dispute");
+        }
+        is_kept
+    }
+
+    fn victim(&self) -> Option<NodeId> {
+        self.diverged().or(self.falsified(Falsification::Value))
+    }
+
+    /// Returns the voters of a shard that are originals.
+    fn originals(&self, shard: ShardId) -> Vec<NodeId> {
+        let mut nodes = self.node_ids();
+        nodes.retain(|node| Some(*node) != self.victim());
+        self.group(shard, |group| {
+            let is_voter = |node| group.voter_sets().iter().all(|set| set.contains(&node));
+            nodes.retain(|node| is_voter(*node) && !group.copies.contains(node));
+        });
+        nodes
+    }
+
+    /// Chooses a right replica whenever a node has the alarm, and a dispute.
+    async fn end_disputes(self: Arc<Self>) {
+        let is_eager = draw(self.plan.seed, EAGER, 0).chance(0.5);
+        let mut looks = 0;
+        while looks < LOOKS_MAX {
+            sleep(INTERVAL).await;
+            looks += u32::from(self.is_healed());
+            for node in self.node_ids() {
+                if (is_eager || self.is_healed())
+                    && self.has_corruption_alarm(node)
+                    && let Some(shard) = self.disputed_shard(node)
+                    && self.seems_right(node, shard).await
+                    && self.keep_replica(node, shard).await
+                {
+                    break;
+                }
+            }
+        }
+    }
+
+    fn disputed_shard(&self, node: NodeId) -> Option<ShardId> {
+        let server = self.server(node)?;
+        server.disputed_shard(|| ShardSet::all(SHARDS_MAX))
+    }
+
+    /// Returns true for an original. Without any, the operator reads the value.
+    async fn seems_right(&self, node: NodeId, shard: ShardId) -> bool {
+        match self.originals(shard) {
+            originals if !originals.is_empty() => originals.contains(&node),
+            _ => self.diverged().is_some() || self.has_right_value(node).await == Some(true),
+        }
+    }
+}
+
+/// Returns the shard whose replica a reason calls outvoted, unless the node refuses to start for it.
+fn outvoted_shard(reason: &str) -> Option<ShardId> {
+    let (before, _) = reason.split_once(": this replica was outvoted")?;
+    let (_, number) = before.rsplit_once('s')?;
+    let shard = number.parse().ok().map(ShardId);
+    shard.filter(|_| !reason.starts_with("refuses to start"))
+}

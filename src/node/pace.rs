@@ -1,0 +1,43 @@
+//! The pace of background work that reads a whole state.
+
+use std::{sync::Arc, time::Duration};
+
+use crate::env::{Clock, RateLimiter, task::yield_now};
+
+/// After each piece the work pauses for a multiple of the time that this took, including the time that other tasks waited
+/// meanwhile. It competes with client requests for threads, so it slows down under load.
+const REST_SHARE: u32 = 3;
+
+/// Shorter pauses are skipped.
+const REST_MIN: Duration = Duration::from_millis(1);
+
+/// The longest pause. A busy node still reads a few megabytes per second.
+const REST_MAX: Duration = Duration::from_millis(20);
+
+/// The limits of one kind of such work. Clones share the rate.
+#[derive(Clone)]
+pub(crate) struct Pace {
+    pub clock: Clock,
+    rate: Arc<RateLimiter>,
+}
+
+impl Pace {
+    /// Creates a pace of at most so many bytes per second; 0 is unlimited.
+    pub fn new(clock: &Clock, bytes_per_second: u64) -> Self {
+        Pace {
+            clock: clock.clone(),
+            rate: RateLimiter::new(clock.clone(), bytes_per_second).into(),
+        }
+    }
+
+    /// Waits until the load and the rate allow the next piece, after one of `bytes` that began at `began_us`.
+    pub async fn rest(&self, began_us: u64, bytes: usize) {
+        yield_now().await;
+        let took = Duration::from_micros(self.clock.now_us() - began_us);
+        let rest = (took * REST_SHARE).min(REST_MAX);
+        if rest >= REST_MIN {
+            self.clock.sleep(rest).await;
+        }
+        self.rate.acquire(bytes as u64).await;
+    }
+}

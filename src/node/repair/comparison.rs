@@ -1,0 +1,231 @@
+//! The comparison of a value that all replicas of a shard must have alike after an entry.
+//!
+//! The right value is the first of these that exists:
+//! 1. that of the one voter which an operator has chosen to keep;
+//! 2. that of a majority of the voters, of which only verified ones count;
+//! 3. that of all voters.
+//!
+//! A majority of the verified voters alone would not do. Two replicas that have lagged, and have received only the last changes,
+//! are unverified, although their older keys may be the only right ones.
+//!
+//! Every replica judges only itself. So a wrong peer cannot have a right one repaired, and the leader is treated like any other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    raft::Membership,
+    rpc::Trust,
+    types::{Index, NodeId},
+};
+
+/// The number of values that are kept per replica, for the comparison with slower replicas.
+pub(super) const KEPT: usize = 8;
+
+/// The value of a replica after an entry, with the trust that its state had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Ballot {
+    pub value: u64,
+    pub trust: Trust,
+}
+
+/// The result of a comparison, for the replica that makes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// No voter is known to differ, and too few have told.
+    Open,
+    /// It has the right value.
+    Right,
+    /// This other value is the right one.
+    Wrong(u64),
+    /// A voter differs, and the right value is unknown.
+    Disputed,
+}
+
+/// The last values of all members.
+#[derive(Debug, Default)]
+pub(super) struct Comparison {
+    told: BTreeMap<NodeId, BTreeMap<Index, Ballot>>,
+    /// The last entry after which this replica was right; `None` before the first comparison.
+    right: Option<Index>,
+    /// The last entry after which it was not.
+    doubted: Option<Index>,
+}
+
+impl Comparison {
+    /// Creates a comparison without values. One that `is_disputed` stays so until this replica is right.
+    pub fn new(is_disputed: bool) -> Self {
+        Comparison {
+            doubted: is_disputed.then_some(0),
+            ..Comparison::default()
+        }
+    }
+
+    /// Stores the value of a member.
+    pub fn note(&mut self, member: NodeId, index: Index, ballot: Ballot) {
+        let told = self.told.entry(member).or_default();
+        // A state changes at one index only by a repair, which changes its trust.
+        if told.get(&index).is_none_or(|it| it.trust != ballot.trust) {
+            told.insert(index, ballot);
+        }
+        if told.len() > KEPT {
+            told.pop_first();
+        }
+    }
+
+    /// Forgets the values of all but these members.
+    pub fn retain(&mut self, is_kept: impl Fn(NodeId) -> bool) {
+        self.told.retain(|member, _| is_kept(*member));
+    }
+
+    /// Returns the last values of a member, in the order of the log.
+    pub fn known(&self, member: NodeId) -> impl Iterator<Item = (Index, u64)> {
+        let told = self.told.get(&member).into_iter().flatten();
+        told.map(|(index, ballot)| (*index, ballot.value))
+    }
+
+    /// Returns true if the last comparison with a result has not shown this replica to be right.
+    pub fn is_disputed(&self) -> bool {
+        self.doubted > self.right
+    }
+
+    /// Compares the value of `own` after an entry with those of the voters, and records the result.
+    pub fn judge(&mut self, own: NodeId, index: Index, membership: &Membership) -> Verdict {
+        let verdict = self.verdict(own, index, membership);
+        match verdict {
+            Verdict::Open => {}
+            Verdict::Right => self.right = self.right.max(Some(index)),
+            Verdict::Wrong(_) | Verdict::Disputed => self.doubted = self.doubted.max(Some(index)),
+        }
+        verdict
+    }
+
+    /// Returns the value that a majority of verified voters has after an entry.
+    pub fn majority(&self, index: Index, membership: &Membership) -> Option<u64> {
+        let ballots = self.ballots(index, membership);
+        let counted = ballots.filter(|ballot| ballot.trust != Trust::Unverified);
+        let mut values = counted.clone().map(|ballot| ballot.value);
+        values.find(|value| {
+            let agreeing = counted.clone().filter(|ballot| ballot.value == *value);
+            2 * agreeing.count() > membership.voters.len()
+        })
+    }
+
+    fn verdict(&self, own: NodeId, index: Index, membership: &Membership) -> Verdict {
+        // During a joint change there is no single majority.
+        let Some(mine) = self.ballot(own, index).filter(|_| !membership.is_joint()) else {
+            return Verdict::Open;
+        };
+        let ballots = self.ballots(index, membership);
+        let kept = ballots.clone().filter(|ballot| ballot.trust == Trust::Kept);
+        let is_complete = ballots.clone().count() == membership.voters.len();
+        let right = sole_value(kept)
+            .or_else(|| self.majority(index, membership))
+            .or_else(|| sole_value(ballots.clone()).filter(|_| is_complete));
+        match right {
+            Some(value) if value == mine.value => Verdict::Right,
+            Some(value) => Verdict::Wrong(value),
+            None if ballots.clone().any(|it| it.value != mine.value) => Verdict::Disputed,
+            None => Verdict::Open,
+        }
+    }
+
+    fn ballot(&self, member: NodeId, index: Index) -> Option<Ballot> {
+        self.told.get(&member)?.get(&index).copied()
+    }
+
+    fn ballots<'a>(
+        &'a self,
+        index: Index,
+        membership: &'a Membership,
+    ) -> impl Iterator<Item = Ballot> + Clone + 'a {
+        let voters = membership.voters.iter();
+        voters.filter_map(move |voter| self.ballot(*voter, index))
+    }
+}
+
+/// Returns the value of some ballots if they all have the same.
+fn sole_value(ballots: impl Iterator<Item = Ballot>) -> Option<u64> {
+    let values = BTreeSet::from_iter(ballots.map(|ballot| ballot.value));
+    values.first().copied().filter(|_| values.len() == 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use Trust::{Kept, Unverified, Verified};
+    use Verdict::{Disputed, Open, Right, Wrong};
+
+    use super::*;
+
+    fn voters(count: u64) -> Membership {
+        Membership::of_voters((1..=count).map(NodeId))
+    }
+
+    /// Returns the verdicts of the replicas that have told, whose ids count from 1.
+    fn verdicts(count: u64, told: &[(u64, Trust)]) -> Vec<Verdict> {
+        let mut comparison = Comparison::default();
+        for (id, (value, trust)) in (1..).zip(told.iter().copied()) {
+            comparison.note(NodeId(id), 5, Ballot { value, trust });
+        }
+        let ids = (1..=told.len() as u64).map(NodeId);
+        Vec::from_iter(ids.map(|id| comparison.judge(id, 5, &voters(count))))
+    }
+
+    #[test]
+    fn a_majority_of_verified_voters_decides() {
+        let told = [(7, Verified), (7, Verified), (9, Verified), (9, Verified)];
+        assert_eq!(verdicts(3, &told), [Right, Right, Wrong(7), Wrong(7)]);
+        assert_eq!(verdicts(3, &told[..2]), [Right, Right]);
+        assert_eq!(verdicts(5, &told[..2]), [Open, Open]);
+        assert_eq!(verdicts(3, &told[1..3]), [Disputed; 2]);
+        assert_eq!(verdicts(5, &told), [Disputed; 4]);
+    }
+
+    #[test]
+    fn a_copy_does_not_count_until_all_agree() {
+        let copied = [(9, Verified), (7, Verified), (9, Unverified)];
+        assert_eq!(verdicts(3, &copied), [Disputed; 3]);
+        let lagged = [(9, Verified), (7, Unverified), (7, Unverified)];
+        assert_eq!(verdicts(3, &lagged), [Disputed; 3]);
+        let equal = [(7, Verified), (7, Unverified), (7, Unverified)];
+        assert_eq!(verdicts(3, &equal), [Right; 3]);
+        assert_eq!(verdicts(3, &equal[..2]), [Open; 2]);
+    }
+
+    #[test]
+    fn the_choice_of_an_operator_comes_first_unless_there_are_two() {
+        let one = [(9, Verified), (7, Kept), (9, Verified)];
+        assert_eq!(verdicts(3, &one), [Wrong(7), Right, Wrong(7)]);
+        let two = [(9, Kept), (7, Kept), (8, Verified)];
+        assert_eq!(verdicts(3, &two), [Disputed; 3]);
+    }
+
+    #[test]
+    fn a_dispute_lasts_until_the_same_or_a_later_entry_is_decided() {
+        let mut comparison = Comparison::new(true);
+        let mut tell = |index, values: &[u64]| {
+            for (id, value) in (1..).zip(values.iter().copied()) {
+                let trust = Verified;
+                comparison.note(NodeId(id), index, Ballot { value, trust });
+            }
+            comparison.judge(NodeId(1), index, &voters(3));
+            comparison.is_disputed()
+        };
+        assert!(tell(1, &[7]));
+        assert!(!tell(1, &[7, 7]));
+        assert!(tell(3, &[7, 9]));
+        assert!(tell(2, &[7, 7]));
+        assert!(!tell(3, &[7, 9, 7]));
+        assert!(!tell(2, &[7, 7]));
+    }
+
+    #[test]
+    fn only_the_newest_values_are_kept() {
+        let mut comparison = Comparison::default();
+        for value in 1..=100 {
+            let trust = Verified;
+            comparison.note(NodeId(1), value, Ballot { value, trust });
+        }
+        let indexes = comparison.known(NodeId(1)).map(|(index, _)| index);
+        assert!(indexes.eq(93..=100));
+    }
+}

@@ -1,0 +1,331 @@
+//! The consistency check: replicas that have applied the same entries must have the same state.
+//!
+//! Two values are compared (`comparison`). The *rolling hash* covers the applied entries and their outcomes, and costs nothing.
+//! It also finds logs that differ in entries of equal index and term, which Raft takes for equal. The *digest* covers that hash
+//! and the stored keys, and needs a scan (`verification`).
+//!
+//! A replica sends its hash to all members after certain entries ([`is_due`]), with its last digest. While no entries come it
+//! repeats both, for a member that has restarted or installed a snapshot.
+
+use std::sync::atomic::Ordering;
+
+use super::{
+    comparison::{Ballot, Comparison, KEPT, Verdict},
+    findings::DISPUTED,
+    marks::{Repair, RepairCause},
+    verification::Verification,
+};
+use crate::{
+    env::rare,
+    node::replica::{applier::ApplierJob, group::RaftGroup},
+    raft::{Entry, Payload},
+    rpc::{StateHash, StateReport, Trust},
+    types::{Index, NodeId},
+};
+
+/// Hashes are compared at the multiples of this index. It limits the number of entries that are applied to a
+/// corrupt state, at a negligible cost.
+const EVERY: Index = 64;
+
+/// Hashes are also compared at this interval, in milliseconds. It limits the time for which a corrupt state is served.
+const INTERVAL_MS: u64 = 1_000;
+
+/// The time for which further voters can decide a dispute before it raises an alarm, in microseconds.
+const ALARM_AFTER_US: u64 = 1_000_000;
+
+/// Returns true if hashes are compared after an entry that has moved the log time from `before_ms` to `after_ms`. All
+/// replicas choose the same entries. A leader begins its term with a no-op.
+pub(crate) fn is_due(entry: &Entry, before_ms: u64, after_ms: u64) -> bool {
+    entry.at.index.is_multiple_of(EVERY)
+        || entry.payload == Payload::Noop
+        || before_ms / INTERVAL_MS != after_ms / INTERVAL_MS
+}
+
+/// The hashes of a batch of applied entries.
+#[derive(Debug)]
+pub(crate) struct BatchHashes {
+    /// After the entries that are [due](is_due).
+    pub due: Vec<StateHash>,
+    /// After the last entry.
+    pub last: StateHash,
+    /// The last entry for which a scan has begun.
+    pub scanned: Option<Index>,
+}
+
+/// The doubts about a state that its data directory records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Doubts {
+    pub is_unverified: bool,
+    pub is_disputed: bool,
+}
+
+/// The comparisons of one replica with the others.
+pub(crate) struct ConsistencyCheck {
+    hashes: Comparison,
+    digests: Comparison,
+    verification: Verification,
+    trust: Trust,
+    /// The present state of this replica; `None` if it is empty.
+    present: Option<StateHash>,
+    /// The time at which that hash is sent unless the state has changed, in microseconds.
+    repeat_us: u64,
+    /// The last report that was sent.
+    reported: Option<StateReport>,
+    /// The doubts that the applier has been told to record.
+    recorded: Doubts,
+    /// The last entry after which the digest was right.
+    verified: Index,
+    /// The time at which a dispute raises its alarm next, in microseconds; `None` without one.
+    alarm_us: Option<u64>,
+    /// The finding that this replica is wrong.
+    outvoted: Option<Repair>,
+}
+
+impl ConsistencyCheck {
+    /// Creates the check of a replica that starts with this state.
+    pub fn new(group: &RaftGroup, state: StateHash, doubts: Doubts) -> Self {
+        let mut check = ConsistencyCheck {
+            hashes: Comparison::default(),
+            digests: Comparison::new(doubts.is_disputed),
+            verification: Verification::new(),
+            trust: match doubts.is_unverified {
+                true => Trust::Unverified,
+                false => Trust::Verified,
+            },
+            present: None,
+            repeat_us: 0,
+            reported: None,
+            recorded: doubts,
+            verified: 0,
+            alarm_us: None,
+            outvoted: None,
+        };
+        check.changed(state, group.now_us());
+        check.show_dispute(group);
+        check
+    }
+
+    /// Returns the last hashes of a replica, in the order of the log.
+    pub fn known(&self, replica: NodeId) -> impl Iterator<Item = StateHash> {
+        let known = self.hashes.known(replica);
+        known.map(|(index, hash)| StateHash { index, hash })
+    }
+
+    /// Publishes the hashes of a batch of entries.
+    pub fn applied(&mut self, group: &RaftGroup, batch: BatchHashes) {
+        self.changed(batch.last, group.now_us());
+        if let Some(index) = batch.scanned {
+            self.verification.began(index, group.now_us());
+        }
+        // Nobody would keep the earlier ones.
+        for state in &batch.due[batch.due.len().saturating_sub(KEPT)..] {
+            self.publish(group, *state);
+        }
+    }
+
+    /// Records that a snapshot has replaced the state, and tells the others before Raft does.
+    pub fn installed(&mut self, group: &RaftGroup, state: StateHash) {
+        self.trust = Trust::Unverified;
+        self.recorded.is_unverified = true;
+        self.verification.installed(state.index);
+        for comparison in [&mut self.hashes, &mut self.digests] {
+            comparison.retain(|member| member != group.outbox.node);
+        }
+        self.changed(state, group.now_us());
+        self.publish(group, state);
+    }
+
+    /// Records the end of a scan, which has no digest after an error.
+    pub fn scanned(&mut self, group: &RaftGroup, index: Index, digest: Option<u64>) {
+        if self.verification.ended(group, index, digest) {
+            self.repeat(group);
+        }
+    }
+
+    /// Processes the hash of another replica, and its report if its release makes one.
+    pub fn receive(
+        &mut self,
+        group: &mut RaftGroup,
+        from: NodeId,
+        state: StateHash,
+        report: Option<StateReport>,
+    ) {
+        if !group.raft.membership().contains(from) {
+            return;
+        }
+        (self.verification).heard(from, state.index, report, group.now_us());
+        (group.raft).hold_unverified(from, report.is_some_and(|it| it.is_verifying));
+        self.compare(group, from, state, report);
+    }
+
+    /// Has the other replicas take this one's data, on behalf of an operator. Errors: the reason why not.
+    pub fn keep(&mut self, group: &RaftGroup) -> Result<(), String> {
+        let (own, shard) = (group.outbox.node, group.outbox.shard);
+        if self.trust == Trust::Kept {
+            return Ok(());
+        }
+        if !group.findings.is_disputed(shard) || self.outvoted.is_some() {
+            return Err(format!("{shard} is not disputed on {own}"));
+        }
+        if !group.raft.membership().voters.contains(&own) {
+            return Err(format!("{own} is no voter of {shard}: choose one"));
+        }
+        if let Some(other) = self.verification.kept_member(group.now_us()) {
+            return Err(format!("the replica of {other} is being kept already"));
+        }
+        self.trust = Trust::Kept;
+        self.repeat(group);
+        Ok(())
+    }
+
+    /// Performs what is due: a repetition, a verification, an alarm, and the jobs for which the applier had no room.
+    pub fn tick(&mut self, group: &mut RaftGroup) {
+        let (own, now_us) = (group.outbox.node, group.now_us());
+        let membership = group.raft.membership();
+        let is_member = |id| id == own || membership.contains(id);
+        self.hashes.retain(is_member);
+        self.digests.retain(is_member);
+        self.verification.retain(is_member);
+
+        let report = self.verification.report(group, self.trust);
+        if now_us >= self.repeat_us || self.reported != Some(report) {
+            self.repeat(group);
+        }
+        if self.alarm_us.is_some_and(|us| now_us >= us) {
+            self.alarm_us = Some(now_us + INTERVAL_MS * 1_000);
+            group.findings.disagreement.notify_one();
+        }
+        self.record(group);
+        let is_alone = membership.voters.len() == 1 && membership.learners.is_empty();
+        let is_needed = !is_alone || self.recorded != Doubts::default();
+        if is_needed && group.is_leader() && !group.applier.cannot_apply() {
+            self.verification.propose_if_due(group);
+        }
+    }
+
+    /// Records the present state of this replica.
+    fn changed(&mut self, state: StateHash, now_us: u64) {
+        self.present = Some(state).filter(|state| state.index > 0);
+        self.repeat_us = now_us + INTERVAL_MS * 1_000;
+    }
+
+    fn repeat(&mut self, group: &RaftGroup) {
+        if let Some(state) = self.present {
+            self.changed(state, group.now_us());
+            self.publish(group, state);
+        }
+    }
+
+    /// Sends a hash of this replica to all members, and compares it.
+    fn publish(&mut self, group: &RaftGroup, state: StateHash) {
+        let report = self.verification.report(group, self.trust);
+        self.reported = Some(report);
+        if group.is_system() {
+            (group.findings.is_verifying).store(report.is_verifying, Ordering::Relaxed);
+        }
+        for member in group.others() {
+            group.outbox.send_report(member, state, report);
+        }
+        self.compare(group, group.outbox.node, state, Some(report));
+    }
+
+    /// Stores the values of a member, and judges this replica by them.
+    fn compare(
+        &mut self,
+        group: &RaftGroup,
+        member: NodeId,
+        state: StateHash,
+        report: Option<StateReport>,
+    ) {
+        let (own, membership) = (group.outbox.node, group.raft.membership());
+        let trust = report.map_or(Trust::Verified, |report| report.trust);
+        let ballot = |value| Ballot { value, trust };
+        self.hashes.note(member, state.index, ballot(state.hash));
+        if let Verdict::Wrong(right) = self.hashes.judge(own, state.index, membership) {
+            self.outvote(group, state.index, "hash", right);
+        }
+        if let Some((index, digest)) = report.and_then(|it| Some((it.index, it.digest?))) {
+            self.digests.note(member, index, ballot(digest));
+            match self.digests.judge(own, index, membership) {
+                Verdict::Right => self.verify(group, index),
+                Verdict::Wrong(right) => self.outvote(group, index, "digest", right),
+                Verdict::Open | Verdict::Disputed => {}
+            }
+        }
+        self.show_dispute(group);
+    }
+
+    /// Records that the digest after an entry is the right one.
+    fn verify(&mut self, group: &RaftGroup, index: Index) {
+        self.verified = self.verified.max(index);
+        let is_decided = match self.trust {
+            Trust::Verified => false,
+            Trust::Unverified => true,
+            // The choice of the operator is needed until a majority has the same state.
+            Trust::Kept => {
+                let majority = self.digests.majority(index, group.raft.membership());
+                let mut own = self.digests.known(group.outbox.node);
+                own.any(|it| Some(it) == majority.map(|value| (index, value)))
+            }
+        };
+        if is_decided {
+            rare::probe("a state was verified");
+            tracing::info!("{}: the state is verified", group.outbox.shard);
+            self.trust = Trust::Verified;
+        }
+    }
+
+    /// Has this replica repaired, because a value after an entry is not the right one.
+    fn outvote(&mut self, group: &RaftGroup, index: Index, what: &str, right: u64) {
+        if self.trust == Trust::Kept || self.outvoted.is_some() {
+            return;
+        }
+        let shard = group.outbox.shard;
+        self.outvoted = Some(Repair {
+            cause: RepairCause::Outvoted,
+            reason: format!(
+                "{shard}: this replica was outvoted: after entry {index} its state does not have the {what} {right:016x}"
+            ),
+        });
+        self.record(group);
+    }
+
+    /// Tells the node whether the shard is disputed.
+    fn show_dispute(&mut self, group: &RaftGroup) {
+        let (shard, is_wrong) = (group.outbox.shard, self.outvoted.is_some());
+        let is_disputed = self.hashes.is_disputed() || self.digests.is_disputed();
+        group.findings.set_disputed(shard, is_disputed || is_wrong);
+        match (is_disputed && !is_wrong, self.alarm_us) {
+            (true, None) => {
+                rare::probe("replicas differed without a majority");
+                tracing::error!("{shard}: {DISPUTED}");
+                self.alarm_us = Some(group.now_us() + ALARM_AFTER_US);
+            }
+            (false, Some(_)) => {
+                tracing::warn!("{shard}: it is decided which replicas are right");
+                self.alarm_us = None;
+            }
+            _ => {}
+        }
+    }
+
+    /// Has the applier record the findings in the data directory. If it has no room, the next tick tries again.
+    fn record(&mut self, group: &RaftGroup) {
+        if let Some(repair) = &self.outvoted {
+            group.applier.offer(ApplierJob::Repair(repair.clone()));
+            return;
+        }
+        let is_disputed = self.digests.is_disputed();
+        if is_disputed != self.recorded.is_disputed
+            && group.applier.offer(ApplierJob::MarkDisputed(is_disputed))
+        {
+            self.recorded.is_disputed = is_disputed;
+        }
+        if self.recorded.is_unverified
+            && self.trust == Trust::Verified
+            && group.applier.offer(ApplierJob::MarkVerified(self.verified))
+        {
+            self.recorded.is_unverified = false;
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! The gRPC service for the repairs that need an operator.
+
+use tonic::{Request, Response, Status};
+
+use crate::{
+    api::grpc::{Frontend, errors},
+    gateway::Gateway,
+    proto::repair::{KeepReplicaRequest, KeepReplicaResponse, repair_server::Repair},
+    types::{NodeId, ShardId},
+};
+
+/// Implementation of the service for repairs.
+pub(super) struct RepairService {
+    pub frontend: Frontend,
+    pub gateway: Gateway,
+}
+
+#[tonic::async_trait]
+impl Repair for RepairService {
+    async fn keep_replica(
+        &self,
+        request: Request<KeepReplicaRequest>,
+    ) -> Result<Response<KeepReplicaResponse>, Status> {
+        let context = self.frontend.admit("Repair/KeepReplica", &request).await?;
+        let KeepReplicaRequest { shard, member_id } = *request.get_ref();
+        let kept = (self.gateway).keep_replica(ShardId(shard), NodeId(member_id), &context);
+        kept.await.map_err(errors::of_request)?;
+        Ok(Response::new(KeepReplicaResponse {}))
+    }
+}

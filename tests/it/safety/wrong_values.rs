@@ -1,0 +1,135 @@
+//! A stored value that is wrong under valid checksums never replaces the right one.
+
+#![expect(clippy::disallowed_methods, reason = "a test changes a data directory")]
+
+use std::{fs, path::Path};
+
+use serde_json::{Value, json};
+
+use super::{Caller, b64, eventually, value_at};
+use crate::support::{Cluster, introduced};
+
+/// A value that no compression shortens.
+const VALUE: &str = "Zq8#Jx3^Wv7!Kp";
+
+/// The polynomial of CRC-32. Added to any bytes, it leaves their checksum as it is.
+const POLYNOMIAL: [u8; 5] = [0x41, 0x06, 0x71, 0xdb, 0x01];
+
+/// Limits with which the value soon is in a table, and no longer in the log.
+const SMALL: [&str; 3] = [
+    "--limit=memtable_bytes=65536",
+    "--limit=log_entries_kept=10",
+    "--limit=log_bytes_kept=16384",
+];
+
+/// Returns the tables of all shards in a data directory that have the value, with its place.
+fn tables_with_value(dir: &Path) -> Vec<(std::path::PathBuf, usize)> {
+    let shards = (0..=2).filter_map(|shard| fs::read_dir(dir.join(format!("shard-{shard}"))).ok());
+    let paths = shards.flatten().map(|file| file.unwrap().path());
+    let tables = paths.filter(|path| path.extension().is_some_and(|it| it == "table"));
+    let found = tables.filter_map(|path| {
+        let bytes = fs::read(&path).ok()?;
+        let mut places = bytes.windows(VALUE.len());
+        Some((path, places.position(|it| it == VALUE.as_bytes())?))
+    });
+    found.collect()
+}
+
+/// Returns a cluster with so many shards, whose first node is down and has a wrong value.
+async fn falsified(name: &str, shards: u32) -> Cluster {
+    let mut cluster = Cluster::start_with(name, 3, &SMALL);
+    introduced(&cluster).await;
+    if shards > 1 {
+        let split = ["shard", "split", &shards.to_string(), "--confirm"];
+        let output = cluster.sicli().args(split).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    let one = Caller::of(&cluster, 0).await.ready().await;
+    one.put("key", VALUE).await;
+    for _ in 0..40 {
+        // It has the slot of the key.
+        one.put("{key} filler", &"x".repeat(9_000)).await;
+    }
+    let dir = cluster.data_dir(0);
+    eventually("a table", async || !tables_with_value(&dir).is_empty()).await;
+    cluster.caught_up().await;
+    cluster.kill(0);
+    for (path, place) in tables_with_value(&dir) {
+        let mut bytes = fs::read(&path).unwrap();
+        (bytes[place..].iter_mut().zip(POLYNOMIAL)).for_each(|(byte, change)| *byte ^= change);
+        fs::write(path, bytes).unwrap();
+    }
+    cluster
+}
+
+async fn has_alarm(node: &Caller, member: Value) -> bool {
+    let alarms = node.alarms().await;
+    let mut alarms = alarms.as_array().into_iter().flatten();
+    alarms.any(|alarm| alarm["alarm"] == "CORRUPT" && alarm["memberID"] == member)
+}
+
+async fn assert_repaired(cluster: &Cluster) {
+    let two = Caller::of(cluster, 1).await;
+    eventually("an alarm", async || has_alarm(&two, json!("1")).await).await;
+    for at in cluster.running() {
+        assert_eq!(value_at(cluster, at).await, b64(VALUE), "node {}", at + 1);
+    }
+    let evidence = cluster.data_dir(0).join("evidence");
+    assert!(evidence.join("log").is_dir());
+    assert!(!cluster.data_dir(1).join("evidence").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_value_is_found_and_replaced() {
+    for shards in [1, 2] {
+        let mut cluster = falsified(&format!("wrong-value-{shards}"), shards).await;
+        cluster.restart(0);
+        assert_repaired(&cluster).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_disputed_shard_refuses_requests_until_an_operator_chooses() {
+    for shards in [1, 2] {
+        let mut cluster = falsified(&format!("dispute-{shards}"), shards).await;
+        cluster.kill(2);
+        cluster.restart(0);
+        let two = Caller::of(&cluster, 1).await;
+        eventually("an alarm", async || has_alarm(&two, Value::Null).await).await;
+        // The dispute outlasts its processes.
+        [0, 1].into_iter().for_each(|at| cluster.kill(at));
+        [0, 1].into_iter().for_each(|at| cluster.restart(at));
+        let sicli = |at: usize, words: &str| {
+            let mut command = cluster.sicli_at(at);
+            let output = command.arg("--timeout=2s").args(words.split(' '));
+            let output = output.output().unwrap();
+            let text = [output.stdout, output.stderr].concat();
+            (
+                output.status.success(),
+                String::from_utf8_lossy(&text).into_owned(),
+            )
+        };
+        eventually("a stale read", async || {
+            sicli(1, "get --stale key").1.contains(VALUE)
+        })
+        .await;
+        for words in ["get key", "put key new"] {
+            let (is_done, text) = sicli(1, words);
+            assert!(!is_done && text.contains("keep-replica"), "{words}: {text}");
+        }
+        // The key is in the last shard.
+        let shard = if shards > 1 { shards } else { 0 };
+        let keep = format!("cluster keep-replica node-2 --shard {shard}");
+        let (is_done, text) = sicli(0, &keep);
+        assert!(!is_done && text.contains("add the address of n2"), "{text}");
+        let (is_done, text) = sicli(1, &keep);
+        assert!(is_done, "{text}");
+
+        assert_repaired(&cluster).await;
+        two.put("key", "new").await;
+        eventually("the end of the dispute", async || {
+            sicli(1, &keep).1.contains("is not disputed")
+        })
+        .await;
+    }
+}
