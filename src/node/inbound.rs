@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     env::Inbound,
     machine::{CallBody, ShardCall},
-    node::{Node, replica::inbox::PeerMessage},
+    node::{Node, replica::inbox::InboxMessage},
     rpc::{self, ConvertError, PeerBody},
     types::NodeId,
 };
@@ -49,7 +49,7 @@ impl Node {
                     PeerBody::StateHash(_) => rpc::decode_report(frame)?,
                     _ => None,
                 };
-                let message = PeerMessage { from, body, report };
+                let message = InboxMessage { from, body, report };
                 shard.peers.put(message, frame_bytes);
             }
             (_, None) => {}

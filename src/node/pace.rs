@@ -16,15 +16,15 @@ const REST_MAX: Duration = Duration::from_millis(20);
 
 /// The limits of one kind of such work. Clones share the rate.
 #[derive(Clone)]
-pub(crate) struct Pace {
+pub(crate) struct ScanPace {
     pub clock: Clock,
     rate: Arc<RateLimiter>,
 }
 
-impl Pace {
+impl ScanPace {
     /// Creates a pace of at most so many bytes per second; 0 is unlimited.
     pub fn new(clock: &Clock, bytes_per_second: u64) -> Self {
-        Pace {
+        ScanPace {
             clock: clock.clone(),
             rate: RateLimiter::new(clock.clone(), bytes_per_second).into(),
         }

@@ -9,7 +9,7 @@ use crate::{
         Environment, Failure, Node, NodeConfig, SpaceStatus,
         host::NodeShared,
         log_store::writer::WriterJob,
-        pace::Pace,
+        pace::ScanPace,
         remote::CallSender,
         repair::findings::Findings,
         replica::{
@@ -40,9 +40,9 @@ pub(super) struct NodeResources {
     /// The sender of queries about shards, and of their answers.
     pub courier: Arc<dyn Courier>,
     /// The pace of all snapshots that are sent.
-    pub snapshot_pace: Pace,
+    pub snapshot_pace: ScanPace,
     /// The pace of all verifications.
-    pub verification_pace: Pace,
+    pub verification_pace: ScanPace,
     /// The number of replicas of data shards that this process has started.
     pub starts: AtomicU64,
     /// The replica of the system group, once it is assembled.
@@ -78,8 +78,8 @@ impl NodeResources {
     ) -> Self {
         let bytes_per_second = config.limits.snapshot_bytes_per_second;
         NodeResources {
-            snapshot_pace: Pace::new(&environment.clock, bytes_per_second),
-            verification_pace: Pace::new(&environment.clock, bytes_per_second),
+            snapshot_pace: ScanPace::new(&environment.clock, bytes_per_second),
+            verification_pace: ScanPace::new(&environment.clock, bytes_per_second),
             courier: Arc::new(CallSender {
                 cluster: config.cluster,
                 node: config.node,

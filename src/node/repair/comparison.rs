@@ -23,14 +23,14 @@ pub(super) const KEPT: usize = 8;
 
 /// The value of a replica after an entry, with the trust that its state had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ballot {
+pub(super) struct ToldValue {
     pub value: u64,
     pub trust: Trust,
 }
 
 /// The result of a comparison, for the replica that makes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Judgement {
     /// No voter is known to differ, and too few have told.
     Open,
     /// It has the right value.
@@ -44,7 +44,7 @@ pub(super) enum Verdict {
 /// The last values of all members.
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
-    told: BTreeMap<NodeId, BTreeMap<Index, Ballot>>,
+    told: BTreeMap<NodeId, BTreeMap<Index, ToldValue>>,
     /// The last entry after which this replica was right; `None` before the first comparison.
     right: Option<Index>,
     /// The last entry after which it was not.
@@ -61,7 +61,7 @@ impl Comparison {
     }
 
     /// Stores the value of a member.
-    pub fn note(&mut self, member: NodeId, index: Index, ballot: Ballot) {
+    pub fn note(&mut self, member: NodeId, index: Index, ballot: ToldValue) {
         let told = self.told.entry(member).or_default();
         // A state changes at one index only by a repair, which changes its trust.
         if told.get(&index).is_none_or(|it| it.trust != ballot.trust) {
@@ -89,12 +89,14 @@ impl Comparison {
     }
 
     /// Compares the value of `own` after an entry with those of the voters, and records the result.
-    pub fn judge(&mut self, own: NodeId, index: Index, membership: &Membership) -> Verdict {
+    pub fn judge(&mut self, own: NodeId, index: Index, membership: &Membership) -> Judgement {
         let verdict = self.verdict(own, index, membership);
         match verdict {
-            Verdict::Open => {}
-            Verdict::Right => self.right = self.right.max(Some(index)),
-            Verdict::Wrong(_) | Verdict::Disputed => self.doubted = self.doubted.max(Some(index)),
+            Judgement::Open => {}
+            Judgement::Right => self.right = self.right.max(Some(index)),
+            Judgement::Wrong(_) | Judgement::Disputed => {
+                self.doubted = self.doubted.max(Some(index))
+            }
         }
         verdict
     }
@@ -110,10 +112,10 @@ impl Comparison {
         })
     }
 
-    fn verdict(&self, own: NodeId, index: Index, membership: &Membership) -> Verdict {
+    fn verdict(&self, own: NodeId, index: Index, membership: &Membership) -> Judgement {
         // During a joint change there is no single majority.
         let Some(mine) = self.ballot(own, index).filter(|_| !membership.is_joint()) else {
-            return Verdict::Open;
+            return Judgement::Open;
         };
         let ballots = self.ballots(index, membership);
         let kept = ballots.clone().filter(|ballot| ballot.trust == Trust::Kept);
@@ -122,14 +124,14 @@ impl Comparison {
             .or_else(|| self.majority(index, membership))
             .or_else(|| sole_value(ballots.clone()).filter(|_| is_complete));
         match right {
-            Some(value) if value == mine.value => Verdict::Right,
-            Some(value) => Verdict::Wrong(value),
-            None if ballots.clone().any(|it| it.value != mine.value) => Verdict::Disputed,
-            None => Verdict::Open,
+            Some(value) if value == mine.value => Judgement::Right,
+            Some(value) => Judgement::Wrong(value),
+            None if ballots.clone().any(|it| it.value != mine.value) => Judgement::Disputed,
+            None => Judgement::Open,
         }
     }
 
-    fn ballot(&self, member: NodeId, index: Index) -> Option<Ballot> {
+    fn ballot(&self, member: NodeId, index: Index) -> Option<ToldValue> {
         self.told.get(&member)?.get(&index).copied()
     }
 
@@ -137,22 +139,22 @@ impl Comparison {
         &'a self,
         index: Index,
         membership: &'a Membership,
-    ) -> impl Iterator<Item = Ballot> + Clone + 'a {
+    ) -> impl Iterator<Item = ToldValue> + Clone + 'a {
         let voters = membership.voters.iter();
         voters.filter_map(move |voter| self.ballot(*voter, index))
     }
 }
 
 /// Returns the value of some ballots if they all have the same.
-fn sole_value(ballots: impl Iterator<Item = Ballot>) -> Option<u64> {
+fn sole_value(ballots: impl Iterator<Item = ToldValue>) -> Option<u64> {
     let values = BTreeSet::from_iter(ballots.map(|ballot| ballot.value));
     values.first().copied().filter(|_| values.len() == 1)
 }
 
 #[cfg(test)]
 mod tests {
+    use Judgement::{Disputed, Open, Right, Wrong};
     use Trust::{Kept, Unverified, Verified};
-    use Verdict::{Disputed, Open, Right, Wrong};
 
     use super::*;
 
@@ -161,10 +163,10 @@ mod tests {
     }
 
     /// Returns the verdicts of the replicas that have told, whose ids count from 1.
-    fn verdicts(count: u64, told: &[(u64, Trust)]) -> Vec<Verdict> {
+    fn verdicts(count: u64, told: &[(u64, Trust)]) -> Vec<Judgement> {
         let mut comparison = Comparison::default();
         for (id, (value, trust)) in (1..).zip(told.iter().copied()) {
-            comparison.note(NodeId(id), 5, Ballot { value, trust });
+            comparison.note(NodeId(id), 5, ToldValue { value, trust });
         }
         let ids = (1..=told.len() as u64).map(NodeId);
         Vec::from_iter(ids.map(|id| comparison.judge(id, 5, &voters(count))))
@@ -205,7 +207,7 @@ mod tests {
         let mut tell = |index, values: &[u64]| {
             for (id, value) in (1..).zip(values.iter().copied()) {
                 let trust = Verified;
-                comparison.note(NodeId(id), index, Ballot { value, trust });
+                comparison.note(NodeId(id), index, ToldValue { value, trust });
             }
             comparison.judge(NodeId(1), index, &voters(3));
             comparison.is_disputed()
@@ -223,7 +225,7 @@ mod tests {
         let mut comparison = Comparison::default();
         for value in 1..=100 {
             let trust = Verified;
-            comparison.note(NodeId(1), value, Ballot { value, trust });
+            comparison.note(NodeId(1), value, ToldValue { value, trust });
         }
         let indexes = comparison.known(NodeId(1)).map(|(index, _)| index);
         assert!(indexes.eq(93..=100));

@@ -10,7 +10,7 @@
 use std::sync::atomic::Ordering;
 
 use super::{
-    comparison::{Ballot, Comparison, KEPT, Verdict},
+    comparison::{Comparison, Judgement, KEPT, ToldValue},
     findings::DISPUTED,
     marks::{Repair, RepairCause},
     verification::Verification,
@@ -239,17 +239,17 @@ impl ConsistencyCheck {
     ) {
         let (own, membership) = (group.outbox.node, group.raft.membership());
         let trust = report.map_or(Trust::Verified, |report| report.trust);
-        let ballot = |value| Ballot { value, trust };
+        let ballot = |value| ToldValue { value, trust };
         self.hashes.note(member, state.index, ballot(state.hash));
-        if let Verdict::Wrong(right) = self.hashes.judge(own, state.index, membership) {
+        if let Judgement::Wrong(right) = self.hashes.judge(own, state.index, membership) {
             self.outvote(group, state.index, "hash", right);
         }
         if let Some((index, digest)) = report.and_then(|it| Some((it.index, it.digest?))) {
             self.digests.note(member, index, ballot(digest));
             match self.digests.judge(own, index, membership) {
-                Verdict::Right => self.verify(group, index),
-                Verdict::Wrong(right) => self.outvote(group, index, "digest", right),
-                Verdict::Open | Verdict::Disputed => {}
+                Judgement::Right => self.verify(group, index),
+                Judgement::Wrong(right) => self.outvote(group, index, "digest", right),
+                Judgement::Open | Judgement::Disputed => {}
             }
         }
         self.show_dispute(group);

@@ -34,5 +34,9 @@ pub(crate) mod damaged_log;
 pub(crate) mod findings;
 pub(crate) mod log_loss;
 pub(crate) mod marks;
-pub(crate) mod replacement;
+mod replacement;
 pub(crate) mod verification;
+
+pub(crate) use consistency_check::ConsistencyCheck;
+pub(crate) use log_loss::ReportedLosses;
+pub(crate) use replacement::StateDamage;

@@ -10,7 +10,7 @@ use crate::{
     env::{rare, task::Sender},
     machine::{DigestScan, MachineError},
     node::{
-        pace::Pace,
+        pace::ScanPace,
         replica::{group::RaftGroup, inputs::StageCompletion},
     },
     raft::{Entry, Payload},
@@ -36,7 +36,7 @@ pub(crate) fn begins(entry: &Entry, before: LogPosition) -> bool {
 }
 
 /// Computes the digest of a state, and reports it to its replica.
-pub(crate) async fn scan(mut scan: DigestScan, pace: Pace, done: Sender<StageCompletion>) {
+pub(crate) async fn scan(mut scan: DigestScan, pace: ScanPace, done: Sender<StageCompletion>) {
     let index = scan.index();
     let result = digest(&mut scan, &pace).await;
     drop(scan);
@@ -44,7 +44,7 @@ pub(crate) async fn scan(mut scan: DigestScan, pace: Pace, done: Sender<StageCom
     let _ = done.send(StageCompletion::Scanned { index, result }).await;
 }
 
-async fn digest(scan: &mut DigestScan, pace: &Pace) -> Result<u64, MachineError> {
+async fn digest(scan: &mut DigestScan, pace: &ScanPace) -> Result<u64, MachineError> {
     loop {
         let began_us = pace.clock.now_us();
         if let Some(digest) = scan.advance(PIECE_BYTES).await? {

@@ -17,7 +17,7 @@ use crate::{
     node::{
         Event, Failure, StartError,
         data_dir::removal,
-        pace::Pace,
+        pace::ScanPace,
         repair::{
             consistency_check::{self, BatchHashes},
             marks::{Doubt, Repair, RepairMarks},
@@ -94,7 +94,7 @@ pub(crate) struct Applier {
     pub(crate) installed: Index,
     /// The task that computes a digest, and its pace.
     pub(crate) scan: Tasks,
-    pub(crate) scan_pace: Pace,
+    pub(crate) scan_pace: ScanPace,
     /// Shows the log writer the last entry that is known to have been applied.
     pub(crate) applied: Arc<Mutex<LogPosition>>,
     /// The size of the log entries since the last checkpoint, in bytes.

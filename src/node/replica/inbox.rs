@@ -34,14 +34,14 @@ struct CountedBytes {
 
 /// The message of a peer.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct PeerMessage {
+pub(crate) struct InboxMessage {
     pub from: NodeId,
     pub body: PeerBody,
     /// The report that goes with a state hash.
     pub report: Option<StateReport>,
 }
 
-type QueuedMessage = (PeerMessage, CountedBytes);
+type QueuedMessage = (InboxMessage, CountedBytes);
 
 /// The input of the queue.
 pub(crate) struct Inbox {
@@ -72,7 +72,7 @@ impl Drop for CountedBytes {
 impl Inbox {
     /// Queues a message that arrived in a frame of `frame_bytes`. The message may keep the whole frame in
     /// memory.
-    pub(crate) fn put(&self, message: PeerMessage, frame_bytes: usize) {
+    pub(crate) fn put(&self, message: InboxMessage, frame_bytes: usize) {
         let waiting = self.bytes.0.fetch_add(frame_bytes, Ordering::Relaxed);
         let counted = CountedBytes {
             all: self.bytes.clone(),
@@ -90,13 +90,13 @@ impl Inbox {
 
 impl InboxReceiver {
     /// Returns the oldest message, or waits for one. `None` if the node has ended.
-    pub(crate) async fn recv(&mut self) -> Option<PeerMessage> {
+    pub(crate) async fn recv(&mut self) -> Option<InboxMessage> {
         let (message, _) = self.messages.recv().await?;
         Some(message)
     }
 
     /// Returns the oldest message, if there is one.
-    pub(crate) fn try_recv(&mut self) -> Option<PeerMessage> {
+    pub(crate) fn try_recv(&mut self) -> Option<InboxMessage> {
         let (message, _) = self.messages.try_recv().ok()?;
         Some(message)
     }
@@ -107,8 +107,8 @@ mod tests {
     use super::*;
     use crate::rpc::StateHash;
 
-    fn message() -> PeerMessage {
-        PeerMessage {
+    fn message() -> InboxMessage {
+        InboxMessage {
             from: NodeId(2),
             body: PeerBody::StateHash(StateHash { index: 1, hash: 1 }),
             report: None,

@@ -27,7 +27,7 @@ use self::{
     duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
-    inbox::PeerMessage,
+    inbox::InboxMessage,
     inputs::{Inputs, LocalRequest, StageCompletion},
     log_queue::LogQueue,
     progress::ProgressReports,
@@ -43,11 +43,7 @@ use crate::{
     machine::Reader,
     node::{
         Event,
-        repair::{
-            consistency_check::ConsistencyCheck,
-            log_loss::{self, ReportedLosses},
-            replacement::StateDamage,
-        },
+        repair::{ConsistencyCheck, ReportedLosses, StateDamage, log_loss},
     },
     raft::{Body, Capacity, Message, Ready},
     rpc::PeerBody,
@@ -276,7 +272,7 @@ impl Replica {
         log_truncation::truncate(group, &self.log, transfers, &self.budget, durable);
     }
 
-    fn receive(&mut self, PeerMessage { from, body, report }: PeerMessage) {
+    fn receive(&mut self, InboxMessage { from, body, report }: InboxMessage) {
         let group = &mut self.group;
         match body {
             PeerBody::Raft(message) => self.step(message),

@@ -38,10 +38,7 @@ use crate::{
         Event, NodeConfig,
         data_dir::shard_dir,
         log_store::writer::{WriterJob, WriterLink},
-        repair::{
-            consistency_check::ConsistencyCheck, log_loss::ReportedLosses, marks::RepairMarks,
-            replacement::StateDamage,
-        },
+        repair::{ConsistencyCheck, ReportedLosses, StateDamage, marks::RepairMarks},
         resources::NodeResources,
         shard::{SYSTEM, Shard},
         snapshot::sender::{TransferResources, WINDOW_CHUNKS},

@@ -28,7 +28,7 @@ use crate::{
     machine::{MachineError, Snapshot},
     node::{
         Event,
-        pace::Pace,
+        pace::ScanPace,
         replica::{inputs::StageCompletion, outbox::Outbox},
     },
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
@@ -71,7 +71,7 @@ pub(crate) struct OutgoingSnapshot {
 pub(crate) struct TransferResources {
     pub(crate) outbox: Outbox,
     /// The pace of all transfers together.
-    pub(crate) pace: Pace,
+    pub(crate) pace: ScanPace,
     pub(crate) chunk_bytes: usize,
 }
 

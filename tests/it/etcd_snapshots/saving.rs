@@ -145,7 +145,9 @@ async fn without_a_quorum_a_snapshot_fails_with_the_remedy() {
         return;
     }
     let mut cluster = Cluster::start_with("snapshot-no-quorum", 2, &ETCD_FORMAT);
+    // A node that has not caught up since its start admits no call.
     cluster.leader().await;
+    sicli(&cluster, 0, "put greeting hello");
     cluster.kill(1);
     let file = cluster.dir().join("snapshot.db");
     let output = etcdctl(cluster.address(0), "snapshot save")

@@ -82,10 +82,10 @@ async fn a_node_whose_log_differs_in_the_same_term_sets_its_data_aside_without_f
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_without_a_majority_have_an_alarm_until_one_is_replaced() {
+async fn replicas_without_a_majority_have_an_alarm_until_one_is_kept() {
     let mut cluster = forked("term-used-thrice", ["trusted", "other", "third"]).await;
     (0..3).for_each(|at| cluster.restart(at));
-    let one = Caller::of(&cluster, 0).await.ready().await;
+    let one = Caller::of(&cluster, 0).await;
     // etcd's JSON leaves out the member 0.
     let alarm = json!({ "alarm": "CORRUPT" });
     let is_raised = async || one.alarms().await == json!([alarm]);
@@ -104,23 +104,17 @@ async fn replicas_without_a_majority_have_an_alarm_until_one_is_replaced() {
     eventually("the alarm returns", is_raised).await;
 
     // The remedy of the manual.
-    let new = cluster.reserve_node();
-    let replace = ["replace", "node-3", "node-4", cluster.peer(new)];
-    for command in [&["transfer-leader", "node-1"][..], &replace] {
-        let output = cluster.sicli_at(0).arg("cluster").args(command).output();
-        let output = output.unwrap();
-        assert!(output.status.success(), "{output:?}");
-    }
-    cluster.restart(new);
-    let repaired = json!({ "memberID": "2", "alarm": "CORRUPT" });
-    eventually("node 2 repairs itself", async || {
-        let alarms = one.alarms().await;
-        alarms.as_array().is_some_and(|all| all.contains(&repaired))
+    let keep = ["cluster", "keep-replica", "node-1"];
+    let output = cluster.sicli().args(keep).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let repaired = ["2", "3"].map(|id| json!({ "memberID": id, "alarm": "CORRUPT" }));
+    eventually("the others are repaired", async || {
+        one.alarms().await == json!([alarm, repaired[0], repaired[1]])
     })
     .await;
-    for at in [0, 1, new] {
+    for at in 0..3 {
         assert_eq!(value_at(&cluster, at).await, b64("trusted"));
     }
     one.must("maintenance/alarm", disarm).await;
-    assert_eq!(one.alarms().await, json!([repaired]));
+    assert_eq!(one.alarms().await, json!(repaired));
 }

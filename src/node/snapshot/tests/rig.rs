@@ -15,7 +15,7 @@ use crate::{
     machine::{Command, Machine, Op, Request, Txn},
     node::{
         Failure,
-        pace::Pace,
+        pace::ScanPace,
         repair::marks::RepairMarks,
         replica::{
             applier::{Applier, ApplierJob},
@@ -74,7 +74,7 @@ fn outbox(node: NodeId, wire: &Wire) -> Outbox {
 fn resources(node: NodeId, wire: &Wire, bytes_per_second: u64) -> TransferResources {
     TransferResources {
         outbox: outbox(node, wire),
-        pace: Pace::new(&Clock::system(), bytes_per_second),
+        pace: ScanPace::new(&Clock::system(), bytes_per_second),
         chunk_bytes: CHUNK_BYTES,
     }
 }
@@ -141,7 +141,7 @@ impl Receiving {
             marks: RepairMarks::new(&(Arc::new(disk.clone()) as Arc<dyn Disk>), ShardId(0)),
             installed: 0,
             scan: Tasks::default(),
-            scan_pace: Pace::new(&Clock::system(), 0),
+            scan_pace: ScanPace::new(&Clock::system(), 0),
             applied: Arc::default(),
             log_bytes: 0,
             senders: Tasks::default(),

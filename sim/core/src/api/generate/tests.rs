@@ -12,10 +12,14 @@ use super::{ClientMemory, OperationDraws, users::SETUP_STEPS};
 use crate::plan::{ClientRole, Plan};
 
 /// The methods, fields and values that are not generated, with the reasons.
-const EXCUSED: [(&str, &str); 2] = [
+const EXCUSED: [(&str, &str); 3] = [
     (
         "sisyphus.peer.",
         "peers exchange frames over the simulated network, not over this service",
+    ),
+    (
+        "sisyphus.repair.",
+        "the operator of a dispute calls the gateway behind this service",
     ),
     (
         "sisyphus.shards.",
