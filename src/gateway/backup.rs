@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Gateway, SHARD};
 use crate::{
     env::task::timeout,
-    machine::{Caller, KeyRange, Snapshot},
+    machine::{Caller, KeyRange, ShardSet, Snapshot},
     node::{AppliedEntries, RequestError},
     types::LogPosition,
 };
@@ -23,6 +23,9 @@ impl Gateway {
             let RequestError::Unavailable(reason) = error else {
                 return error;
             };
+            if self.host.disputed_shard(ShardSet::default).is_some() {
+                return RequestError::Unavailable(reason);
+            }
             let alone = match self.host.data_shards() {
                 Some(_) => "",
                 None => SURVIVOR_REMEDY,

@@ -11,7 +11,7 @@ use crate::{
         Access, Caller, Expiry, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand,
         ShardPhase, ShardSet, owner_of, since,
     },
-    node::{DISPUTED, RequestError, WriteResult},
+    node::{RequestError, WriteResult, describe_dispute},
     types::{Revision, ShardId},
 };
 
@@ -100,8 +100,7 @@ impl Gateway {
             && !reader.is_stale()
         {
             if !Box::pin(self.pause(context)).await {
-                let reason = format!("shard {}: {DISPUTED}", shard.0);
-                return Err(RequestError::Unavailable(reason));
+                return Err(RequestError::Unavailable(describe_dispute(shard)));
             }
         }
         if reader.phase() == ShardPhase::Whole {

@@ -115,6 +115,10 @@ impl Node {
 
     /// Ends the dispute about a shard: the replicas that differ from this node's are replaced.
     pub async fn keep_replica(&self, shard: ShardId) -> Result<(), RequestError> {
+        if self.replica(shard).is_none() {
+            let reason = format!("{} has no replica of shard {}", self.id(), shard.0);
+            return Err(RequestError::Invalid(reason));
+        }
         let (waiter, kept) = oneshot::channel();
         self.request(shard, LocalRequest::Keep { waiter }).await?;
         let kept = kept.await.map_err(|_| stopping())?;

@@ -151,7 +151,7 @@ pub use host::{Environment, Node, NodeConfig};
 pub use log_store::{LogStore, LogStoreError};
 pub use observe::{Event, Observer};
 #[doc(hidden)]
-pub use repair::findings::DISPUTED;
+pub use repair::findings::describe_dispute;
 pub use replica::applied_log::AppliedEntries;
 #[doc(hidden)]
 pub use replica::open::ROLL_CALL_MS;

@@ -88,6 +88,20 @@ impl Comparison {
         self.doubted > self.right
     }
 
+    /// Lists the values that members have told in the present dispute; `None` if there is none.
+    pub fn describe(&self) -> Option<String> {
+        let index = self.doubted.filter(|_| self.is_disputed())?;
+        let values = self.told.iter().filter_map(|(member, told)| {
+            let ToldValue { value, trust } = told.get(&index)?;
+            let doubt = match trust {
+                Trust::Unverified => " (unverified: it may be a copy of the wrong state)",
+                Trust::Verified | Trust::Kept => "",
+            };
+            Some(format!("{member} has {value:016x}{doubt}"))
+        });
+        Some(Vec::from_iter(values).join(", ")).filter(|text| !text.is_empty())
+    }
+
     /// Compares the value of `own` after an entry with those of the voters, and records the result.
     pub fn judge(&mut self, own: NodeId, index: Index, membership: &Membership) -> Judgement {
         let verdict = self.verdict(own, index, membership);
@@ -218,6 +232,21 @@ mod tests {
         assert!(tell(2, &[7, 7]));
         assert!(!tell(3, &[7, 9, 7]));
         assert!(!tell(2, &[7, 7]));
+    }
+
+    #[test]
+    fn a_dispute_names_the_unverified_values() {
+        let mut comparison = Comparison::default();
+        for (id, value, trust) in [(1, 7, Verified), (2, 9, Unverified)] {
+            comparison.note(NodeId(id), 5, ToldValue { value, trust });
+        }
+        assert_eq!(comparison.describe(), None);
+        comparison.judge(NodeId(1), 5, &voters(3));
+        let text = comparison.describe().unwrap();
+        assert!(
+            text.starts_with("n1 has 0000000000000007, n2 has 0000000000000009 (unverified"),
+            "{text}"
+        );
     }
 
     #[test]

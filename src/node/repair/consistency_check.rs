@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 
 use super::{
     comparison::{Comparison, Judgement, KEPT, ToldValue},
-    findings::DISPUTED,
+    findings::describe_dispute,
     marks::{Repair, RepairCause},
     verification::Verification,
 };
@@ -77,6 +77,8 @@ pub(crate) struct ConsistencyCheck {
     verified: Index,
     /// The time at which a dispute raises its alarm next, in microseconds; `None` without one.
     alarm_us: Option<u64>,
+    /// The values of a dispute that were logged last.
+    logged: Option<String>,
     /// The finding that this replica is wrong.
     outvoted: Option<Repair>,
 }
@@ -98,6 +100,7 @@ impl ConsistencyCheck {
             recorded: doubts,
             verified: 0,
             alarm_us: None,
+            logged: None,
             outvoted: None,
         };
         check.changed(state, group.now_us());
@@ -165,7 +168,10 @@ impl ConsistencyCheck {
             return Ok(());
         }
         if !group.findings.is_disputed(shard) || self.outvoted.is_some() {
-            return Err(format!("{shard} is not disputed on {own}"));
+            return Err(format!(
+                "shard {} is not disputed on {own}: check --shard",
+                shard.0
+            ));
         }
         if !group.raft.membership().voters.contains(&own) {
             return Err(format!("{own} is no voter of {shard}: choose one"));
@@ -194,6 +200,11 @@ impl ConsistencyCheck {
         if self.alarm_us.is_some_and(|us| now_us >= us) {
             self.alarm_us = Some(now_us + INTERVAL_MS * 1_000);
             group.findings.disagreement.notify_one();
+            let values = self.digests.describe().or(self.hashes.describe());
+            if let Some(values) = values.filter(|it| self.logged.as_ref() != Some(it)) {
+                tracing::error!("{} is disputed: {values}", group.outbox.shard);
+                self.logged = Some(values);
+            }
         }
         self.record(group);
         let is_alone = membership.voters.len() == 1 && membership.learners.is_empty();
@@ -298,7 +309,7 @@ impl ConsistencyCheck {
         match (is_disputed && !is_wrong, self.alarm_us) {
             (true, None) => {
                 rare::probe("replicas differed without a majority");
-                tracing::error!("{shard}: {DISPUTED}");
+                tracing::error!("{}", describe_dispute(shard));
                 self.alarm_us = Some(group.now_us() + ALARM_AFTER_US);
             }
             (false, Some(_)) => {

@@ -9,9 +9,13 @@ use crate::{
     types::ShardId,
 };
 
-/// The reason for refusing a request that needs a disputed shard.
-pub const DISPUTED: &str = "the replicas differ, and no majority of verified ones agrees: start the missing members, or choose \
-     the data with `sicli cluster keep-replica` (docs/recovery.md)";
+/// Returns the reason for refusing a request that needs a disputed shard.
+pub fn describe_dispute(ShardId(shard): ShardId) -> String {
+    format!(
+        "the replicas of shard {shard} differ, and no majority of verified ones agrees: start the missing members, or choose \
+         the data with `sicli cluster keep-replica MEMBER --shard {shard}` (docs/recovery.md)"
+    )
+}
 
 /// The findings of all replicas of a node.
 #[derive(Debug, Default)]

@@ -97,7 +97,6 @@ impl RepairMarks {
     pub async fn request(&self, repair: &Repair, wall_ms: u64) -> DiskResult<()> {
         let is_new = self.pending().await?.is_none();
         if repair.cause != RepairCause::Damage {
-            create_mark(&self.disk, UNREPORTED, "").await?;
             create_mark(&self.disk, &self.of_cause(repair.cause), &repair.reason).await?;
         }
         create_mark(&self.disk, &mark_name(self.shard), &repair.reason).await?;
@@ -128,6 +127,7 @@ impl RepairMarks {
         }
         if repair.cause != RepairCause::Damage {
             self.keep_evidence(&repair.reason).await?;
+            create_mark(&self.disk, UNREPORTED, "").await?;
         }
         let dir = shard_dir(self.shard);
         // A crash may have left a part of the new state. The files of the old one were linked first, and stay.

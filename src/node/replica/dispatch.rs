@@ -15,10 +15,10 @@ use super::{
 use crate::{
     env::{rare, task::oneshot},
     machine::{Caller, ClientTxn, SHARDS_MAX, ShardSet, is_corruption_alarm, since},
-    node::DISPUTED,
+    node::describe_dispute,
     raft::Entry,
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
-    types::{Index, NodeId},
+    types::{Index, NodeId, ShardId},
 };
 
 /// The components of a replica that such a request passes, borrowed for one input.
@@ -75,7 +75,7 @@ impl Dispatch<'_> {
                 return RequestStep::Busy("the restored cluster has not chosen its revision yet");
             }
             LeaderRequest::Write(command) if is_disputed && !is_corruption_alarm(&command) => {
-                return RequestStep::Busy(DISPUTED);
+                return disputed(group.outbox.shard);
             }
             LeaderRequest::Write(command) if self.space.refuses(group, &command) => {
                 return RequestStep::Settled(LeaderResult::NoSpace);
@@ -114,14 +114,10 @@ impl Dispatch<'_> {
             // Its retries have to meet the session in its shard.
             Some(txn) if txn.has_one_slot() => RequestStep::Busy("the cluster has just been split"),
             // It may read any replica on this node.
-            Some(_)
-                if findings
-                    .disputed_among(|| ShardSet::all(SHARDS_MAX))
-                    .is_some() =>
-            {
-                RequestStep::Busy(DISPUTED)
-            }
-            Some(txn) => RequestStep::Unreserved(Box::new(txn)),
+            Some(txn) => match findings.disputed_among(|| ShardSet::all(SHARDS_MAX)) {
+                Some(shard) => disputed(shard),
+                None => RequestStep::Unreserved(Box::new(txn)),
+            },
             None => self.proposer.propose(self.group, command),
         }
     }
@@ -295,4 +291,9 @@ impl Dispatch<'_> {
             self.group.abandon(waiter, why);
         }
     }
+}
+
+/// Returns the refusal of a request that needs a disputed shard.
+fn disputed(shard: ShardId) -> RequestStep {
+    RequestStep::Settled(LeaderResult::NotDone(describe_dispute(shard)))
 }

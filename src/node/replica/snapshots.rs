@@ -43,6 +43,15 @@ impl Transfers {
             return;
         }
         let progress = group.raft.status().progress;
+        // A disputed state may be the wrong one, and must not overwrite a right one. But an operator needs a quorum.
+        let voters = &group.raft.membership().voters;
+        let helps = |peer: &PeerStatus| peer.active && peer.state != PeerState::Snapshot;
+        let helpers = voters
+            .iter()
+            .filter(|id| progress.get(id).is_some_and(helps));
+        if group.findings.is_disputed(group.outbox.shard) && helpers.count() >= voters.len() / 2 {
+            return;
+        }
         for peer in self.schedule.due(group.now_us()) {
             let lacks = |peer: &PeerStatus| peer.state == PeerState::Snapshot;
             if !self.schedule.is_asked(peer) && !progress.get(&peer).is_some_and(lacks) {

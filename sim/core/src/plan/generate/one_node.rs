@@ -199,5 +199,9 @@ impl EpisodeGenerator<'_> {
         self.lag();
         let who = self.after_victim(0);
         self.add(self.to_ms - 50, self.to_ms, FaultKind::Lead { who });
+        // The lagger is then needed for a quorum, and gets the snapshot even in a dispute.
+        if self.rng.chance(0.5) {
+            self.depose(0);
+        }
     }
 }
