@@ -20,7 +20,7 @@
 //! than that of its sender, which does both.
 //!
 //! If voters differ, and too few verified ones agree, the shard is *disputed*. It refuses writes and linearizable reads
-//! (`findings`), and sends snapshots only for a quorum, until further voters decide, or an operator names the replica to keep.
+//! (`findings`), and overwrites a lagging replica only for a quorum, until further voters decide, or an operator names the replica to keep.
 //!
 //! # Older releases
 //!

@@ -49,15 +49,15 @@ impl Transfers {
         let helpers = voters
             .iter()
             .filter(|id| progress.get(id).is_some_and(helps));
-        if group.findings.is_disputed(group.outbox.shard) && helpers.count() >= voters.len() / 2 {
-            return;
-        }
+        let is_withheld =
+            group.findings.is_disputed(group.outbox.shard) && helpers.count() >= voters.len() / 2;
         for peer in self.schedule.due(group.now_us()) {
             let lacks = |peer: &PeerStatus| peer.state == PeerState::Snapshot;
-            if !self.schedule.is_asked(peer) && !progress.get(&peer).is_some_and(lacks) {
+            let is_empty = self.schedule.is_asked(peer);
+            if !is_empty && !progress.get(&peer).is_some_and(lacks) {
                 // The follower has caught up in another way.
                 self.schedule.unwant(peer);
-            } else if group.applier.has_room() {
+            } else if group.applier.has_room() && (is_empty || !is_withheld) {
                 let (term, applied) = (group.raft.term(), group.raft.brief().applied);
                 let outgoing = self.schedule.begin(peer, term, applied);
                 group.applier.offer(ApplierJob::SendSnapshot(outgoing));
