@@ -271,7 +271,7 @@ impl MembershipSync {
     }
 
     /// Asks others for the members while no leader sends messages to this node, or while a member rejects it: then its own
-    /// list may be too old to tell a majority.
+    /// list may be too old to tell a majority. It also asks until it has caught up, since it may lack the address of its leader.
     async fn look_for_leader(self, ports: Option<Arc<dyn PeerPorts>>) {
         let mut stranded = 0_u32;
         loop {
@@ -289,7 +289,7 @@ impl MembershipSync {
             let behind = self.host.behind(SHARD).ok();
             let heard_ms = behind.and_then(|behind| behind.leader_heard_ms);
             let is_alone = heard_ms.is_none_or(|ms| ms > SILENCE_MS);
-            if (is_alone || self.directory.is_rejected())
+            if (is_alone || self.directory.is_rejected() || !self.gateway.has_caught_up())
                 && let Some(members) = self.ask_anywhere(ports.as_deref()).await
             {
                 // A node that follows a leader is a member. A list without it is that of a cluster which was restored at
