@@ -138,16 +138,14 @@ pub(crate) async fn falsify(
         drop(machine.apply_entry(entry).await.ok()?);
         machine.settle().await.ok()?;
     }
-    let (log_time_ms, data) = match &last.payload {
-        Payload::Command { log_time_ms, data } => (*log_time_ms, data.clone()),
-        _ => (0, Bytes::new()),
-    };
-    drop(
-        machine
-            .apply(last.at, log_time_ms + skew_ms, &data)
-            .await
-            .ok()?,
-    );
+    match &last.payload {
+        Payload::Command { log_time_ms, data } => {
+            let payload = Payload::of_command(log_time_ms + skew_ms, data.clone());
+            let skewed = Entry { payload, ..*last };
+            drop(machine.apply_entry(&skewed).await.ok()?);
+        }
+        _ => drop(machine.apply(last.at, skew_ms, &Bytes::new()).await.ok()?),
+    }
     machine.checkpoint().await.ok()?;
     while machine.durable() != last.at {
         machine.settle().await.ok()?;
