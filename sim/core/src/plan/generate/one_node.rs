@@ -3,7 +3,7 @@
 //! Each is an *episode*: the *lagger* is away while the *victim* and the *holder* commit, and the fault strikes when it returns.
 
 use sisyphus::node::ROLL_CALL_MS;
-use sisyphus::{rng::Rng, types::NodeId};
+use sisyphus::{config::Limits, rng::Rng, types::NodeId};
 
 use super::Feature;
 use crate::{
@@ -201,7 +201,11 @@ impl EpisodeGenerator<'_> {
         self.add(self.to_ms - 50, self.to_ms, FaultKind::Lead { who });
         // The lagger is then needed for a quorum, and gets the snapshot even in a dispute.
         if self.rng.chance(0.5) {
-            self.depose(0);
+            let small = Limits::test_min();
+            self.plan.limits.log_entries_kept = small.log_entries_kept;
+            self.plan.limits.log_bytes_kept = small.log_bytes_kept;
+            let back_ms = self.depose(ROLL_CALL_MS);
+            self.plan.safety_ms = self.plan.safety_ms.max(back_ms);
         }
     }
 }
