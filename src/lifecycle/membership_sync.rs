@@ -289,8 +289,9 @@ impl MembershipSync {
             let behind = self.host.behind(SHARD).ok();
             let heard_ms = behind.and_then(|behind| behind.leader_heard_ms);
             let is_alone = heard_ms.is_none_or(|ms| ms > SILENCE_MS);
-            if (is_alone || self.directory.is_rejected() || !self.gateway.has_caught_up())
-                && let Some(members) = self.ask_anywhere(ports.as_deref()).await
+            let is_unheard = !is_alone && !self.gateway.has_caught_up();
+            if (is_alone || is_unheard || self.directory.is_rejected())
+                && let Some(members) = self.ask_anywhere(ports.as_deref(), is_unheard).await
             {
                 // A node that follows a leader is a member. A list without it is that of a cluster which was restored at
                 // the address of another member, and must not dismiss a majority that serves.
@@ -303,15 +304,22 @@ impl MembershipSync {
         }
     }
 
-    /// Asks all known nodes for the members. If none answers, asks one that rejects this node at its port for peers.
-    async fn ask_anywhere(&self, ports: Option<&dyn PeerPorts>) -> Option<Members> {
+    /// Asks all known nodes for the members. If none answers, asks one that rejects this node at its port for peers, or any
+    /// peer if this node `is_unheard` by its leader.
+    async fn ask_anywhere(
+        &self,
+        ports: Option<&dyn PeerPorts>,
+        is_unheard: bool,
+    ) -> Option<Members> {
         if let Some(members) = self.ask_others().await {
             return Some(members);
         }
         let urls = {
             let view = self.directory.watch();
             let view = view.borrow();
-            Vec::from_iter(view.rejections.keys().flat_map(|by| view.urls(*by)))
+            let mut peers = view.peers();
+            peers.retain(|id, _| is_unheard || view.rejections.contains_key(id));
+            Vec::from_iter(peers.into_values().flatten())
         };
         for url in urls {
             if let Some(members) = ask_at_peer_port(&self.config, url.authority(), ports?).await {
