@@ -115,8 +115,16 @@ impl Comparison {
         verdict
     }
 
+    /// Returns true unless `own` has had a dispute, and no majority of verified voters has agreed with it since.
+    pub fn is_confirmed(&self, own: NodeId, membership: &Membership) -> bool {
+        self.doubted.is_none_or(|doubted| {
+            let mut since = self.known(own).filter(|(index, _)| *index >= doubted);
+            since.any(|(index, value)| self.majority(index, membership) == Some(value))
+        })
+    }
+
     /// Returns the value that a majority of verified voters has after an entry.
-    pub fn majority(&self, index: Index, membership: &Membership) -> Option<u64> {
+    fn majority(&self, index: Index, membership: &Membership) -> Option<u64> {
         let ballots = self.ballots(index, membership);
         let counted = ballots.filter(|ballot| ballot.trust != Trust::Unverified);
         let mut values = counted.clone().map(|ballot| ballot.value);

@@ -273,11 +273,9 @@ impl ConsistencyCheck {
             Trust::Verified => false,
             Trust::Unverified => true,
             // The choice of the operator is needed until a majority has the same state.
-            Trust::Kept => {
-                let majority = self.digests.majority(index, group.raft.membership());
-                let mut own = self.digests.known(group.outbox.node);
-                own.any(|it| Some(it) == majority.map(|value| (index, value)))
-            }
+            Trust::Kept => [&self.hashes, &self.digests]
+                .iter()
+                .all(|it| it.is_confirmed(group.outbox.node, group.raft.membership())),
         };
         if is_decided {
             rare::probe("a state was verified");

@@ -142,7 +142,7 @@ async fn a_disputed_leader_overwrites_no_replica_that_lags() {
     let two = Caller::of(&cluster, 1).await;
     eventually("an alarm", async || has_alarm(&two, Value::Null).await).await;
     // Alarms are the only entries that a disputed shard takes. Their flushes truncate the log.
-    let alarm = json!({ "action": "ACTIVATE", "alarm": "CORRUPT" });
+    let alarm = json!({ "action": "DEACTIVATE", "alarm": "CORRUPT", "memberID": "9" });
     for _ in 0..2_000 {
         two.must("maintenance/alarm", alarm.clone()).await;
     }
