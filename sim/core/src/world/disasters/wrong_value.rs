@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::json;
 use sisyphus::{
     gateway::Consistency,
-    machine::{KeyRange, Op, Query, Txn},
+    machine::{KeyRange, Op, Page, Query, Txn},
     types::NodeId,
 };
 use tokio::time::sleep;
@@ -68,6 +68,14 @@ impl World {
                 .await?;
         }
         Ok(())
+    }
+
+    /// Puts the right value into a page, for checks after [`Self::await_right_value`] has judged the stored one.
+    pub(crate) fn correct_falsified(&self, page: &mut Page) {
+        if self.falsified(Falsification::Value).is_some() {
+            let falsified = page.kvs.iter_mut().filter(|kv| kv.key == KEY);
+            falsified.for_each(|kv| kv.value = VALUE.into());
+        }
     }
 
     /// Returns whether a stale read at `node` finds the right value; `None` after an error, or if the node has none yet.
