@@ -23,20 +23,22 @@ stop_at_end
 need_ports 9
 
 start() { # node
-    # The first node leads.
+    # The first node leads. The third one flushes often: otherwise it would find the last verification in its log, and repeat it alone.
+    local limits=(--limit "priority=$(($1 == 1 ? 3 : 0))")
+    [ "$1" != 3 ] || limits+=(--limit memtable_bytes=1048576)
     "$BIN/sisyphus" serve --node "$1" --member "$members" --data-dir "$work/node-$1" \
-        --limit "priority=$(($1 == 1 ? 3 : 0))" >>"$work/node-$1.log" 2>&1 &
+        "${limits[@]}" >>"$work/node-$1.log" 2>&1 &
     pids[$1]=$!
 }
 sicli() { "$BIN/sicli" --endpoints "127.0.0.1:$(port 3)" --output json "$@"; }
 
 # Repeats a command until it succeeds.
 await() {
-    for _ in $(seq 6000); do
+    for _ in $(seq 1200); do
         "$@" >/dev/null 2>&1 && return
         sleep 0.1
     done
-    fail "not within ten minutes: $*"
+    fail "not within two minutes: $*"
 }
 
 # The CPU time of the first node so far, in microseconds.
@@ -55,7 +57,7 @@ begin_verification() {
 
 # The greater p99 of reads and writes, in microseconds.
 p99_us() {
-    sicli workload --prefix load/ --duration "${SECONDS_EACH}s" --clients "$CLIENTS" |
+    sicli workload --prefix load/ --duration "${SECONDS_EACH}s" --clients "$CLIENTS" --value-bytes 1000 |
         grep -o '"p99_us":[0-9]*' | cut -d: -f2 | sort -n | tail -n 1
 }
 
@@ -67,7 +69,7 @@ for keys in "$KEYS" $((10 * KEYS)); do
     # The larger store keeps the keys of the smaller one.
     sicli workload --prefix "$keys/" --fill --keys $((keys == KEYS ? keys : keys - KEYS)) --value-bytes "$VALUE_BYTES" \
         --clients 64 --reads 1 --duration 1s >/dev/null
-    sleep 15 # flushes and compactions end
+    sleep 5 # flushes and compactions end
     begun_us=$(cpu_us)
     sleep 2
     idle_us=$((($(cpu_us) - begun_us) / 2))
