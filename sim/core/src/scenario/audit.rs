@@ -87,7 +87,7 @@ impl World {
         let past = (0..PAST_REVISIONS).map(|_| rng.between(reader.compacted(), reader.revision()));
         for at in [0].into_iter().chain(past) {
             let query = everything(at);
-            let (revision, mut page) = match read_whole(&reader, &query).await {
+            let (revision, page) = match read_whole(&reader, &query).await {
                 Ok(answer) => answer,
                 // Compacted since the revision was chosen.
                 Err(_) if at != 0 && at < reader.compacted() => continue,
@@ -100,7 +100,6 @@ impl World {
                 );
                 return Err(Violation::new("AUD", what));
             }
-            self.correct_falsified(&mut page);
             self.await_oracles().await;
             self.ask_oracles(|oracles| oracles.check_store(node, &query, revision, &page))?;
         }

@@ -61,7 +61,15 @@ impl World {
         counted(self.await_removed(deadline).await)?;
         self.await_placement().await?;
         self.await_convergence().await?;
-        self.await_right_value().await?;
+        if !self.await_right_value().await? {
+            // Every later check that reads the whole store would find that value.
+            self.tell("value-lost", || {
+                "snapshots have overwritten all right copies".to_owned()
+            });
+            let last = self.read_all(self.deadline()).await?;
+            self.await_agreement(self.deadline()).await?;
+            return self.check_history(&last);
+        }
         counted(self.await_backup(healed_us).await)?;
         Box::pin(self.check_outage()).await?;
         self.finish_calls().await?;

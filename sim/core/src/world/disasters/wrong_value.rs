@@ -9,14 +9,14 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::json;
 use sisyphus::{
     gateway::Consistency,
-    machine::{KeyRange, Op, Page, Query, Txn},
+    machine::{KeyRange, Op, Query, Txn},
     types::NodeId,
 };
 use tokio::time::sleep;
 
 use super::{PAUSE, REQUEST_TIMEOUT};
 use crate::{
-    oracle::{OracleResult, Violation},
+    oracle::Violation,
     trace::EventSource,
     world::{World, processes::Falsification},
 };
@@ -49,8 +49,8 @@ impl World {
         }
     }
 
-    /// Waits until all nodes have the same value, if one was falsified.
-    pub(crate) async fn await_right_value(&self) -> OracleResult {
+    /// Waits until all nodes have the same value, if one was falsified. Returns false if that is the wrong one.
+    pub(crate) async fn await_right_value(&self) -> Result<bool, Violation> {
         let deadline = self.deadline();
         while self.falsified(Falsification::Value).is_some() {
             let mut found = BTreeMap::new();
@@ -59,7 +59,7 @@ impl World {
             }
             let is_all = |is_right| found.values().all(|it| *it == Some(is_right));
             if is_all(true) || is_all(false) {
-                break;
+                return Ok(is_all(true));
             }
             let what = format!(
                 "after all faults ended, only some nodes have the right value of `%falsified`: {found:?}"
@@ -67,15 +67,7 @@ impl World {
             self.pause_until(deadline, || Violation::new("QUAR", what))
                 .await?;
         }
-        Ok(())
-    }
-
-    /// Puts the right value into a page, for checks after [`Self::await_right_value`] has judged the stored one.
-    pub(crate) fn correct_falsified(&self, page: &mut Page) {
-        if self.falsified(Falsification::Value).is_some() {
-            let falsified = page.kvs.iter_mut().filter(|kv| kv.key == KEY);
-            falsified.for_each(|kv| kv.value = VALUE.into());
-        }
+        Ok(true)
     }
 
     /// Returns whether a stale read at `node` finds the right value; `None` after an error, or if the node has none yet.
