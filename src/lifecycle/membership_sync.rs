@@ -10,6 +10,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use super::peer_url_source::PeerUrlSource;
 use super::{
     bootstrap::{Dialer, LocalMember, ask_at_peer_port, ask_members, founder_addresses},
     corruption_alarms::CorruptionAlarms,
@@ -96,33 +97,6 @@ pub struct MembershipSync {
     pub local: LocalMember,
     /// Asks other members.
     pub dialer: Dialer,
-}
-
-/// The source of the peer URL that a node publishes.
-#[derive(Clone, Copy, Debug)]
-enum PeerUrlSource {
-    /// The node has moved if the list has another one.
-    Configuration,
-    /// The configured address counts only if the list has none.
-    List,
-}
-
-impl PeerUrlSource {
-    /// Returns the entry that `members` should have for the node that is configured as `own`.
-    fn entry(self, own: &Member, members: &Members) -> Member {
-        let listed = members.get(own.id).and_then(|listed| listed.peer.clone());
-        let peer = match (self, listed, &own.peer) {
-            // The scheme tells the others whether this node has certificates.
-            (PeerUrlSource::List, Some(listed), Some(configured)) => {
-                Some(listed.with_scheme(configured.scheme))
-            }
-            _ => own.peer.clone(),
-        };
-        Member {
-            peer,
-            ..own.clone()
-        }
-    }
 }
 
 impl MembershipSync {

@@ -30,7 +30,7 @@ pub(super) struct ToldValue {
 
 /// The result of a comparison, for the replica that makes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Judgement {
+pub(super) enum ComparisonResult {
     /// No voter is known to differ, and too few have told.
     Open,
     /// It has the right value.
@@ -103,12 +103,17 @@ impl Comparison {
     }
 
     /// Compares the value of `own` after an entry with those of the voters, and records the result.
-    pub fn judge(&mut self, own: NodeId, index: Index, membership: &Membership) -> Judgement {
+    pub fn judge(
+        &mut self,
+        own: NodeId,
+        index: Index,
+        membership: &Membership,
+    ) -> ComparisonResult {
         let verdict = self.verdict(own, index, membership);
         match verdict {
-            Judgement::Open => {}
-            Judgement::Right => self.right = self.right.max(Some(index)),
-            Judgement::Wrong(_) | Judgement::Disputed => {
+            ComparisonResult::Open => {}
+            ComparisonResult::Right => self.right = self.right.max(Some(index)),
+            ComparisonResult::Wrong(_) | ComparisonResult::Disputed => {
                 self.doubted = self.doubted.max(Some(index))
             }
         }
@@ -134,10 +139,10 @@ impl Comparison {
         })
     }
 
-    fn verdict(&self, own: NodeId, index: Index, membership: &Membership) -> Judgement {
+    fn verdict(&self, own: NodeId, index: Index, membership: &Membership) -> ComparisonResult {
         // During a joint change there is no single majority.
         let Some(mine) = self.ballot(own, index).filter(|_| !membership.is_joint()) else {
-            return Judgement::Open;
+            return ComparisonResult::Open;
         };
         let ballots = self.ballots(index, membership);
         let kept = ballots.clone().filter(|ballot| ballot.trust == Trust::Kept);
@@ -146,10 +151,10 @@ impl Comparison {
             .or_else(|| self.majority(index, membership))
             .or_else(|| sole_value(ballots.clone()).filter(|_| is_complete));
         match right {
-            Some(value) if value == mine.value => Judgement::Right,
-            Some(value) => Judgement::Wrong(value),
-            None if ballots.clone().any(|it| it.value != mine.value) => Judgement::Disputed,
-            None => Judgement::Open,
+            Some(value) if value == mine.value => ComparisonResult::Right,
+            Some(value) => ComparisonResult::Wrong(value),
+            None if ballots.clone().any(|it| it.value != mine.value) => ComparisonResult::Disputed,
+            None => ComparisonResult::Open,
         }
     }
 
@@ -175,7 +180,7 @@ fn sole_value(ballots: impl Iterator<Item = ToldValue>) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use Judgement::{Disputed, Open, Right, Wrong};
+    use ComparisonResult::{Disputed, Open, Right, Wrong};
     use Trust::{Kept, Unverified, Verified};
 
     use super::*;
@@ -185,7 +190,7 @@ mod tests {
     }
 
     /// Returns the verdicts of the replicas that have told, whose ids count from 1.
-    fn verdicts(count: u64, told: &[(u64, Trust)]) -> Vec<Judgement> {
+    fn verdicts(count: u64, told: &[(u64, Trust)]) -> Vec<ComparisonResult> {
         let mut comparison = Comparison::default();
         for (id, (value, trust)) in (1..).zip(told.iter().copied()) {
             comparison.note(NodeId(id), 5, ToldValue { value, trust });

@@ -10,7 +10,7 @@
 use std::sync::atomic::Ordering;
 
 use super::{
-    comparison::{Comparison, Judgement, KEPT, ToldValue},
+    comparison::{Comparison, ComparisonResult, KEPT, ToldValue},
     findings::describe_dispute,
     marks::{Repair, RepairCause},
     verification::Verification,
@@ -252,15 +252,15 @@ impl ConsistencyCheck {
         let trust = report.map_or(Trust::Verified, |report| report.trust);
         let ballot = |value| ToldValue { value, trust };
         self.hashes.note(member, state.index, ballot(state.hash));
-        if let Judgement::Wrong(right) = self.hashes.judge(own, state.index, membership) {
+        if let ComparisonResult::Wrong(right) = self.hashes.judge(own, state.index, membership) {
             self.outvote(group, state.index, "hash", right);
         }
         if let Some((index, digest)) = report.and_then(|it| Some((it.index, it.digest?))) {
             self.digests.note(member, index, ballot(digest));
             match self.digests.judge(own, index, membership) {
-                Judgement::Right => self.verify(group, index),
-                Judgement::Wrong(right) => self.outvote(group, index, "digest", right),
-                Judgement::Open | Judgement::Disputed => {}
+                ComparisonResult::Right => self.verify(group, index),
+                ComparisonResult::Wrong(right) => self.outvote(group, index, "digest", right),
+                ComparisonResult::Open | ComparisonResult::Disputed => {}
             }
         }
         self.show_dispute(group);
