@@ -74,6 +74,10 @@ impl World {
     fn originals(&self, shard: ShardId) -> Vec<NodeId> {
         let mut nodes = self.node_ids();
         nodes.retain(|node| Some(*node) != self.victim());
+        // A split copies the state of the system group.
+        self.group(SHARD, |system| {
+            nodes.retain(|node| !system.copies.contains(node));
+        });
         self.group(shard, |group| {
             let is_voter = |node| group.voter_sets().iter().all(|set| set.contains(&node));
             nodes.retain(|node| is_voter(*node) && !group.copies.contains(node));
