@@ -20,7 +20,7 @@ pub(super) enum Scenario {
     Diverged,
     /// In the end an acknowledged entry is damaged.
     Rot,
-    /// One node's data or identity is at fault..
+    /// One node's data or identity is at fault.
     OneNode,
     /// The side run converts directories of release 0.1.
     Migration,

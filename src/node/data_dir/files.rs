@@ -48,6 +48,11 @@ pub(crate) async fn read_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<Op
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
+/// Returns true if a mark exists.
+pub(crate) async fn has_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<bool> {
+    Ok(read_mark(disk, name).await?.is_some())
+}
+
 /// Returns the names of the files in a directory, which may not exist.
 pub(crate) async fn files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<Vec<String>> {
     match disk.list(dir).await {
@@ -61,21 +66,25 @@ pub(crate) async fn files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<Vec<Str
 }
 
 /// Creates a hard link, unless it exists.
-pub(crate) async fn link(disk: &Arc<dyn Disk>, from: &str, to: &str) -> DiskResult<()> {
+async fn link(disk: &Arc<dyn Disk>, from: &str, to: &str) -> DiskResult<()> {
     match disk.link(from, to).await {
         Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
         linked => linked,
     }
 }
 
-/// Links the files of `dir` to a directory of the same name in `keeper`, durably. Files that are there already stay.
-pub(crate) async fn link_all(disk: &Arc<dyn Disk>, dir: &str, keeper: &str) -> DiskResult<()> {
-    let kept = format!("{keeper}/{dir}");
-    disk.create_dir(&kept).await?;
-    for name in files(disk, dir).await? {
+/// Links these files of `dir` to `kept`, a directory in a top-level one, durably. Files that are there already stay.
+pub(crate) async fn link_all(
+    disk: &Arc<dyn Disk>,
+    dir: &str,
+    names: &[String],
+    kept: &str,
+) -> DiskResult<()> {
+    disk.create_dir(kept).await?;
+    for name in names {
         link(disk, &format!("{dir}/{name}"), &format!("{kept}/{name}")).await?;
     }
-    for dir in [&kept, keeper, ""] {
+    for dir in [kept, parent(kept), ""] {
         disk.sync_dir(dir).await?;
     }
     Ok(())

@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     LOG_DIR,
-    files::{create_mark, files, read_mark, remove_files},
+    files::{create_mark, files, has_mark, remove_files, remove_mark},
     shard_dir,
 };
 use crate::{
@@ -39,13 +39,12 @@ pub(crate) async fn mark(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()>
 pub(crate) async fn has_left(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<bool> {
     // An earlier attempt may have failed between a change of the mark and its sync.
     disk.sync_dir("").await?;
-    Ok(read_mark(disk, &mark_name(shard)).await?.is_some())
+    has_mark(disk, &mark_name(shard)).await
 }
 
 /// Removes the mark of a replica whose data is gone, durably.
 pub(crate) async fn unmark(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()> {
-    disk.remove(&mark_name(shard)).await?;
-    disk.sync_dir("").await
+    remove_mark(disk, &mark_name(shard)).await
 }
 
 /// Removes the state machine of a marked replica, with the files of its repairs.

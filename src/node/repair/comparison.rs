@@ -10,7 +10,7 @@
 //!
 //! Every replica judges only itself. So a wrong peer cannot have a right one repaired, and the leader is treated like any other.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::{
     raft::Membership,
@@ -61,11 +61,11 @@ impl Comparison {
     }
 
     /// Stores the value of a member.
-    pub fn note(&mut self, member: NodeId, index: Index, ballot: ToldValue) {
+    pub fn note(&mut self, member: NodeId, index: Index, value: ToldValue) {
         let told = self.told.entry(member).or_default();
         // A state changes at one index only by a repair, which changes its trust.
-        if told.get(&index).is_none_or(|it| it.trust != ballot.trust) {
-            told.insert(index, ballot);
+        if told.get(&index).is_none_or(|it| it.trust != value.trust) {
+            told.insert(index, value);
         }
         if told.len() > KEPT {
             told.pop_first();
@@ -80,7 +80,12 @@ impl Comparison {
     /// Returns the last values of a member, in the order of the log.
     pub fn known(&self, member: NodeId) -> impl Iterator<Item = (Index, u64)> {
         let told = self.told.get(&member).into_iter().flatten();
-        told.map(|(index, ballot)| (*index, ballot.value))
+        told.map(|(index, it)| (*index, it.value))
+    }
+
+    /// Returns the last entry after which this replica was right; 0 if there is none.
+    pub fn last_right(&self) -> Index {
+        self.right.unwrap_or(0)
     }
 
     /// Returns true if the last comparison with a result has not shown this replica to be right.
@@ -109,15 +114,15 @@ impl Comparison {
         index: Index,
         membership: &Membership,
     ) -> ComparisonResult {
-        let verdict = self.verdict(own, index, membership);
-        match verdict {
+        let result = self.compare(own, index, membership);
+        match result {
             ComparisonResult::Open => {}
             ComparisonResult::Right => self.right = self.right.max(Some(index)),
             ComparisonResult::Wrong(_) | ComparisonResult::Disputed => {
                 self.doubted = self.doubted.max(Some(index))
             }
         }
-        verdict
+        result
     }
 
     /// Returns true unless `own` has had a dispute, and no majority of verified voters has agreed with it since.
@@ -130,52 +135,55 @@ impl Comparison {
 
     /// Returns the value that a majority of verified voters has after an entry.
     fn majority(&self, index: Index, membership: &Membership) -> Option<u64> {
-        let ballots = self.ballots(index, membership);
-        let counted = ballots.filter(|ballot| ballot.trust != Trust::Unverified);
-        let mut values = counted.clone().map(|ballot| ballot.value);
+        let told = self.of_voters(index, membership);
+        let counted = told.filter(|it| it.trust != Trust::Unverified);
+        let mut values = counted.clone().map(|it| it.value);
         values.find(|value| {
-            let agreeing = counted.clone().filter(|ballot| ballot.value == *value);
+            let agreeing = counted.clone().filter(|it| it.value == *value);
             2 * agreeing.count() > membership.voters.len()
         })
     }
 
-    fn verdict(&self, own: NodeId, index: Index, membership: &Membership) -> ComparisonResult {
+    fn compare(&self, own: NodeId, index: Index, membership: &Membership) -> ComparisonResult {
         // During a joint change there is no single majority.
-        let Some(mine) = self.ballot(own, index).filter(|_| !membership.is_joint()) else {
+        let Some(mine) = self
+            .of_member(own, index)
+            .filter(|_| !membership.is_joint())
+        else {
             return ComparisonResult::Open;
         };
-        let ballots = self.ballots(index, membership);
-        let kept = ballots.clone().filter(|ballot| ballot.trust == Trust::Kept);
-        let is_complete = ballots.clone().count() == membership.voters.len();
+        let told = self.of_voters(index, membership);
+        let kept = told.clone().filter(|it| it.trust == Trust::Kept);
+        let is_complete = told.clone().count() == membership.voters.len();
         let right = sole_value(kept)
             .or_else(|| self.majority(index, membership))
-            .or_else(|| sole_value(ballots.clone()).filter(|_| is_complete));
+            .or_else(|| sole_value(told.clone()).filter(|_| is_complete));
         match right {
             Some(value) if value == mine.value => ComparisonResult::Right,
             Some(value) => ComparisonResult::Wrong(value),
-            None if ballots.clone().any(|it| it.value != mine.value) => ComparisonResult::Disputed,
+            None if told.clone().any(|it| it.value != mine.value) => ComparisonResult::Disputed,
             None => ComparisonResult::Open,
         }
     }
 
-    fn ballot(&self, member: NodeId, index: Index) -> Option<ToldValue> {
+    fn of_member(&self, member: NodeId, index: Index) -> Option<ToldValue> {
         self.told.get(&member)?.get(&index).copied()
     }
 
-    fn ballots<'a>(
+    fn of_voters<'a>(
         &'a self,
         index: Index,
         membership: &'a Membership,
     ) -> impl Iterator<Item = ToldValue> + Clone + 'a {
         let voters = membership.voters.iter();
-        voters.filter_map(move |voter| self.ballot(*voter, index))
+        voters.filter_map(move |voter| self.of_member(*voter, index))
     }
 }
 
-/// Returns the value of some ballots if they all have the same.
-fn sole_value(ballots: impl Iterator<Item = ToldValue>) -> Option<u64> {
-    let values = BTreeSet::from_iter(ballots.map(|ballot| ballot.value));
-    values.first().copied().filter(|_| values.len() == 1)
+/// Returns the value that was told, if there is exactly one.
+fn sole_value(mut told: impl Iterator<Item = ToldValue>) -> Option<u64> {
+    let first = told.next()?.value;
+    told.all(|it| it.value == first).then_some(first)
 }
 
 #[cfg(test)]
@@ -189,8 +197,8 @@ mod tests {
         Membership::of_voters((1..=count).map(NodeId))
     }
 
-    /// Returns the verdicts of the replicas that have told, whose ids count from 1.
-    fn verdicts(count: u64, told: &[(u64, Trust)]) -> Vec<ComparisonResult> {
+    /// Returns the results of the replicas that have told, whose ids count from 1.
+    fn results(count: u64, told: &[(u64, Trust)]) -> Vec<ComparisonResult> {
         let mut comparison = Comparison::default();
         for (id, (value, trust)) in (1..).zip(told.iter().copied()) {
             comparison.note(NodeId(id), 5, ToldValue { value, trust });
@@ -202,30 +210,30 @@ mod tests {
     #[test]
     fn a_majority_of_verified_voters_decides() {
         let told = [(7, Verified), (7, Verified), (9, Verified), (9, Verified)];
-        assert_eq!(verdicts(3, &told), [Right, Right, Wrong(7), Wrong(7)]);
-        assert_eq!(verdicts(3, &told[..2]), [Right, Right]);
-        assert_eq!(verdicts(5, &told[..2]), [Open, Open]);
-        assert_eq!(verdicts(3, &told[1..3]), [Disputed; 2]);
-        assert_eq!(verdicts(5, &told), [Disputed; 4]);
+        assert_eq!(results(3, &told), [Right, Right, Wrong(7), Wrong(7)]);
+        assert_eq!(results(3, &told[..2]), [Right, Right]);
+        assert_eq!(results(5, &told[..2]), [Open, Open]);
+        assert_eq!(results(3, &told[1..3]), [Disputed; 2]);
+        assert_eq!(results(5, &told), [Disputed; 4]);
     }
 
     #[test]
     fn a_copy_does_not_count_until_all_agree() {
         let copied = [(9, Verified), (7, Verified), (9, Unverified)];
-        assert_eq!(verdicts(3, &copied), [Disputed; 3]);
+        assert_eq!(results(3, &copied), [Disputed; 3]);
         let lagged = [(9, Verified), (7, Unverified), (7, Unverified)];
-        assert_eq!(verdicts(3, &lagged), [Disputed; 3]);
+        assert_eq!(results(3, &lagged), [Disputed; 3]);
         let equal = [(7, Verified), (7, Unverified), (7, Unverified)];
-        assert_eq!(verdicts(3, &equal), [Right; 3]);
-        assert_eq!(verdicts(3, &equal[..2]), [Open; 2]);
+        assert_eq!(results(3, &equal), [Right; 3]);
+        assert_eq!(results(3, &equal[..2]), [Open; 2]);
     }
 
     #[test]
     fn the_choice_of_an_operator_comes_first_unless_there_are_two() {
         let one = [(9, Verified), (7, Kept), (9, Verified)];
-        assert_eq!(verdicts(3, &one), [Wrong(7), Right, Wrong(7)]);
+        assert_eq!(results(3, &one), [Wrong(7), Right, Wrong(7)]);
         let two = [(9, Kept), (7, Kept), (8, Verified)];
-        assert_eq!(verdicts(3, &two), [Disputed; 3]);
+        assert_eq!(results(3, &two), [Disputed; 3]);
     }
 
     #[test]

@@ -73,8 +73,6 @@ pub(crate) struct ConsistencyCheck {
     reported: Option<StateReport>,
     /// The doubts that the applier has been told to record.
     recorded: Doubts,
-    /// The last entry after which the digest was right.
-    verified: Index,
     /// The time at which a dispute raises its alarm next, in microseconds; `None` without one.
     alarm_us: Option<u64>,
     /// The values of a dispute that were logged last.
@@ -98,7 +96,6 @@ impl ConsistencyCheck {
             repeat_us: 0,
             reported: None,
             recorded: doubts,
-            verified: 0,
             alarm_us: None,
             logged: None,
             outvoted: None,
@@ -250,15 +247,15 @@ impl ConsistencyCheck {
     ) {
         let (own, membership) = (group.outbox.node, group.raft.membership());
         let trust = report.map_or(Trust::Verified, |report| report.trust);
-        let ballot = |value| ToldValue { value, trust };
-        self.hashes.note(member, state.index, ballot(state.hash));
+        let told = |value| ToldValue { value, trust };
+        self.hashes.note(member, state.index, told(state.hash));
         if let ComparisonResult::Wrong(right) = self.hashes.judge(own, state.index, membership) {
             self.outvote(group, state.index, "hash", right);
         }
         if let Some((index, digest)) = report.and_then(|it| Some((it.index, it.digest?))) {
-            self.digests.note(member, index, ballot(digest));
+            self.digests.note(member, index, told(digest));
             match self.digests.judge(own, index, membership) {
-                ComparisonResult::Right => self.verify(group, index),
+                ComparisonResult::Right => self.verify(group),
                 ComparisonResult::Wrong(right) => self.outvote(group, index, "digest", right),
                 ComparisonResult::Open | ComparisonResult::Disputed => {}
             }
@@ -266,9 +263,8 @@ impl ConsistencyCheck {
         self.show_dispute(group);
     }
 
-    /// Records that the digest after an entry is the right one.
-    fn verify(&mut self, group: &RaftGroup, index: Index) {
-        self.verified = self.verified.max(index);
+    /// Records that a digest of this replica is the right one.
+    fn verify(&mut self, group: &RaftGroup) {
         let is_decided = match self.trust {
             Trust::Verified => false,
             Trust::Unverified => true,
@@ -332,7 +328,7 @@ impl ConsistencyCheck {
         }
         if self.recorded.is_unverified
             && self.trust == Trust::Verified
-            && group.applier.offer(ApplierJob::MarkVerified(self.verified))
+            && (group.applier).offer(ApplierJob::MarkVerified(self.digests.last_right()))
         {
             self.recorded.is_unverified = false;
         }

@@ -14,7 +14,7 @@ use crate::{
     env::{Disk, DiskResult},
     node::{
         LogStoreError,
-        data_dir::files::{files, link},
+        data_dir::files::{files, link_all},
         log_store::remnant::Remnants,
     },
     wal::WalError,
@@ -44,13 +44,7 @@ pub(crate) async fn set_aside(disk: &Arc<dyn Disk>, log_dir: &str) -> DiskResult
     let Some(KeptLog { dir, .. }) = logs.iter().find(is_begun).or(unused) else {
         return Ok(None);
     };
-    disk.create_dir(dir).await?;
-    for name in &segments {
-        link(disk, &format!("{log_dir}/{name}"), &format!("{dir}/{name}")).await?;
-    }
-    disk.sync_dir(dir).await?;
-    disk.sync_dir(OLD_FILES).await?;
-    disk.sync_dir("").await?;
+    link_all(disk, log_dir, &segments, dir).await?;
     Ok(Some(dir.clone()))
 }
 

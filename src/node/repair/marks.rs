@@ -20,7 +20,7 @@ use crate::{
         StartError,
         data_dir::{
             LOG_DIR,
-            files::{create_mark, files, link_all, read_mark, remove_files, remove_mark},
+            files::{create_mark, files, has_mark, link_all, read_mark, remove_files, remove_mark},
             shard_dir,
         },
         shard::SYSTEM,
@@ -131,7 +131,7 @@ impl RepairMarks {
         }
         let dir = shard_dir(self.shard);
         // A crash may have left a part of the new state. The files of the old one were linked first, and stay.
-        link_all(&self.disk, &dir, OLD_FILES).await?;
+        self.keep_files(&dir, OLD_FILES).await?;
         remove_files(&self.disk, &dir).await?;
         self.set(Doubt::Disputed, false).await?;
         Ok(Some(repair))
@@ -161,9 +161,7 @@ impl RepairMarks {
 
     /// Returns true if a doubt is recorded.
     pub async fn has(&self, doubt: Doubt) -> DiskResult<bool> {
-        Ok(read_mark(&self.disk, &self.of_doubt(doubt))
-            .await?
-            .is_some())
+        has_mark(&self.disk, &self.of_doubt(doubt)).await
     }
 
     /// Records that a doubt exists, or has ended.
@@ -191,14 +189,20 @@ impl RepairMarks {
     /// Links the state and the log to the evidence, unless that has a state of this shard.
     async fn keep_evidence(&self, reason: &str) -> DiskResult<()> {
         let last = format!("{EVIDENCE}/REASON-{}", self.shard.0);
-        if read_mark(&self.disk, &last).await?.is_some() {
+        if has_mark(&self.disk, &last).await? {
             return Ok(());
         }
         tracing::error!("{reason}; the old files are kept in {EVIDENCE}");
         for dir in [&shard_dir(self.shard), LOG_DIR] {
-            link_all(&self.disk, dir, EVIDENCE).await?;
+            self.keep_files(dir, EVIDENCE).await?;
         }
         create_mark(&self.disk, &last, reason).await
+    }
+
+    /// Links the files of `dir` to a directory of the same name in `keeper`.
+    async fn keep_files(&self, dir: &str, keeper: &str) -> DiskResult<()> {
+        let names = files(&self.disk, dir).await?;
+        link_all(&self.disk, dir, &names, &format!("{keeper}/{dir}")).await
     }
 
     fn of_cause(&self, cause: RepairCause) -> String {
@@ -256,7 +260,7 @@ pub(crate) async fn check_survivor(disk: &Arc<dyn Disk>) -> Result<(), StartErro
 
 /// Returns true if a state was wrong, and no alarm was raised for it.
 pub(crate) async fn is_unreported(disk: &Arc<dyn Disk>) -> DiskResult<bool> {
-    Ok(read_mark(disk, UNREPORTED).await?.is_some())
+    has_mark(disk, UNREPORTED).await
 }
 
 /// Records that the alarm was raised.

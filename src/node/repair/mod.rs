@@ -39,4 +39,4 @@ pub(crate) mod verification;
 
 pub(crate) use consistency_check::ConsistencyCheck;
 pub(crate) use log_loss::ReportedLosses;
-pub(crate) use replacement::StateDamage;
+pub(crate) use replacement::{StateDamage, report_unreadable};

@@ -14,12 +14,33 @@
 
 use super::marks::{Repair, RepairCause};
 use crate::{
-    env::{rare, task::watch},
+    env::{
+        rare,
+        task::{Sender, watch},
+    },
+    lsm::LsmError,
     machine::{MachineError, Reader},
-    node::replica::{applier::ApplierJob, group::RaftGroup},
+    node::replica::{applier::ApplierJob, group::RaftGroup, inputs::StageCompletion},
     rpc::PeerBody,
-    types::NodeId,
+    types::{NodeId, ShardId},
 };
+
+/// Reports that a task has failed to read the whole state for a `purpose`. Unless the next read may succeed, the state is damaged:
+/// it could never be verified, and as a leader's it would leave followers behind for good.
+pub(crate) async fn report_unreadable(
+    shard: ShardId,
+    purpose: &str,
+    error: &MachineError,
+    done: &Sender<StageCompletion>,
+) {
+    let reason = format!("{purpose} cannot be read: {error}");
+    if let MachineError::Storage(LsmError::Disk(_) | LsmError::Closed) = error {
+        return tracing::warn!("{shard}: {reason}");
+    }
+    let is_blocked = false;
+    // A closed channel means that the node is stopping.
+    let _ = (done.send(StageCompletion::StateDamaged { reason, is_blocked })).await;
+}
 
 /// The damage of a replica's state machine.
 pub(crate) struct StateDamage {
@@ -71,14 +92,6 @@ impl StateDamage {
         }
         if group.applier.is_blocked() && group.raft.membership().voters.len() == 1 {
             group.failure.report(format!("{shard}: {reason}"));
-        }
-    }
-
-    /// Records the error of a scan. One that shows no damage may not recur.
-    pub fn failed(&mut self, group: &RaftGroup, error: &MachineError) {
-        match error.is_damaged_file() {
-            true => self.found(group, error.to_string()),
-            false => tracing::warn!("{}: cannot verify the state: {error}", group.outbox.shard),
         }
     }
 

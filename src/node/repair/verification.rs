@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use super::report_unreadable;
 use crate::{
     env::{rare, task::Sender},
     machine::{DigestScan, MachineError},
@@ -15,7 +16,7 @@ use crate::{
     },
     raft::{Entry, Payload},
     rpc::{StateReport, Trust},
-    types::{Index, LogPosition, NodeId},
+    types::{Index, LogPosition, NodeId, ShardId},
 };
 
 /// The time from the end of a verification to the next one, if no member needs it earlier.
@@ -36,12 +37,21 @@ pub(crate) fn begins(entry: &Entry, before: LogPosition) -> bool {
 }
 
 /// Computes the digest of a state, and reports it to its replica.
-pub(crate) async fn scan(mut scan: DigestScan, pace: ScanPace, done: Sender<StageCompletion>) {
+pub(crate) async fn scan(
+    shard: ShardId,
+    mut scan: DigestScan,
+    pace: ScanPace,
+    done: Sender<StageCompletion>,
+) {
     let index = scan.index();
     let result = digest(&mut scan, &pace).await;
     drop(scan);
+    if let Err(error) = &result {
+        report_unreadable(shard, "the state to be verified", error, &done).await;
+    }
+    let digest = result.ok();
     // A closed channel means that the node is stopping.
-    let _ = done.send(StageCompletion::Scanned { index, result }).await;
+    let _ = done.send(StageCompletion::Scanned { index, digest }).await;
 }
 
 async fn digest(scan: &mut DigestScan, pace: &ScanPace) -> Result<u64, MachineError> {
@@ -174,7 +184,7 @@ impl Verification {
                 _ => None,
             },
             trust,
-            is_verifying: trust == Trust::Unverified && self.expects_verdict(group),
+            is_verifying: trust == Trust::Unverified && self.expects_result(group),
         }
     }
 
@@ -202,7 +212,7 @@ impl Verification {
     }
 
     /// Returns true unless the others have had their time, or the release of the leader begins no verification.
-    fn expects_verdict(&self, group: &RaftGroup) -> bool {
+    fn expects_result(&self, group: &RaftGroup) -> bool {
         let leader = group.raft.leader().and_then(|id| self.members.get(&id));
         match self.slowest_us {
             Some(us) => group.now_us() < us,

@@ -209,7 +209,12 @@ impl Applier {
             if verifies {
                 let (scan, pace) = (self.machine.begin_digest(), self.scan_pace.clone());
                 self.scan = Tasks::default();
-                (self.scan).spawn(verification::scan(scan, pace, done.clone()));
+                (self.scan).spawn(verification::scan(
+                    self.outbox.shard,
+                    scan,
+                    pace,
+                    done.clone(),
+                ));
                 scanned = Some(entry.at.index);
             }
             if consistency_check::is_due(&entry, before_ms, self.machine.log_time_ms()) {

@@ -3,7 +3,7 @@
 use super::{applied_log::AppliedEntries, inbox::InboxReceiver};
 use crate::{
     env::task::{Receiver, oneshot},
-    machine::{LeaseChange, MachineError, Snapshot},
+    machine::{LeaseChange, Snapshot},
     node::repair::consistency_check::BatchHashes,
     raft::Base,
     rpc::{LeaderRequest, LeaderResult, StateHash},
@@ -111,8 +111,8 @@ pub(crate) enum StageCompletion {
     Scanned {
         /// The entry that began the verification.
         index: Index,
-        /// The digest of the state after it.
-        result: Result<u64, MachineError>,
+        /// The digest of the state after it; `None` after an error.
+        digest: Option<u64>,
     },
     /// A snapshot has replaced the state machine, durably.
     Installed {

@@ -241,9 +241,8 @@ impl Replica {
                 self.consistency.applied(group, states);
                 self.truncate(durable.index);
             }
-            StageCompletion::Scanned { index, result } => {
-                let digest = result.map_err(|error| self.damage.failed(group, &error));
-                self.consistency.scanned(group, index, digest.ok());
+            StageCompletion::Scanned { index, digest } => {
+                self.consistency.scanned(group, index, digest);
             }
             StageCompletion::Installed {
                 base,

@@ -24,11 +24,11 @@ use crate::{
         rare,
         task::{Receiver, Sender, select},
     },
-    lsm::LsmError,
     machine::{MachineError, Snapshot},
     node::{
         Event,
         pace::ScanPace,
+        repair::report_unreadable,
         replica::{inputs::StageCompletion, outbox::Outbox},
     },
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
@@ -115,17 +115,7 @@ pub(crate) async fn send(
             false
         }
         Err(error) => {
-            let reason = format!("the snapshot for {peer} cannot be read: {error}");
-            match error {
-                // The next read may succeed.
-                MachineError::Storage(LsmError::Disk(_)) => tracing::warn!("{shard}: {reason}"),
-                // A leader that cannot read its state would leave followers behind permanently.
-                _ => {
-                    let is_blocked = false;
-                    let damaged = StageCompletion::StateDamaged { reason, is_blocked };
-                    let _ = done.send(damaged).await;
-                }
-            }
+            report_unreadable(shard, &format!("the snapshot for {peer}"), &error, &done).await;
             false
         }
     };
