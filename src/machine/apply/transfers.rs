@@ -28,7 +28,7 @@ impl Machine {
 
     /// Prepares to receive the whole state.
     pub async fn install(&self) -> Result<Install, MachineError> {
-        Ok(Install::whole(self.db()).await)
+        Ok(Install::whole(self.db(), self.state.revision).await)
     }
 
     /// Prepares to receive the changes after a revision, which must be known.

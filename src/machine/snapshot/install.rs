@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::{
     chunk::Chunks,
+    contradiction::ReplacedState,
     stream::{Item, StreamReader},
 };
 use crate::{
@@ -39,7 +40,7 @@ pub struct Install {
 /// The place of the versions that arrive.
 enum Destination {
     /// Beside the machine's data, which they replace at the end.
-    Restore(Box<lsm::Restore>),
+    Restore(Box<lsm::Restore>, ReplacedState),
     /// Nowhere: the snapshot is only checked. The checksum is that of the users' keys.
     Audit(KeyHash),
     /// In the machine's data.
@@ -167,7 +168,7 @@ impl SnapshotReceiver {
             return Err(chunks.bad("the snapshot ends before its end"));
         };
         let restore = match destination {
-            Destination::Restore(restore) => Some(restore),
+            Destination::Restore(restore, _) => Some(restore),
             Destination::Changes { .. } => None,
             Destination::Audit(_) => unreachable!("an audit has no machine"),
         };
@@ -185,9 +186,19 @@ impl SnapshotReceiver {
 }
 
 impl Install {
-    /// Prepares to receive the whole state beside the data of an engine.
-    pub(crate) async fn whole(db: &Db) -> Self {
-        Install::new(Destination::Restore(Box::new(db.restore().await)))
+    /// Prepares to receive the whole state beside the data of an engine, which ends at a revision.
+    pub(crate) async fn whole(db: &Db, revision: Revision) -> Self {
+        let replaced = ReplacedState::new(db, revision);
+        Install::new(Destination::Restore(Box::new(db.restore().await), replaced))
+    }
+
+    /// Returns a key and a revision at which the snapshot has another value than the machine's own data.
+    #[doc(hidden)]
+    pub fn contradiction(&self) -> Option<&(Bytes, Revision)> {
+        match &self.destination {
+            Destination::Restore(_, replaced) => replaced.contradiction.as_ref(),
+            Destination::Audit(_) | Destination::Changes { .. } => None,
+        }
     }
 
     /// Prepares to check a snapshot that is not installed.
@@ -237,7 +248,7 @@ impl Install {
     /// Returns the progress; `None` as long as there is nothing to resume. The progress of changes is the machine's
     /// [known revision](crate::Machine::known_revision).
     pub fn resume_point(&self) -> Option<ResumePoint> {
-        let is_whole = matches!(self.destination, Destination::Restore(_));
+        let is_whole = matches!(self.destination, Destination::Restore(..));
         let (_, state) = self.state.as_ref().filter(|_| is_whole)?;
         let (items, checksum) = self.stream.progress();
         let last = self.last.clone().unwrap_or_default();
@@ -259,7 +270,10 @@ impl Install {
                 self.check(&key, seq, value.as_ref())
                     .map_err(|what| self.chunks.bad(what))?;
                 match (&mut self.destination, &value) {
-                    (Destination::Restore(restore), _) => {
+                    (Destination::Restore(restore, replaced), _) => {
+                        if let Some(value) = &value {
+                            replaced.compare(&key, seq, value).await;
+                        }
                         restore.add(&key, seq, value.as_deref()).await?;
                     }
                     (Destination::Audit(hash), Some(value)) => {
@@ -319,7 +333,7 @@ impl Install {
         };
         let is_new = match self.destination {
             Destination::Changes { since, .. } => seq > since,
-            Destination::Restore(_) | Destination::Audit(_) => true,
+            Destination::Restore(..) | Destination::Audit(_) => true,
         };
         if !is_new || !self.last.as_ref().is_none_or(in_order) {
             return wrong("versions out of order");

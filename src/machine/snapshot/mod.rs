@@ -10,7 +10,8 @@
 //! have arrived (`install`).
 //!
 //! `audit` verifies a backup, and `restore` begins a cluster with one. `import` and `history` exchange the history with a store of
-//! another kind. `digest` hashes the same state, for the comparison of replicas.
+//! another kind. `digest` hashes the same state, for the comparison of replicas, and `contradiction` compares
+//! it with the one that a snapshot replaces.
 //!
 //! # Invariants
 //!
@@ -18,6 +19,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod chunk;
+mod contradiction;
 pub(crate) mod digest;
 pub(crate) mod history;
 pub(crate) mod import;

@@ -27,7 +27,7 @@ use crate::{
             inputs::StageCompletion, membership::applied_roster, outbox::Outbox, waiter::Waiter,
         },
         snapshot::{
-            receiver::IncomingSnapshot,
+            receiver::{ChunkStep, IncomingSnapshot},
             sender::{self, OutgoingSnapshot, TransferResources},
         },
     },
@@ -117,7 +117,12 @@ impl Applier {
                     self.take_offer(from, offer);
                     Ok(None)
                 }
-                ApplierJob::Chunk(from, chunk) => self.receive(from, chunk).await,
+                ApplierJob::Chunk(from, chunk) => match self.take_chunk(from, chunk).await {
+                    Ok(ChunkStep::Word(_)) => Ok(None),
+                    Ok(ChunkStep::Installed(at)) => Ok(Some(self.continue_after(at).await)),
+                    Ok(ChunkStep::Contradicts(repair)) => return self.restart_for(repair).await,
+                    Err(error) => Err(error),
+                },
                 ApplierJob::FindCompaction { log_time_ms } => {
                     let due = self.machine.compaction_due(&self.history, log_time_ms);
                     Ok(due.map(StageCompletion::CompactionDue))
@@ -327,14 +332,8 @@ impl Applier {
             .spawn(sender::send(outgoing, snapshot, resources, done));
     }
 
-    async fn receive(
-        &mut self,
-        from: NodeId,
-        chunk: SnapshotChunk,
-    ) -> Result<Option<StageCompletion>, MachineError> {
-        let Some(at) = self.take_chunk(from, chunk).await? else {
-            return Ok(None);
-        };
+    /// Continues after the snapshot of an entry has been installed.
+    async fn continue_after(&mut self, at: LogPosition) -> StageCompletion {
         if self.log_base.take().is_some() {
             self.warn_of(self.marks.replaced().await);
         }
@@ -350,12 +349,12 @@ impl Applier {
         let membership = self.machine.membership().clone();
         let base = Base { at, membership };
         let leases = self.machine.take_lease_changes();
-        Ok(Some(StageCompletion::Installed {
+        StageCompletion::Installed {
             base,
             state: self.state_hash(),
             version: self.machine.version(),
             log_time_ms: self.machine.log_time_ms(),
             leases,
-        }))
+        }
     }
 }

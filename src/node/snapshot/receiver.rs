@@ -7,11 +7,17 @@
 //! snapshot begins, or the log has brought the state machine as far. It does not outlive the process: its tables
 //! are in no manifest, and the next start removes them. The changes after a known revision are written into the state
 //! machine itself, where they stay invisible until all have arrived.
+//!
+//! A whole snapshot that contradicts a stored value is not installed over it. The replica is repaired instead, which keeps its state
+//! as evidence and raises the alarm.
 
 use crate::{
     lsm::LsmError,
     machine::{Install, MachineError, ResumePoint},
-    node::{repair::marks::Doubt, replica::applier::Applier},
+    node::{
+        repair::marks::{Doubt, Repair, RepairCause},
+        replica::applier::Applier,
+    },
     raft::is_same_history,
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
     types::{LogPosition, NodeId, Term},
@@ -29,11 +35,13 @@ pub(crate) struct IncomingSnapshot {
 }
 
 /// The result of a chunk.
-enum ChunkStep {
+pub(crate) enum ChunkStep {
     /// The reply to the sender.
     Word(SnapshotWord),
     /// The snapshot is complete and installed.
     Installed(LogPosition),
+    /// It is complete, and contradicts the state.
+    Contradicts(Repair),
 }
 
 impl Applier {
@@ -69,12 +77,12 @@ impl Applier {
         self.say(from, offer.transfer, word);
     }
 
-    /// Processes a chunk and acknowledges it. The last chunk installs the snapshot; then returns its position.
+    /// Processes a chunk and acknowledges it. The last chunk installs the snapshot.
     pub(crate) async fn take_chunk(
         &mut self,
         from: NodeId,
         chunk: SnapshotChunk,
-    ) -> Result<Option<LogPosition>, MachineError> {
+    ) -> Result<ChunkStep, MachineError> {
         let transfer = chunk.transfer;
         let taken = match self.place_chunk(from, chunk).await {
             Err(error) if error.is_about_the_input() || error.is_full() => {
@@ -86,12 +94,13 @@ impl Applier {
             }
             taken => taken?,
         };
-        let (word, installed) = match taken {
-            ChunkStep::Word(word) => (word, None),
-            ChunkStep::Installed(at) => (SnapshotWord::Installed, Some(at)),
+        let word = match &taken {
+            ChunkStep::Word(word) => word.clone(),
+            ChunkStep::Installed(_) => SnapshotWord::Installed,
+            ChunkStep::Contradicts(_) => SnapshotWord::Refused,
         };
         self.say(from, transfer, word);
-        Ok(installed)
+        Ok(taken)
     }
 
     /// Discards a partial snapshot once the state machine has applied its last entry without it.
@@ -150,6 +159,14 @@ impl Applier {
             taken => taken?,
         }
         if let Some(install) = incoming.install.take_if(|_| chunk.last) {
+            if let Some((key, revision)) = install.contradiction() {
+                let (shard, key) = (self.outbox.shard, key.escape_ascii());
+                let reason = format!(
+                    "{shard}: this replica was outvoted by a snapshot from {from}. Either has a wrong value at revision {revision} of the key \"{key}\""
+                );
+                let cause = RepairCause::Outvoted;
+                return Ok(ChunkStep::Contradicts(Repair { cause, reason }));
+            }
             let marked = self.marks.set(Doubt::Unverified, true).await;
             marked.map_err(LsmError::from)?;
             let at = self.machine.finish_install(install).await?;

@@ -35,6 +35,15 @@ fn tables_with_value(dir: &Path) -> Vec<(std::path::PathBuf, usize)> {
     found.collect()
 }
 
+/// Changes the value in the tables of a stopped node.
+fn falsify(dir: &Path) {
+    for (path, place) in tables_with_value(dir) {
+        let mut bytes = fs::read(&path).unwrap();
+        (bytes[place..].iter_mut().zip(POLYNOMIAL)).for_each(|(byte, change)| *byte ^= change);
+        fs::write(path, bytes).unwrap();
+    }
+}
+
 /// Returns a cluster with so many shards, whose first node is down and has a wrong value.
 async fn falsified(name: &str, shards: u32) -> Cluster {
     let mut cluster = Cluster::start_with(name, 3, &SMALL);
@@ -50,15 +59,12 @@ async fn falsified(name: &str, shards: u32) -> Cluster {
         // It has the slot of the key.
         one.put("{key} filler", &"x".repeat(9_000)).await;
     }
-    let dir = cluster.data_dir(0);
-    eventually("a table", async || !tables_with_value(&dir).is_empty()).await;
+    for dir in (0..3).map(|at| cluster.data_dir(at)) {
+        eventually("a table", async || !tables_with_value(&dir).is_empty()).await;
+    }
     cluster.caught_up().await;
     cluster.kill(0);
-    for (path, place) in tables_with_value(&dir) {
-        let mut bytes = fs::read(&path).unwrap();
-        (bytes[place..].iter_mut().zip(POLYNOMIAL)).for_each(|(byte, change)| *byte ^= change);
-        fs::write(path, bytes).unwrap();
-    }
+    falsify(&cluster.data_dir(0));
     cluster
 }
 
@@ -166,4 +172,33 @@ async fn a_disputed_leader_overwrites_no_replica_that_lags() {
     let output = cluster.sicli().args(keep).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     assert_repaired(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_replaces_no_right_value_without_an_alarm() {
+    for shards in [1, 2] {
+        let mut cluster = falsified(&format!("contradiction-{shards}"), shards).await;
+        // With the same value on node 2, no comparison finds it before the snapshot.
+        cluster.kill(2);
+        cluster.kill(1);
+        falsify(&cluster.data_dir(1));
+        [0, 1].into_iter().for_each(|at| cluster.restart(at));
+        let one = Caller::of(&cluster, 0).await.ready().await;
+        let fill = async || {
+            for _ in 0..40 {
+                one.put("{key} filler", &"y".repeat(9_000)).await;
+            }
+        };
+        fill().await;
+        let header = one.must("kv/range", json!({ "key": b64("key") })).await;
+        let compaction = json!({ "revision": header["header"]["revision"], "physical": true });
+        one.must("kv/compaction", compaction).await;
+        fill().await;
+
+        cluster.restart(2);
+        eventually("an alarm", async || has_alarm(&one, json!("3")).await).await;
+        assert!(cluster.log(2).contains("a wrong value at revision"));
+        assert!(!tables_with_value(&cluster.data_dir(2).join("evidence")).is_empty());
+        assert_eq!(value_at(&cluster, 2).await, value_at(&cluster, 0).await);
+    }
 }

@@ -30,22 +30,28 @@ pub(crate) struct GroupRecord {
     /// The nodes that have started a replica, and have not begun to remove it. Each has the last entry of the state that it
     /// has started with, or has installed.
     pub holders: BTreeMap<NodeId, Index>,
-    /// The nodes that have installed a snapshot since a state was falsified.
-    pub copies: BTreeSet<NodeId>,
+    /// The last entry in the present state of each replica.
+    present: BTreeMap<NodeId, Index>,
+    /// The nodes that have given their state up for a snapshot since one was falsified, and the last entry in that state.
+    pub copies: BTreeMap<NodeId, Index>,
+    /// An entry after which every state has the value that is to be falsified.
+    pub value_written: Index,
 }
 
 impl GroupRecord {
     /// Records an event of the replica on `node`.
     pub fn observe(&mut self, node: NodeId, event: &Event<'_>) {
         if matches!(event, Event::Installed { .. }) {
-            self.copies.insert(node);
+            self.give_up_state(node);
         }
         match *event {
             Event::Restored { applied: at, .. } | Event::Installed { at, .. } => {
                 self.holders.insert(node, at.index);
+                self.present.insert(node, at.index);
             }
             Event::Applied { at, hash, .. } => {
                 self.states.insert(node, (at.index, hash));
+                self.present.insert(node, at.index);
             }
             Event::Committed { index } => self.committed = self.committed.max(index),
             Event::Leader { term } if Some((term, node)) > self.leader => {
@@ -54,6 +60,12 @@ impl GroupRecord {
             }
             _ => {}
         }
+    }
+
+    /// Records that the replica on `node` gives its state up for a snapshot.
+    pub fn give_up_state(&mut self, node: NodeId) {
+        let last = self.present.get(&node).copied().unwrap_or(0);
+        self.copies.entry(node).or_insert(last);
     }
 
     /// Records the state after an entry that no other replica has executed yet.

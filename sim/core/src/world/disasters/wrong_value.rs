@@ -1,14 +1,14 @@
 //! A stored value that is wrong on one node under valid checksums, as after an error of its memory during a compaction.
 //!
 //! The node may serve it until it has verified its data, so the value has a key that no client reads. A snapshot may spread
-//! it, but it never outvotes a right copy (`disputes`). In the end it is right everywhere, unless snapshots have overwritten all right
-//! copies before they could be compared.
+//! it, but it never outvotes a right copy (`disputes`). In the end it is right everywhere, unless snapshots have replaced all right
+//! copies before they could be compared. If one of those had the value, there is an alarm.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::json;
 use sisyphus::{
-    gateway::Consistency,
+    gateway::{Consistency, SHARD},
     machine::{KeyRange, Op, Query, Txn},
     types::NodeId,
 };
@@ -39,6 +39,9 @@ impl World {
                         gateway.write(put, &context).await.is_ok()
                     });
                 is_written = written.await == Some(true);
+                if let Some(group) = self.monitor.lock().groups.get_mut(&SHARD) {
+                    group.value_written = group.executed;
+                }
             } else if self.may_lose_needed(node) && self.drive(node).falsify("shard-", VALUE) {
                 self.begin_falsehood(node, Falsification::Value);
                 let detail = || json!({ "text": format!("a value of {node} is falsified") });
@@ -52,22 +55,41 @@ impl World {
     /// Waits until all nodes have the same value, if one was falsified. Returns false if that is the wrong one.
     pub(crate) async fn await_right_value(&self) -> Result<bool, Violation> {
         let deadline = self.deadline();
-        while self.falsified(Falsification::Value).is_some() {
+        while let Some(victim) = self.falsified(Falsification::Value) {
             let mut found = BTreeMap::new();
             for node in self.node_ids() {
                 found.insert(node, self.has_right_value(node).await);
             }
             let is_all = |is_right| found.values().all(|it| *it == Some(is_right));
-            if is_all(true) || is_all(false) {
-                return Ok(is_all(true));
-            }
-            let what = format!(
-                "after all faults ended, only some nodes have the right value of `%falsified`: {found:?}"
-            );
+            let what = match self.silent_loser(victim) {
+                _ if is_all(true) => return Ok(true),
+                _ if !is_all(false) => format!(
+                    "after all faults ended, only some nodes have the right value of `%falsified`: {found:?}"
+                ),
+                Some(node) => format!(
+                    "a snapshot has replaced the right value of `%falsified` on {node} without an alarm"
+                ),
+                None => return Ok(false),
+            };
             self.pause_until(deadline, || Violation::new("QUAR", what))
                 .await?;
         }
         Ok(true)
+    }
+
+    /// Returns a node that had the right value before it received a snapshot, and has no alarm. After a split it is unknown which had it.
+    fn silent_loser(&self, victim: NodeId) -> Option<NodeId> {
+        let mut nodes = self.node_ids();
+        nodes.retain(|node| {
+            *node != victim && self.is_sound(*node) && self.data_shards().is_empty()
+        });
+        self.group(SHARD, |group| {
+            nodes.retain(|node| group.copies.get(node) >= Some(&group.value_written));
+        });
+        nodes.into_iter().find(|node| {
+            let services = self.with_node(*node, |state| state.service.clone());
+            services.is_none_or(|it| it.gateway.corruption_alarms().is_empty())
+        })
     }
 
     /// Returns whether a stale read at `node` finds the right value; `None` after an error, or if the node has none yet.
