@@ -11,7 +11,7 @@ use std::{
 
 use crate::{
     env::{
-        rare,
+        Disk, DiskResult, rare,
         task::{sleep, timeout},
     },
     machine::{ShardCommand, ShardPhase, ShardSeeds, Snapshot},
@@ -20,6 +20,7 @@ use crate::{
         data_dir::{replicas, shard_dir},
         data_replicas::{ask_writer, discard, failed, stopping},
         log_store::writer::WriterJob,
+        repair::marks::{Doubt, RepairMarks},
         resources::{NodeLink, NodeResources},
         shard::SYSTEM,
     },
@@ -199,8 +200,8 @@ impl SplitProgress {
         let (seeds, shards) = self.seeds.take().expect("the copies were begun");
         seeds.close().await;
         for shard in shards {
-            let unmarked = replicas::unmark(&resources.environment.disk, shard).await;
-            let started = match unmarked.map_err(failed(shard)) {
+            let adopted = adopt_copy(&resources.environment.disk, shard).await;
+            let started = match adopted.map_err(failed(shard)) {
                 Ok(()) => node.run_replica(resources, shard, base.clone()).await,
                 Err(error) => Err(error),
             };
@@ -224,6 +225,15 @@ impl SplitProgress {
         }
         Ok(())
     }
+}
+
+/// Makes a complete copy a replica, durably. It is unverified if the state of the system group is.
+async fn adopt_copy(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()> {
+    let marks = |shard| RepairMarks::new(disk, shard);
+    if marks(SYSTEM).has(Doubt::Unverified).await? {
+        marks(shard).set(Doubt::Unverified, true).await?;
+    }
+    replicas::unmark(disk, shard).await
 }
 
 #[doc(hidden)]

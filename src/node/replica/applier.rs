@@ -147,6 +147,8 @@ impl Applier {
                 ApplierJob::Repair(repair) => return self.restart_for(repair).await,
                 // A later snapshot needs its own verification.
                 ApplierJob::MarkVerified(index) if index < self.installed => Ok(None),
+                // The digest after a split omits the keys. Their copies still have to inherit the mark, so the next start removes it.
+                ApplierJob::MarkVerified(_) if self.machine.snapshot().seed().is_some() => Ok(None),
                 ApplierJob::MarkVerified(_) => {
                     self.warn_of(self.marks.verified().await);
                     Ok(None)

@@ -78,11 +78,6 @@ impl RecoveredShard {
         shard: ShardId,
         restored: Restored,
     ) -> Result<Self, StartError> {
-        // A split copies the state of the system group, and so its doubt.
-        let marks = |shard| RepairMarks::new(&node.environment.disk, shard);
-        if restored.base.at.index > 0 && marks(SYSTEM).has(Doubt::Unverified).await? {
-            marks(shard).set(Doubt::Unverified, true).await?;
-        }
         let created = RecoveredShard::beside_log(node, shard, restored, None).await?;
         if created.replaces.is_none() {
             check_gap(shard, created.restored.base.at, &created.machine)?;
