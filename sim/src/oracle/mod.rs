@@ -16,7 +16,7 @@
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
 //! | SHRD | [`shard_order`]: a shard applies only its own revisions, in order; [`shard_members`]: it loses no replica before it has the next | at every entry |
 //! | IDEN | no node accepts a stream from the clone of a running member, or from another cluster; those servers check it | at every stream |
-//! | LINE | [`lineage`]: no replica mixes two histories | at every event, after a rollback beyond the fault budget |
+//! | LINE | [`lineage`]: two histories share no position | at every event, after a rollback beyond the fault budget |
 //! | CLK | [`log_time`] runs no faster than the leaders' clocks | at every event |
 //! | MEM | [`bounded_resources`]: logs, files and memory stay within bounds | four times a second |
 //! | LIN | [`linearizability`] of the clients' history, by revision and by search | at every reply; at the end |

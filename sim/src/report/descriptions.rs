@@ -161,7 +161,7 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
         ),
         "LINE" => (
             "Lineage",
-            "After a majority has lost entries, either history may win, but no replica mixes both.",
+            "After a majority has lost entries, either history may win, but no entries of the two have the same position.",
             "Raft, section 5.3",
         ),
         "SHRD" => (
