@@ -39,7 +39,8 @@ impl Transfers {
 
     /// Begins the transfers that are due. If the applier is busy, the next tick tries again.
     pub fn begin_due(&mut self, group: &RaftGroup) {
-        if self.schedule.is_empty() || group.applier.cannot_apply() {
+        // A leader that has restarted may have applied nothing yet, and an empty state is no snapshot.
+        if self.schedule.is_empty() || group.applier.cannot_apply() || group.applied() == 0 {
             return;
         }
         let progress = group.raft.status().progress;
