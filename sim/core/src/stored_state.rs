@@ -29,6 +29,14 @@ pub(crate) fn left_mark(shard: ShardId) -> String {
     format!("LEFT-{}", shard.0)
 }
 
+/// Returns the file that marks a replica for a repair.
+pub(crate) fn repair_mark(shard: ShardId) -> String {
+    match shard {
+        SHARD => "DAMAGED".to_owned(),
+        ShardId(id) => format!("DAMAGED-{id}"),
+    }
+}
+
 /// The contents of a drive, by path.
 pub(crate) type DriveFiles = BTreeMap<String, Bytes>;
 

@@ -20,7 +20,7 @@ use super::World;
 use crate::{
     disk::Drive,
     oracle::{RecoveryCheck, Violation},
-    stored_state::{LOG_DIR, store_dir},
+    stored_state::{LOG_DIR, repair_mark, store_dir},
 };
 
 /// The most sectors at the end of a log that are damaged, each in an image of its own.
@@ -172,6 +172,10 @@ async fn recover(
         expected
             .check(&log)
             .map_err(|why| format!("{shard}: {why}"))?;
+        // The next start moves the state of a marked replica aside, whatever is left of it.
+        if disk.open(&repair_mark(*shard)).await.is_ok() {
+            continue;
+        }
         let machine = Machine::open(disk.clone(), &store_dir(*shard), limits).await;
         let applied = machine.map_err(|error| error.to_string())?.applied();
         let base = log.base.at;
