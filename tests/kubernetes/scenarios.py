@@ -259,6 +259,8 @@ def campaign(release):
     job = (REPOSITORY / "deploy/campaign/job.yaml").read_text().split("---")[1]
     job = re.sub(r'(completions|parallelism): \d+', r"\1: 2", job).replace('"20"', '"2"').replace('cpu: "2"', "cpu: 50m")
     job = re.sub(r"\d+\.\.\d+", "0..20", job).replace("--dir, /findings", f"--dir, /findings/{release.namespace}")
+    # An image of local programs does not know its commit.
+    job = job.replace("[campaign,", "[campaign, --commit, test,")
     release.kubectl("create --filename -", stdin=job.replace("image: sisyphus-sim", f"image: {release.options.sim_image}"))
     wait_for("both workers", lambda: release.get("job sisyphus-campaign")["status"].get("completedIndexes") == "0,1")
 

@@ -33,14 +33,17 @@ pub(super) struct CampaignArgs {
     /// Number of parallel runs. Default: the number of CPUs.
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
+    /// The commit that the findings name. Default: the one that this program was built from.
+    #[arg(long, value_name = "HASH")]
+    commit: Option<String>,
 }
 
 /// Runs those of this worker's seeds that have not run yet, and writes the findings. A failure is a result, so the exit code is 0.
 pub(super) fn execute(args: &CampaignArgs) -> Result<ExitCode, String> {
     let seeds = part(&args.seeds, args.workers, args.worker)?;
-    let commit = commit::built();
+    let commit = args.commit.clone().unwrap_or_else(commit::built);
     if commit.is_empty() {
-        return Err("the commit of this program is unknown: run it in the repository, or build it with SIM_COMMIT set".to_owned());
+        return Err("the commit of this program is unknown: run it in the repository, or name it with --commit".to_owned());
     }
     let mut findings = RangeFindings::resume(&args.dir, commit, &seeds)?;
     findings.campaign = args.seeds.clone();
