@@ -38,9 +38,7 @@ impl SharedState {
     /// `entries` are a part.
     pub fn contradicted(&self, prev: LogPosition, entries: &[Entry]) -> Option<LogPosition> {
         let positions = std::iter::once(prev).chain(entries.iter().map(|entry| entry.at));
-        let recalled = self.recalled_commit.filter(|at| self.log.has(*at));
-        let commit = self.commit.max(recalled.map_or(0, |at| at.index));
-        let mut committed = positions.take_while(|at| at.index <= commit);
+        let mut committed = positions.take_while(|at| at.index <= self.commit);
         committed.find_map(|at| self.log.other_entry(at))
     }
 

@@ -47,7 +47,7 @@ pub struct Restored {
 pub struct RecalledLog {
     /// The last position of a log that was damaged since. The replica may vote for a candidate whose log is at least as recent.
     pub lost_end: Option<LogPosition>,
-    /// An entry that was known to be committed. It counts for conflicts only, if the log still has it.
+    /// An entry that was known to be committed. If the log still has it, it is applied without a leader.
     pub commit: Option<LogPosition>,
 }
 

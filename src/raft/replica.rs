@@ -41,7 +41,9 @@ impl Raft {
     ) -> Raft {
         let mut shared = SharedState::new(config, restored, rng, now_us);
         shared.lost_end = recalled.lost_end;
-        shared.recalled_commit = recalled.commit;
+        if let Some(at) = recalled.commit.filter(|at| shared.log.has(*at)) {
+            shared.commit_to(at.index);
+        }
         let role = Role::Follower(Follower::new(None, shared.commit));
         Raft { shared, role }
     }

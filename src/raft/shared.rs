@@ -27,8 +27,6 @@ pub(super) struct SharedState {
     pub disk: PersistedLog,
     /// The commit index. Everything up to it is in the log of every future leader.
     pub commit: Index,
-    /// An entry that an earlier process knew to be committed.
-    pub recalled_commit: Option<LogPosition>,
     /// The last index that was passed to the state machine.
     pub applying: Index,
     /// The last index that the state machine has applied.
@@ -91,7 +89,6 @@ impl SharedState {
             applied,
             recovering: damaged.then(|| rng.next_u64()),
             lost_end: None,
-            recalled_commit: None,
             roll_call: RollCall::default(),
             conflict: None,
             elapsed: 0,

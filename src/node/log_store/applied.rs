@@ -1,7 +1,8 @@
 //! The last applied entry of each shard, as it is recorded with the durable end of the log.
 //!
 //! A state machine is durable only up to its last flush. With this record a restarted replica also knows that later entries were
-//! committed, and notices a leader that replaces them (`raft/conflict.rs`). The record may be late or missing.
+//! committed. It applies them at once, so that it notices a leader that replaces them (`raft/conflict.rs`), and a snapshot that
+//! contradicts their values. The record may be late or missing.
 //!
 //! ```text
 //! for each shard:   shard u32 · term u64 · index u64        little-endian

@@ -339,6 +339,7 @@ impl Applier {
         if self.log_base.take().is_some() {
             self.warn_of(self.marks.replaced().await);
         }
+        tracing::info!("{}: installed a snapshot of entry {at}", self.outbox.shard);
         self.installed = at.index;
         self.scan = Tasks::default();
         self.log_bytes = 0;

@@ -73,9 +73,12 @@ impl RaftGroup {
     }
 
     /// Returns true if `from` leads the current term of this node, and can have a snapshot as of `at`. Others are
-    /// ignored, so that the state machine never contains entries of a later term.
+    /// ignored, so that the state machine never contains entries of a later term. A snapshot also waits until the committed
+    /// entries are applied, because it is compared with their values.
     pub fn accepts_snapshot(&self, from: NodeId, term: Term, at: LogPosition) -> bool {
-        term == self.raft.term() && self.raft.leader() == Some(from) && at.term <= term
+        let is_current = self.applier.cannot_apply() || self.applied() == self.raft.brief().commit;
+        let is_leader = term == self.raft.term() && self.raft.leader() == Some(from);
+        is_current && is_leader && at.term <= term
     }
 
     /// Returns the other members.

@@ -202,3 +202,25 @@ async fn a_snapshot_replaces_no_right_value_without_an_alarm() {
         assert_eq!(value_at(&cluster, 2).await, value_at(&cluster, 0).await);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_node_has_its_unflushed_values_before_a_snapshot_can_come() {
+    let mut cluster = Cluster::start("replay-without-leader", 3);
+    let one = Caller::of(&cluster, 0).await.ready().await;
+    one.put("key", VALUE).await;
+    assert_eq!(value_at(&cluster, 2).await, b64(VALUE));
+    let applied = async |cluster: &Cluster| {
+        let node = Caller::of(cluster, 2).await;
+        let status = node.must("maintenance/status", json!({})).await;
+        status["raftAppliedIndex"]
+            .as_str()
+            .map_or(0, |it| it.parse::<u64>().unwrap())
+    };
+    let before = applied(&cluster).await;
+    [0, 1].into_iter().for_each(|at| cluster.kill(at));
+    cluster.signal(2, "-TERM");
+    cluster.ended(2).await;
+    assert!(tables_with_value(&cluster.data_dir(2)).is_empty());
+    cluster.restart(2);
+    eventually("the replay", async || applied(&cluster).await >= before).await;
+}
