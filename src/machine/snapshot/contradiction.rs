@@ -2,7 +2,7 @@
 //!
 //! Versions are never overwritten, so two replicas that have a version of a key have the same value in it. A replica that lags
 //! cannot compare a digest, and may have the last right copy of a value. So it looks up each arriving version that is as old
-//! as its own state.
+//! as its own state, and keeps its own value. The next comparison of digests decides which one is right.
 
 use bytes::Bytes;
 
@@ -27,16 +27,17 @@ impl ReplacedState {
         }
     }
 
-    /// Compares a version of the snapshot. One that was compacted here, or cannot be read, contradicts nothing.
-    pub async fn compare(&mut self, stored: &Bytes, revision: Revision, value: &Bytes) {
+    /// Returns the value to store for a version of the snapshot. One that was compacted here, or cannot be read, is taken as it is.
+    pub async fn choose(&mut self, stored: &Bytes, revision: Revision, value: Bytes) -> Bytes {
         if revision <= self.revision
-            && self.contradiction.is_none()
             && let Ok(key) = mvcc::user_key(stored)
             && let Ok(Some(own)) = self.db.get(stored, revision).await
             && own.seq == revision
             && own.value != value
         {
-            self.contradiction = Some((key, revision));
+            self.contradiction.get_or_insert((key, revision));
+            return own.value;
         }
+        value
     }
 }

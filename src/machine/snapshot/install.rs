@@ -192,7 +192,7 @@ impl Install {
         Install::new(Destination::Restore(Box::new(db.restore().await), replaced))
     }
 
-    /// Returns a key and a revision at which the snapshot has another value than the machine's own data.
+    /// Returns a key and a revision at which the snapshot has another value than the machine, which keeps its own.
     #[doc(hidden)]
     pub fn contradiction(&self) -> Option<&(Bytes, Revision)> {
         match &self.destination {
@@ -270,11 +270,12 @@ impl Install {
                 self.check(&key, seq, value.as_ref())
                     .map_err(|what| self.chunks.bad(what))?;
                 match (&mut self.destination, &value) {
-                    (Destination::Restore(restore, replaced), _) => {
-                        if let Some(value) = &value {
-                            replaced.compare(&key, seq, value).await;
-                        }
-                        restore.add(&key, seq, value.as_deref()).await?;
+                    (Destination::Restore(restore, replaced), Some(value)) => {
+                        let value = replaced.choose(&key, seq, value.clone()).await;
+                        restore.add(&key, seq, Some(&value)).await?;
+                    }
+                    (Destination::Restore(restore, _), None) => {
+                        restore.add(&key, seq, None).await?
                     }
                     (Destination::Audit(hash), Some(value)) => {
                         let is_latest = self.last.as_ref().is_none_or(|(last, _)| *last != key);

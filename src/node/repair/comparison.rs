@@ -60,6 +60,11 @@ impl Comparison {
         }
     }
 
+    /// Records that this replica is known to differ from another one after an entry.
+    pub fn doubt(&mut self, index: Index) {
+        self.doubted = self.doubted.max(Some(index));
+    }
+
     /// Stores the value of a member.
     pub fn note(&mut self, member: NodeId, index: Index, value: ToldValue) {
         let told = self.told.entry(member).or_default();
@@ -118,9 +123,7 @@ impl Comparison {
         match result {
             ComparisonResult::Open => {}
             ComparisonResult::Right => self.right = self.right.max(Some(index)),
-            ComparisonResult::Wrong(_) | ComparisonResult::Disputed => {
-                self.doubted = self.doubted.max(Some(index))
-            }
+            ComparisonResult::Wrong(_) | ComparisonResult::Disputed => self.doubt(index),
         }
         result
     }

@@ -52,6 +52,14 @@ pub(crate) struct BatchHashes {
     pub scanned: Option<Index>,
 }
 
+/// A state that a snapshot has brought.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct InstalledState {
+    pub state: StateHash,
+    /// True if the replica has kept a value that differs from the sender's.
+    pub is_contradicted: bool,
+}
+
 /// The doubts about a state that its data directory records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Doubts {
@@ -124,7 +132,12 @@ impl ConsistencyCheck {
     }
 
     /// Records that a snapshot has replaced the state, and tells the others before Raft does.
-    pub fn installed(&mut self, group: &RaftGroup, state: StateHash) {
+    pub fn installed(&mut self, group: &RaftGroup, installed: InstalledState) {
+        let state = installed.state;
+        if installed.is_contradicted {
+            self.digests.doubt(state.index);
+            self.recorded.is_disputed = true;
+        }
         self.trust = Trust::Unverified;
         self.recorded.is_unverified = true;
         self.verification.installed(state.index);

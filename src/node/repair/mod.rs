@@ -5,17 +5,17 @@
 //! | a file of the state is damaged, unreadable or missing | a read, the scrub, the start | `replacement` |
 //! | the entries or their outcomes differ from a majority's | a rolling hash | `consistency_check` |
 //! | the stored keys differ from a majority's | a digest of the whole state | `verification` |
-//! | a stored value differs from that in a snapshot | the comparison of its versions | `snapshot/receiver` |
 //! | a majority has committed other entries | Raft | `log_loss` |
 //! | the log is damaged or has lost its end | the start | `log_store/salvage`, `damaged_log` |
 //!
-//! The first five have one repair, which concerns one shard (`marks`). The node marks the replica and starts again. The state is
+//! The first four have one repair, which concerns one shard (`marks`). The node marks the replica and starts again. The state is
 //! moved aside, and a snapshot replaces it. Term, vote and entries stay, so the replica keeps voting; only a log that contradicts a
 //! majority is discarded. The third repair of a shard within a day stops the node, because its machine is suspect.
 //!
 //! # Who is right
 //!
-//! A snapshot copies a wrong value as faithfully as a right one. So a state from a snapshot is *unverified*, and has no say until
+//! A snapshot changes no value that its receiver has (`machine/snapshot/contradiction.rs`). It copies the others, a wrong one as
+//! faithfully as a right one. So a state from a snapshot is *unverified*, and has no say until
 //! its digest has agreed with the others (`comparison`). Its node is not ready meanwhile, and a learner is not promoted, so that a
 //! rolling replacement cannot overwrite the last right copy. An unverified replica may lead and serve reads: its copy is no worse
 //! than that of its sender, which does both.

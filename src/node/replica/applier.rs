@@ -27,7 +27,7 @@ use crate::{
             inputs::StageCompletion, membership::applied_roster, outbox::Outbox, waiter::Waiter,
         },
         snapshot::{
-            receiver::{ChunkStep, IncomingSnapshot},
+            receiver::IncomingSnapshot,
             sender::{self, OutgoingSnapshot, TransferResources},
         },
     },
@@ -117,12 +117,7 @@ impl Applier {
                     self.take_offer(from, offer);
                     Ok(None)
                 }
-                ApplierJob::Chunk(from, chunk) => match self.take_chunk(from, chunk).await {
-                    Ok(ChunkStep::Word(_)) => Ok(None),
-                    Ok(ChunkStep::Installed(at)) => Ok(Some(self.continue_after(at).await)),
-                    Ok(ChunkStep::Contradicts(repair)) => return self.restart_for(repair).await,
-                    Err(error) => Err(error),
-                },
+                ApplierJob::Chunk(from, chunk) => self.receive(from, chunk).await,
                 ApplierJob::FindCompaction { log_time_ms } => {
                     let due = self.machine.compaction_due(&self.history, log_time_ms);
                     Ok(due.map(StageCompletion::CompactionDue))
@@ -248,7 +243,7 @@ impl Applier {
     }
 
     /// Returns the hash of the present state.
-    pub(super) fn state_hash(&self) -> StateHash {
+    pub(crate) fn state_hash(&self) -> StateHash {
         StateHash {
             index: self.machine.applied().index,
             hash: self.machine.hash(),
@@ -334,12 +329,22 @@ impl Applier {
             .spawn(sender::send(outgoing, snapshot, resources, done));
     }
 
-    /// Continues after the snapshot of an entry has been installed.
-    async fn continue_after(&mut self, at: LogPosition) -> StageCompletion {
+    async fn receive(
+        &mut self,
+        from: NodeId,
+        chunk: SnapshotChunk,
+    ) -> Result<Option<StageCompletion>, MachineError> {
+        let Some(state) = self.take_chunk(from, chunk).await? else {
+            return Ok(None);
+        };
+        let at = self.machine.applied();
         if self.log_base.take().is_some() {
             self.warn_of(self.marks.replaced().await);
         }
-        tracing::info!("{}: installed a snapshot of entry {at}", self.outbox.shard);
+        tracing::info!(
+            "{}: installed a snapshot of entry {at} from {from}",
+            self.outbox.shard
+        );
         self.installed = at.index;
         self.scan = Tasks::default();
         self.log_bytes = 0;
@@ -352,12 +357,12 @@ impl Applier {
         let membership = self.machine.membership().clone();
         let base = Base { at, membership };
         let leases = self.machine.take_lease_changes();
-        StageCompletion::Installed {
+        Ok(Some(StageCompletion::Installed {
             base,
-            state: self.state_hash(),
+            state,
             version: self.machine.version(),
             log_time_ms: self.machine.log_time_ms(),
             leases,
-        }
+        }))
     }
 }

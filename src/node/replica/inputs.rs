@@ -4,9 +4,9 @@ use super::{applied_log::AppliedEntries, inbox::InboxReceiver};
 use crate::{
     env::task::{Receiver, oneshot},
     machine::{LeaseChange, Snapshot},
-    node::repair::consistency_check::BatchHashes,
+    node::repair::consistency_check::{BatchHashes, InstalledState},
     raft::Base,
-    rpc::{LeaderRequest, LeaderResult, StateHash},
+    rpc::{LeaderRequest, LeaderResult},
     types::{Index, LogPosition, NodeId, Revision},
 };
 
@@ -118,8 +118,8 @@ pub(crate) enum StageCompletion {
     Installed {
         /// The last entry in the snapshot, and the membership as of that entry.
         base: Base,
-        /// The hash of the state after it.
-        state: StateHash,
+        /// The state after it.
+        state: InstalledState,
         /// The cluster version as of that entry.
         version: u32,
         /// Its log time, in milliseconds.

@@ -7,20 +7,17 @@
 //! snapshot begins, or the log has brought the state machine as far. It does not outlive the process: its tables
 //! are in no manifest, and the next start removes them. The changes after a known revision are written into the state
 //! machine itself, where they stay invisible until all have arrived.
-//!
-//! A whole snapshot that contradicts a stored value is not installed over it. The replica is repaired instead, which keeps its state
-//! as evidence and raises the alarm.
 
 use crate::{
     lsm::LsmError,
     machine::{Install, MachineError, ResumePoint},
     node::{
-        repair::marks::{Doubt, Repair, RepairCause},
+        repair::{consistency_check::InstalledState, marks::Doubt},
         replica::applier::Applier,
     },
     raft::is_same_history,
     rpc::{PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord},
-    types::{LogPosition, NodeId, Term},
+    types::{NodeId, Term},
 };
 
 /// A snapshot that is being received. A replica receives one at a time: the one that was offered last.
@@ -35,13 +32,11 @@ pub(crate) struct IncomingSnapshot {
 }
 
 /// The result of a chunk.
-pub(crate) enum ChunkStep {
+enum ChunkStep {
     /// The reply to the sender.
     Word(SnapshotWord),
     /// The snapshot is complete and installed.
-    Installed(LogPosition),
-    /// It is complete, and contradicts the state.
-    Contradicts(Repair),
+    Installed(InstalledState),
 }
 
 impl Applier {
@@ -77,12 +72,12 @@ impl Applier {
         self.say(from, offer.transfer, word);
     }
 
-    /// Processes a chunk and acknowledges it. The last chunk installs the snapshot.
+    /// Processes a chunk and acknowledges it. The last chunk installs the snapshot; then returns the new state.
     pub(crate) async fn take_chunk(
         &mut self,
         from: NodeId,
         chunk: SnapshotChunk,
-    ) -> Result<ChunkStep, MachineError> {
+    ) -> Result<Option<InstalledState>, MachineError> {
         let transfer = chunk.transfer;
         let taken = match self.place_chunk(from, chunk).await {
             Err(error) if error.is_about_the_input() || error.is_full() => {
@@ -94,13 +89,12 @@ impl Applier {
             }
             taken => taken?,
         };
-        let word = match &taken {
-            ChunkStep::Word(word) => word.clone(),
-            ChunkStep::Installed(_) => SnapshotWord::Installed,
-            ChunkStep::Contradicts(_) => SnapshotWord::Refused,
+        let (word, installed) = match taken {
+            ChunkStep::Word(word) => (word, None),
+            ChunkStep::Installed(state) => (SnapshotWord::Installed, Some(state)),
         };
         self.say(from, transfer, word);
-        Ok(taken)
+        Ok(installed)
     }
 
     /// Discards a partial snapshot once the state machine has applied its last entry without it.
@@ -159,23 +153,32 @@ impl Applier {
             taken => taken?,
         }
         if let Some(install) = incoming.install.take_if(|_| chunk.last) {
-            if let Some((key, revision)) = install.contradiction() {
-                let (shard, key) = (self.outbox.shard, key.escape_ascii());
-                let reason = format!(
-                    "{shard}: this replica was outvoted by a snapshot from {from}. Either has a wrong value at revision {revision} of the key \"{key}\""
-                );
-                let cause = RepairCause::Outvoted;
-                return Ok(ChunkStep::Contradicts(Repair { cause, reason }));
-            }
             let marked = self.marks.set(Doubt::Unverified, true).await;
             marked.map_err(LsmError::from)?;
-            let at = self.machine.finish_install(install).await?;
-            return Ok(ChunkStep::Installed(at));
+            let is_contradicted = self.mark_contradiction(from, &install).await?;
+            self.machine.finish_install(install).await?;
+            return Ok(ChunkStep::Installed(InstalledState {
+                state: self.state_hash(),
+                is_contradicted,
+            }));
         }
         incoming.next += 1;
         let word = incoming.next_word(false);
         self.incoming = Some(incoming);
         Ok(ChunkStep::Word(word))
+    }
+
+    /// Marks the replica as disputed if it keeps a value that differs from the snapshot's. Returns true then.
+    async fn mark_contradiction(&self, from: NodeId, install: &Install) -> Result<bool, LsmError> {
+        let Some((key, revision)) = install.contradiction() else {
+            return Ok(false);
+        };
+        let (shard, key) = (self.outbox.shard, key.escape_ascii());
+        tracing::error!(
+            "{shard}: {from} has another value than this node at revision {revision} of the key \"{key}\"; each keeps its own"
+        );
+        self.marks.set(Doubt::Disputed, true).await?;
+        Ok(true)
     }
 
     fn welcome(&self, offer: SnapshotOffer, resume_point: Option<ResumePoint>) -> SnapshotWord {

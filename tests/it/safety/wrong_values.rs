@@ -44,9 +44,16 @@ fn falsify(dir: &Path) {
     }
 }
 
-/// Returns a cluster with so many shards, whose first node is down and has a wrong value.
-async fn falsified(name: &str, shards: u32) -> Cluster {
-    let mut cluster = Cluster::start_with(name, 3, &SMALL);
+/// Writes more than the log keeps to the shard of the key.
+async fn fill(node: &Caller) {
+    for _ in 0..40 {
+        node.put("{key} filler", &"x".repeat(9_000)).await;
+    }
+}
+
+/// Returns a cluster with so many shards, whose nodes have the value in their tables.
+async fn with_value(name: &str, shards: u32) -> Cluster {
+    let cluster = Cluster::start_with(name, 3, &SMALL);
     introduced(&cluster).await;
     if shards > 1 {
         let split = ["shard", "split", &shards.to_string(), "--confirm"];
@@ -55,14 +62,17 @@ async fn falsified(name: &str, shards: u32) -> Cluster {
     }
     let one = Caller::of(&cluster, 0).await.ready().await;
     one.put("key", VALUE).await;
-    for _ in 0..40 {
-        // It has the slot of the key.
-        one.put("{key} filler", &"x".repeat(9_000)).await;
-    }
+    fill(&one).await;
     for dir in (0..3).map(|at| cluster.data_dir(at)) {
         eventually("a table", async || !tables_with_value(&dir).is_empty()).await;
     }
     cluster.caught_up().await;
+    cluster
+}
+
+/// Returns such a cluster, whose first node is down and has a wrong value.
+async fn falsified(name: &str, shards: u32) -> Cluster {
+    let mut cluster = with_value(name, shards).await;
     cluster.kill(0);
     falsify(&cluster.data_dir(0));
     cluster
@@ -175,31 +185,31 @@ async fn a_disputed_leader_overwrites_no_replica_that_lags() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_replaces_no_right_value_without_an_alarm() {
+async fn a_snapshot_replaces_no_value_that_its_receiver_has() {
     for shards in [1, 2] {
-        let mut cluster = falsified(&format!("contradiction-{shards}"), shards).await;
-        // With the same value on node 2, no comparison finds it before the snapshot.
+        let mut cluster = with_value(&format!("contradiction-{shards}"), shards).await;
         cluster.kill(2);
-        cluster.kill(1);
-        falsify(&cluster.data_dir(1));
-        [0, 1].into_iter().for_each(|at| cluster.restart(at));
+        // After a compaction the leader cannot send only the last changes.
         let one = Caller::of(&cluster, 0).await.ready().await;
-        let fill = async || {
-            for _ in 0..40 {
-                one.put("{key} filler", &"y".repeat(9_000)).await;
-            }
-        };
-        fill().await;
-        let header = one.must("kv/range", json!({ "key": b64("key") })).await;
-        let compaction = json!({ "revision": header["header"]["revision"], "physical": true });
+        fill(&one).await;
+        let read = one.must("kv/range", json!({ "key": b64("key") })).await;
+        let compaction = json!({ "revision": read["header"]["revision"], "physical": true });
         one.must("kv/compaction", compaction).await;
-        fill().await;
+        fill(&one).await;
+        [0, 1].into_iter().for_each(|at| cluster.kill(at));
+        falsify(&cluster.data_dir(0));
 
-        cluster.restart(2);
-        eventually("an alarm", async || has_alarm(&one, json!("3")).await).await;
-        assert!(cluster.log(2).contains("a wrong value at revision"));
-        assert!(!tables_with_value(&cluster.data_dir(2).join("evidence")).is_empty());
-        assert_eq!(value_at(&cluster, 2).await, value_at(&cluster, 0).await);
+        [0, 2].into_iter().for_each(|at| cluster.restart(at));
+        let three = Caller::of(&cluster, 2).await;
+        eventually("an alarm", async || has_alarm(&three, Value::Null).await).await;
+        assert!(
+            cluster
+                .log(2)
+                .contains("n1 has another value than this node")
+        );
+        // Node 3 is unverified, but cannot have its value from the node that agrees with it.
+        cluster.restart(1);
+        assert_repaired(&cluster).await;
     }
 }
 

@@ -32,7 +32,7 @@ pub(crate) struct GroupRecord {
     pub holders: BTreeMap<NodeId, Index>,
     /// The last entry in the present state of each replica.
     present: BTreeMap<NodeId, Index>,
-    /// The nodes that have given their state up for a snapshot since one was falsified, and the last entry in that state.
+    /// The nodes that have installed a snapshot since a state was falsified, and the last entry that each had applied before.
     pub copies: BTreeMap<NodeId, Index>,
     /// An entry after which every state has the value that is to be falsified.
     pub value_written: Index,
@@ -42,7 +42,8 @@ impl GroupRecord {
     /// Records an event of the replica on `node`.
     pub fn observe(&mut self, node: NodeId, event: &Event<'_>) {
         if matches!(event, Event::Installed { .. }) {
-            self.give_up_state(node);
+            let last = self.present.get(&node).copied().unwrap_or(0);
+            self.copies.entry(node).or_insert(last);
         }
         match *event {
             Event::Restored { applied: at, .. } | Event::Installed { at, .. } => {
@@ -60,12 +61,6 @@ impl GroupRecord {
             }
             _ => {}
         }
-    }
-
-    /// Records that the replica on `node` gives its state up for a snapshot.
-    pub fn give_up_state(&mut self, node: NodeId) {
-        let last = self.present.get(&node).copied().unwrap_or(0);
-        self.copies.entry(node).or_insert(last);
     }
 
     /// Records the state after an entry that no other replica has executed yet.

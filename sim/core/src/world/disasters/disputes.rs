@@ -1,7 +1,7 @@
 //! The outcome of a comparison after the state of one node was falsified: who may be outvoted, and the operator who ends a dispute.
 //!
 //! An *original* is a replica on another node that has installed no snapshot since. It is right, and as a voter it is never
-//! outvoted, except by the snapshot that replaces it. Any other replica may have the false state.
+//! outvoted. Any other replica may have the false state.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,9 +27,6 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// The number of those looks after the faults have ended.
 const LOOKS_MAX: u32 = 240;
 
-/// A part of the reason of a replica whose state a snapshot contradicts.
-const BY_SNAPSHOT: &str = "outvoted by a snapshot";
-
 impl World {
     /// Records that the state of `victim` is falsified, and has an operator watch the cluster.
     pub(super) fn begin_falsehood(self: &Arc<Self>, victim: NodeId, how: Falsification) {
@@ -43,19 +40,13 @@ impl World {
     /// Returns true if `node` may end its service for this reason because it was outvoted.
     pub(in crate::world) fn may_be_outvoted(&self, node: NodeId, reason: &str) -> bool {
         outvoted_shard(reason).is_some_and(|shard| {
-            let is_protected =
-                self.originals(shard).contains(&node) && !reason.contains(BY_SNAPSHOT);
-            self.is_beyond() || self.victim().is_some() && !is_protected
+            self.is_beyond() || self.victim().is_some() && !self.originals(shard).contains(&node)
         })
     }
 
     /// Restarts a node that has marked a replica as outvoted, or has tried to on a failing drive.
     pub(in crate::world) fn restart_outvoted(&self, node: NodeId, reason: &str) {
         self.saw("a diverged replica was quarantined");
-        if let Some(shard) = outvoted_shard(reason).filter(|_| reason.contains(BY_SNAPSHOT)) {
-            let mut monitor = self.monitor.lock();
-            monitor.groups.entry(shard).or_default().give_up_state(node);
-        }
         if self.is_sound(node) && outvoted_shard(reason) == Some(SHARD) {
             self.monitor.lock().oracles.quarantined(node);
         }
