@@ -8,7 +8,7 @@ use super::{
     Envelope,
     convert::{ConvertError, encode_with, verified},
 };
-use crate::types::Index;
+use crate::types::{Index, NodeId};
 
 /// The weight of a replica in a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -31,7 +31,9 @@ pub struct StateReport {
     pub digest: Option<u64>,
     /// The weight of its hash and its digest.
     pub trust: Trust,
-    /// True while it is unverified, and expects a verdict soon.
+    /// The one member from which an unverified state has all its snapshots; `None` if there may be several.
+    pub source: Option<NodeId>,
+    /// True while it is unverified, and expects a result soon.
     pub is_verifying: bool,
 }
 
@@ -52,6 +54,8 @@ struct EncodedReport {
     trust: i32,
     #[prost(bool, tag = "4")]
     is_verifying: bool,
+    #[prost(uint64, optional, tag = "5")]
+    source: Option<u64>,
 }
 
 /// Encodes an envelope and a report as one frame.
@@ -61,6 +65,7 @@ pub fn encode_report(envelope: &Envelope, report: StateReport) -> Bytes {
         digest: report.digest,
         trust: report.trust.into(),
         is_verifying: report.is_verifying,
+        source: report.source.map(|member| member.0),
     });
     encode_with(envelope, &EnvelopeExtension { report })
 }
@@ -73,6 +78,7 @@ pub fn decode_report(frame: Bytes) -> Result<Option<StateReport>, ConvertError> 
         digest: report.digest,
         // A trust of a later release has no weight.
         trust: Trust::try_from(report.trust).unwrap_or(Trust::Unverified),
+        source: report.source.map(NodeId),
         is_verifying: report.is_verifying,
     }))
 }
@@ -80,10 +86,7 @@ pub fn decode_report(frame: Bytes) -> Result<Option<StateReport>, ConvertError> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        PeerBody, StateHash, decode, encode,
-        types::{NodeId, ShardId},
-    };
+    use crate::{PeerBody, StateHash, decode, encode, types::ShardId};
 
     #[test]
     fn a_report_is_read_back_and_leaves_its_envelope_as_it_is() {
@@ -100,6 +103,7 @@ mod tests {
                 index,
                 digest,
                 trust,
+                source: digest.map(|_| NodeId(2)),
                 is_verifying: index > 0,
             };
             let frame = encode_report(&envelope, report);

@@ -2,7 +2,7 @@
 //!
 //! The right value is the first of these that exists:
 //! 1. that of the one voter which an operator has chosen to keep;
-//! 2. that of a majority of the voters, of which only verified ones count;
+//! 2. that of a majority of the voters, of which an unverified one counts only if it differs from the sender of its snapshots;
 //! 3. that of all voters.
 //!
 //! A majority of the verified voters alone would not do. Two replicas that have lagged, and have received only the last changes,
@@ -26,6 +26,8 @@ pub(super) const KEPT: usize = 8;
 pub(super) struct ToldValue {
     pub value: u64,
     pub trust: Trust,
+    /// The sender of all its snapshots, if that is known.
+    pub source: Option<NodeId>,
 }
 
 /// The result of a comparison, for the replica that makes it.
@@ -102,12 +104,12 @@ impl Comparison {
     pub fn describe(&self) -> Option<String> {
         let index = self.doubted.filter(|_| self.is_disputed())?;
         let values = self.told.iter().filter_map(|(member, told)| {
-            let ToldValue { value, trust } = told.get(&index)?;
-            let doubt = match trust {
-                Trust::Unverified => " (unverified: it may be a copy of the wrong state)",
-                Trust::Verified | Trust::Kept => "",
+            let told = told.get(&index)?;
+            let doubt = match self.counts(index, told) {
+                true => "",
+                false => " (unverified: it may be a copy of the wrong state)",
             };
-            Some(format!("{member} has {value:016x}{doubt}"))
+            Some(format!("{member} has {:016x}{doubt}", told.value))
         });
         Some(Vec::from_iter(values).join(", ")).filter(|text| !text.is_empty())
     }
@@ -128,7 +130,7 @@ impl Comparison {
         result
     }
 
-    /// Returns true unless `own` has had a dispute, and no majority of verified voters has agreed with it since.
+    /// Returns true unless `own` has had a dispute, and no majority of voters that count has agreed with it since.
     pub fn is_confirmed(&self, own: NodeId, membership: &Membership) -> bool {
         self.doubted.is_none_or(|doubted| {
             let mut since = self.known(own).filter(|(index, _)| *index >= doubted);
@@ -136,10 +138,16 @@ impl Comparison {
         })
     }
 
-    /// Returns the value that a majority of verified voters has after an entry.
+    /// Returns true if a value after an entry is no mere copy of another replica's.
+    fn counts(&self, index: Index, told: &ToldValue) -> bool {
+        let original = told.source.and_then(|source| self.of_member(source, index));
+        told.trust != Trust::Unverified || original.is_some_and(|it| it.value != told.value)
+    }
+
+    /// Returns the value that a majority of voters that count has after an entry.
     fn majority(&self, index: Index, membership: &Membership) -> Option<u64> {
         let told = self.of_voters(index, membership);
-        let counted = told.filter(|it| it.trust != Trust::Unverified);
+        let counted = told.filter(|it| self.counts(index, it));
         let mut values = counted.clone().map(|it| it.value);
         values.find(|value| {
             let agreeing = counted.clone().filter(|it| it.value == *value);
@@ -196,6 +204,15 @@ mod tests {
 
     use super::*;
 
+    fn told_by(value: u64, trust: Trust) -> ToldValue {
+        let source = None;
+        ToldValue {
+            value,
+            trust,
+            source,
+        }
+    }
+
     fn voters(count: u64) -> Membership {
         Membership::of_voters((1..=count).map(NodeId))
     }
@@ -204,7 +221,7 @@ mod tests {
     fn results(count: u64, told: &[(u64, Trust)]) -> Vec<ComparisonResult> {
         let mut comparison = Comparison::default();
         for (id, (value, trust)) in (1..).zip(told.iter().copied()) {
-            comparison.note(NodeId(id), 5, ToldValue { value, trust });
+            comparison.note(NodeId(id), 5, told_by(value, trust));
         }
         let ids = (1..=told.len() as u64).map(NodeId);
         Vec::from_iter(ids.map(|id| comparison.judge(id, 5, &voters(count))))
@@ -232,6 +249,22 @@ mod tests {
     }
 
     #[test]
+    fn a_copy_counts_if_it_differs_from_its_source() {
+        for (source, result) in [(1, Wrong(7)), (2, Disputed), (4, Disputed)] {
+            let mut comparison = Comparison::default();
+            comparison.note(NodeId(1), 5, told_by(9, Verified));
+            comparison.note(NodeId(2), 5, told_by(7, Verified));
+            let source = Some(NodeId(source));
+            let copy = ToldValue {
+                source,
+                ..told_by(7, Unverified)
+            };
+            comparison.note(NodeId(3), 5, copy);
+            assert_eq!(comparison.judge(NodeId(1), 5, &voters(3)), result);
+        }
+    }
+
+    #[test]
     fn the_choice_of_an_operator_comes_first_unless_there_are_two() {
         let one = [(9, Verified), (7, Kept), (9, Verified)];
         assert_eq!(results(3, &one), [Wrong(7), Right, Wrong(7)]);
@@ -245,7 +278,7 @@ mod tests {
         let mut tell = |index, values: &[u64]| {
             for (id, value) in (1..).zip(values.iter().copied()) {
                 let trust = Verified;
-                comparison.note(NodeId(id), index, ToldValue { value, trust });
+                comparison.note(NodeId(id), index, told_by(value, trust));
             }
             comparison.judge(NodeId(1), index, &voters(3));
             comparison.is_disputed()
@@ -262,7 +295,7 @@ mod tests {
     fn a_dispute_names_the_unverified_values() {
         let mut comparison = Comparison::default();
         for (id, value, trust) in [(1, 7, Verified), (2, 9, Unverified)] {
-            comparison.note(NodeId(id), 5, ToldValue { value, trust });
+            comparison.note(NodeId(id), 5, told_by(value, trust));
         }
         assert_eq!(comparison.describe(), None);
         comparison.judge(NodeId(1), 5, &voters(3));
@@ -278,7 +311,7 @@ mod tests {
         let mut comparison = Comparison::default();
         for value in 1..=100 {
             let trust = Verified;
-            comparison.note(NodeId(1), value, ToldValue { value, trust });
+            comparison.note(NodeId(1), value, told_by(value, trust));
         }
         let indexes = comparison.known(NodeId(1)).map(|(index, _)| index);
         assert!(indexes.eq(93..=100));

@@ -7,7 +7,7 @@
 //! A replica sends its hash to all members after certain entries ([`is_due`]), with its last digest. While no entries come it
 //! repeats both, for a member that has restarted or installed a snapshot.
 
-use std::sync::atomic::Ordering;
+use std::{collections::BTreeSet, sync::atomic::Ordering};
 
 use super::{
     comparison::{Comparison, ComparisonResult, KEPT, ToldValue},
@@ -73,6 +73,8 @@ pub(crate) struct ConsistencyCheck {
     digests: Comparison,
     verification: Verification,
     trust: Trust,
+    /// The members that have sent parts of snapshots to this process. `None` stands for the senders to an earlier one.
+    senders: BTreeSet<Option<NodeId>>,
     /// The present state of this replica; `None` if it is empty.
     present: Option<StateHash>,
     /// The time at which that hash is sent unless the state has changed, in microseconds.
@@ -100,6 +102,7 @@ impl ConsistencyCheck {
                 true => Trust::Unverified,
                 false => Trust::Verified,
             },
+            senders: BTreeSet::from_iter(doubts.is_unverified.then_some(None)),
             present: None,
             repeat_us: 0,
             reported: None,
@@ -128,6 +131,14 @@ impl ConsistencyCheck {
         // Nobody would keep the earlier ones.
         for state in &batch.due[batch.due.len().saturating_sub(KEPT)..] {
             self.publish(group, *state);
+        }
+    }
+
+    /// Records that a member sends a part of a snapshot.
+    pub fn receives_from(&mut self, member: NodeId) {
+        // Two are enough to know that there is no single one.
+        if self.senders.len() < 2 {
+            self.senders.insert(Some(member));
         }
     }
 
@@ -203,7 +214,7 @@ impl ConsistencyCheck {
         self.digests.retain(is_member);
         self.verification.retain(is_member);
 
-        let report = self.verification.report(group, self.trust);
+        let report = self.report(group);
         if now_us >= self.repeat_us || self.reported != Some(report) {
             self.repeat(group);
         }
@@ -230,6 +241,11 @@ impl ConsistencyCheck {
         self.repeat_us = now_us + INTERVAL_MS * 1_000;
     }
 
+    fn report(&self, group: &RaftGroup) -> StateReport {
+        let source = self.senders.first().filter(|_| self.senders.len() == 1);
+        (self.verification).report(group, self.trust, source.copied().flatten())
+    }
+
     fn repeat(&mut self, group: &RaftGroup) {
         if let Some(state) = self.present {
             self.changed(state, group.now_us());
@@ -239,7 +255,7 @@ impl ConsistencyCheck {
 
     /// Sends a hash of this replica to all members, and compares it.
     fn publish(&mut self, group: &RaftGroup, state: StateHash) {
-        let report = self.verification.report(group, self.trust);
+        let report = self.report(group);
         self.reported = Some(report);
         if group.is_system() {
             (group.findings.is_verifying).store(report.is_verifying, Ordering::Relaxed);
@@ -260,7 +276,12 @@ impl ConsistencyCheck {
     ) {
         let (own, membership) = (group.outbox.node, group.raft.membership());
         let trust = report.map_or(Trust::Verified, |report| report.trust);
-        let told = |value| ToldValue { value, trust };
+        let source = report.and_then(|report| report.source);
+        let told = |value| ToldValue {
+            value,
+            trust,
+            source,
+        };
         self.hashes.note(member, state.index, told(state.hash));
         if let ComparisonResult::Wrong(right) = self.hashes.judge(own, state.index, membership) {
             self.outvote(group, state.index, "hash", right);

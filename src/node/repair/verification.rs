@@ -172,8 +172,8 @@ impl Verification {
         self.members.retain(|member, _| is_kept(*member));
     }
 
-    /// Returns the report of this replica, whose state has this trust.
-    pub fn report(&self, group: &RaftGroup, trust: Trust) -> StateReport {
+    /// Returns the report of this replica, whose state has this trust and source.
+    pub fn report(&self, group: &RaftGroup, trust: Trust, source: Option<NodeId>) -> StateReport {
         StateReport {
             index: match self.state {
                 ScanState::Missed => 0,
@@ -184,6 +184,7 @@ impl Verification {
                 _ => None,
             },
             trust,
+            source,
             is_verifying: trust == Trust::Unverified && self.expects_result(group),
         }
     }

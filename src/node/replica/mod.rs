@@ -282,6 +282,7 @@ impl Replica {
                 group.applier.offer(ApplierJob::Offer(from, it));
             }
             PeerBody::SnapshotChunk(it) if group.accepts_snapshot(from, it.term, it.at) => {
+                self.consistency.receives_from(from);
                 group.applier.offer(ApplierJob::Chunk(from, it));
             }
             PeerBody::SnapshotOffer(_) | PeerBody::SnapshotChunk(_) => {}
