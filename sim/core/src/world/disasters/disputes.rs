@@ -66,7 +66,8 @@ impl World {
         is_kept
     }
 
-    fn victim(&self) -> Option<NodeId> {
+    /// Returns the node whose state was falsified, even if it has left since.
+    pub(super) fn victim(&self) -> Option<NodeId> {
         self.diverged().or(self.falsified(Falsification::Value))
     }
 

@@ -112,7 +112,7 @@ impl World {
             .into_iter()
             .find(|node| self.has_corruption_alarm(*node));
         if let Some(node) =
-            alarmed.filter(|_| self.impaired().is_empty() && self.diverged().is_none())
+            alarmed.filter(|_| self.impaired().is_empty() && self.victim().is_none())
         {
             let what = format!("{node} has an alarm, although all replicas agree");
             return Err(Violation::new("QUAR", what));
