@@ -64,7 +64,7 @@ impl World {
         if !self.await_right_value().await? {
             // Every later check that reads the whole store would find that value.
             self.tell("value-lost", || {
-                "snapshots have overwritten all right copies".to_owned()
+                "all nodes have the value from snapshots of the wrong state".to_owned()
             });
             let last = self.read_all(self.deadline()).await?;
             self.await_agreement(self.deadline()).await?;

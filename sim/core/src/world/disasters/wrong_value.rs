@@ -1,8 +1,8 @@
 //! A stored value that is wrong on one node under valid checksums, as after an error of its memory during a compaction.
 //!
 //! The node may serve it until it has verified its data, so the value has a key that no client reads. A snapshot may spread
-//! it, but it never outvotes a right copy (`disputes`). In the end it is right everywhere, unless snapshots have replaced all right
-//! copies before they could be compared. If one of those had the value, there is an alarm.
+//! it, but it never outvotes a right copy (`disputes`). In the end it is right everywhere, unless all other voters have
+//! first received it in a snapshot of the wrong state. A node that had it before never loses it without an alarm.
 
 use std::{collections::BTreeMap, sync::Arc};
 
