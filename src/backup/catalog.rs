@@ -121,8 +121,8 @@ impl BackupCatalog {
             .collect()
     }
 
-    /// Returns the backups of each cluster, the cluster with the oldest backup first. A backup has no ids if it was taken in the
-    /// first moment of a cluster. It counts only if there are no others.
+    /// Returns the backups of each cluster, the cluster with the oldest backup first. A backup has no ids if no member had
+    /// introduced itself yet, or all that had were removed. It counts only if there are no others, or if it has the latest data.
     fn clusters(&self) -> Vec<Series> {
         let (mut clusters, mut seen) = (Vec::new(), BTreeSet::new());
         for backup in &self.complete {
@@ -133,6 +133,8 @@ impl BackupCatalog {
         }
         if clusters.is_empty() {
             clusters.extend(self.complete.iter().map(|backup| vec![backup.clone()]));
+        } else if let Some(latest) = self.complete.last().filter(|it| it.ids().is_empty()) {
+            clusters.push(vec![latest.clone()]);
         }
         clusters.sort_by_key(|series| series.iter().map(|backup| backup.name.clone()).min());
         clusters

@@ -53,6 +53,18 @@ fn a_cluster_deletes_its_own_backups_across_replaced_members_and_no_others() {
 }
 
 #[test]
+fn a_later_backup_without_ids_is_offered() {
+    block_on(async {
+        let (_, store) = store();
+        let mut names = Vec::new();
+        for ids in [&[7][..], &[0]] {
+            names.push(save(&machine_of(ids, 0).await, &store).await.0);
+        }
+        assert_eq!(offered(&store, None).await, Ok(names));
+    });
+}
+
+#[test]
 fn a_backup_with_later_data_is_the_latest_and_outlives_later_times() {
     block_on(async {
         let (mut source, (_, store)) = (machine(0).await, store());

@@ -284,7 +284,7 @@ async fn default_backup(
         manifest.is_some_and(|it| it.survivor().is_none() && !it.contents.data_dir_ids.is_empty())
     };
     let is_early = |manifest: &BackupManifest| until.is_none_or(|until| until.includes(manifest));
-    // A backup from the first moment of a cluster has no ids, and counts only if there is no other.
+    // A backup from the first moment of a cluster has no ids, and counts only if there is no later one.
     let has_own =
         (place.backups()).any(|(_, it)| !it.contents.data_dir_ids.is_empty() && is_early(it));
     let chosen = match catalog.choose(&store, until).await {
