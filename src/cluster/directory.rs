@@ -81,9 +81,11 @@ impl Directory {
     /// Returns the ids that a stream to `to` states.
     #[doc(hidden)]
     pub fn stated_ids(&self, to: NodeId) -> StatedIds {
+        let view = self.shared.view.borrow();
         StatedIds {
             process: self.shared.process,
-            receiver_dir: self.shared.view.borrow().data_dirs(to).next(),
+            receiver_dir: view.data_dirs(to).next(),
+            is_published: view.is_published(),
         }
     }
 
@@ -305,6 +307,9 @@ impl Directory {
     fn check(&self, hello: &Hello, stated: StatedIds) -> Result<(), PeerRejected> {
         let view = self.shared.view.borrow();
         let checked = view.check(hello).map(drop);
+        if view.has_other_log(hello, stated) {
+            return checked.and(Err(PeerRejected::of_other_log(hello)));
+        }
         let Some(expected) = view.other_dir(hello, stated) else {
             return checked;
         };

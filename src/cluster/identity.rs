@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | this directory | a peer | applies the other rules (`admission.rs`) |
 //! | none: the member has never started | a peer, or a rival (`rivals.rs`) | does the same |
+//! | none, although both have published their own | a stranger, if the receiver lacks its directory too | rejects it |
 //! | the one from before `force-new-cluster` | a member of the replaced cluster | tells it so, and it stops for good |
 //! | any other | a stranger, or the peer of a lost disk | rejects it, and gives way if it is alone and empty |
 //!
@@ -15,8 +16,7 @@
 //! its original, so it cannot stop them.
 //!
 //! A UUID of the cluster in its first log entry would tell the same. It would need a new cluster version, and would not protect
-//! a cluster until its last member is upgraded. It would cover one more case: a stream between two clusters of which neither has
-//! a directory in its list for the other end.
+//! a cluster until its last member is upgraded.
 
 use super::{ClusterView, Hello, PeerRejected};
 use crate::types::NodeId;
@@ -25,13 +25,15 @@ use crate::types::NodeId;
 /// it has to tell the kind.
 const REPLACED: &str = "the cluster was replaced";
 
-/// What a sender states beside its [`Hello`]. Release 0.3 states neither.
+/// What a sender states beside its [`Hello`]. Release 0.3 states none of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StatedIds {
     /// The number that its process has drawn.
     pub process: Option<u64>,
     /// The id of the data directory that its list has for the receiver.
     pub receiver_dir: Option<u64>,
+    /// True if its committed list has its own directory.
+    pub is_published: bool,
 }
 
 /// The evidence that something else has the place of this node. Each is a sentence for the operator.
@@ -63,6 +65,19 @@ impl ClusterView {
         ids.filter(|data_dir_id| *data_dir_id != 0)
     }
 
+    /// Returns true if the committed list has this node's directory.
+    pub(super) fn is_published(&self) -> bool {
+        (self.agreed.get(self.node)).is_some_and(|own| own.data_dir_id == self.data_dir_id)
+    }
+
+    /// Returns true if a sender and this node have published their directories in different logs. In a common log, the one
+    /// that came later would know the directory of the other.
+    pub(super) fn has_other_log(&self, hello: &Hello, stated: StatedIds) -> bool {
+        let is_unknown =
+            stated.receiver_dir.is_none() && self.data_dirs(hello.from).next().is_none();
+        is_unknown && stated.is_published && self.is_published()
+    }
+
     /// Returns the data directory that a sender expects of this member, unless it is the present one.
     pub(super) fn other_dir(&self, hello: &Hello, stated: StatedIds) -> Option<u64> {
         let is_addressed = hello.cluster == self.cluster && hello.to == self.node;
@@ -76,6 +91,16 @@ impl PeerRejected {
         PeerRejected {
             reason: format!("{REPLACED} by `force-new-cluster` on {}", hello.to),
             is_permanent: true,
+        }
+    }
+
+    /// Returns the rejection of a sender that has started in another cluster than the receiver.
+    pub(super) fn of_other_log(Hello { from, to, .. }: &Hello) -> PeerRejected {
+        PeerRejected {
+            reason: format!(
+                "{from} and {to} have started in two clusters of the same name: correct the addresses of the members"
+            ),
+            is_permanent: false,
         }
     }
 

@@ -210,7 +210,7 @@ fn only_a_member_can_report_a_second_process() {
     let receiver = directory(2, 3);
     let process = |number| StatedIds {
         process: Some(number),
-        receiver_dir: None,
+        ..StatedIds::default()
     };
     let _first = receiver.accept_from(sender.clone(), process(1)).unwrap();
     let reason = receiver.accept_from(sender, process(2)).unwrap_err().reason;
@@ -227,8 +227,8 @@ fn a_sender_that_expects_another_data_directory_is_rejected() {
     receiver.set_former_dirs(vec![7]);
     let open = |expected| {
         let stated = StatedIds {
-            process: None,
             receiver_dir: expected,
+            ..StatedIds::default()
         };
         receiver.accept_from(view(2, 3).hello(NodeId(1)), stated)
     };
@@ -243,6 +243,33 @@ fn a_sender_that_expects_another_data_directory_is_rejected() {
 
     assert!(!open(Some(8)).unwrap_err().is_permanent);
     assert!(reports(&receiver).predecessor.is_some());
+}
+
+#[test]
+fn two_nodes_that_have_each_published_only_their_own_directory_are_strangers() {
+    let knowing = |node, published: &[u64]| {
+        let listed = members(3);
+        let listed = listed.iter().map(|member| Member {
+            data_dir_id: member.id.0 * u64::from(published.contains(&member.id.0)),
+            ..member.clone()
+        });
+        let agreed = Members::founding(listed);
+        Directory::new(
+            ClusterView {
+                agreed,
+                ..view(node, 3)
+            },
+            Clock::system(),
+        )
+    };
+    let accepts = |of_sender: &[u64], of_receiver: &[u64]| {
+        let stated = knowing(1, of_sender).stated_ids(NodeId(2));
+        let hello = view(1, 3).hello(NodeId(2));
+        knowing(2, of_receiver).accept_from(hello, stated).is_ok()
+    };
+    assert!(!accepts(&[1], &[2]) && !accepts(&[1, 3], &[2]));
+    assert!(accepts(&[1, 2], &[2]) && accepts(&[1], &[1, 2]));
+    assert!(accepts(&[1], &[]) && accepts(&[], &[2]));
 }
 
 #[test]

@@ -24,6 +24,9 @@ const PROCESS: &str = "sisyphus-process";
 /// The metadata with the id of the data directory that the sender expects of the receiver. Release 0.3 neither sends nor reads it.
 const RECEIVER_DIR: &str = "sisyphus-receiver-dir";
 
+/// The metadata that is present if the sender's committed list has its own data directory. Release 0.3 neither sends nor reads it.
+const PUBLISHED: &str = "sisyphus-published";
+
 /// Returns the request for a stream of a sender with this origin, this claim and these ids.
 pub(super) fn request<T>(
     stream: T,
@@ -36,6 +39,9 @@ pub(super) fn request<T>(
         if let Some(id) = id {
             request.metadata_mut().insert(key, id.into());
         }
+    }
+    if ids.is_published {
+        request.metadata_mut().insert(PUBLISHED, 1.into());
     }
     if let Some(NotStartedClaim { is_initial }) = claim {
         (request.metadata_mut()).insert(NOT_STARTED, u32::from(is_initial).into());
@@ -68,6 +74,7 @@ pub(super) fn ids(metadata: &MetadataMap) -> StatedIds {
     StatedIds {
         process: number(metadata, PROCESS),
         receiver_dir: number(metadata, RECEIVER_DIR),
+        is_published: metadata.contains_key(PUBLISHED),
     }
 }
 
