@@ -91,6 +91,9 @@ impl World {
         let is_member = self.is_present(to) && self.progress(to).applied > 0;
         self.server(to).filter(|_| is_member)?;
         let receiver = self.with_node(to, |state| state.directory.clone())?;
+        let is_unwritten = self.ask_oracles(|oracles| oracles.revision_applied()) <= 1;
+        let seems_wiped = is_unwritten && self.node_ids() == [to];
+        self.with_node(to, |state| state.seemed_wiped |= seems_wiped);
         match open_stream(sender, to, &receiver) {
             Ok(stream) => {
                 let what = format!("{to} takes {description} for its peer {}", stream.from());

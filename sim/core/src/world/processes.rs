@@ -59,6 +59,8 @@ pub(super) struct ManagedNode {
     pub peer_url: Option<Endpoint>,
     /// The time at which that process has last accepted the introduction of each peer, in microseconds.
     pub introduced_us: BTreeMap<NodeId, u64>,
+    /// True if an outsider has called it while it was alone and unwritten, as its own cluster would after a lost disk.
+    pub seemed_wiped: bool,
 }
 
 /// A change of a node's data under valid checksums.
@@ -82,6 +84,7 @@ impl ManagedNode {
             incarnation: 0,
             holds: 0,
             drive_failed: false,
+            seemed_wiped: false,
             awaits_drive: false,
             unusable: false,
             falsified: None,

@@ -10,6 +10,9 @@ use crate::{disk::BAD_SECTOR, oracle::Violation, trace::EventSource, world::Worl
 /// The part of a failure's reason that asks to start again on an empty disk.
 const EMPTY_IT: &str = "empty its data directory";
 
+/// A part of the reason of a node that another cluster calls as its member.
+const CALLED_AS_ANOTHER: &str = "as a member that has started on another data directory";
+
 /// An accepted reason to give up, and the consequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Excuse {
@@ -25,6 +28,8 @@ enum Excuse {
     FailingDrive,
     /// It runs on an emptied disk under its old id: the disk is emptied once more.
     EmptiedDisk,
+    /// It is alone and unwritten, and takes a foreign cluster for its own from before a lost disk: it starts again.
+    GivesWay,
 }
 
 /// The facts about a node that its excuses depend on.
@@ -92,6 +97,9 @@ impl World {
         if self.is_removed_pod(node) {
             return Some(Excuse::RemovedPod);
         }
+        if reason.contains(CALLED_AS_ANOTHER) && self.with_node(node, |state| state.seemed_wiped) {
+            return Some(Excuse::GivesWay);
+        }
         match self.may_be_outvoted(node, reason) && self.is_present(node) {
             true => Some(Excuse::Quarantine),
             false => self.facts(node).excuse(reason),
@@ -103,7 +111,9 @@ impl World {
         match self.excuse(node, reason) {
             Some(Excuse::Removed) => {}
             Some(Excuse::DamagedData) => self.retire(node),
-            Some(Excuse::Quarantine | Excuse::RemovedPod) => self.start_later(node),
+            Some(Excuse::Quarantine | Excuse::RemovedPod | Excuse::GivesWay) => {
+                self.start_later(node)
+            }
             Some(Excuse::FailingDrive) => self.await_drive(node),
             Some(Excuse::EmptiedDisk) => {
                 self.saw("messages of a node that lost its disk were ignored");

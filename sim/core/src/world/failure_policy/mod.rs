@@ -20,6 +20,7 @@
 //! * It finds that its state differs from a majority's, after a fault has falsified one. It starts again.
 //! * Its drive fails, or has failed while it ran. It starts again after the repair.
 //! * It started on an emptied disk, and its reason asks to empty the disk once more. That is done.
+//! * It is alone, nothing was written to it, and a foreign cluster calls it, as its own would after a lost disk. It starts again.
 //!
 //! In a run beyond the budget every reason is accepted: missing data may be missing everywhere.
 //!
