@@ -71,11 +71,12 @@ impl ClusterView {
     }
 
     /// Returns true if a sender and this node have published their directories in different logs. In a common log, the one
-    /// that came later would know the directory of the other.
+    /// that came later would know the directory of the other. A sender that is not listed at all is a case for `rivals.rs`.
     pub(super) fn has_other_log(&self, hello: &Hello, stated: StatedIds) -> bool {
         let is_unknown =
             stated.receiver_dir.is_none() && self.data_dirs(hello.from).next().is_none();
-        is_unknown && stated.is_published && self.is_published()
+        let is_listed = self.agreed.get(hello.from).is_some();
+        is_listed && is_unknown && stated.is_published && self.is_published()
     }
 
     /// Returns the data directory that a sender expects of this member, unless it is the present one.
