@@ -21,9 +21,7 @@ use crate::{
     encode_outcome,
     kv::txn::Stop,
     raft::{Membership, NewMembership},
-    state::{
-        FIRST_REVISION, State, carried_hash, revision_times::RevisionTimes, session::Admission,
-    },
+    state::{FIRST_REVISION, State, carried_hash, revision_times::RevisionTimes},
     types::{Index, LogPosition, RequestId, Revision},
 };
 
@@ -126,9 +124,11 @@ impl Machine {
         self.state.assert_next(at);
         let undecodable = |error| MachineError::Command { at, error };
         let command = carried_command(data).map_err(undecodable)?;
-        let outcome = match command.map(|Command { id, request, .. }| (id, request)) {
+        let outcome = match command.as_ref().map(|command| (command, &command.request)) {
             None => Ok(self.nothing_done()),
-            Some((id, Request::Txn(txn))) => Box::pin(self.carried_request(at, id, &txn)).await?,
+            Some((command, Request::Txn(txn))) => {
+                Box::pin(self.carried_request(at, command, txn)).await?
+            }
             // The same as a membership entry that changes nothing but the list.
             Some((_, Request::Members(members))) => {
                 let new = NewMembership {
@@ -151,16 +151,15 @@ impl Machine {
     async fn carried_request(
         &mut self,
         at: LogPosition,
-        id: Option<RequestId>,
+        command: &Command,
         txn: &Txn,
     ) -> Result<Outcome, MachineError> {
-        let Some(id) = id else {
+        let Some(id) = command.id else {
             return self.carried_txn(txn).await;
         };
         // An unknown client was accepted with sequence 1 only. The start before an entry is always valid, its own index never.
         let start = at.index - u64::from(id.sequence == 1);
-        if let Admission::Answered(outcome) = self.state.sessions.admit(id, start, at.index) {
-            self.state.sessions.touch(id.client, at.index);
+        if let Some(outcome) = self.repeated_outcome(command, [start, at.index]).await? {
             return Ok(outcome);
         }
         let outcome = self.carried_txn(txn).await?;

@@ -11,7 +11,6 @@ use crate::{
     codec::DecodeError,
     command::{is_carried_over, version_of_command},
     encode_outcome,
-    env::rare,
     kv::{txn::Stop, write_batch::KeyWriter},
     lease::leases::Lessor,
     lsm::Db,
@@ -19,7 +18,7 @@ use crate::{
     read::publisher::ViewPublisher,
     sharding::{EntryOutcome, LocalShards, ShardCommand},
     snapshot::install::SnapshotReceiver,
-    state::{State, session::Admission},
+    state::State,
     storage::{engine::MachineStorage, resources::MemoryShare},
     types::{LogPosition, RequestId, Revision},
 };
@@ -177,23 +176,12 @@ impl Machine {
             })
         })?;
         let command = Command::decode(data.clone()).map_err(undecodable)?;
-        let id = command.id;
-        let sessions = &self.state.sessions;
-        let admission = id.map(|id| sessions.admit(id, command.session_start, at.index));
-        if let Some(Admission::Answered(outcome)) = admission {
-            let outcome = self.authoriser().known_outcome(outcome, &command).await?;
-            rare::probe(match &outcome {
-                Err(Refusal::SessionExpired(_)) => "a request of an expired session was rejected",
-                _ => "a repeated request was answered from its session",
-            });
-            self.state
-                .advance(at, log_time_ms, data, &encode_outcome(&outcome));
-            if let Some(id) = id {
-                self.state.sessions.touch(id.client, at.index);
-            }
+        let session = [command.session_start, at.index];
+        if let Some(outcome) = self.repeated_outcome(&command, session).await? {
+            (self.state).advance(at, log_time_ms, data, &encode_outcome(&outcome));
             return Ok(outcome);
         }
-        let version = self.state.version;
+        let (id, version) = (command.id, self.state.version);
         let outcome = match self.authoriser().authorise(&command).await {
             _ if needed > version => Err(Refusal::VersionTooLow { needed, version }),
             Ok(()) => self.execute(command.request).await?,

@@ -13,7 +13,8 @@
 //! | `SnapshotReceiver` | `snapshot` | the progress of an unfinished snapshot |
 //! | `LocalShards` | `sharding` | the data shards on this node |
 //!
-//! `machine` applies entries, `requests` executes them, `maintenance` has the work between them, and `transfers` takes and
+//! `machine` applies entries, `repetition` answers those that were applied before, `requests` executes the others,
+//! `maintenance` has the work between them, and `transfers` takes and
 //! installs snapshots. `derived` checks those parts against the state.
 //!
 //! # Requests
@@ -38,6 +39,7 @@ mod derived;
 pub(crate) mod machine;
 mod maintenance;
 mod open;
+mod repetition;
 mod requests;
 pub(crate) mod rules;
 mod transfers;

@@ -13,7 +13,6 @@ use crate::{
     encode_outcome,
     env::rare,
     kv::txn::Stop,
-    state::session::Admission,
     types::{Index, LogPosition, Revision},
 };
 
@@ -100,15 +99,9 @@ impl Machine {
         if !is_sequence && single_slot(txn).is_none_or(is_foreign) {
             return Ok(Err("another shard has the slot"));
         }
-        let (sessions, start) = (
-            &self.state.sessions,
-            session_index(command.session_start, u16::MAX),
-        );
-        let admit = |id| (id, sessions.admit(id, start, used));
-        if let Some((id, Admission::Answered(known))) = command.id.map(admit) {
+        let start = session_index(command.session_start, u16::MAX);
+        if let Some(known) = self.repeated_outcome(&command, [start, used]).await? {
             rare::probe("a shard answered a request from its session");
-            let known = self.authoriser().known_outcome(known, &command).await?;
-            self.state.sessions.touch(id.client, used);
             return Ok(Ok(known));
         }
         let mut outcome: Outcome = match self.authoriser().authorise(&command).await {

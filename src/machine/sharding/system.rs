@@ -15,7 +15,6 @@ use crate::{
     env::rare,
     raft::Membership,
     since,
-    state::session::Admission,
     types::{LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 
@@ -271,14 +270,11 @@ impl Machine {
         if !(self.state.role.order()).is_some_and(|order| order.is_undecided(revision)) {
             return Ok(Err("the transaction was aborted"));
         }
-        let sessions = &self.state.sessions;
-        let admit = |id| (id, sessions.admit(id, command.session_start, at.index));
-        if let Some((id, Admission::Answered(known))) = command.id.map(admit) {
+        let session = [command.session_start, at.index];
+        if let Some(known) = self.repeated_outcome(&command, session).await? {
             rare::probe("a repeated transaction over several slots was answered from its session");
-            let known = self.authoriser().known_outcome(known, &command).await?;
             self.change_directives(|order| order.decide(revision, &[]));
-            self.state.sessions.touch(id.client, at.index);
-            return Ok(Ok(withheld(known, &outcome, id)));
+            return Ok(Ok(withheld(known, &outcome, command.id)));
         }
         self.change_directives(|order| order.decide(revision, parts));
         if let Some(id) = command.id {
@@ -305,11 +301,11 @@ impl Machine {
 }
 
 /// Returns the first outcome of a repeated request, without its reply if the caller may not make the request now.
-fn withheld(known: Outcome, repeated: &Outcome, request: RequestId) -> Outcome {
-    match (known, repeated) {
-        (Ok(Reply { revision, .. }), Err(Refusal::Auth(_))) => {
+fn withheld(known: Outcome, repeated: &Outcome, id: Option<RequestId>) -> Outcome {
+    match (known, repeated, id) {
+        (Ok(Reply { revision, .. }), Err(Refusal::Auth(_)), Some(request)) => {
             Err(Refusal::ReplyNotKept { request, revision })
         }
-        (known, _) => known,
+        (known, ..) => known,
     }
 }
