@@ -6,53 +6,34 @@ use crate::{
     env::Inbound,
     machine::{CallBody, ShardCall},
     node::{Node, replica::inbox::InboxMessage},
-    rpc::{self, ConvertError, PeerBody},
+    rpc::{ConvertError, PeerBody, PeerFrame},
     types::NodeId,
 };
 
 impl Node {
     fn receive(&self, from: NodeId, frame: Bytes) -> Result<(), ConvertError> {
         let (frame_bytes, inner) = (frame.len(), &self.inner);
-        // The receiver is another node, or the sender is not the one that the transport has verified.
-        let check = |address| match address == (inner.config.cluster, from, inner.config.node) {
-            true => Ok(()),
-            false => Err(ConvertError::Field {
-                field: "address",
-                what: "it names another sender or receiver",
-            }),
-        };
-        if rpc::is_call(&frame) {
-            let (address, ShardCall { shard, id, body }) = rpc::decode_call(frame)?;
-            check(address)?;
-            match body {
+        // The transport has verified the sender.
+        match PeerFrame::decode(frame, (inner.config.cluster, from, inner.config.node))? {
+            PeerFrame::Call(ShardCall { shard, id, body }) => match body {
                 CallBody::Query(query) => {
                     if let Some(queue) = inner.queries.get() {
                         queue.put((from, shard, id, query));
                     }
                 }
                 CallBody::Answer(answer) => inner.system.reader.take_answer(from, id, answer),
-            }
-            return Ok(());
-        }
-        if rpc::is_claim(&frame) {
-            let (address, claim) = rpc::decode_claim(frame)?;
-            return check(address).map(|()| self.take_claim(from, claim));
-        }
-        let envelope = rpc::decode(frame.clone())?;
-        check((envelope.cluster, envelope.from, envelope.to))?;
-        match (envelope.body, self.replica(envelope.shard)) {
-            (PeerBody::ForwardReply(reply), _) if inner.remote_writes.owns(&reply) => {
+            },
+            PeerFrame::Claim(claim) => self.take_claim(from, claim),
+            PeerFrame::Replica(_, PeerBody::ForwardReply(reply), _)
+                if inner.remote_writes.owns(&reply) =>
+            {
                 inner.remote_writes.replied(reply);
             }
-            (body, Some(shard)) => {
-                let report = match body {
-                    PeerBody::StateHash(_) => rpc::decode_report(frame)?,
-                    _ => None,
-                };
-                let message = InboxMessage { from, body, report };
-                shard.peers.put(message, frame_bytes);
+            PeerFrame::Replica(shard, body, report) => {
+                if let Some(replica) = self.replica(shard) {
+                    (replica.peers).put(InboxMessage { from, body, report }, frame_bytes);
+                }
             }
-            (_, None) => {}
         }
         Ok(())
     }

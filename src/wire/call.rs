@@ -3,8 +3,6 @@
 //! ```text
 //! 0 u8 | cluster u64 | sender varint | receiver varint | call | CRC-32 u32 of all bytes before
 //! ```
-//!
-//! No envelope begins with 0, since protobuf has no such field.
 
 use bytes::Bytes;
 

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::codec::{self, put_varint};
 
-/// The first byte. No envelope begins with it, since protobuf has no such field.
+/// The first byte.
 const CLAIM: u8 = 1;
 
 /// The wish of a writer that others leave some slots alone for a moment.

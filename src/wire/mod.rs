@@ -9,6 +9,7 @@ mod claim;
 mod convert;
 mod envelope;
 mod forward;
+mod frame;
 mod report;
 mod transfer;
 
@@ -29,5 +30,7 @@ pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};
 pub use envelope::{Envelope, PeerBody, StateHash};
 pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};
 #[doc(hidden)]
-pub use report::{StateReport, Trust, decode_report, encode_report};
+pub use frame::PeerFrame;
+#[doc(hidden)]
+pub use report::{StateReport, Trust, encode_report};
 pub use transfer::{SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord};

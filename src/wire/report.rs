@@ -71,7 +71,7 @@ pub fn encode_report(envelope: &Envelope, report: StateReport) -> Bytes {
 }
 
 /// Decodes the report in the frame of an envelope; `None` if it has none.
-pub fn decode_report(frame: Bytes) -> Result<Option<StateReport>, ConvertError> {
+pub(super) fn decode_report(frame: Bytes) -> Result<Option<StateReport>, ConvertError> {
     let EnvelopeExtension { report } = EnvelopeExtension::decode(verified(frame)?)?;
     Ok(report.map(|report| StateReport {
         index: report.index,

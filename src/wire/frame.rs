@@ -1,0 +1,53 @@
+//! A received frame of any kind. Its first byte tells which: no envelope begins with 0 or 1, since protobuf has no such field.
+
+use bytes::Bytes;
+
+use super::{
+    ConvertError, Envelope, PeerBody, SlotClaim, StateReport, call::CallAddress, decode,
+    decode_call, decode_claim, is_call, is_claim, report::decode_report,
+};
+use crate::{machine::ShardCall, types::ShardId};
+
+/// The content of a frame.
+#[derive(Debug)]
+pub enum PeerFrame {
+    /// A message for the replica of a shard. A state hash may come with a report.
+    Replica(ShardId, PeerBody, Option<StateReport>),
+    /// A query about a shard, or its answer.
+    Call(ShardCall),
+    /// A claim on slots.
+    Claim(SlotClaim),
+}
+
+impl PeerFrame {
+    /// Decodes a frame. Errors: it is invalid, or names another cluster, sender or receiver than `expected`.
+    pub fn decode(frame: Bytes, expected: CallAddress) -> Result<PeerFrame, ConvertError> {
+        let (address, content) = if is_call(&frame) {
+            let (address, call) = decode_call(frame)?;
+            (address, PeerFrame::Call(call))
+        } else if is_claim(&frame) {
+            let (address, claim) = decode_claim(frame)?;
+            (address, PeerFrame::Claim(claim))
+        } else {
+            let Envelope {
+                cluster,
+                shard,
+                from,
+                to,
+                body,
+            } = decode(frame.clone())?;
+            let report = match body {
+                PeerBody::StateHash(_) => decode_report(frame)?,
+                _ => None,
+            };
+            ((cluster, from, to), PeerFrame::Replica(shard, body, report))
+        };
+        match address == expected {
+            true => Ok(content),
+            false => Err(ConvertError::Field {
+                field: "address",
+                what: "it names another sender or receiver",
+            }),
+        }
+    }
+}
