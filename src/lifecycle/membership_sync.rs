@@ -165,16 +165,28 @@ impl MembershipSync {
 
     /// Publishes the configured name and URLs of this node until the replicated list contains them. Until there is a
     /// list, asks others for theirs: a node that joins rejects unknown peers.
-    async fn introduce(self, own: Member, source: PeerUrlSource) {
+    async fn introduce(self, own: Member, mut source: PeerUrlSource) {
         loop {
             // An attempt that has waited for a leader is repeated at once.
             let pause = self.dialer.clock.timer(PAUSE);
             let members = self.gateway.members();
+            let due = Member {
+                supported_version: self.version_to_announce(&members),
+                ..own.clone()
+            };
             match members.get(own.id) {
-                Some(listed) if *listed == source.entry(&own, &members) => return,
+                // An older state may lack a later change of the entry.
+                Some(listed) if *listed == source.entry(&due, &members) => {
+                    match self.gateway.has_caught_up() {
+                        true if due == own => return,
+                        // Only the version is left, which must not undo a `member update`.
+                        true => source = PeerUrlSource::List,
+                        false => {}
+                    }
+                }
                 Some(_) => {
                     // Retried after any error: the command has the same effect every time.
-                    if let Err(error) = self.publish(&own, source).await {
+                    if let Err(error) = self.publish(&due, source).await {
                         tracing::debug!("not introduced yet: {error}");
                     }
                 }
@@ -182,6 +194,16 @@ impl MembershipSync {
             }
             pause.await;
         }
+    }
+
+    /// Returns the cluster version for this node's entry. A node that goes back to release 0.3 may not correct its entry, and a
+    /// leader of that release believes all entries. So a version above 4 is announced only once all members run it.
+    fn version_to_announce(&self, members: &Members) -> u32 {
+        let listed = members.get(self.local.node);
+        let listed = listed.map_or(0, |own| own.supported_version);
+        let reached = listed.max(self.host.cluster_version(SHARD));
+        let common = self.host.running_version(members).max(reached);
+        (common.max(machine::since::MAJORITY_SUFFICES)).min(self.host.supported_version())
     }
 
     /// Makes further streams announce the listed peer URL. If the configured one differs, either may be outdated, so they

@@ -4,7 +4,7 @@
 //! diverge that node. So the *cluster version* in the state decides both, and not the software: it
 //! selects the kinds of requests that may be proposed and every rule that affects an outcome
 //! (`bounds`). It starts at 1 and only rises, by an entry of its own, once every member has announced
-//! that it supports the next one; a dead member counts with its last announcement. So during a rolling
+//! that it supports the next one. A member announces a version above 4 when it has seen all others run it. So during a rolling
 //! upgrade all nodes behave like the oldest, and afterwards all switch at the same entry.
 //!
 //! A new cluster must not wait for its last member. So it reaches version 4 as soon as a majority has started, and all

@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    cluster::ClusterOrigin,
+    cluster::{ClusterOrigin, Members},
     env::{Disk, DiskResult, task::oneshot},
     machine::{CommandTag, MachineResources, ShardPhase, ShardSet},
     node::{

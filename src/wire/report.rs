@@ -35,6 +35,8 @@ pub struct StateReport {
     pub source: Option<NodeId>,
     /// True while it is unverified, and expects a result soon.
     pub is_verifying: bool,
+    /// The newest cluster version that its process supports.
+    pub supported_version: u32,
 }
 
 /// The further fields of an envelope.
@@ -56,6 +58,8 @@ struct EncodedReport {
     is_verifying: bool,
     #[prost(uint64, optional, tag = "5")]
     source: Option<u64>,
+    #[prost(uint32, tag = "6")]
+    supported_version: u32,
 }
 
 /// Encodes an envelope and a report as one frame.
@@ -66,6 +70,7 @@ pub fn encode_report(envelope: &Envelope, report: StateReport) -> Bytes {
         trust: report.trust.into(),
         is_verifying: report.is_verifying,
         source: report.source.map(|member| member.0),
+        supported_version: report.supported_version,
     });
     encode_with(envelope, &EnvelopeExtension { report })
 }
@@ -80,6 +85,7 @@ pub(super) fn decode_report(frame: Bytes) -> Result<Option<StateReport>, Convert
         trust: Trust::try_from(report.trust).unwrap_or(Trust::Unverified),
         source: report.source.map(NodeId),
         is_verifying: report.is_verifying,
+        supported_version: report.supported_version,
     }))
 }
 
@@ -105,6 +111,7 @@ mod tests {
                 trust,
                 source: digest.map(|_| NodeId(2)),
                 is_verifying: index > 0,
+                supported_version: 5,
             };
             let frame = encode_report(&envelope, report);
             assert_eq!(decode(frame.clone()).as_ref(), Ok(&envelope));

@@ -177,6 +177,10 @@ impl ConsistencyCheck {
         if !group.raft.membership().contains(from) {
             return;
         }
+        if group.is_system() {
+            let version = report.map_or(0, |it| it.supported_version);
+            group.findings.versions.lock().insert(from, version);
+        }
         (self.verification).heard(from, state.index, report, group.now_us());
         (group.raft).hold_unverified(from, report.is_some_and(|it| it.is_verifying));
         self.compare(group, from, state, report);

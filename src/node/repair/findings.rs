@@ -1,12 +1,17 @@
 //! The findings of a node's replicas on which its other parts act.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+};
+
+use parking_lot::Mutex;
 
 use crate::{
     env::task::Notify,
     machine::ShardSet,
     node::shard::{SYSTEM, data_shards},
-    types::ShardId,
+    types::{NodeId, ShardId},
 };
 
 /// Returns the reason for refusing a request that needs a disputed shard.
@@ -24,6 +29,8 @@ pub(crate) struct Findings {
     pub disagreement: Notify,
     /// True while the replica of the system group waits for its verification.
     pub is_verifying: AtomicBool,
+    /// The newest cluster version that the last process of each other member has reported; 0 for release 0.3, which reports none.
+    pub versions: Mutex<BTreeMap<NodeId, u32>>,
     is_system_disputed: AtomicBool,
     /// One bit for each data shard.
     disputed: AtomicU64,

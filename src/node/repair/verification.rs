@@ -186,6 +186,7 @@ impl Verification {
             trust,
             source,
             is_verifying: trust == Trust::Unverified && self.expects_result(group),
+            supported_version: group.supported_version,
         }
     }
 

@@ -24,6 +24,8 @@ pub(crate) struct RaftGroup {
     pub clock: Clock,
     /// The node's limits, with this replica's part of the log that is kept.
     pub limits: Limits,
+    /// The newest cluster version that the node supports.
+    pub supported_version: u32,
     /// Ends the node's service.
     pub failure: Failure,
     /// The findings of the node's replicas about their states.

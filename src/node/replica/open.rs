@@ -219,6 +219,7 @@ fn assemble(
         applier: ApplierQueue::new(jobs, replaces.is_some()),
         clock: clock.clone(),
         limits: config.limits.clone(),
+        supported_version: config.supported_version,
         failure: node.failure.clone(),
         findings: node.findings.clone(),
     };
