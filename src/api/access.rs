@@ -68,8 +68,9 @@ const TABLE: &[(&str, Need)] = &[
     ("Maintenance/MoveLeader", Need::Root),
     ("Shards/List", Need::Login),
     ("Shards/Place", Need::Root),
-    ("Repair/KeepReplica", Need::Root),
     ("Shards/Split", Need::Root),
+    ("Repair/KeepReplica", Need::Root),
+    ("Repair/Reconcile", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
     ("Auth/AuthStatus", Need::Login),
     // Users read only themselves and their own roles.

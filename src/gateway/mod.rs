@@ -18,6 +18,7 @@
 //! * `backup`: the whole state of this node.
 //! * `leases`: leases, whose times only the leader knows.
 //! * `settings`: users, roles and alarms.
+//! * `repair`: the repairs that need an operator.
 //! * `queue`, `turn`: queues of clients, for locks and elections; a call that waits in one.
 //! * `whole_range`: ranges that are larger than a page.
 //! * `validate`: size limits.
@@ -38,6 +39,7 @@ mod log_time;
 mod placement;
 mod queue;
 mod read;
+mod repair;
 mod settings;
 mod shards;
 mod slow_requests;

@@ -7,7 +7,7 @@ use crate::{
     cluster::{AdminError, AdminErrorKind},
     machine::{AuthChange, AuthError, Caller, ClusterSettings, Refusal, Request},
     node::RequestError,
-    types::{NodeId, ShardId},
+    types::NodeId,
 };
 
 impl Gateway {
@@ -110,27 +110,6 @@ impl Gateway {
     #[doc(hidden)]
     pub fn is_verifying(&self) -> bool {
         self.host.is_verifying()
-    }
-
-    /// Ends the dispute about a shard in favour of the replica of `member`, which must be this node. The call may be repeated.
-    #[doc(hidden)]
-    pub async fn keep_replica(
-        &self,
-        shard: ShardId,
-        member: NodeId,
-        context: &RequestContext,
-    ) -> Result<(), RequestError> {
-        let own = self.host.id();
-        if member != own {
-            let reason = format!("this is {own}: add the address of {member} to the endpoints");
-            return Err(RequestError::Unavailable(reason));
-        }
-        self.await_local_state(context).await?;
-        self.check_root(context)?;
-        self.host.keep_replica(shard).await?;
-        let user = context.caller.name();
-        tracing::warn!(target: "audit", user, "chose to keep this node's replica of shard {}", shard.0);
-        Ok(())
     }
 
     /// Returns the error of a refused request. Logs it for auditors if the caller is the reason.

@@ -17,11 +17,11 @@ use crate::cluster::{Member, Members};
 
 /// The newest cluster version that this software supports. Version 2 introduced leases, nested transactions, and
 /// comparisons of ranges and leases. Version 3 introduced users, and alarms that are set by hand. [`since`] lists
-/// what version 4 introduced.
+/// what the later versions introduced.
 ///
 /// Versions up to 4 are released, and so frozen: nodes of release 0.3 apply the same log. A new command, a new stored format
-/// or a changed outcome needs version 5.
-pub const VERSION: u32 = 4;
+/// or a changed outcome belongs to version 5.
+pub const VERSION: u32 = 5;
 
 /// The cluster versions from which on features exist.
 #[doc(hidden)]
@@ -50,6 +50,10 @@ pub mod since {
     pub const DEADLINES: u32 = 4;
     /// The one version that does not wait for members that have never started.
     pub const MAJORITY_SUFFICES: u32 = 4;
+    /// Data shards can be reconciled with the system group.
+    pub const RECONCILIATION: u32 = 5;
+    /// A query to another node's replica tells whether it serves a stale read.
+    pub const STALE_QUERIES: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -97,8 +97,17 @@ impl Node {
         self.dismiss(&reason).await;
     }
 
-    /// Waits until a comparison shows that replicas differ, and that no majority agrees, or that a shard has lost
-    /// revisions. One waiter at a time.
+    /// Returns the newest cluster version that the processes of all these members are known to support.
+    pub fn running_version(&self, members: &Members) -> u32 {
+        let mut versions = self.inner.findings.versions.lock();
+        versions.retain(|id, _| members.get(*id).is_some());
+        let others = members.iter().filter(|member| member.id != self.id());
+        let reported = others.map(|member| versions.get(&member.id).copied().unwrap_or(0));
+        reported.fold(self.supported_version(), u32::min)
+    }
+
+    /// Waits until a comparison shows that replicas differ, and that no majority agrees, or that a shard disagrees
+    /// with the system group. One waiter at a time.
     pub async fn replicas_disagree(&self) {
         self.inner.findings.disagreement.notified().await;
     }

@@ -5,7 +5,10 @@ use tonic::{Request, Response, Status};
 use crate::{
     api::grpc::{Frontend, errors},
     gateway::Gateway,
-    proto::repair::{KeepReplicaRequest, KeepReplicaResponse, repair_server::Repair},
+    proto::repair::{
+        KeepReplicaRequest, KeepReplicaResponse, ReconcileRequest, ReconcileResponse,
+        repair_server::Repair,
+    },
     types::{NodeId, ShardId},
 };
 
@@ -26,5 +29,15 @@ impl Repair for RepairService {
         let kept = (self.gateway).keep_replica(ShardId(shard), NodeId(member_id), &context);
         kept.await.map_err(errors::of_request)?;
         Ok(Response::new(KeepReplicaResponse {}))
+    }
+
+    async fn reconcile(
+        &self,
+        request: Request<ReconcileRequest>,
+    ) -> Result<Response<ReconcileResponse>, Status> {
+        let context = self.frontend.admit("Repair/Reconcile", &request).await?;
+        let reconciled = self.gateway.reconcile(&context).await;
+        let revision = reconciled.map_err(errors::of_request)?;
+        Ok(Response::new(ReconcileResponse { revision }))
     }
 }

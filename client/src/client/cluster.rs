@@ -10,7 +10,7 @@ use crate::{
         MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest, cluster_client::ClusterClient,
         maintenance_client::MaintenanceClient,
     },
-    rpc::proto::repair::{KeepReplicaRequest, repair_client::RepairClient},
+    rpc::proto::repair::{KeepReplicaRequest, ReconcileRequest, repair_client::RepairClient},
     rpc::proto::shards::{
         ListRequest, PlaceRequest, ShardMap, SplitRequest, place_request,
         shards_client::ShardsClient,
@@ -125,6 +125,17 @@ impl Client {
         };
         // It may be repeated like a read.
         self.read(send).await.map(drop)
+    }
+
+    /// Has all shards take the leases and users of shard 0, after one of them has lost committed entries. Compacts all history, and
+    /// returns the revision at which the shards continue.
+    pub async fn reconcile_shards(&mut self) -> Result<u64, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let request = metadata.request(ReconcileRequest {});
+            async move { RepairClient::new(channel).reconcile(request).await }
+        };
+        // It may be repeated like a read.
+        Ok(self.read(send).await?.revision)
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter if it is `None`. Waits until the new leader

@@ -20,6 +20,8 @@ pub(super) enum Scenario {
     Diverged,
     /// In the end an acknowledged entry is damaged.
     Rot,
+    /// In the end the shards disagree with shard 0.
+    Disagreement,
     /// One node's data or identity is at fault.
     OneNode,
     /// The side run converts directories of release 0.1.
@@ -49,6 +51,7 @@ impl Scenario {
             Scenario::Rebuilt => has_fault(|fault| matches!(fault.what, FaultKind::Diverge { .. })),
             Scenario::Diverged => plan.finale == Some(Finale::Divergence),
             Scenario::Rot => matches!(plan.finale, Some(Finale::Rot(_))),
+            Scenario::Disagreement => plan.finale == Some(Finale::Disagreement),
             Scenario::OneNode => has_fault(|fault| {
                 use FaultKind::*;
                 matches!(

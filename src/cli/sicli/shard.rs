@@ -75,6 +75,12 @@ pub(super) enum ShardAction {
         /// 3, which survive the loss of one member, or 5, which survive that of two
         count: u32,
     },
+    /// Continue after the disks of a majority have lost writes, so that shards disagree with shard 0; this compacts all history
+    Reconcile {
+        /// Accept that the lost writes stay lost
+        #[arg(long)]
+        confirm: bool,
+    },
 }
 
 pub(super) async fn run(
@@ -110,6 +116,7 @@ pub(super) async fn run(
             client.place(Command::Undrain(id)).await?
         }
         ShardAction::Replicas { count } => client.place(Command::Replicas(count)).await?,
+        ShardAction::Reconcile { confirm } => return reconcile(client, confirm, output).await,
     };
     let mut text = table(&HEAD, &map.groups.iter().map(row).collect::<Vec<_>>());
     if !map.nodes.is_empty() {
@@ -129,6 +136,22 @@ pub(super) async fn run(
         "groups": map.groups.iter().map(json_shard).collect::<Value>(),
     });
     output.answer(&text, &value)?;
+    Ok(0)
+}
+
+async fn reconcile(mut client: Client, is_confirmed: bool, output: &Output) -> CommandResult {
+    if !is_confirmed {
+        return Err(CommandError::usage(
+            "lost writes stay lost, and a transaction over several slots may remain partial; all shards take the leases and \
+             users of shard 0, and delete the keys of other leases; all history is compacted, and all watches end. To accept \
+             that instead of restoring a backup, run `sicli shard reconcile --confirm`",
+        ));
+    }
+    let revision = client.reconcile_shards().await?;
+    let text = format!(
+        "the shards continue at revision {revision}; check the data, then run `etcdctl alarm disarm`"
+    );
+    output.answer(&text, &json!({ "revision": revision }))?;
     Ok(0)
 }
 

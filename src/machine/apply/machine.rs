@@ -39,7 +39,7 @@ pub struct Machine {
     /// The progress of a snapshot that is being received.
     pub(super) receiver: SnapshotReceiver,
     /// The changes of leases.
-    pub(super) lessor: Lessor,
+    pub(crate) lessor: Lessor,
     /// This machine's share of the memory of its node.
     pub(crate) memory: MemoryShare,
     /// The data shards on this node, if this is the machine of the system group.

@@ -189,7 +189,7 @@ impl Machine {
 
     /// Raises the cluster version, if every member supports it; otherwise nothing happens. Errors: this
     /// software does not support it, and cannot apply what follows.
-    fn raise_version(&mut self, version: u32) -> Result<Reply, MachineError> {
+    pub(crate) fn raise_version(&mut self, version: u32) -> Result<Reply, MachineError> {
         let members = &self.state.members;
         // Entries about earlier versions keep the outcome that they had.
         let is_supported = version <= members.supported_version()

@@ -90,6 +90,11 @@ impl Leases {
         self.has_deadlines && RESERVED_LEASES.contains(&id)
     }
 
+    /// Returns the ids of all leases, ascending.
+    pub fn ids(&self) -> impl Iterator<Item = i64> {
+        self.by_id.keys().copied()
+    }
+
     /// Returns all leases as changes.
     pub fn all(&self) -> impl Iterator<Item = LeaseChange> {
         let leases = self.by_id.iter();

@@ -9,12 +9,14 @@
 //!                 | 6 u8 | revision varint | part* | outcome bytes | header               decide
 //!                 | 7 u8 | change                                                         placement
 //!                 | 8 u8 | revision varint | after varint | body                          ordered
+//!                 | 10 u8                                                                 reconcile
 //! part      shard varint | writes bytes
-//! body      0 u8: close   1 u8 | used varint | command   2 u8 | [command]   3 u8 | [writes]
+//! body      0 u8: close   1 u8 | used varint | command   2 u8 | [command]   3 u8 | [writes]   4 u8 | common state
 //! writes    place of its first change varint* | command with as many unconditional operations
 //! ```
 //!
-//! The letters and the embedded commands are those of `machine/command`. `placement/codec` has changes and reports.
+//! The letters and the embedded commands are those of `machine/command`. `placement/codec` has changes and reports, and
+//! `reconciliation` the common state. Kind 9 is that of `archive`.
 
 use bytes::Bytes;
 
@@ -73,6 +75,8 @@ pub enum ShardCommand {
     },
     /// Changes the placement.
     Placement(PlacementChange),
+    /// Has all shards take the leases and users of the system group, and continue above every earlier revision.
+    Reconcile,
     /// Brings a data shard to a revision.
     Ordered {
         /// The revision.
@@ -107,6 +111,19 @@ pub enum DirectiveBody {
     Command(Bytes),
     /// The shard's part of a transaction.
     Writes(Bytes),
+    /// The leases and users of the system group, which replace those of the shard.
+    Reconcile(Bytes),
+}
+
+impl DirectiveBody {
+    /// Returns its kind as the body of an entry, and its bytes.
+    fn parts(&self) -> (u64, &Bytes) {
+        match self {
+            DirectiveBody::Command(data) => (2, data),
+            DirectiveBody::Writes(data) => (3, data),
+            DirectiveBody::Reconcile(data) => (4, data),
+        }
+    }
 }
 
 /// Returns the index by which the sessions of a data shard count. Clients know only indexes of the system group, so it is made of
@@ -176,6 +193,7 @@ impl ShardCommand {
                 begin(7, &[]);
                 change.encode(&mut out);
             }
+            ShardCommand::Reconcile => begin(10, &[]),
             ShardCommand::Ordered {
                 revision,
                 after,
@@ -183,12 +201,7 @@ impl ShardCommand {
             } => match body {
                 OrderedBody::Close => begin(8, &[*revision, *after, 0]),
                 OrderedBody::Request { used, .. } => begin(8, &[*revision, *after, 1, *used]),
-                OrderedBody::Directive(DirectiveBody::Command(_)) => {
-                    begin(8, &[*revision, *after, 2]);
-                }
-                OrderedBody::Directive(DirectiveBody::Writes(_)) => {
-                    begin(8, &[*revision, *after, 3]);
-                }
+                OrderedBody::Directive(body) => begin(8, &[*revision, *after, body.parts().0]),
             },
         }
         out.extend_from_slice(self.tail());
@@ -201,10 +214,8 @@ impl ShardCommand {
             ShardCommand::Decide { header, .. } => header,
             ShardCommand::Ordered { body, .. } => match body {
                 OrderedBody::Close => &[],
-                OrderedBody::Request { command: tail, .. }
-                | OrderedBody::Directive(
-                    DirectiveBody::Command(tail) | DirectiveBody::Writes(tail),
-                ) => tail,
+                OrderedBody::Request { command, .. } => command,
+                OrderedBody::Directive(body) => body.parts().1,
             },
             _ => &[],
         }
@@ -247,6 +258,7 @@ impl ShardCommand {
                 after: input.varint("the revision of a directive")?,
                 body: body(input)?,
             },
+            10 => ShardCommand::Reconcile,
             _ => return Err(input.error("an unknown command about shards")),
         };
         decoder.finish()?;
@@ -263,6 +275,7 @@ fn body(input: &mut Decoder) -> Result<OrderedBody, DecodeError> {
         },
         2 => OrderedBody::Directive(DirectiveBody::Command(rest(input)?)),
         3 => OrderedBody::Directive(DirectiveBody::Writes(rest(input)?)),
+        4 => OrderedBody::Directive(DirectiveBody::Reconcile(rest(input)?)),
         _ => return Err(input.error("an unknown ordered entry")),
     })
 }

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 
 use super::{
-    DirectiveBody, EntryOutcome, OrderedBody, ShardRole, command::rest, owner_of, session_index,
-    single_slot, slot_of,
+    DirectiveBody, EntryOutcome, OrderedBody, ShardRole, command::rest, owner_of,
+    reconciliation::CommonState, session_index, single_slot, slot_of,
 };
 use crate::{
     Bounds, Command, Machine, MachineError, OpResult, Outcome, Request, SESSIONS_MAX,
-    codec::{DecodeError, Decoder},
+    codec::Decoder,
     command::{list, revisions_of_command},
     encode_outcome,
     env::rare,
@@ -42,7 +42,9 @@ impl Machine {
         let ShardRole::Data { directive, .. } = self.state.role else {
             return Ok(Err("this group is no data shard"));
         };
-        if revision <= self.state.revision || after != directive {
+        let replaces_directives =
+            matches!(body, OrderedBody::Directive(DirectiveBody::Reconcile(_)));
+        if revision <= self.state.revision || after != directive && !replaces_directives {
             return Ok(Err("the entry is out of order"));
         }
         let is_directive = matches!(body, OrderedBody::Directive(_));
@@ -62,10 +64,14 @@ impl Machine {
             OrderedBody::Request { used, command } => {
                 self.apply_request(at, used, last, command).await
             }
-            OrderedBody::Directive(body) => {
-                let applied = Box::pin(self.apply_directive(at, body)).await;
-                applied.map(|()| Ok(Ok(self.nothing_done())))
-            }
+            OrderedBody::Directive(body) => match Box::pin(self.apply_directive(at, body)).await {
+                Ok(()) => Ok(Ok(Ok(self.nothing_done()))),
+                Err(Stop::Failed(error)) => Err(error),
+                Err(Stop::Refused(_)) => {
+                    self.state.revision = before;
+                    return Ok(Err("the shard disagrees with shard 0"));
+                }
+            },
         };
         if outcome.is_err() {
             self.state.revision = before;
@@ -125,38 +131,29 @@ impl Machine {
         Ok(Ok(outcome))
     }
 
-    /// Applies a directive at the next revision. The system group has accepted it on the same state, so it cannot be refused.
-    async fn apply_directive(
-        &mut self,
-        at: LogPosition,
-        body: DirectiveBody,
-    ) -> Result<(), MachineError> {
+    /// Applies a directive at the next revision. The system group has accepted it on the same state, so it is refused only if one
+    /// of the two groups has lost entries.
+    async fn apply_directive(&mut self, at: LogPosition, body: DirectiveBody) -> Result<(), Stop> {
         let undecodable = |error| MachineError::Command { at, error };
-        let outcome = match body {
+        match body {
             DirectiveBody::Command(data) | DirectiveBody::Writes(data) if data.is_empty() => Ok(()),
             DirectiveBody::Command(data) => {
                 let command = Command::decode(data).map_err(undecodable)?;
-                self.execute(command.request).await?.map(drop)
+                let outcome = self.execute(command.request).await?;
+                outcome.map(drop).map_err(Stop::Refused)
             }
             DirectiveBody::Writes(data) => {
                 let input = &mut Decoder::new(data);
                 let places = list(input, |input| input.varint("the place of a change"));
                 let places = places.map_err(undecodable)?;
                 let command = rest(input).and_then(Command::decode).map_err(undecodable)?;
-                match self.write_part(&places, command.request).await {
-                    Ok(()) => Ok(()),
-                    Err(Stop::Refused(refusal)) => Err(refusal),
-                    Err(Stop::Failed(error)) => return Err(error),
-                }
+                self.write_part(&places, command.request).await
             }
-        };
-        outcome.map_err(|refusal| MachineError::Record {
-            what: format!("directive at {at}, refused with \"{refusal}\","),
-            error: DecodeError {
-                what: "a directive that the state of the shard permits",
-                offset: 0,
-            },
-        })
+            DirectiveBody::Reconcile(data) => {
+                let common = CommonState::decode(data).map_err(undecodable)?;
+                Ok(self.reconcile(common).await?)
+            }
+        }
     }
 
     /// Writes this shard's part of a transaction. The changes of each operation begin at its place in the whole one.

@@ -18,6 +18,8 @@
 //!
 //! Each shard has three or five replicas (`placement`). A node reads the other shards through any of theirs (`remote`).
 //!
+//! If a group loses committed entries, the shards may refuse all later ones, until an operator asks for a `reconciliation`.
+//!
 //! # The split
 //!
 //! Every cluster begins with one shard. `Split` makes each node copy its keys into the files of the future shards, and keep the
@@ -58,6 +60,7 @@ mod gather;
 mod local;
 mod order;
 mod placement;
+mod reconciliation;
 mod remote;
 mod reservation;
 mod resolve;

@@ -17,6 +17,9 @@ use crate::{
 const DIRECTIVES_MAX: usize = 16_384;
 const DIRECTIVE_BYTES_MAX: usize = 16 << 20;
 
+/// The number of revisions that a reconciliation leaves out. Clients, and shards that have not reported yet, may know lost ones.
+const LEFT_OUT: Revision = 1_000_000_000;
+
 /// The revisions and the directives of all data shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardOrder {
@@ -58,13 +61,14 @@ enum DirectiveContent {
     Undecided,
     Command(Bytes),
     Decided(Vec<(ShardId, Bytes)>),
+    Reconcile(Bytes),
 }
 
 impl DirectiveContent {
     fn bytes(&self) -> usize {
         match self {
             DirectiveContent::Undecided => 0,
-            DirectiveContent::Command(command) => command.len(),
+            DirectiveContent::Command(data) | DirectiveContent::Reconcile(data) => data.len(),
             DirectiveContent::Decided(parts) => parts.iter().map(|(_, part)| part.len()).sum(),
         }
     }
@@ -112,6 +116,7 @@ impl ShardOrder {
                 let writes = part.map_or_else(Bytes::new, |(_, writes)| writes.clone());
                 Some(DirectiveBody::Writes(writes))
             }
+            DirectiveContent::Reconcile(common) => Some(DirectiveBody::Reconcile(common.clone())),
         };
         Some((directive.revision, body))
     }
@@ -138,10 +143,17 @@ impl ShardOrder {
         &self.placement
     }
 
-    /// Returns true if the system group needs this report of a shard.
+    /// Returns true if a shard has reported a revision that was not assigned to it. The system group has lost entries then.
+    pub fn is_behind(&self, shard: ShardId) -> bool {
+        self.applied(shard) > self.last(shard)
+    }
+
+    /// Returns true if the system group needs this report of a shard. One with an unassigned revision shows whether the group is
+    /// behind, or only this replica of it.
     pub fn lacks(&self, shard: ShardId, report: &ShardReport) -> bool {
         let placed = self.placement.shard(shard);
         self.applied(shard) < self.directive_before(shard, report.revision + 1)
+            || self.last(shard).max(self.applied(shard)) < report.revision
             || placed.report.membership != report.membership
             || placed.report.revision < placed.changed && placed.changed <= report.revision
     }
@@ -235,6 +247,20 @@ impl ShardOrder {
     pub(super) fn direct(&mut self, command: Bytes) {
         let all = ShardSet::all(self.shards());
         self.push(all, DirectiveContent::Command(command));
+    }
+
+    /// Returns true if a shard has not reported the last reconciliation as applied.
+    pub(super) fn is_reconciling(&self) -> bool {
+        (self.queue.iter()).any(|it| matches!(it.content, DirectiveContent::Reconcile(_)))
+    }
+
+    /// Has all shards take a common state, at a revision far above all that were handed out or reported.
+    pub(super) fn reconcile(&mut self, common: Bytes) {
+        let reported = self.shards.iter().map(|marks| marks.applied);
+        self.revision = reported.fold(self.revision, Revision::max) + LEFT_OUT;
+        self.placement.forget_report_order();
+        let all = ShardSet::all(self.shards());
+        self.push(all, DirectiveContent::Reconcile(common));
     }
 
     /// Has these shards wait for a decision at the next revision.

@@ -18,7 +18,8 @@ use crate::{
     types::{LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 
-const QUEUE_IS_FULL: &str = "a shard is behind: too many requests wait for it";
+pub(super) const IS_BEING_SPLIT: &str = "the cluster is being split";
+pub(super) const QUEUE_IS_FULL: &str = "a shard is behind: too many requests wait for it";
 
 impl Machine {
     /// Returns the reason why an ordinary command is not applied in this role; `None` if it is.
@@ -28,7 +29,7 @@ impl Machine {
             ShardRole::Data { .. } => Some("the command has no revision"),
             ShardRole::System(_) if is_txn(data) => Some("the cluster has just been split"),
             ShardRole::System(order) if is_compaction(data) && order.seed().is_some() => {
-                Some("the cluster is being split")
+                Some(IS_BEING_SPLIT)
             }
             ShardRole::System(order) => {
                 (adds_directive(data) && order.is_full()).then_some(QUEUE_IS_FULL)
@@ -108,6 +109,7 @@ impl Machine {
             (ShardCommand::Placement(change), ShardPhase::Sharded(_)) => {
                 self.change_placement(&change)?
             }
+            (ShardCommand::Reconcile, _) => self.begin_reconciliation()?,
             _ => return Err("there is no such shard"),
         }
         Ok(self.nothing_done())
@@ -176,7 +178,7 @@ impl Machine {
     }
 
     /// Does the same for a change that the leaders of shards act on.
-    fn change_directives(&mut self, change: impl Fn(&mut ShardOrder)) {
+    pub(super) fn change_directives(&mut self, change: impl Fn(&mut ShardOrder)) {
         self.change_order(change);
         self.shards.announce_directives();
     }

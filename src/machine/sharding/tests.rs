@@ -176,18 +176,12 @@ fn the_next_reservation_aborts_the_last_one_for_good() {
 fn reservations_that_write_no_shard_do_not_fill_the_queue() {
     block_on(async {
         let (mut system, _) = split().await;
-        let (count, applied) = (1, 3);
-        let confirm = |shard| ShardCommand::Allocate {
-            shard,
-            count,
-            applied,
-        };
+        hand_over(&mut system).await;
         let reserve = |written| ShardCommand::Reserve {
             written,
             leases: Vec::new(),
         };
-        let commands = ShardSet::all(SHARDS).iter().map(confirm);
-        for command in commands.chain([vec![ShardSet::default(); 9], Vec::new()].map(reserve)) {
+        for command in [vec![ShardSet::default(); 9], Vec::new()].map(reserve) {
             apply(&mut system, command.encode()).await.unwrap().unwrap();
         }
         assert_eq!(system.reader().with_order(ShardOrder::queued), Some(0));
@@ -226,9 +220,67 @@ fn a_system_group_without_its_keys_continues_no_earlier_snapshot() {
     });
 }
 
+/// Has both shards report the directive of the split, which ends it.
+async fn hand_over(system: &mut Machine) {
+    for shard in ShardSet::all(SHARDS).iter() {
+        let (count, applied) = (1, 3);
+        let allocate = ShardCommand::Allocate {
+            shard,
+            count,
+            applied,
+        };
+        apply(system, allocate.encode()).await.unwrap().unwrap();
+    }
+}
+
+#[test]
+fn a_shard_that_is_ahead_refuses_a_directive_and_continues_after_a_reconciliation() {
+    block_on(async {
+        let (mut system, mut part) = split().await;
+        let reconcile = ShardCommand::Reconcile.encode();
+        assert!(apply(&mut system, reconcile.clone()).await.is_err());
+        hand_over(&mut system).await;
+
+        // The system group has lost an allocation and a grant, and repeats both.
+        for (revision, client) in [(48, 2), (49, 3)] {
+            let entry = request(revision, 5, &put(KEYS[0], client, 0));
+            apply(&mut part, entry).await.unwrap().unwrap();
+        }
+        let grant = Command::anonymous(Request::LeaseGrant { id: 7, ttl_s: 60 }).encode();
+        let grant = OrderedBody::Directive(DirectiveBody::Command(grant));
+        let granted = apply(&mut part, ordered(50, 0, grant.clone())).await;
+        granted.unwrap().unwrap();
+        assert!(apply(&mut part, ordered(51, 50, grant)).await.is_err());
+        assert_eq!(part.revision(), 50);
+
+        let report = ShardReport {
+            index: part.applied().index,
+            revision: part.revision(),
+            membership: part.membership().clone(),
+        };
+        let report = ShardCommand::Report(ShardId(1), report).encode();
+        apply(&mut system, report).await.unwrap().unwrap();
+        assert!(system.state.role.order().unwrap().is_behind(ShardId(1)));
+        assert_eq!(revision(apply(&mut system, reconcile).await), 1_000_000_051);
+        let order = system.state.role.order().unwrap();
+        let (at, body) = order.directive_after(ShardId(1), 50).unwrap();
+        let after = order.directive_before(ShardId(1), at);
+        let entry = ordered(at, after, OrderedBody::Directive(body.unwrap()));
+        apply(&mut part, entry).await.unwrap().unwrap();
+        assert_eq!(part.state.leases, system.state.leases);
+        for machine in [system, part] {
+            assert_eq!(machine.revision(), 1_000_000_051);
+            assert_eq!(machine.reader().compacted(), 1_000_000_051);
+            assert!(machine.publisher.shows(&machine.state));
+            let decoded = State::decode(machine.state.encode());
+            assert_eq!(decoded, Ok(machine.state.clone()));
+        }
+    });
+}
+
 proptest! {
     #[test]
-    fn any_bytes_are_refused_or_are_the_encoding_of_a_command(kind in 0..10_u8, rest in vec(0..4_u8, 0..12)) {
+    fn any_bytes_are_refused_or_are_the_encoding_of_a_command(kind in 0..12_u8, rest in vec(0..5_u8, 0..12)) {
         let data = Bytes::from([&[SHARD_COMMAND, kind], &rest[..]].concat());
         if let Ok(command) = ShardCommand::decode(data.clone()) {
             prop_assert_eq!(command.encode(), data);

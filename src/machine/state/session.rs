@@ -91,7 +91,7 @@ impl Sessions {
         };
         let session = Session {
             sequence: request.sequence,
-            used: index,
+            used: unused(&self.by_use, index),
             outcome,
         };
         self.insert(request.client, session);
@@ -109,8 +109,8 @@ impl Sessions {
     pub fn touch(&mut self, client: u64, index: Index) {
         if let Some(session) = self.by_client.get_mut(&client) {
             self.by_use.remove(&session.used);
-            session.used = index;
-            self.by_use.insert(index, client);
+            session.used = unused(&self.by_use, index);
+            self.by_use.insert(session.used, client);
         }
     }
 
@@ -151,6 +151,14 @@ impl Sessions {
             self.by_use.remove(&before.used);
         }
         self.by_use.insert(used, client).is_none()
+    }
+}
+
+/// Returns an index that no session has. A data shard sees one twice if the system group has lost the entry that had it first.
+fn unused(by_use: &BTreeMap<Index, u64>, index: Index) -> Index {
+    match by_use.last_key_value() {
+        Some((last, _)) if *last >= index && by_use.contains_key(&index) => last + 1,
+        _ => index,
     }
 }
 

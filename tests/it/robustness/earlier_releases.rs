@@ -123,6 +123,13 @@ impl Kept {
             let mut expected = kept["response"].take();
             let (path, request) = (kept["path"].as_str().unwrap(), kept["request"].to_string());
             let mut found = ask(address, path, &request);
+            // With shards, the rise of the cluster version takes a revision.
+            let revision = |it: &Value| it["header"]["revision"].as_str()?.parse::<u64>().ok();
+            if self.name.ends_with("-shards")
+                && revision(&expected).is_some_and(|kept| revision(&found) == Some(kept + 1))
+            {
+                found["header"]["revision"] = expected["header"]["revision"].clone();
+            }
             remove(&mut found, except);
             remove(&mut expected, except);
             assert!(

@@ -18,7 +18,7 @@ use sisyphus::{
         LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient,
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
-    rpc::proto::repair::{KeepReplicaRequest, repair_client::RepairClient},
+    rpc::proto::repair::{KeepReplicaRequest, ReconcileRequest, repair_client::RepairClient},
     rpc::proto::shards::{
         ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
     },
@@ -190,26 +190,21 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
             Err(status) => status,
         };
         assert!(refused.message().contains(refusal), "{refused:?}");
-        let keep = KeepReplicaRequest {
-            shard: 0,
-            member_id: 1,
-        };
         let mut repair = RepairClient::new(channel.clone());
-        let refused = repair
-            .keep_replica(as_caller(caller, keep))
-            .await
-            .unwrap_err();
-        assert!(refused.message().contains(refusal), "{refused:?}");
+        let keep = as_caller(caller, KeepReplicaRequest::default());
+        let kept = repair.keep_replica(keep).await.unwrap_err();
+        let reconcile = as_caller(caller, ReconcileRequest {});
+        let reconciled = repair.reconcile(reconcile).await.unwrap_err();
         let mut shards = ShardsClient::new(channel);
         let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
-        let split = shards.split(as_caller(caller, SplitRequest { shards: 2 }));
-        let refused = split.await.unwrap_err();
-        assert!(refused.message().contains(refusal), "{refused:?}");
+        let split = as_caller(caller, SplitRequest { shards: 2 });
+        let split = shards.split(split).await.unwrap_err();
         let command = Some(place_request::Command::Replicas(5));
         let placed = shards.place(as_caller(caller, PlaceRequest { command }));
-        let refused = placed.await.unwrap_err();
-        assert!(refused.message().contains(refusal), "{refused:?}");
+        for refused in [kept, reconciled, split, placed.await.unwrap_err()] {
+            assert!(refused.message().contains(refusal), "{refused:?}");
+        }
     }
 }
 
@@ -238,6 +233,7 @@ fn every_method_and_route_is_tried() {
         "KeepReplica",
         "List",
         "Place",
+        "Reconcile",
         "Split",
     ]);
     assert_eq!(methods, tried.map(String::from).collect());

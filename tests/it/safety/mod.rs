@@ -6,6 +6,7 @@
 //! * [`copies`]: a copy of a data directory loses no write of the original.
 //! * [`identity`]: a lost disk, file or majority leads to no second cluster and no silent loss.
 //! * [`events`]: an ordinary event fails no request.
+//! * [`reconciliation`]: a shard that has lost writes raises an alarm, and continues after a command.
 //! * [`restores`]: restored clusters differ from their originals, and from each other.
 //! * [`wrong_values`]: a stored value that is wrong never replaces the right one.
 
@@ -16,6 +17,7 @@ mod events;
 mod identity;
 mod old_state;
 mod rebuild;
+mod reconciliation;
 mod restores;
 mod reused_term;
 mod wrong_values;

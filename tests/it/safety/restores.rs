@@ -1,6 +1,6 @@
 //! Restored clusters differ from their originals, and from each other.
 
-use std::{path::Path, process::Command};
+use std::path::Path;
 
 use serde_json::json;
 
@@ -147,18 +147,7 @@ async fn a_survivor_does_not_advise_emptying_the_restored_majority() {
 /// The sample is a restored node whose log has an unsealing, tags, a selection and an alarm for corruption.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_on_the_sample_of_cluster_version_4() {
-    let sample = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/data/cluster-version-4.tar.gz"
-    );
-    let cluster = Cluster::start_on("cluster-version-4", 1, |dir| {
-        let parent = dir.parent().unwrap();
-        let rename = "tar -xzf \"$0\" && mv data \"$1\"";
-        run(Command::new("sh")
-            .args(["-c", rename, sample])
-            .arg(dir)
-            .current_dir(parent));
-    });
+    let cluster = Cluster::start_on_sample("cluster-version-4");
     let all = json!({ "key": b64("s"), "range_end": b64("u") });
     let read = Caller::of(&cluster, 0).await.must("kv/range", all).await;
     let kvs = read["kvs"].as_array().unwrap().iter();

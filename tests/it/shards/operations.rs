@@ -135,15 +135,7 @@ fn impossible_settings_are_refused_with_the_remedy() {
 /// The sample has the states of a system group and of its shards, and all kinds of their entries in its log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_on_the_sample_with_shards() {
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/shards.tar.gz");
-    let cluster = Cluster::start_on("shard-sample", 1, |dir| {
-        let rename = "tar -xzf \"$0\" && mv data \"$1\"";
-        let mut shell = Command::new("sh");
-        run(shell
-            .args(["-c", rename, sample])
-            .arg(dir)
-            .current_dir(dir.parent().unwrap()));
-    });
+    let cluster = Cluster::start_on_sample("shards");
     await_shards(&cluster, 3, 1).await;
     let kvs = all_keys(&mut cluster.client(0), 0).await;
     let keys: Vec<_> = kvs.iter().map(|kv| (&kv.key[..], kv.lease)).collect();

@@ -11,6 +11,7 @@ mod members;
 mod memory;
 pub mod needs;
 mod ports;
+mod samples;
 mod shared;
 
 use std::{

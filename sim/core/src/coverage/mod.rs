@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 103] = [
+pub const PROBES: [&str; 104] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -99,6 +99,7 @@ pub const PROBES: [&str; 103] = [
     "a state was verified",
     "replicas differed without a majority",
     "an operator ended a dispute",
+    "an operator reconciled the shards",
     "a new cluster was forced",
     "a new cluster was forced again after a power loss",
     "a node stopped gracefully",

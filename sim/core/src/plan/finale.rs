@@ -15,6 +15,9 @@ pub enum Finale {
     Rot(LogRot),
     /// A majority of the pods loses its volumes. They must not found a second cluster.
     LostVolumes,
+    /// All nodes but one are rolled back, and that one has missed the entries of one group. So the shards disagree with the
+    /// system group. The cluster must raise an alarm, and serve again after an operator's command.
+    Disagreement,
 }
 
 /// The damage of an acknowledged entry.

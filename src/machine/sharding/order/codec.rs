@@ -3,7 +3,7 @@
 //! ```text
 //! order      revision varint | shard* | directive* | placement | split varint | seed bytes
 //! shard      last varint | applied varint | retired varint
-//! directive  revision varint | shards u64 | (0 u8: undecided   1 u8 | command bytes   2 u8 | part*)
+//! directive  revision varint | shards u64 | (0 u8: undecided   1 u8 | command bytes   2 u8 | part*   3 u8 | common state bytes)
 //! ```
 
 use super::{Directive, DirectiveContent, ShardMarks, ShardOrder};
@@ -85,6 +85,10 @@ impl Directive {
                 out.push(2);
                 put_parts(out, parts);
             }
+            DirectiveContent::Reconcile(common) => {
+                out.push(3);
+                put_bytes(out, common);
+            }
         }
     }
 
@@ -96,6 +100,7 @@ impl Directive {
                 0 => DirectiveContent::Undecided,
                 1 => DirectiveContent::Command(input.bytes("a command")?),
                 2 => DirectiveContent::Decided(parts(input)?),
+                3 => DirectiveContent::Reconcile(input.bytes("a common state")?),
                 _ => return Err(input.error("an unknown directive")),
             },
         })

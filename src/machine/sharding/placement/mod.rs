@@ -232,6 +232,11 @@ impl ShardPlacement {
         }
     }
 
+    /// Lets the next report of each shard count as newer, because its log may have become shorter.
+    pub(super) fn forget_report_order(&mut self) {
+        self.shards.iter_mut().for_each(|it| it.report.index = 0);
+    }
+
     /// Follows the membership of the system group.
     pub(super) fn follow(&mut self, membership: &Membership) {
         self.membership = membership.clone();

@@ -4,8 +4,8 @@
 //! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
 //! is cut off from the system group hands the shard to another voter.
 
-mod lost_revisions;
 mod members;
+mod order_check;
 mod sequencer;
 
 use bytes::Bytes;

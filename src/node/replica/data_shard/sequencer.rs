@@ -12,7 +12,7 @@ use std::{collections::VecDeque, future::pending, pin::Pin, time::Duration};
 
 use bytes::Bytes;
 
-use super::{SYSTEM_TIMEOUTS, SystemLink, lost_revisions::LostRevisions};
+use super::{SYSTEM_TIMEOUTS, SystemLink, order_check::OrderCheck};
 use crate::{
     env::{
         rare,
@@ -53,7 +53,7 @@ pub(in crate::replica) struct Sequencer {
     load: (usize, usize),
     /// True if an allocation has got no result in time, until that is taken.
     has_timed_out: bool,
-    lost: LostRevisions,
+    order_check: OrderCheck,
 }
 
 struct QueuedWrite {
@@ -92,7 +92,7 @@ impl Sequencer {
             allocated: VecDeque::new(),
             load: (0, 0),
             has_timed_out: false,
-            lost: LostRevisions::None,
+            order_check: OrderCheck::default(),
         }
     }
 
@@ -152,7 +152,7 @@ impl Sequencer {
             self.proposed = self.is_ordered().then(|| self.reader.revision());
         }
         if let Some(proposed) = self.proposed {
-            self.lost.check(group, &self.system, &self.reader, proposed);
+            (self.order_check).check(group, &self.system, &self.reader, proposed);
         }
         if let Some(allocation) = self.allocation.take_if(|it| it.result.is_some()) {
             self.assign(group, allocation);
@@ -175,7 +175,7 @@ impl Sequencer {
             group.refuse(write.waiter, "the leader changed");
         }
         (self.proposed, self.load, self.has_timed_out) = (None, (0, 0), false);
-        self.lost = LostRevisions::None;
+        self.order_check = OrderCheck::default();
     }
 
     fn allocate(&mut self, group: &RaftGroup) {
@@ -257,6 +257,7 @@ impl Sequencer {
             }
             _ => return None,
         };
+        (self.order_check).proposed(group, at.index, [proposed, revision]);
         self.proposed = Some(revision);
         if is_request {
             let write = self.take_allocated()?;

@@ -18,6 +18,9 @@ const IDLE: f64 = 0.08;
 const ROT: f64 = 0.05;
 const DIVERGENCE: f64 = 0.04;
 
+/// The share of sharded clusters whose groups come to disagree in the end.
+const DISAGREEMENT: f64 = 0.15;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
 
@@ -40,9 +43,13 @@ fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {
     if plan.deployment.chart().is_some() {
         return rng.chance(LOST_VOLUMES).then_some(Finale::LostVolumes);
     }
-    // The tools of an operator know no newer cluster version, and no single disk has all shards.
-    if plan.beyond || plan.upgrade_ms.is_some() || plan.shards > 1 {
+    // The tools of an operator know no newer cluster version.
+    if plan.beyond || plan.upgrade_ms.is_some() {
         return None;
+    }
+    // The other finales need a disk that has all keys.
+    if plan.shards > 1 {
+        return (plan.nodes >= 3 && rng.chance(DISAGREEMENT)).then_some(Finale::Disagreement);
     }
     match rng.chance(ROT) {
         true => Some(Finale::Rot(log_rot(rng))),

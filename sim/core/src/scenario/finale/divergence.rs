@@ -110,7 +110,7 @@ impl World {
     }
 
     /// Ends the alarm, and repeats that until `node` has applied it. An alarm on that node is then a new one.
-    async fn end_corruption_alarm(&self, node: NodeId) -> OracleResult {
+    pub(super) async fn end_corruption_alarm(&self, node: NodeId) -> OracleResult {
         let deadline = self.deadline();
         loop {
             let ended = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {

@@ -1,9 +1,11 @@
 //! The [finale](Finale) of a run: a fault beyond the budget, after all other checks. The usual oracles have ended by then.
 //!
 //! * [`divergence`]: replicas that differ without a majority (QUAR).
+//! * [`disagreement`]: shards that disagree with the system group (QUAR).
 //! * [`rot`]: a damaged log whose entries are known (ROT).
 //! * This file: the loss of most volumes of a StatefulSet (BOOT).
 
+mod disagreement;
 mod divergence;
 mod rot;
 
@@ -46,6 +48,7 @@ impl World {
             Finale::Divergence if nodes.len() > 1 => self.check_divergence(&nodes).await,
             Finale::Divergence => Ok(()),
             Finale::Rot(rot) => Box::pin(self.check_rot(&nodes, rot)).await,
+            Finale::Disagreement => Box::pin(self.check_disagreement(&nodes)).await,
             Finale::LostVolumes => self.check_lost_volumes(&nodes).await,
         }
     }

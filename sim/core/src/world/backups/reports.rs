@@ -11,6 +11,7 @@ use sisyphus::{
 
 use crate::{
     oracle::{Violation, backups::BackupEvent},
+    plan::Finale,
     trace::EventSource,
     world::World,
 };
@@ -42,6 +43,10 @@ impl World {
 
     /// Shows a step of `author` to the oracles.
     pub(super) fn backup_event(&self, author: NodeId, event: BackupEvent<'_>) {
+        // They order backups by their entries, which that finale makes repeat. Nodes rightly keep the backups of the lost ones.
+        if self.plan.finale == Some(Finale::Disagreement) && self.is_beyond() {
+            return;
+        }
         let now = self.now_us();
         let backups = self.backups.lock();
         let mut monitor = self.monitor.lock();

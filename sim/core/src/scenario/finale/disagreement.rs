@@ -1,0 +1,261 @@
+//! Shards that disagree with the system group, because one of the groups has lost committed entries for good.
+//!
+//! One node, the *keeper*, misses the entries of one group, while a lease ends, another begins, and all shards take writes. Then
+//! the other nodes are rolled back. So that group has lost those entries, and the keeper's other groups have not.
+//!
+//! The cluster must be consistent again, or raise an alarm. After the operator's command it is consistent, its history is compacted,
+//! and the alarm does not return.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use sisyphus::{
+    gateway::{Consistency, Gateway, RequestContext, SHARD},
+    machine::{KeyRange, Op, Query, Refusal, Txn, owner_of, slot_of},
+    node::{RequestError, Status},
+    types::{NodeId, Revision, ShardId},
+};
+use tokio::time::sleep;
+
+use super::REQUEST_TIMEOUT;
+use crate::{
+    draw::{Stream, draw},
+    oracle::{OracleResult, Violation},
+    world::{NO_FAULT, WHOLE_CLUSTER, World},
+};
+
+/// The keeper, the group that it misses, and the crash during the repair.
+const CHOICES: Stream = Stream::new("disagreement of shards");
+
+/// The lease that ends in the lost entries, and the one that begins there.
+const LEASES: [i64; 2] = [0x0123_4567_0001, 0x0123_4567_0002];
+
+/// Their duration in seconds, which no run reaches.
+const LEASE_TTL_S: u64 = 1_000_000;
+
+/// The time after which the shards have reported what they have applied, and after which an alarm would have returned.
+const SETTLING: Duration = Duration::from_secs(1);
+
+/// The result of a request; `None` if the node does not respond.
+type NodeResponse<T> = Option<Result<T, RequestError>>;
+
+impl World {
+    /// Makes the groups of these nodes disagree, and checks the alarm and the repair.
+    pub(super) async fn check_disagreement(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
+        let shards = self.data_shards();
+        if nodes.len() < 3 || shards.is_empty() {
+            return Ok(());
+        }
+        self.restart(nodes);
+        self.await_writes(nodes).await?;
+        let mut rng = draw(self.plan.seed, CHOICES, 0);
+        let (keeper, client) = (*rng.pick(nodes), *rng.pick(nodes));
+        let writer = *nodes.iter().find(|node| **node != keeper).expect("3 nodes");
+        self.use_lease(writer, LEASES[0]).await;
+        let missed = match rng.chance(0.5) {
+            true => SHARD,
+            false => *rng.pick(&shards),
+        };
+        self.cut_shard(NO_FAULT, missed, &[keeper]);
+        self.lose_entries(nodes, keeper, writer).await;
+
+        self.await_alarm_if_ahead(nodes, client).await?;
+        let deadline = self.deadline();
+        while !self.has_corruption_alarm(client) {
+            match self.find_inconsistency(client).await {
+                None => return Ok(()),
+                Some(what) => {
+                    let what = format!("there is no alarm, although {what}");
+                    (self.pause_until(deadline, || Violation::new("QUAR", what))).await?;
+                }
+            }
+        }
+        let revision = self.reconcile(client).await?;
+        if rng.chance(0.5) {
+            self.restart(&[*rng.pick(nodes)]);
+        }
+        self.check_reconciled(nodes, revision).await
+    }
+
+    /// Changes the leases and their keys through `writer`, and then rolls all nodes but the keeper back to the time before.
+    async fn lose_entries(&self, nodes: &[NodeId], keeper: NodeId, writer: NodeId) {
+        let others = nodes.iter().filter(|node| **node != keeper);
+        let copies = Vec::from_iter(others.map(|node| (*node, self.drive(*node).image(node.0))));
+        self.ask(writer, |gateway, context| async move {
+            gateway.revoke_lease(LEASES[0], &context).await
+        })
+        .await;
+        self.use_lease(writer, LEASES[1]).await;
+        sleep(SETTLING).await;
+        self.switch_off(nodes);
+        for (node, copy) in copies {
+            self.drive(node).load(&copy);
+        }
+        self.mend_shard(NO_FAULT);
+        nodes.iter().for_each(|node| self.release(*node));
+    }
+
+    /// Checks that a shard that is ahead of the system group raises the alarm without any write.
+    async fn await_alarm_if_ahead(&self, nodes: &[NodeId], client: NodeId) -> OracleResult {
+        self.await_reads(nodes).await?;
+        let deadline = self.deadline();
+        while !self.has_corruption_alarm(client)
+            && let Some(shard) = self.servers().find_map(|it| shard_ahead(&it.status()))
+        {
+            let what = format!("there is no alarm, although {shard} is ahead of shard 0");
+            (self.pause_until(deadline, || Violation::new("QUAR", what))).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until each node has an answer from the leader of the system group.
+    async fn await_reads(&self, nodes: &[NodeId]) -> OracleResult {
+        let deadline = self.deadline();
+        for node in nodes {
+            while self.leases(*node).await.is_none() {
+                (self.pause_owed(deadline, format!("{node} lists no leases"))).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn leases(&self, node: NodeId) -> Option<Vec<i64>> {
+        let list = |gateway: Gateway, context| async move { gateway.leases(&context).await };
+        self.ask(node, list).await?.ok()
+    }
+
+    /// Tries to grant a lease, and to attach a key in each shard.
+    async fn use_lease(&self, node: NodeId, lease: i64) {
+        self.ask(node, move |gateway, context| async move {
+            gateway.grant_lease(lease, LEASE_TTL_S, &context).await
+        })
+        .await;
+        for key in self.keys_of(lease) {
+            self.attach(node, key, lease).await;
+        }
+    }
+
+    /// Repeats the operator's command until `node` accepts it, and returns the new revision.
+    async fn reconcile(&self, node: NodeId) -> Result<Revision, Violation> {
+        let deadline = self.deadline();
+        loop {
+            let reconcile =
+                |gateway: Gateway, context| async move { gateway.reconcile(&context).await };
+            if let Some(Ok(revision)) = self.ask(node, reconcile).await {
+                self.saw("an operator reconciled the shards");
+                return Ok(revision);
+            }
+            (self.pause_owed(deadline, "the shards cannot be reconciled")).await?;
+        }
+    }
+
+    /// Checks all nodes after a reconciliation at `revision`.
+    async fn check_reconciled(&self, nodes: &[NodeId], revision: Revision) -> OracleResult {
+        let deadline = self.deadline();
+        for node in nodes {
+            while let Some(what) = self.find_inconsistency(*node).await {
+                let what = format!("after a reconciliation {what}");
+                (self.pause_until(deadline, || Violation::new("QUAR", what))).await?;
+            }
+            let mut earlier = Query::of(KeyRange::all());
+            earlier.revision = revision - 1;
+            if let Some(Ok(_)) = self.read_keys(*node, earlier).await {
+                let what = format!("after a reconciliation {node} shows the history before it");
+                return Err(Violation::new("QUAR", what));
+            }
+        }
+        // A finding may still be on its way to the alarm.
+        sleep(SETTLING).await;
+        self.end_corruption_alarm(nodes[0]).await?;
+        sleep(SETTLING).await;
+        let has_alarm = self.ask(nodes[0], |gateway, _| async move {
+            Ok(gateway.corruption_alarms().contains(&WHOLE_CLUSTER))
+        });
+        match has_alarm.await {
+            Some(Ok(true)) => Err(Violation::new(
+                "QUAR",
+                "the alarm returns after a reconciliation",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Describes a shard that `node` cannot use, or that has other leases than the system group; `None` if there is none.
+    async fn find_inconsistency(&self, node: NodeId) -> Option<String> {
+        let Some(existing) = self.leases(node).await else {
+            return Some(format!("{node} lists no leases"));
+        };
+        for lease in LEASES {
+            for key in self.keys_of(lease) {
+                let attached = self.attach(node, key.clone(), lease).await;
+                let found = self.read_keys(node, Query::of(KeyRange::single(key))).await;
+                match (existing.contains(&lease), &attached, &found) {
+                    (true, Some(Ok(())), Some(Ok(1))) => {}
+                    (
+                        false,
+                        Some(Err(RequestError::Refused(Refusal::LeaseNotFound(_)))),
+                        Some(Ok(0)),
+                    ) => {}
+                    (exists, ..) => {
+                        return Some(format!(
+                            "lease {lease} exists: {exists}; at {node} a put with it yields {attached:?}, and a read {found:?}"
+                        ));
+                    }
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the keys for a lease: one in each shard.
+    fn keys_of(&self, lease: i64) -> Vec<Bytes> {
+        let (shards, mut used) = (self.data_shards().len(), BTreeSet::new());
+        let keys = (0..).map(|number| Bytes::from(format!("%{}/{number}", lease % 16)));
+        let firsts = keys.filter(|key| used.insert(owner_of(slot_of(key), shards as u32)));
+        firsts.take(shards).collect()
+    }
+
+    async fn attach(&self, node: NodeId, key: Bytes, lease: i64) -> NodeResponse<()> {
+        let put = Txn::of(Op::PutLeased {
+            key,
+            value: Some(Bytes::new()),
+            lease: Some(lease),
+            want_previous: false,
+        });
+        self.ask(node, |gateway, context| async move {
+            gateway.write(put, &context).await.map(drop)
+        })
+        .await
+    }
+
+    /// Returns the number of keys that a linearizable read finds.
+    async fn read_keys(&self, node: NodeId, query: Query) -> NodeResponse<usize> {
+        self.ask(node, |gateway, context| async move {
+            let reply = gateway.read(query, Consistency::Linearizable, &context);
+            Ok(reply.await?.page.kvs.len())
+        })
+        .await
+    }
+
+    async fn ask<T, F>(
+        &self,
+        node: NodeId,
+        request: impl FnOnce(Gateway, RequestContext) -> F,
+    ) -> NodeResponse<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, RequestError>> + Send + 'static,
+    {
+        self.ask_gateway(node, REQUEST_TIMEOUT, request).await
+    }
+}
+
+/// Returns a data shard whose replica on a node has a higher revision than that of the system group.
+fn shard_ahead(status: &Status) -> Option<ShardId> {
+    let system = status.shards.iter().find(|it| it.shard == SHARD)?;
+    let ahead = status
+        .shards
+        .iter()
+        .find(|it| it.revision > system.revision);
+    ahead.map(|it| it.shard)
+}

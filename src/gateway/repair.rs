@@ -1,0 +1,61 @@
+//! The repairs that need an operator, because the cluster cannot tell which data is right.
+
+use super::{Gateway, RequestContext, SHARD};
+use crate::{
+    machine::{ShardCommand, since},
+    node::{RequestError, WriteResult},
+    types::{NodeId, Revision, ShardId},
+};
+
+#[doc(hidden)]
+impl Gateway {
+    /// Ends the dispute about a shard in favour of the replica of `member`, which must be this node. The call may be repeated.
+    pub async fn keep_replica(
+        &self,
+        shard: ShardId,
+        member: NodeId,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        let own = self.host.id();
+        if member != own {
+            let reason = format!("this is {own}: add the address of {member} to the endpoints");
+            return Err(RequestError::Unavailable(reason));
+        }
+        self.await_local_state(context).await?;
+        self.check_root(context)?;
+        self.host.keep_replica(shard).await?;
+        let user = context.caller.name();
+        tracing::warn!(target: "audit", user, "chose to keep this node's replica of shard {}", shard.0);
+        Ok(())
+    }
+
+    /// Has all data shards take the leases and users of the system group, and continue above every earlier revision. Returns
+    /// their new revision, before they have reached it. The call may be repeated.
+    pub async fn reconcile(&self, context: &RequestContext) -> Result<Revision, RequestError> {
+        loop {
+            let reader = self.linearizable_reader(context).await?;
+            self.check_root(context)?;
+            if reader.data_shards().is_none() {
+                let reason = "the cluster has one shard, so there is nothing to reconcile";
+                return Err(RequestError::Invalid(reason.to_owned()));
+            }
+            let result = match reader.cluster_version() >= since::RECONCILIATION {
+                true => (self.attempt(SHARD, ShardCommand::Reconcile.encode(), context)).await?,
+                false => WriteResult::NotDone(
+                    "not all members support this yet: start and upgrade them first".to_owned(),
+                ),
+            };
+            match result {
+                WriteResult::Done { outcome, .. } => {
+                    let (user, revision) = (context.caller.name(), outcome?.revision);
+                    tracing::warn!(target: "audit", user, "reconciled the shards at revision {revision}");
+                    return Ok(revision);
+                }
+                WriteResult::NoSpace => return Err(RequestError::NoSpace),
+                WriteResult::Unknown(reason) => return Err(RequestError::Unknown(reason)),
+                WriteResult::NotDone(_) if self.pause(context).await => {}
+                WriteResult::NotDone(reason) => return Err(RequestError::Unavailable(reason)),
+            }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The reconciliation of the data shards with the system group, after one of them has lost committed entries.
+//!
+//! Such a shard lacks directives that the system group has dropped, or has some that the system group has lost. So an operator's
+//! command replaces them by their result: the *common state*, of which each shard has a copy. All shards take it at one revision
+//! above every earlier one, and delete the keys of the leases that it lacks. For a shard that agrees, nothing changes.
+//!
+//! The history before that revision is compacted. It may lack writes that clients have seen, so their watches must end. A
+//! transaction that one shard has lost stays in the others.
+//!
+//! ```text
+//! common state   cluster version varint | has deadlines u8 | leases | settings
+//! ```
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{
+    command::flag,
+    system::{IS_BEING_SPLIT, QUEUE_IS_FULL},
+};
+use crate::{
+    ClusterSettings, Machine, MachineError,
+    codec::{DecodeError, Decoder, put_varint},
+    kv::cursor::TxnOverlay,
+    lease::leases::{Leases, deletions},
+    state::State,
+};
+
+/// The part of the system group's state that directives copy to the shards.
+pub(super) struct CommonState {
+    version: u32,
+    leases: Leases,
+    settings: ClusterSettings,
+}
+
+impl CommonState {
+    fn encode(state: &State) -> Bytes {
+        let mut out = Vec::new();
+        put_varint(&mut out, state.version.into());
+        out.push(state.leases.has_deadlines.into());
+        state.leases.encode(&mut out);
+        state.settings.encode(&mut out);
+        out.into()
+    }
+
+    /// Decodes the content of a directive.
+    pub fn decode(data: Bytes) -> Result<CommonState, DecodeError> {
+        let mut decoder = Decoder::new(data);
+        let input = &mut decoder;
+        let version = input.varint("a cluster version")?.try_into();
+        let version = version.map_err(|_| input.error("a cluster version that cannot be"))?;
+        let has_deadlines = flag(input)?;
+        let mut leases = Leases::decode(input)?;
+        leases.has_deadlines = has_deadlines;
+        let settings = ClusterSettings::decode(input)?;
+        decoder.finish()?;
+        Ok(CommonState {
+            version,
+            leases,
+            settings,
+        })
+    }
+}
+
+impl Machine {
+    /// Queues the directive in the system group. Errors: the reason why that is not possible now.
+    pub(super) fn begin_reconciliation(&mut self) -> Result<(), &'static str> {
+        let order = self.state.role.order().ok_or("the cluster has one shard")?;
+        if !order.has_handed_over() {
+            return Err(IS_BEING_SPLIT);
+        }
+        // A shard that refuses its directives fills the queue, so the first reconciliation must pass.
+        if order.is_full() && order.is_reconciling() {
+            return Err(QUEUE_IS_FULL);
+        }
+        let common = CommonState::encode(&self.state);
+        self.change_directives(|order| order.reconcile(common.clone()));
+        self.compact_all();
+        Ok(())
+    }
+
+    /// Applies the directive in a data shard, at the next revision.
+    pub(super) async fn reconcile(&mut self, mut common: CommonState) -> Result<(), MachineError> {
+        self.raise_version(common.version)?;
+        self.leave_partial_snapshot().await?;
+        let (before, mut changes) = (self.state.revision, TxnOverlay::new());
+        let ended = self.state.leases.ids();
+        for id in ended.filter(|id| !common.leases.contains(*id)) {
+            let place = self.state.role.first_place() + changes.len() as u32;
+            changes.extend(deletions(self.db().into(), id, before, place).await?);
+        }
+        // The keys that have deadlines here keep them.
+        common.leases.has_deadlines |= self.state.leases.has_deadlines;
+        // The merged events of a node lack the earlier revisions then, so its watches read the history, and find it compacted.
+        self.publisher.recent().reset(before);
+        self.write(changes, before + 1).await;
+        self.state.revision = before + 1;
+        self.state.leases = common.leases;
+        self.lessor.replace(&self.state.leases);
+        self.state.settings = Arc::new(common.settings);
+        self.publisher.show_settings(&self.state);
+        self.compact_all();
+        Ok(())
+    }
+
+    /// Compacts the history before the present revision, and shows that revision to readers.
+    fn compact_all(&mut self) {
+        let (revision, has_deadlines) = (self.state.revision, self.state.leases.has_deadlines);
+        self.state.compacted = revision;
+        self.state.revision_times.compact(revision);
+        self.publisher.update(|view| {
+            (view.revision, view.compacted) = (revision, revision);
+            view.has_deadlines = has_deadlines;
+        });
+    }
+}
