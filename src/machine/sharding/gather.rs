@@ -119,8 +119,7 @@ impl GatheredReplica {
         loop {
             let changed = system.placement_changed();
             if system.is_remote(shard) {
-                let local = system.shards.clone();
-                return GatheredReplica::Remote(RemoteShard::new(local, shard, shards, need));
+                return GatheredReplica::Remote(RemoteShard::new(system, shard, shards, need));
             }
             let reader = system.shards.replicas.borrow().get(&shard).cloned();
             let reached = async {

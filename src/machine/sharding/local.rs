@@ -173,10 +173,15 @@ impl Reader {
         (self.shards.replicas).send_modify(|all| drop(all.remove(&shard)));
     }
 
-    /// Returns true if the requests of this node for a data shard go to other nodes.
+    /// Returns true if the requests of this node for a data shard go to other nodes. A stale reader also reads a replica that is
+    /// moving away: in a dispute it must show the data of each voter.
     pub fn is_remote(&self, shard: ShardId) -> bool {
         self.with_order(|order| {
-            ShardSet::all(order.shards()).contains(shard) && !self.shards.serves(order, shard)
+            let local = &self.shards;
+            let votes = |node: &NodeId| order.placement().shard(shard).has_voter(*node);
+            ShardSet::all(order.shards()).contains(shard)
+                && !local.serves(order, shard)
+                && !(self.is_stale() && local.node.get().is_some_and(votes))
         }) == Some(true)
     }
 

@@ -99,6 +99,7 @@ async fn answer(
             let is_lost = node.is_lost(shard, after, term, tag).await;
             return is_lost.map(ShardAnswer::IsLost);
         }
+        ShardQuery::Read { is_stale: true, .. } => drop(node),
         _ if node.inner.findings.is_disputed(shard) => return None,
         _ => drop(node),
     }

@@ -108,7 +108,12 @@ impl PlacedShard {
 
     /// Returns true if a node votes in the shard and stays, so that its own replica serves its requests.
     pub fn is_served_by(&self, node: NodeId) -> bool {
-        self.place.nodes.contains(&node) && self.report.membership.voters.contains(&node)
+        self.place.nodes.contains(&node) && self.has_voter(node)
+    }
+
+    /// Returns true if the last report has a node as a voter.
+    pub(super) fn has_voter(&self, node: NodeId) -> bool {
+        self.report.membership.voters.contains(&node)
     }
 
     /// Returns true if a node is no member of the shard, and becomes none under this place.

@@ -20,9 +20,11 @@ use super::{
     message::{EnginePage, EngineRead, StoredBounds, StoredVersion},
 };
 use crate::{
+    Reader,
     env::{DiskError, rare, task::timeout},
     lsm::{LsmError, Seq, ValuePart, VersionedValue},
     sharding::local::LocalShards,
+    since,
     types::{Revision, ShardId, key_after},
 };
 
@@ -49,6 +51,7 @@ struct RemoteRead {
     local: Arc<LocalShards>,
     shard: ShardId,
     need: Revision,
+    is_stale: bool,
     page_bytes: u64,
     /// True once a query was given up.
     is_void: AtomicBool,
@@ -82,12 +85,13 @@ pub(crate) struct RemoteVersions {
 
 impl RemoteShard {
     /// Begins a read of one of so many shards, which must have reached `need`.
-    pub fn new(local: Arc<LocalShards>, shard: ShardId, shards: u32, need: Revision) -> Self {
+    pub fn new(system: &Reader, shard: ShardId, shards: u32, need: Revision) -> Self {
         let page_bytes = (PAGES_BYTES / u64::from(shards)).min(PAGE_BYTES_MAX);
         RemoteShard(Arc::new(RemoteRead {
-            local,
+            local: system.shards.clone(),
             shard,
             need,
+            is_stale: system.is_stale() && system.cluster_version() >= since::STALE_QUERIES,
             page_bytes: rare::bound("the size of a remote page", page_bytes as usize, 16) as u64,
             is_void: false.into(),
             expected: Mutex::default(),
@@ -168,6 +172,7 @@ impl RemoteShard {
     fn ask(&self, read: EngineRead, bytes_max: u64) -> SentQuery {
         let query = ShardQuery::Read {
             need: self.0.need,
+            is_stale: self.0.is_stale,
             bytes_max,
             read,
         };

@@ -48,6 +48,8 @@ pub enum ShardQuery {
     Read {
         /// The revision that the replica must have reached.
         need: Revision,
+        /// True if the read is a stale one, which a disputed replica answers too.
+        is_stale: bool,
         /// The size from which on the answer takes no further version, in bytes.
         bytes_max: u64,
         /// The versions to read.
@@ -139,10 +141,11 @@ impl ShardCall {
         match &self.body {
             CallBody::Query(ShardQuery::Read {
                 need,
+                is_stale,
                 bytes_max,
                 read,
             }) => {
-                put_numbers(out, [1, *need, *bytes_max]);
+                put_numbers(out, [if *is_stale { 9 } else { 1 }, *need, *bytes_max]);
                 read.encode(out);
             }
             CallBody::Query(ShardQuery::Events(after)) => put_numbers(out, [2, *after]),
@@ -173,8 +176,9 @@ impl ShardCall {
     pub fn decode(input: &mut Decoder) -> Result<ShardCall, DecodeError> {
         let (shard, id) = (shard(input)?, number(input)?);
         let body = match input.u8("the kind of a call")? {
-            1 => CallBody::Query(ShardQuery::Read {
+            kind @ (1 | 9) => CallBody::Query(ShardQuery::Read {
                 need: number(input)?,
+                is_stale: kind == 9,
                 bytes_max: number(input)?,
                 read: EngineRead::decode(input)?,
             }),
@@ -331,7 +335,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_refused_or_begin_with_the_encoding_of_a_call(kind in 0..10_u8, rest in vec(0..5_u8, 0..24)) {
+        fn any_bytes_are_refused_or_begin_with_the_encoding_of_a_call(kind in 0..11_u8, rest in vec(0..5_u8, 0..24)) {
             let data = Bytes::from([&[1, 7, kind], &rest[..]].concat());
             if let Ok(call) = ShardCall::decode(&mut Decoder::new(data.clone())) {
                 let mut encoded = Vec::new();

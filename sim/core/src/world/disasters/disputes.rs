@@ -116,23 +116,8 @@ impl World {
         match self.originals(shard) {
             originals if !originals.is_empty() => originals.contains(&node),
             _ if self.diverged().is_some() => true,
-            _ => match self.has_right_value(node).await {
-                Some(is_right) => is_right,
-                // A replica that is moving away serves no reads.
-                None => self.are_others_wrong(node, shard).await,
-            },
+            _ => self.has_right_value(node).await == Some(true),
         }
-    }
-
-    /// Returns true if all voters of a shard but `node` show the wrong value.
-    async fn are_others_wrong(&self, node: NodeId, shard: ShardId) -> bool {
-        let voters = self.group(shard, |group| group.membership.voters.clone());
-        for other in voters.into_iter().filter(|voter| *voter != node) {
-            if self.has_right_value(other).await != Some(false) {
-                return false;
-            }
-        }
-        true
     }
 }
 
