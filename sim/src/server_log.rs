@@ -21,7 +21,7 @@ use tracing::{
 use crate::{
     oracle::Violation,
     output::outln,
-    plan::{Finale, Plan},
+    plan::{Fault, FaultKind, Finale, Plan},
     world::RunOutcome,
 };
 
@@ -30,10 +30,13 @@ use crate::{
 const PROCESS_WARNINGS_MAX: u64 = 25;
 
 /// The modules that log what strangers send.
-const MODULES: [&str; 2] = ["cluster::directory", "node::host"];
+const MODULES: [&str; 2] = ["cluster::directory", "node::inbound"];
 
-/// The module that logs an error if replicas differ.
-const CONSISTENCY_MODULE: &str = "replica::consistency_check";
+/// The modules that log an error if replicas differ, or if a shard disagrees with the system group.
+const CONSISTENCY_MODULES: [&str; 2] = [
+    "node::repair::consistency_check",
+    "node::replica::data_shard::order_check",
+];
 
 /// True if the runs of this process print their log.
 static IS_PRINTED: AtomicBool = AtomicBool::new(false);
@@ -82,7 +85,15 @@ impl ServerLog {
             );
             outcome.violation.get_or_insert(Violation::new("MEM", what));
         }
-        let may_differ = plan.beyond || plan.finale == Some(Finale::Divergence);
+        let falsifies = |fault: &Fault| {
+            matches!(
+                fault.what,
+                FaultKind::Diverge { .. } | FaultKind::WrongValue { .. }
+            )
+        };
+        let may_differ = plan.beyond
+            || plan.faults.iter().any(falsifies)
+            || matches!(plan.finale, Some(Finale::Divergence | Finale::Disagreement));
         if self.differences.load(Ordering::Relaxed) > 0 && !may_differ {
             let what = "a server has logged that the replicas differ";
             outcome.violation.get_or_insert(Violation::new("SMS", what));
@@ -94,7 +105,7 @@ impl ServerLog {
     fn counter(&self, metadata: &Metadata<'_>) -> Option<&AtomicU64> {
         let is_in = |module: &&str| metadata.target().ends_with(module);
         match *metadata.level() <= Level::WARN {
-            true if is_in(&CONSISTENCY_MODULE) => Some(&self.differences),
+            true if CONSISTENCY_MODULES.iter().any(is_in) => Some(&self.differences),
             true if MODULES.iter().any(is_in) => Some(&self.warnings),
             _ => None,
         }
@@ -165,4 +176,20 @@ impl Subscriber for ServerLog {
     }
 
     fn exit(&self, _: &Id) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An oracle that watches a module which has moved would never fail.
+    #[test]
+    fn the_watched_modules_log() {
+        for module in MODULES.iter().chain(&CONSISTENCY_MODULES) {
+            let path = module.replace("::", "/");
+            let path = format!("{}/../src/{path}.rs", env!("CARGO_MANIFEST_DIR"));
+            let source = std::fs::read_to_string(&path).unwrap_or_default();
+            assert!(source.contains("tracing::"), "{path} logs nothing");
+        }
+    }
 }
