@@ -21,7 +21,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 CLIENTS=${CLIENTS:-1 16 64 256 1000} # numbers of concurrent clients, each with one request in flight
-LOADS=${LOADS:-writes reads}   # also: mixed (80 % reads), creates (a comparison and a put, as Kubernetes sends)
+LOADS=${LOADS:-writes reads}   # also: mixed (80 % reads), creates (a comparison and a put, as Kubernetes sends), idle
 NODES=${NODES:-3}
 VALUE_BYTES=${VALUE_BYTES:-100}
 KEYS=${KEYS:-10000}
@@ -133,7 +133,7 @@ round() { # store load clients at
         reads) mix+=(1) ;;
         mixed) mix+=(0.8) ;;
         creates) mix=(--keys 10000000 --reads 0 --compares 1) ;;
-        *) fail "LOADS: $load is none of writes, reads, mixed, creates" ;;
+        *) fail "LOADS: $load is none of writes, reads, mixed, creates, idle" ;;
     esac
     before=$(ticks "$store")
     { time timeout $((SECONDS_EACH + 60)) "$BIN/sicli" "${client[@]}" "${user[@]}" --endpoints "$endpoints" --output json workload \
@@ -175,6 +175,25 @@ measure() { # load clients at
     done
 }
 
+# CPU time that the threads of a store have used so far, in microseconds. Ticks are too coarse for an idle store.
+threads_us() { # store
+    local pid
+    for pid in ${processes[$1]}; do cat /proc/"$pid"/task/*/schedstat; done | awk '{ ns += $1 } END { printf "%d", ns / 1000 }'
+}
+
+# Prints the CPU time of an idle node of each store, in microseconds per second. All are measured at the same time.
+measure_idle() {
+    local store seconds=$((ROUNDS * SECONDS_EACH))
+    local -A used
+    for store in "${stores[@]}"; do used[$store]=$(threads_us "$store"); done
+    sleep "$seconds"
+    for store in "${stores[@]}"; do used[$store]=$((($(threads_us "$store") - used[$store]) / NODES / seconds)); done
+    for store in "${stores[@]}"; do
+        awk -v store="$store" -v us="${used[$store]}" -v peer="${used[$reference]}" \
+            'BEGIN { printf "%-26s%-8s %31d %27s %5.2f\n", "idle, per node and second", store, us, "", us / peer }'
+    done
+}
+
 start sisyphus "$BIN/sisyphus"
 [ -z "$BEFORE" ] || start before "$BEFORE/sisyphus"
 [ -z "$SHARDS" ] || start sharded "$BIN/sisyphus"
@@ -213,6 +232,7 @@ for store in "${stores[@]}"; do
     wait_until_idle "$store"
 done
 for load in $LOADS; do
+    [ "$load" != idle ] || { measure_idle; continue; }
     for clients in $CLIENTS; do
         places=all
         [ "$clients" != 1 ] || places="leader follower"
