@@ -15,8 +15,8 @@
 //! # Who is right
 //!
 //! A snapshot changes no value that its receiver has (`machine/snapshot/contradiction.rs`). It copies the others, a wrong one as
-//! faithfully as a right one. So a state from a snapshot is *unverified*, and has no say until
-//! its digest has agreed with the others (`comparison`). Its node is not ready meanwhile, and a learner is not promoted, so that a
+//! faithfully as a right one. So a state from a snapshot is *unverified* until its digest has agreed with the others, and counts
+//! only if it differs from its sender (`comparison`). Its node is not ready meanwhile, and a learner is not promoted, so that a
 //! rolling replacement cannot overwrite the last right copy. An unverified replica may lead and serve reads: its copy is no worse
 //! than that of its sender, which does both.
 //!
