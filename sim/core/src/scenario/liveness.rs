@@ -209,7 +209,7 @@ impl World {
             self.check_servers()?;
             let statuses = self.statuses();
             let are_all_up = statuses.len() == self.node_ids().len();
-            if are_all_up && is_settled(&statuses, &first_ends) && self.is_judged() {
+            if are_all_up && self.is_settled(&statuses, &first_ends) && self.is_judged() {
                 let replicas =
                     Vec::from_iter(replicas(&statuses).map(|(node, it)| (it.shard, node)));
                 counted(self.ask_oracles(|oracles| oracles.check_acknowledged(&replicas)))?;
@@ -218,6 +218,19 @@ impl World {
             self.pause_owed(deadline, "the replicas do not converge")
                 .await?;
         }
+    }
+
+    /// Returns whether the replicas of each group have applied the same entry: their last one, or one beyond the ends of all logs at
+    /// the beginning of the wait. On slow links a periodic entry may always be on its way. A status may lack that a leader has
+    /// just executed it.
+    fn is_settled(&self, statuses: &[Status], first_ends: &BTreeMap<ShardId, Index>) -> bool {
+        let mut applied = BTreeMap::new();
+        replicas(statuses).all(|(_, ShardStatus { shard, raft, .. })| {
+            let is_beyond = first_ends.get(shard).is_some_and(|end| raft.applied > *end)
+                && self.group(*shard, |group| group.executed) <= raft.applied;
+            raft.applied == *applied.entry(*shard).or_insert(raft.applied)
+                && (raft.applied == raft.last.index || is_beyond)
+        })
     }
 
     /// Reads every key, each from another node. Returns the revision of each key, `None` for an absent one.
@@ -282,15 +295,4 @@ impl World {
 /// Returns the replicas of all nodes.
 pub(super) fn replicas(statuses: &[Status]) -> impl Iterator<Item = (NodeId, &ShardStatus)> {
     (statuses.iter()).flat_map(|status| status.shards.iter().map(|replica| (status.node, replica)))
-}
-
-/// Returns whether the replicas of each group have applied the same entry: their last one, or one beyond the ends of all logs at
-/// the beginning of the wait. On slow links a periodic entry may always be on its way.
-fn is_settled(statuses: &[Status], first_ends: &BTreeMap<ShardId, Index>) -> bool {
-    let mut applied = BTreeMap::new();
-    replicas(statuses).all(|(_, ShardStatus { shard, raft, .. })| {
-        let is_beyond = first_ends.get(shard).is_some_and(|end| raft.applied > *end);
-        raft.applied == *applied.entry(*shard).or_insert(raft.applied)
-            && (raft.applied == raft.last.index || is_beyond)
-    })
 }
