@@ -21,7 +21,8 @@
 //! than that of its sender, which does both.
 //!
 //! If voters differ, and too few verified ones agree, the shard is *disputed*. It refuses writes and linearizable reads
-//! (`findings`), and overwrites a lagging replica only for a quorum, until further voters decide, or an operator names the replica to keep.
+//! (`findings`) until further voters decide, or an operator names the replica to keep. It still sends snapshots: a lagging replica
+//! keeps its values, and can be compared or chosen only once it has caught up.
 //!
 //! # Older releases
 //!

@@ -44,21 +44,13 @@ impl Transfers {
             return;
         }
         let progress = group.raft.status().progress;
-        // A disputed state may be the wrong one, and must not overwrite a right one. But an operator needs a quorum.
-        let voters = &group.raft.membership().voters;
-        let helps = |peer: &PeerStatus| peer.active && peer.state != PeerState::Snapshot;
-        let helpers = voters
-            .iter()
-            .filter(|id| progress.get(id).is_some_and(helps));
-        let is_withheld =
-            group.findings.is_disputed(group.outbox.shard) && helpers.count() >= voters.len() / 2;
         for peer in self.schedule.due(group.now_us()) {
             let lacks = |peer: &PeerStatus| peer.state == PeerState::Snapshot;
             let is_empty = self.schedule.is_asked(peer);
             if !is_empty && !progress.get(&peer).is_some_and(lacks) {
                 // The follower has caught up in another way.
                 self.schedule.unwant(peer);
-            } else if group.applier.has_room() && (is_empty || !is_withheld) {
+            } else if group.applier.has_room() {
                 let (term, applied) = (group.raft.term(), group.raft.brief().applied);
                 let outgoing = self.schedule.begin(peer, term, applied);
                 group.applier.offer(ApplierJob::SendSnapshot(outgoing));

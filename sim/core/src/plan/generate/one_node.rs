@@ -199,7 +199,7 @@ impl EpisodeGenerator<'_> {
         self.lag();
         let who = self.after_victim(0);
         self.add(self.to_ms - 50, self.to_ms, FaultKind::Lead { who });
-        // The lagger is then needed for a quorum, and gets the snapshot even in a dispute.
+        // The lagger then needs a snapshot, and is needed for a quorum.
         if self.rng.chance(0.5) {
             let small = Limits::test_min();
             self.plan.limits.log_entries_kept = small.log_entries_kept;
