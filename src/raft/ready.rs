@@ -49,6 +49,8 @@ pub struct RecalledLog {
     pub lost_end: Option<LogPosition>,
     /// An entry that was known to be committed. If the log still has it, it is applied without a leader.
     pub commit: Option<LogPosition>,
+    /// True if an earlier process has begun the log. Even an empty one may then be a copy that lacks later terms.
+    pub is_reopened: bool,
 }
 
 /// The capacity of the stages behind the core.

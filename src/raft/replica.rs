@@ -41,6 +41,7 @@ impl Raft {
     ) -> Raft {
         let mut shared = SharedState::new(config, restored, rng, now_us);
         shared.lost_end = recalled.lost_end;
+        shared.is_reopened = recalled.is_reopened;
         if let Some(at) = recalled.commit.filter(|at| shared.log.has(*at)) {
             shared.commit_to(at.index);
         }

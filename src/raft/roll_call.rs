@@ -185,8 +185,8 @@ impl SharedState {
         let has_ended = |silent: &mut BTreeMap<_, _>| is_late || may_end && silent.is_empty();
         if let Some(silent) = call.unanswered.take_if(has_ended) {
             call.term = self.term;
-            // A new cluster has nothing to forget.
-            call.is_incomplete = !silent.is_empty() && self.term > 0;
+            // At its first start, a replica of a new cluster has nothing to forget.
+            call.is_incomplete = !silent.is_empty() && (self.term > 0 || self.is_reopened);
         }
         if call
             .ticks

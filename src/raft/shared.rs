@@ -33,6 +33,8 @@ pub(super) struct SharedState {
     pub applied: Index,
     /// The number of this process's recovery requests, if the log may lack entries that it acknowledged.
     pub recovering: Option<u64>,
+    /// True if an earlier process has begun the log.
+    pub is_reopened: bool,
     /// The last position that the log had before it lost entries, if that is known.
     pub lost_end: Option<LogPosition>,
     /// What the other voters have answered since the start.
@@ -90,6 +92,7 @@ impl SharedState {
             recovering: damaged.then(|| rng.next_u64()),
             lost_end: None,
             roll_call: RollCall::default(),
+            is_reopened: false,
             conflict: None,
             elapsed: 0,
             now_us,

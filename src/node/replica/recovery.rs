@@ -47,6 +47,7 @@ impl RecoveredShard {
             }
             _ => restored,
         };
+        let is_reopened = !restored.base.membership.is_empty();
         let restored = match shard {
             SYSTEM => found(&node.config.founders, restored, store),
             _ => restored,
@@ -55,6 +56,7 @@ impl RecoveredShard {
         recovered.recalled = RecalledLog {
             lost_end: store.former_end(shard),
             commit: store.recorded_applied(shard),
+            is_reopened,
         };
         let (restored, machine) = (&mut recovered.restored, &recovered.machine);
         if machine.members().was_removed(node.config.node) {
