@@ -64,6 +64,7 @@ async fn split() -> (Machine, Machine) {
         .unwrap();
     system.state.version = crate::VERSION;
     system.state.membership = Membership::of_voters([NodeId(1)]);
+    system.publisher.replace(&system.state);
     let prepared = ShardCommand::Prepared {
         shards: SHARDS,
         node: NodeId(1),
