@@ -9,7 +9,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::json;
 use sisyphus::{
     gateway::{Consistency, SHARD},
-    machine::{KeyRange, Op, Query, Txn},
+    machine::{KeyRange, Op, Query, Refusal, Txn},
+    node::RequestError,
     types::NodeId,
 };
 use tokio::time::sleep;
@@ -92,12 +93,24 @@ impl World {
         })
     }
 
-    /// Returns whether a stale read at `node` finds the right value; `None` after an error, or if the node has none yet.
+    /// Returns whether stale reads at `node` find the right value in every version that is not compacted. A write of unknown
+    /// outcome is repeated, so there may be several. `None` after an error, or if the node has none yet.
     pub(super) async fn has_right_value(&self, node: NodeId) -> Option<bool> {
-        let query = Query::of(KeyRange::single(KEY.into()));
         let read = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
-            gateway.read(query, Consistency::Stale(0), &context).await
+            let mut query = Query::of(KeyRange::single(KEY.into()));
+            loop {
+                let read = gateway.read(query.clone(), Consistency::Stale(0), &context);
+                let kv = match read.await {
+                    Ok(mut reply) => reply.page.kvs.pop()?,
+                    Err(RequestError::Refused(Refusal::BadRevision { .. })) => return Some(true),
+                    Err(_) => return None,
+                };
+                if kv.value != VALUE || kv.version == 1 {
+                    return Some(kv.value == VALUE);
+                }
+                query.revision = kv.mod_revision - 1;
+            }
         });
-        Some(read.await?.ok()?.page.kvs.pop()?.value == VALUE)
+        read.await?
     }
 }
