@@ -271,6 +271,12 @@ impl Db {
         files.map(|file| file.unused_bytes()).sum()
     }
 
+    /// The highest value of [`Stats::num_sstables`] since the database was opened.
+    #[doc(hidden)]
+    pub fn peak_tables(&self) -> u64 {
+        self.state.versions.peak_files()
+    }
+
     /// Sets the GC watermark: the caller promises that nobody reads at a lower number any more. Of
     /// each key, versions older than the newest one at or below the watermark may then be removed;
     /// in the [expiring keyspace](Options::expiring_prefix), that one as well. It is 0 at first,

@@ -66,6 +66,12 @@ impl Version {
         &self.value_files
     }
 
+    /// The number of tables and value files.
+    pub(crate) fn file_count(&self) -> u64 {
+        let tables: usize = self.levels.iter().map(Vec::len).sum();
+        (tables + self.value_files.iter().count()) as u64
+    }
+
     /// All tables.
     pub(crate) fn tables(&self) -> impl Iterator<Item = &Arc<LiveTable>> {
         self.levels.iter().flatten()

@@ -32,6 +32,8 @@ pub(crate) struct VersionSet {
     share: Arc<Share>,
     /// The GC watermark: no reader asks for an older state.
     gc_watermark: AtomicU64,
+    /// The most files that a version has needed.
+    peak_files: AtomicU64,
     /// The owner's metadata of the newest durable flush or restore.
     metadata: watch::Sender<Bytes>,
 }
@@ -45,6 +47,7 @@ impl VersionSet {
         metadata: Bytes,
     ) -> Self {
         let (writer, active) = Memtable::create(0, share.of(all_memtables_bytes));
+        let peak_files = AtomicU64::new(version.file_count());
         let first = SuperVersion {
             active,
             frozen: Vec::new(),
@@ -58,6 +61,7 @@ impl VersionSet {
             all_memtables_bytes,
             share,
             gc_watermark: AtomicU64::new(0),
+            peak_files,
             metadata: watch::Sender::new(metadata),
         }
     }
@@ -78,12 +82,18 @@ impl VersionSet {
         let mut current = self.current.write();
         let mut next = SuperVersion::clone(&current);
         change(&mut next);
+        (self.peak_files).fetch_max(next.version.file_count(), Ordering::Relaxed);
         let old = std::mem::replace(&mut *current, Arc::new(next));
         let new = Arc::clone(&current);
         // The last reference to a table may go with the old one: not under the lock.
         drop(current);
         drop(old);
         new
+    }
+
+    /// Returns the most files that a version has needed since the database was opened.
+    pub(crate) fn peak_files(&self) -> u64 {
+        self.peak_files.load(Ordering::Relaxed)
     }
 
     /// Returns the writer of the active memtable. Panics if another task is writing.

@@ -219,6 +219,12 @@ impl Reader {
         self.db.unused_value_bytes()
     }
 
+    /// Returns the most live tables that the engine has had in this process.
+    #[doc(hidden)]
+    pub fn peak_tables(&self) -> u64 {
+        self.db.peak_tables()
+    }
+
     /// Returns the damage that the storage engine has found by itself, or `None`.
     pub fn damage(&self) -> Option<String> {
         let stopped_by = self.db.error().filter(LsmError::is_damage);

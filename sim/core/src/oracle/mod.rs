@@ -213,8 +213,8 @@ pub struct Resources {
     pub memtables: u64,
     /// Live tables.
     pub tables: u64,
-    /// The most live tables at an earlier inspection. The transfer of a snapshot keeps the files of those that were
-    /// live when it began.
+    /// The most live tables so far. The transfer of a snapshot keeps the files of those that were live when it began, and
+    /// a compaction has its inputs beside its outputs.
     pub replaced_tables: u64,
     /// Bytes of the live tables.
     pub table_bytes: u64,

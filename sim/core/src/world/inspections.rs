@@ -10,6 +10,7 @@ use std::{sync::Arc, time::Duration};
 use sisyphus::{
     gateway::SHARD,
     lsm,
+    machine::Reader,
     node::{Event, Node, ShardStatus},
     raft::Body,
     types::{NodeId, ShardId},
@@ -183,13 +184,9 @@ impl World {
         let node = server.id();
         let shard = replica.shard;
         let drive = self.drive(node);
-        let tables = replica.lsm.num_sstables;
-        let mut inspected = self.inspected_tables.lock();
-        let most = inspected.entry((node, shard)).or_default();
-        let replaced_tables = *most;
-        *most = tables.max(*most);
+        let reader = server.stale(shard).ok();
         // The unused part of a value file is that of a replaced table, whose removal is pending.
-        let unused = server.stale(shard).map_or(0, |it| it.unused_value_bytes());
+        let unused = reader.as_ref().map_or(0, Reader::unused_value_bytes);
         let groups = (0..=self.plan.shards).map(|number| self.plan.group(number));
         let others = groups.filter(|other| *other != shard);
         let other_files = others.map(|other| drive.usage(&store_dir(other)).files);
@@ -197,8 +194,8 @@ impl World {
             entries: (replica.raft.last.index + 1).saturating_sub(replica.raft.first),
             log: drive.usage(LOG_DIR),
             memtables: replica.lsm.memtable_bytes,
-            tables,
-            replaced_tables,
+            tables: replica.lsm.num_sstables,
+            replaced_tables: reader.as_ref().map_or(0, Reader::peak_tables),
             table_bytes: replica.lsm.level_bytes.iter().sum::<u64>() - unused,
             versions: replica.lsm.table_entries + replica.lsm.table_range_tombstones,
             store: drive.usage(&store_dir(shard)),

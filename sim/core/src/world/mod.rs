@@ -74,11 +74,7 @@ use madsim::{
     time::TimeHandle,
 };
 use parking_lot::Mutex;
-use sisyphus::{
-    env::Clock,
-    node::Node,
-    types::{NodeId, ShardId},
-};
+use sisyphus::{env::Clock, node::Node, types::NodeId};
 use sisyphus_checker::history::Recorder;
 
 pub(crate) use self::{
@@ -130,8 +126,6 @@ pub(crate) struct World {
     fleet: Mutex<Fleet>,
     /// Images of stores that wait for their inspection.
     store_images: Mutex<Vec<StoreImage>>,
-    /// The highest number of live tables of each replica at its inspections.
-    inspected_tables: Mutex<BTreeMap<(NodeId, ShardId), u64>>,
     /// The record of the run, shared with the caller.
     notes: Notes,
     burst_client: BurstClient,
@@ -208,7 +202,6 @@ impl World {
                 nemesis: Nemesis::new(&plan),
                 state_triggers: StateTriggers::new(&plan),
                 store_images: Mutex::default(),
-                inspected_tables: Mutex::default(),
                 notes,
                 plan,
                 seed,
