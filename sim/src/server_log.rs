@@ -32,11 +32,11 @@ const PROCESS_WARNINGS_MAX: u64 = 25;
 /// The modules that log what strangers send.
 const MODULES: [&str; 2] = ["cluster::directory", "node::inbound"];
 
-/// The modules that log an error if replicas differ, or if a shard disagrees with the system group.
-const CONSISTENCY_MODULES: [&str; 2] = [
-    "node::repair::consistency_check",
-    "node::replica::data_shard::order_check",
-];
+/// The module that logs an error if replicas differ.
+const CONSISTENCY_MODULE: &str = "node::repair::consistency_check";
+
+/// The module that logs an error if a shard disagrees with the system group.
+const ORDER_MODULE: &str = "node::replica::data_shard::order_check";
 
 /// True if the runs of this process print their log.
 static IS_PRINTED: AtomicBool = AtomicBool::new(false);
@@ -57,6 +57,8 @@ pub(crate) struct ServerLog {
     warnings: Arc<AtomicU64>,
     /// The number of errors about replicas that differ.
     differences: Arc<AtomicU64>,
+    /// The number of errors about shards that disagree with the system group.
+    disagreements: Arc<AtomicU64>,
     machines: Arc<Mutex<MachineSpans>>,
 }
 
@@ -91,9 +93,14 @@ impl ServerLog {
                 FaultKind::Diverge { .. } | FaultKind::WrongValue { .. }
             )
         };
-        let may_differ = plan.beyond
+        let may_disagree = plan.beyond || plan.finale == Some(Finale::Disagreement);
+        if self.disagreements.load(Ordering::Relaxed) > 0 && !may_disagree {
+            let what = "a server has logged that a shard disagrees with shard 0";
+            outcome.violation.get_or_insert(Violation::new("SMS", what));
+        }
+        let may_differ = may_disagree
             || plan.faults.iter().any(falsifies)
-            || matches!(plan.finale, Some(Finale::Divergence | Finale::Disagreement));
+            || plan.finale == Some(Finale::Divergence);
         if self.differences.load(Ordering::Relaxed) > 0 && !may_differ {
             let what = "a server has logged that the replicas differ";
             outcome.violation.get_or_insert(Violation::new("SMS", what));
@@ -105,7 +112,8 @@ impl ServerLog {
     fn counter(&self, metadata: &Metadata<'_>) -> Option<&AtomicU64> {
         let is_in = |module: &&str| metadata.target().ends_with(module);
         match *metadata.level() <= Level::WARN {
-            true if CONSISTENCY_MODULES.iter().any(is_in) => Some(&self.differences),
+            true if is_in(&CONSISTENCY_MODULE) => Some(&self.differences),
+            true if is_in(&ORDER_MODULE) => Some(&self.disagreements),
             true if MODULES.iter().any(is_in) => Some(&self.warnings),
             _ => None,
         }
@@ -185,7 +193,7 @@ mod tests {
     /// An oracle that watches a module which has moved would never fail.
     #[test]
     fn the_watched_modules_log() {
-        for module in MODULES.iter().chain(&CONSISTENCY_MODULES) {
+        for module in MODULES.iter().chain(&[CONSISTENCY_MODULE, ORDER_MODULE]) {
             let path = module.replace("::", "/");
             let path = format!("{}/../src/{path}.rs", env!("CARGO_MANIFEST_DIR"));
             let source = std::fs::read_to_string(&path).unwrap_or_default();
