@@ -2,8 +2,8 @@
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
-    machine::{PlacementChange, REPLICA_COUNTS, ShardCommand, ShardLeader, ShardPlacement},
-    node::{RequestError, WriteResult},
+    machine::{PlacementChange, REPLICA_COUNTS, ShardCommand, ShardLeader, ShardPlacement, since},
+    node::RequestError,
     types::{NodeId, ShardId},
 };
 
@@ -67,18 +67,12 @@ impl Gateway {
             let Some(change) = planned.map_err(RequestError::Invalid)? else {
                 return Ok(());
             };
-            let entry = ShardCommand::Placement(change).encode();
-            match self.attempt(SHARD, entry, context).await? {
-                WriteResult::Done { .. } => {
-                    let user = context.caller.name();
-                    tracing::info!(target: "audit", user, "changed the placement: {command:?}");
-                    // The response shows the change.
-                    return self.linearizable_reader(context).await.map(drop).or(Ok(()));
-                }
-                WriteResult::NoSpace => return Err(RequestError::NoSpace),
-                WriteResult::Unknown(reason) => return Err(RequestError::Unknown(reason)),
-                WriteResult::NotDone(_) if self.pause(context).await => {}
-                WriteResult::NotDone(reason) => return Err(RequestError::Unavailable(reason)),
+            let tried = self.try_command(ShardCommand::Placement(change), since::SHARDS, context);
+            if tried.await?.is_some() {
+                let user = context.caller.name();
+                tracing::info!(target: "audit", user, "changed the placement: {command:?}");
+                // The response shows the change.
+                return self.linearizable_reader(context).await.map(drop).or(Ok(()));
             }
         }
     }

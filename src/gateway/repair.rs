@@ -1,9 +1,9 @@
 //! The repairs that need an operator, because the cluster cannot tell which data is right.
 
-use super::{Gateway, RequestContext, SHARD};
+use super::{Gateway, RequestContext};
 use crate::{
-    machine::{ShardCommand, since},
-    node::{RequestError, WriteResult},
+    machine::{Reply, ShardCommand, since},
+    node::RequestError,
     types::{NodeId, Revision, ShardId},
 };
 
@@ -39,22 +39,11 @@ impl Gateway {
                 let reason = "the cluster has one shard, so there is nothing to reconcile";
                 return Err(RequestError::Invalid(reason.to_owned()));
             }
-            let result = match reader.cluster_version() >= since::RECONCILIATION {
-                true => (self.attempt(SHARD, ShardCommand::Reconcile.encode(), context)).await?,
-                false => WriteResult::NotDone(
-                    "not all members support this yet: start and upgrade them first".to_owned(),
-                ),
-            };
-            match result {
-                WriteResult::Done { outcome, .. } => {
-                    let (user, revision) = (context.caller.name(), outcome?.revision);
-                    tracing::warn!(target: "audit", user, "reconciled the shards at revision {revision}");
-                    return Ok(revision);
-                }
-                WriteResult::NoSpace => return Err(RequestError::NoSpace),
-                WriteResult::Unknown(reason) => return Err(RequestError::Unknown(reason)),
-                WriteResult::NotDone(_) if self.pause(context).await => {}
-                WriteResult::NotDone(reason) => return Err(RequestError::Unavailable(reason)),
+            let tried = self.try_command(ShardCommand::Reconcile, since::RECONCILIATION, context);
+            if let Some(Reply { revision, .. }) = tried.await? {
+                let user = context.caller.name();
+                tracing::warn!(target: "audit", user, "reconciled the shards at revision {revision}");
+                return Ok(revision);
             }
         }
     }

@@ -8,8 +8,8 @@ use super::{Gateway, RequestContext, SHARD};
 use crate::{
     env::task::timeout,
     machine::{
-        Access, Caller, Expiry, Footprint, KeyRange, Reader, Request, SHARDS_MAX, ShardCommand,
-        ShardPhase, ShardSet, owner_of, since,
+        Access, Caller, Expiry, Footprint, KeyRange, Reader, Reply, Request, SHARDS_MAX,
+        ShardCommand, ShardPhase, ShardSet, owner_of, since,
     },
     node::{RequestError, WriteResult, describe_dispute},
     types::{Revision, ShardId},
@@ -185,7 +185,6 @@ impl Gateway {
             let reason = format!("a cluster has 1 to {SHARDS_MAX} shards, not {shards}");
             return Err(RequestError::Invalid(reason));
         }
-        let mut reason = "not all members support shards yet: upgrade them first".to_owned();
         if !self.await_leader(context).await {
             let reason = "there is no leader: start a majority of the nodes";
             return Err(RequestError::Unavailable(reason.to_owned()));
@@ -216,22 +215,34 @@ impl Gateway {
                 _ if shards > 1 => self.host.check_room_to_split()?,
                 _ => {}
             }
-            if reader.cluster_version() >= since::SHARDS {
-                let command = ShardCommand::Split(shards).encode();
-                match self.attempt(SHARD, command, context).await? {
-                    WriteResult::Done { .. } => {
-                        let user = context.caller.name();
-                        tracing::info!(target: "audit", user, "asked for {shards} shards");
-                        continue;
-                    }
-                    WriteResult::NoSpace => return Err(RequestError::NoSpace),
-                    WriteResult::Unknown(reason) => return Err(RequestError::Unknown(reason)),
-                    WriteResult::NotDone(why) => reason = why,
-                }
+            let tried = self.try_command(ShardCommand::Split(shards), since::SHARDS, context);
+            if tried.await?.is_some() {
+                let user = context.caller.name();
+                tracing::info!(target: "audit", user, "asked for {shards} shards");
             }
-            if !self.pause(context).await {
-                return Err(RequestError::Unavailable(reason));
-            }
+        }
+    }
+
+    /// Tries once to commit an operator's command, which needs a cluster version. `None` if it was not done, and the caller has
+    /// time to plan it again.
+    pub(super) async fn try_command(
+        &self,
+        command: ShardCommand,
+        version: u32,
+        context: &RequestContext,
+    ) -> Result<Option<Reply>, RequestError> {
+        let result = match self.host.cluster_version(SHARD) >= version {
+            true => self.attempt(SHARD, command.encode(), context).await?,
+            false => WriteResult::NotDone(
+                "not all members support this yet: start and upgrade them first".to_owned(),
+            ),
+        };
+        match result {
+            WriteResult::Done { outcome, .. } => Ok(Some(outcome?)),
+            WriteResult::NoSpace => Err(RequestError::NoSpace),
+            WriteResult::Unknown(reason) => Err(RequestError::Unknown(reason)),
+            WriteResult::NotDone(_) if self.pause(context).await => Ok(None),
+            WriteResult::NotDone(reason) => Err(RequestError::Unavailable(reason)),
         }
     }
 }
