@@ -99,8 +99,7 @@ impl Node {
 
     /// Returns the newest cluster version that the processes of all these members are known to support.
     pub fn running_version(&self, members: &Members) -> u32 {
-        let mut versions = self.inner.findings.versions.lock();
-        versions.retain(|id, _| members.get(*id).is_some());
+        let versions = self.inner.findings.versions.lock();
         let others = members.iter().filter(|member| member.id != self.id());
         let reported = others.map(|member| versions.get(&member.id).copied().unwrap_or(0));
         reported.fold(self.supported_version(), u32::min)

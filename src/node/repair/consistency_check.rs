@@ -177,10 +177,6 @@ impl ConsistencyCheck {
         if !group.raft.membership().contains(from) {
             return;
         }
-        if group.is_system() {
-            let version = report.map_or(0, |it| it.supported_version);
-            group.findings.versions.lock().insert(from, version);
-        }
         (self.verification).heard(from, state.index, report, group.now_us());
         (group.raft).hold_unverified(from, report.is_some_and(|it| it.is_verifying));
         self.compare(group, from, state, report);
@@ -217,6 +213,9 @@ impl ConsistencyCheck {
         self.hashes.retain(is_member);
         self.digests.retain(is_member);
         self.verification.retain(is_member);
+        if group.is_system() {
+            *group.findings.versions.lock() = self.verification.versions();
+        }
 
         let report = self.report(group);
         if now_us >= self.repeat_us || self.reported != Some(report) {

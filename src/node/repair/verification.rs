@@ -190,6 +190,13 @@ impl Verification {
         }
     }
 
+    /// Returns the newest cluster version that each member has reported; 0 for a release that reports none.
+    pub fn versions(&self) -> BTreeMap<NodeId, u32> {
+        let version = |member: &MemberReport| member.report.map_or(0, |it| it.supported_version);
+        let members = self.members.iter();
+        members.map(|(id, it)| (*id, version(it))).collect()
+    }
+
     /// Returns another member that an operator has chosen to keep.
     pub fn kept_member(&self, now_us: u64) -> Option<NodeId> {
         let mut reports = self.recent_reports(now_us);
