@@ -67,13 +67,14 @@ impl Machine {
             OrderedBody::Directive(body) => match Box::pin(self.apply_directive(at, body)).await {
                 Ok(()) => Ok(Ok(Ok(self.nothing_done()))),
                 Err(Stop::Failed(error)) => Err(error),
-                Err(Stop::Refused(_)) => {
-                    self.state.revision = before;
-                    return Ok(Err("the shard disagrees with shard 0"));
-                }
+                Err(Stop::Refused(_)) => Ok(Err("the shard disagrees with shard 0")),
             },
         };
-        if outcome.is_err() {
+        // A declined request has used its revision, unlike a declined directive.
+        if outcome
+            .as_ref()
+            .map_or(true, |it| is_directive && it.is_err())
+        {
             self.state.revision = before;
             return outcome;
         }

@@ -107,8 +107,8 @@ impl Machine {
     /// Compacts the history before the present revision, and shows that revision to readers.
     fn compact_all(&mut self) {
         let (revision, has_deadlines) = (self.state.revision, self.state.leases.has_deadlines);
-        self.state.compacted = revision;
-        self.state.revision_times.compact(revision);
+        let compacted = self.state.compact(revision);
+        compacted.expect("a reconciliation has a revision above all earlier ones");
         self.publisher.update(|view| {
             (view.revision, view.compacted) = (revision, revision);
             view.has_deadlines = has_deadlines;
