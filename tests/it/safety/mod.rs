@@ -184,3 +184,11 @@ impl Caller {
 async fn soon<T>(future: impl Future<Output = T>) -> T {
     timeout(PATIENCE, future).await.expect("not in time")
 }
+
+/// Runs `sicli` at one node, and returns its success and its output.
+fn sicli(cluster: &Cluster, at: usize, words: &str) -> (bool, String) {
+    let output = cluster.sicli_at(at).args(words.split(' ')).output();
+    let output = output.unwrap();
+    let text = [output.stdout, output.stderr].concat();
+    (output.status.success(), String::from_utf8(text).unwrap())
+}

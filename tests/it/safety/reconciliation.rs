@@ -4,16 +4,8 @@ use serde_json::{Value, json};
 use sisyphus::{env::task::timeout, machine::slot_of};
 use tokio::io::AsyncReadExt;
 
-use super::{Caller, b64, copy, eventually, number};
+use super::{Caller, b64, copy, eventually, number, sicli};
 use crate::support::{Cluster, PATIENCE};
-
-/// Runs `sicli` at one node, and returns its success and its output.
-fn sicli(cluster: &Cluster, at: usize, words: &str) -> (bool, String) {
-    let output = cluster.sicli_at(at).args(words.split(' ')).output();
-    let output = output.unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8(text).unwrap())
-}
 
 /// Returns the places of the three nodes that have the slot of `{key}`, once no replica moves.
 async fn holders(cluster: &Cluster) -> Vec<usize> {

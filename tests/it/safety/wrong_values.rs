@@ -6,7 +6,7 @@ use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 
-use super::{Caller, b64, eventually, value_at};
+use super::{Caller, b64, eventually, sicli, value_at};
 use crate::support::{Cluster, introduced};
 
 /// A value that no compression shortens.
@@ -115,16 +115,7 @@ async fn a_disputed_shard_refuses_requests_until_an_operator_chooses() {
         // The dispute outlasts its processes.
         [0, 1].into_iter().for_each(|at| cluster.kill(at));
         [0, 1].into_iter().for_each(|at| cluster.restart(at));
-        let sicli = |at: usize, words: &str| {
-            let mut command = cluster.sicli_at(at);
-            let output = command.arg("--timeout=2s").args(words.split(' '));
-            let output = output.output().unwrap();
-            let text = [output.stdout, output.stderr].concat();
-            (
-                output.status.success(),
-                String::from_utf8_lossy(&text).into_owned(),
-            )
-        };
+        let sicli = |at, words: &str| sicli(&cluster, at, &format!("--timeout=2s {words}"));
         eventually("a stale read", async || {
             sicli(1, "get --stale key").1.contains(VALUE)
         })
@@ -157,6 +148,8 @@ async fn a_replica_that_lags_decides_a_dispute_after_a_snapshot_of_the_wrong_lea
     cluster.restart(0);
     let two = Caller::of(&cluster, 1).await;
     eventually("an alarm", async || has_alarm(&two, Value::Null).await).await;
+    let is_logged = async || cluster.log(1).contains("s0 is disputed: n1 has");
+    eventually("the digests in the log", is_logged).await;
     // Alarms are the only entries that a disputed shard takes. Their flushes truncate the log.
     let alarm = json!({ "action": "DEACTIVATE", "alarm": "CORRUPT", "memberID": "9" });
     for _ in 0..2_000 {
