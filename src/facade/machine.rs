@@ -17,9 +17,9 @@ pub use sisyphus_machine::ResumePoint as Standing;
 
 #[doc(hidden)]
 pub use sisyphus_machine::{
-    CallBody, CarriedSession, CarriedState, ClientTxn, CommandTag, Courier, DirectiveBody,
-    EntryOutcome, Expiry, Footprint, FoundedLogs, HistoryItem, KeysAtRevision, MachineResources,
-    OrderedBody, PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, ReservedBatch,
+    CallBody, CarriedSession, CarriedState, ClientTxn, CommandTag, DirectiveBody, EntryOutcome,
+    Expiry, Footprint, FoundedLogs, HistoryItem, KeysAtRevision, MachineResources, OrderedBody,
+    PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, ReservedBatch,
     SEQUENCE_WRITES_MAX, SHARDS_MAX, ScanTurn, Selector, ShardAnswer, ShardCall, ShardCommand,
     ShardLeader, ShardOrder, ShardPhase, ShardPlace, ShardPlacement, ShardQuery, ShardReport,
     ShardSeeds, ShardSet, StoredHistory, TxnBatch, WatchSet, ZONE_BYTES_MAX, carry_over, expiry_of,

@@ -3,7 +3,7 @@
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, OnceLock, atomic::AtomicU64},
+    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
 };
 
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use crate::{
         StartError, Status, WriteResult,
         claims::ClaimBoard,
         data_dir::removal,
-        remote::{QueryQueue, RemoteWrites},
+        remote::{Calls, QueryQueue, RemoteWrites},
         repair::findings::Findings,
         replica::{applied_log::AppliedEntries, inputs::LocalRequest, open::ReplicaTasks},
         resources::NodeResources,
@@ -98,7 +98,9 @@ pub(super) struct NodeShared {
     pub(super) change_turn: Semaphore,
     /// The queries of nodes that lack those shards, from the beginning of a split on.
     pub(super) queries: OnceLock<QueryQueue>,
-    /// The writes to the other shards.
+    /// The queries to the other shards, until the node stops.
+    pub(super) calls: Weak<Calls>,
+    /// The writes to them.
     pub(super) remote_writes: RemoteWrites,
     /// The slots that writers on any node have claimed.
     pub(super) claims: ClaimBoard,

@@ -21,7 +21,11 @@ impl Node {
                         queue.put((from, shard, id, query));
                     }
                 }
-                CallBody::Answer(answer) => inner.system.reader.take_answer(from, id, answer),
+                CallBody::Answer(answer) => {
+                    if let Some(calls) = inner.calls.upgrade() {
+                        calls.answered(from, id, answer);
+                    }
+                }
             },
             PeerFrame::Claim(claim) => self.take_claim(from, claim),
             PeerFrame::Replica(_, PeerBody::ForwardReply(reply), _)

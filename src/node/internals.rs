@@ -68,7 +68,7 @@ impl Node {
         let system = &self.inner.system.reader;
         if shard != SYSTEM && system.is_remote(shard) {
             let tick = Duration::from_millis(self.inner.config.limits.tick_ms);
-            return Some(tick * system.awaits_events(shard)?);
+            return Some(tick * self.inner.calls.upgrade()?.awaits_events(shard)?);
         }
         let since_us = self.shard(shard).ok()?.board.leaderless_since_us()?;
         let now_us = self.inner.clock.now_us();

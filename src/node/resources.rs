@@ -4,13 +4,13 @@ use std::sync::{Arc, OnceLock, Weak, atomic::AtomicU64};
 
 use crate::{
     env::task::{WeakSender, watch},
-    machine::{Courier, MachineResources},
+    machine::MachineResources,
     node::{
         Environment, Failure, Node, NodeConfig, SpaceStatus,
         host::NodeShared,
         log_store::writer::WriterJob,
         pace::ScanPace,
-        remote::CallSender,
+        remote::Calls,
         repair::findings::Findings,
         replica::{
             data_shard::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers,
@@ -38,7 +38,7 @@ pub(super) struct NodeResources {
     /// The last answers to other nodes.
     pub answers: SentAnswers,
     /// The sender of queries about shards, and of their answers.
-    pub courier: Arc<dyn Courier>,
+    pub calls: Arc<Calls>,
     /// The pace of all snapshots that are sent.
     pub snapshot_pace: ScanPace,
     /// The pace of all verifications.
@@ -77,14 +77,12 @@ impl NodeResources {
         space: watch::Receiver<SpaceStatus>,
     ) -> Self {
         let bytes_per_second = config.limits.snapshot_bytes_per_second;
+        let transport = environment.transport.clone();
+        let seed = environment.rng.fork("calls").next_u64();
         NodeResources {
             snapshot_pace: ScanPace::new(&environment.clock, bytes_per_second),
             verification_pace: ScanPace::new(&environment.clock, bytes_per_second),
-            courier: Arc::new(CallSender {
-                cluster: config.cluster,
-                node: config.node,
-                transport: environment.transport.clone(),
-            }),
+            calls: Arc::new(Calls::new(config.cluster, config.node, transport, seed)),
             config,
             environment,
             failure: Failure::default(),

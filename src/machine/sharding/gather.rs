@@ -196,7 +196,7 @@ impl Reader {
     /// Returns a shard of these for which a read waits: one that is furthest behind on this node, or does not answer.
     pub fn lagging_shard(&self, shards: ShardSet) -> Option<ShardId> {
         let lag = |shard: ShardId| match self.is_remote(shard) {
-            true => self.shards.calls.is_overdue(shard).then_some((0, shard)),
+            true => (self.shards.remote()?.is_overdue(shard)).then_some((0, shard)),
             false => {
                 let reached = self.shard_revision(shard);
                 (reached < self.with_order(|order| order.last(shard))?).then_some((reached, shard))

@@ -9,10 +9,8 @@ use std::{
 use parking_lot::Mutex;
 
 use super::{
-    Courier, ReservedBatch, ShardAnswer, ShardOrder, ShardPhase, ShardQuery, ShardRole, ShardSet,
-    archive::RevisionMarks,
-    remote::{Calls, Holders, SentQuery},
-    resolve::EventFeeds,
+    RemoteReplicas, ReservedBatch, SentQuery, ShardAnswer, ShardOrder, ShardPhase, ShardQuery,
+    ShardRole, ShardSet, archive::RevisionMarks, resolve::EventFeeds,
 };
 use crate::{
     Reader,
@@ -31,8 +29,8 @@ pub struct LocalShards {
     directives: watch::Sender<()>,
     /// The readers of this node's replicas. It also changes with the placement.
     pub(super) replicas: watch::Sender<BTreeMap<ShardId, Arc<Reader>>>,
-    /// The queries to other nodes.
-    pub(super) calls: Calls,
+    /// The replicas on other nodes, while this one runs.
+    remote: OnceLock<Weak<dyn RemoteReplicas>>,
     /// The highest compacted revision in their answers.
     pub(super) remote_compacted: AtomicU64,
     /// The revision up to which the events of all shards are merged.
@@ -52,7 +50,7 @@ impl Default for LocalShards {
             order: Mutex::default(),
             directives: watch::Sender::new(()),
             replicas: watch::Sender::new(BTreeMap::new()),
-            calls: Calls::default(),
+            remote: OnceLock::new(),
             remote_compacted: 0.into(),
             resolved: watch::Sender::new(0),
             feeds: Mutex::default(),
@@ -100,15 +98,12 @@ impl LocalShards {
 
     /// Sends a query about a shard to the other nodes that have it.
     pub(super) fn ask(&self, shard: ShardId, query: ShardQuery) -> SentQuery {
-        let holders = self.holders(shard, &query);
-        self.calls.begin(shard, query, &holders)
+        (self.remote()).map_or_else(SentQuery::unanswered, |remote| remote.ask(shard, query))
     }
 
-    fn holders(&self, shard: ShardId, query: &ShardQuery) -> Holders {
-        let (order, node) = (self.order.lock(), self.node.get());
-        let placement = order.as_ref().expect("the shard exists").placement();
-        let node = node.expect("only a node lacks shards");
-        Holders::of(placement.shard(shard), *node, query)
+    /// Returns the replicas on other nodes; `None` once this one has stopped.
+    pub(super) fn remote(&self) -> Option<Arc<dyn RemoteReplicas>> {
+        self.remote.get()?.upgrade()
     }
 }
 
@@ -156,9 +151,9 @@ impl Reader {
         async move { _ = replicas.changed().await }
     }
 
-    /// Tells the system group's machine its node, and the way to the others. `seed` must differ between two starts.
-    pub fn connect_shards(&self, node: NodeId, courier: Weak<dyn Courier>, seed: u64) {
-        self.shards.calls.connect(courier, seed);
+    /// Tells the system group's machine its node, and the way to the others.
+    pub fn connect_shards(&self, node: NodeId, remote: Weak<dyn RemoteReplicas>) {
+        let _ = self.shards.remote.set(remote);
         let _ = self.shards.node.set(node);
     }
 
@@ -193,26 +188,6 @@ impl Reader {
         query: ShardQuery,
     ) -> Option<(NodeId, ShardAnswer)> {
         self.shards.ask(shard, query).answer().await
-    }
-
-    /// Takes the answer of another node.
-    pub fn take_answer(&self, from: NodeId, id: u64, answer: ShardAnswer) {
-        let has_events = matches!(answer, ShardAnswer::Events(..));
-        self.shards.calls.answered(from, id, answer);
-        if has_events {
-            self.resolve();
-        }
-    }
-
-    /// Repeats the queries that have had no answer for so many ticks. To be called at each tick.
-    pub fn repeat_queries(&self, patience: u32) {
-        let local = &self.shards;
-        (local.calls).tick(patience, |shard, query| local.holders(shard, query));
-    }
-
-    /// Returns the number of ticks for which the watches have waited for a shard on other nodes; `None` if they do not.
-    pub fn awaits_events(&self, shard: ShardId) -> Option<u32> {
-        self.shards.calls.awaits_events(shard)
     }
 
     /// Returns the revision of this node's replica of a data shard; 0 if there is none.

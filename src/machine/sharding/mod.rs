@@ -83,7 +83,8 @@ pub use placement::{
     ZONE_BYTES_MAX,
 };
 pub use remote::{
-    CallBody, Courier, QueryResources, ShardAnswer, ShardCall, ShardLeader, ShardQuery,
+    CallBody, QueryResources, RemoteReplicas, SentQuery, ShardAnswer, ShardCall, ShardLeader,
+    ShardQuery,
 };
 pub(super) use remote::{RemoteRange, RemoteShard, RemoteVersions};
 pub use reservation::{ClientTxn, ReservedBatch};

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{GatheredShards, ShardAnswer, ShardPhase, ShardQuery, ShardSet, remote::SentQuery};
+use super::{GatheredShards, SentQuery, ShardAnswer, ShardPhase, ShardQuery, ShardSet};
 use crate::{
     Reader,
     env::rare,

@@ -46,10 +46,10 @@ impl QueryQueue {
 /// Answers queries until the node stops. To be started once, when the cluster begins to split.
 pub(crate) async fn answer_queries(link: NodeLink) {
     let (queue, mut queries) = channel(rare::bound("queued queries", SHARD_QUERIES_MAX, 4));
-    let Some((courier, clock)) = link.upgrade().and_then(|node| {
+    let Some((calls, clock)) = link.upgrade().and_then(|node| {
         node.inner.queries.set(QueryQueue(queue)).ok()?;
         Some((
-            node.resources().ok()?.courier.clone(),
+            node.resources().ok()?.calls.clone(),
             node.inner.clock.clone(),
         ))
     }) else {
@@ -73,11 +73,11 @@ pub(crate) async fn answer_queries(link: NodeLink) {
         let [Ok(own), Ok(any)] = [own, &all].map(|room| room.clone().try_acquire_owned()) else {
             continue;
         };
-        let (link, courier, resources) = (link.clone(), courier.clone(), resources.clone());
+        let (link, calls, resources) = (link.clone(), calls.clone(), resources.clone());
         tasks.spawn(async move {
             if let Some(answer) = answer(&link, &resources, shard, query).await {
                 let body = CallBody::Answer(answer);
-                courier.send(from, &ShardCall { shard, id, body });
+                calls.send(from, &ShardCall { shard, id, body });
             }
             drop((own, any));
         });

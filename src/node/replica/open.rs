@@ -99,8 +99,7 @@ impl Pipeline {
         match node.system.get() {
             Some(system) => system.reader.attach_shard(id, reader),
             None => {
-                let seed = node.environment.rng.fork("calls").next_u64();
-                reader.connect_shards(node.config.node, Arc::downgrade(&node.courier), seed);
+                node.calls.connect(&reader);
                 let _ = node.system.set(SystemLink {
                     reader,
                     status: replica.progress.board.clone(),
@@ -234,9 +233,7 @@ fn assemble(
         Some(system) => {
             Duties::Data(DataDuties::new(system.clone(), machine.reader(), roster).into())
         }
-        None => Duties::System(
-            SystemDuties::new(machine, roster, config.history, node.link.clone()).into(),
-        ),
+        None => Duties::System(SystemDuties::new(machine, roster, node).into()),
     };
     let reports = node.space_reports.clone();
     let replica = Replica {

@@ -6,19 +6,18 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `calls` | the queries in progress, and their repetition |
+//! | `replicas` | the interface to the node, which sends the queries and repeats them |
 //! | `engine` | keys, ranges and all versions of a shard, for readers |
 //! | `answer` | the side of the replica |
 //!
 //! The events of these shards are fetched by `resolve`. Writes go straight to the leader (`node/remote`).
 
 mod answer;
-mod calls;
 mod engine;
 mod message;
+mod replicas;
 
 pub use answer::QueryResources;
-pub use calls::Courier;
-pub(super) use calls::{Calls, Holders, SentQuery};
 pub(crate) use engine::{RemoteRange, RemoteShard, RemoteVersions};
 pub use message::{CallBody, ShardAnswer, ShardCall, ShardLeader, ShardQuery};
+pub use replicas::{RemoteReplicas, SentQuery};

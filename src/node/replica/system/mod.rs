@@ -12,6 +12,8 @@ mod leases;
 mod placer;
 mod upkeep;
 
+use std::sync::Arc;
+
 use self::{
     admin::Admin, coordinator::Coordinator, lease_requests::LeaseRequests, leases::LeaseTimers,
     placer::Placer, upkeep::Upkeep,
@@ -24,10 +26,14 @@ use super::{
 };
 use crate::{
     cluster::{AdminCommand, Roster},
-    config::HistoryLimit,
     env::task::{Tasks, watch},
     machine::{Caller, LeaseChange, Machine, Reader, ShardPhase},
-    node::{expiry::expire_keys, remote::answer_queries, resources::NodeLink, split::keep_shards},
+    node::{
+        expiry::expire_keys,
+        remote::{Calls, answer_queries},
+        resources::{NodeLink, NodeResources},
+        split::keep_shards,
+    },
     rpc::LeaseRequest,
 };
 
@@ -45,6 +51,7 @@ pub(super) struct SystemDuties {
     /// The applied role.
     phase: ShardPhase,
     node: NodeLink,
+    calls: Arc<Calls>,
     /// The tasks that give the node its data shards, and serve those to others; `None` until the cluster begins to split.
     split: Option<Tasks>,
     /// The task that deletes overdue keys; `None` until keys can have deadlines.
@@ -56,19 +63,19 @@ impl SystemDuties {
     pub fn new(
         machine: &mut Machine,
         roster: watch::Receiver<Roster>,
-        history: HistoryLimit,
-        node: NodeLink,
+        node: &NodeResources,
     ) -> Self {
         SystemDuties {
             admin: Admin::new(machine.reader(), roster.clone()),
             timers: LeaseTimers::new(machine.take_lease_changes()),
             lease_requests: LeaseRequests::default(),
-            upkeep: Upkeep::new(machine.reader(), roster, history),
-            coordinator: Coordinator::new(machine.reader(), node.clone()),
+            upkeep: Upkeep::new(machine.reader(), roster, node.config.history),
+            coordinator: Coordinator::new(machine.reader(), node.link.clone()),
             placer: Placer::new(machine.reader()),
             reader: machine.reader(),
             phase: machine.reader().phase(),
-            node,
+            node: node.link.clone(),
+            calls: node.calls.clone(),
             split: None,
             expiry: None,
         }
@@ -94,7 +101,7 @@ impl SystemDuties {
         self.admin.departures.tick(group, proposer);
         if self.is_sharded() {
             self.placer.tick(group, proposer);
-            self.reader.repeat_queries(group.limits.election_ticks);
+            self.calls.tick(group.limits.election_ticks);
         }
     }
 
