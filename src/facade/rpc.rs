@@ -13,7 +13,8 @@ pub use sisyphus_cluster::{ClusterView as Me, PeerRejected as Refused};
 
 #[doc(hidden)]
 pub use sisyphus_wire::{
-    SlotClaim, decode_call, decode_claim, encode_call, encode_claim, is_call, is_claim,
+    RelayedFrame, SlotClaim, decode_call, decode_claim, encode_call, encode_claim, is_call,
+    is_claim,
 };
 
 /// Conversion between etcd's messages and the types of the state machine.

@@ -54,6 +54,8 @@ pub mod since {
     pub const RECONCILIATION: u32 = 5;
     /// A query to another node's replica tells whether it serves a stale read.
     pub const STALE_QUERIES: u32 = 5;
+    /// The frames of data shards are relayed around a broken link.
+    pub const RELAYS: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

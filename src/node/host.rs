@@ -22,6 +22,7 @@ use crate::{
         StartError, Status, WriteResult,
         claims::ClaimBoard,
         data_dir::removal,
+        relay::Relay,
         remote::{Calls, QueryQueue, RemoteWrites},
         repair::findings::Findings,
         replica::{applied_log::AppliedEntries, inputs::LocalRequest, open::ReplicaTasks},
@@ -98,6 +99,8 @@ pub(super) struct NodeShared {
     pub(super) change_turn: Semaphore,
     /// The queries of nodes that lack those shards, from the beginning of a split on.
     pub(super) queries: OnceLock<QueryQueue>,
+    /// The transport of data shards, until the node stops.
+    pub(super) relay: Weak<Relay>,
     /// The queries to the other shards, until the node stops.
     pub(super) calls: Weak<Calls>,
     /// The writes to them.

@@ -11,10 +11,31 @@ use crate::{
 };
 
 impl Node {
+    fn decode(&self, from: NodeId, frame: Bytes) -> Result<PeerFrame, ConvertError> {
+        let config = &self.inner.config;
+        PeerFrame::decode(frame, (config.cluster, from, config.node))
+    }
+
     fn receive(&self, from: NodeId, frame: Bytes) -> Result<(), ConvertError> {
         let (frame_bytes, inner) = (frame.len(), &self.inner);
         // The transport has verified the sender.
-        match PeerFrame::decode(frame, (inner.config.cluster, from, inner.config.node))? {
+        let (mut from, mut content) = (from, self.decode(from, frame.clone())?);
+        if let PeerFrame::Relayed(relayed) = &content {
+            let relay = inner.relay.upgrade();
+            if !relay.is_some_and(|relay| relay.receive(from, relayed, frame)) {
+                return Ok(());
+            }
+            from = relayed.origin;
+            content = self.decode(from, relayed.frame.clone())?;
+        }
+        if let PeerFrame::Replica(_, PeerBody::SpaceReport(_), _) = content
+            && let Some(relay) = inner.relay.upgrade()
+        {
+            relay.heard(from);
+        }
+        match content {
+            // No node relays a frame twice.
+            PeerFrame::Relayed(_) => {}
             PeerFrame::Call(ShardCall { shard, id, body }) => match body {
                 CallBody::Query(query) => {
                     if let Some(queue) = inner.queries.get() {

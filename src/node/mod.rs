@@ -98,6 +98,7 @@ mod log_store;
 mod observe;
 mod pace;
 mod placed_replicas;
+mod relay;
 mod remote;
 mod repair;
 mod replica;

@@ -10,6 +10,7 @@ use crate::{
         host::NodeShared,
         log_store::writer::WriterJob,
         pace::ScanPace,
+        relay::Relay,
         remote::Calls,
         repair::findings::Findings,
         replica::{
@@ -37,6 +38,8 @@ pub(super) struct NodeResources {
     pub inbox_bytes: InboxBytes,
     /// The last answers to other nodes.
     pub answers: SentAnswers,
+    /// The transport of all that concerns data shards.
+    pub relay: Arc<Relay>,
     /// The sender of queries about shards, and of their answers.
     pub calls: Arc<Calls>,
     /// The pace of all snapshots that are sent.
@@ -77,12 +80,13 @@ impl NodeResources {
         space: watch::Receiver<SpaceStatus>,
     ) -> Self {
         let bytes_per_second = config.limits.snapshot_bytes_per_second;
-        let transport = environment.transport.clone();
+        let relay = Arc::new(Relay::new(config.node, environment.transport.clone()));
         let seed = environment.rng.fork("calls").next_u64();
         NodeResources {
             snapshot_pace: ScanPace::new(&environment.clock, bytes_per_second),
             verification_pace: ScanPace::new(&environment.clock, bytes_per_second),
-            calls: Arc::new(Calls::new(config.cluster, config.node, transport, seed)),
+            calls: Arc::new(Calls::new(config.cluster, config.node, relay.clone(), seed)),
+            relay,
             config,
             environment,
             failure: Failure::default(),

@@ -88,6 +88,7 @@ fn start_tasks(
         data: RwLock::new(shards),
         change_turn: Semaphore::new(1),
         queries: OnceLock::new(),
+        relay: Arc::downgrade(&node.relay),
         calls: Arc::downgrade(&node.calls),
         remote_writes: RemoteWrites::new(environment.rng.fork("remote writes").next_u64()),
         claims: ClaimBoard::new(BTreeMap::new()),

@@ -1,10 +1,10 @@
-//! A received frame of any kind. Its first byte tells which: no envelope begins with 0 or 1, since protobuf has no such field.
+//! A received frame of any kind. Its first byte tells which: no envelope begins with 0, 1 or 2, since protobuf has no such field.
 
 use bytes::Bytes;
 
 use super::{
-    ConvertError, Envelope, PeerBody, SlotClaim, StateReport, call::CallAddress, decode,
-    decode_call, decode_claim, is_call, is_claim, report::decode_report,
+    ConvertError, Envelope, PeerBody, RelayedFrame, SlotClaim, StateReport, call::CallAddress,
+    decode, decode_call, decode_claim, is_call, is_claim, report::decode_report,
 };
 use crate::{machine::ShardCall, types::ShardId};
 
@@ -17,11 +17,16 @@ pub enum PeerFrame {
     Call(ShardCall),
     /// A claim on slots.
     Claim(SlotClaim),
+    /// Another frame, which passes a third node.
+    Relayed(RelayedFrame),
 }
 
 impl PeerFrame {
     /// Decodes a frame. Errors: it is invalid, or names another cluster, sender or receiver than `expected`.
     pub fn decode(frame: Bytes, expected: CallAddress) -> Result<PeerFrame, ConvertError> {
+        if RelayedFrame::is_one(&frame) {
+            return RelayedFrame::decode(frame).map(PeerFrame::Relayed);
+        }
         let (address, content) = if is_call(&frame) {
             let (address, call) = decode_call(frame)?;
             (address, PeerFrame::Call(call))

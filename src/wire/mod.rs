@@ -10,6 +10,7 @@ mod convert;
 mod envelope;
 mod forward;
 mod frame;
+mod relay;
 mod report;
 mod transfer;
 
@@ -31,6 +32,8 @@ pub use envelope::{Envelope, PeerBody, StateHash};
 pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};
 #[doc(hidden)]
 pub use frame::PeerFrame;
+#[doc(hidden)]
+pub use relay::RelayedFrame;
 #[doc(hidden)]
 pub use report::{StateReport, Trust, encode_report};
 pub use transfer::{SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord};

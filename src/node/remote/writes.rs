@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::{
     env::{
-        rare,
+        Transport, rare,
         task::{Semaphore, oneshot, select, sleep, timeout},
     },
     machine::{CommandTag, ShardAnswer, ShardLeader, ShardQuery, tag_of_command},
@@ -162,7 +162,7 @@ impl Node {
         });
         let mut interval = self.election_timeout() * REPEAT_TIMEOUTS;
         while let Ok(node) = self.resources() {
-            node.environment.transport.send(to, lane, frame.clone());
+            node.relay.send(to, lane, frame.clone());
             drop(node);
             sleep(interval).await;
             interval = interval.saturating_mul(2);

@@ -273,7 +273,10 @@ fn outbox(node: &NodeResources, shard: ShardId) -> Outbox {
         cluster: node.config.cluster,
         node: node.config.node,
         shard,
-        transport: node.environment.transport.clone(),
+        transport: match shard {
+            SYSTEM => node.environment.transport.clone(),
+            _ => node.relay.clone(),
+        },
         observer: node.environment.observer.clone(),
         answers: node.answers.clone(),
     }

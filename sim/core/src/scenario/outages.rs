@@ -59,8 +59,17 @@ impl World {
     ) -> OracleResult {
         let ends = [(); 2].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
         let links = [(ends[0], ends[1]), (ends[1], ends[0])];
-        links.iter().for_each(|(from, to)| self.net.cut(*from, *to));
-        let outage = format!("the link between {} and {} is cut", ends[0], ends[1]);
+        let (cut, outage) = match rng.chance(0.5) {
+            true => (
+                &links[..],
+                format!("the link between {} and {} is cut", ends[0], ends[1]),
+            ),
+            false => (
+                &links[..1],
+                format!("{} does not hear {}", ends[1], ends[0]),
+            ),
+        };
+        cut.iter().for_each(|(from, to)| self.net.cut(*from, *to));
         self.begin_outage(&outage).await;
         for node in nodes.into_iter().chain(ends) {
             let is_excused = || {
@@ -73,9 +82,7 @@ impl World {
             let served = self.check_all_keys(node, &outage).await;
             served.or_else(|violation| is_excused().then_some(()).ok_or(violation))?;
         }
-        links
-            .iter()
-            .for_each(|(from, to)| self.net.mend(*from, *to));
+        cut.iter().for_each(|(from, to)| self.net.mend(*from, *to));
         self.saw("a cluster served while a link stayed cut");
         Ok(())
     }

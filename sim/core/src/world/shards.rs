@@ -14,7 +14,7 @@ use sisyphus::{
     gateway::{Gateway, PlacementCommand, RequestContext},
     machine::{Caller, ShardPlacement},
     node::RequestError,
-    rpc,
+    rpc::{self, RelayedFrame},
     types::{NodeId, ShardId},
 };
 use tokio::time::{sleep, timeout};
@@ -230,6 +230,11 @@ impl World {
 
     /// Returns true if a frame between two nodes is dropped because of its group.
     pub(super) fn is_shard_cut(&self, ends: [NodeId; 2], frame: &Bytes) -> bool {
+        let relayed = RelayedFrame::is_one(frame).then(|| RelayedFrame::decode(frame.clone()));
+        let (ends, frame) = match &relayed {
+            Some(Ok(it)) => ([it.origin, it.destination], &it.frame),
+            _ => (ends, frame),
+        };
         self.shards.lock().cuts.values().any(|(shard, nodes)| {
             ends.iter().any(|end| nodes.contains(end))
                 && rpc::decode(frame.clone()).is_ok_and(|it| it.shard == *shard)

@@ -27,9 +27,10 @@ use super::{
 use crate::{
     cluster::{AdminCommand, Roster},
     env::task::{Tasks, watch},
-    machine::{Caller, LeaseChange, Machine, Reader, ShardPhase},
+    machine::{Caller, LeaseChange, Machine, Reader, ShardPhase, since},
     node::{
         expiry::expire_keys,
+        relay::Relay,
         remote::{Calls, answer_queries},
         resources::{NodeLink, NodeResources},
         split::keep_shards,
@@ -51,6 +52,7 @@ pub(super) struct SystemDuties {
     /// The applied role.
     phase: ShardPhase,
     node: NodeLink,
+    relay: Arc<Relay>,
     calls: Arc<Calls>,
     /// The tasks that give the node its data shards, and serve those to others; `None` until the cluster begins to split.
     split: Option<Tasks>,
@@ -75,6 +77,7 @@ impl SystemDuties {
             reader: machine.reader(),
             phase: machine.reader().phase(),
             node: node.link.clone(),
+            relay: node.relay.clone(),
             calls: node.calls.clone(),
             split: None,
             expiry: None,
@@ -102,6 +105,10 @@ impl SystemDuties {
         if self.is_sharded() {
             self.placer.tick(group, proposer);
             self.calls.tick(group.limits.election_ticks);
+            if proposer.cluster_version() >= since::RELAYS {
+                let (leader, others) = (group.raft.leader(), group.others().collect());
+                self.relay.tick(group.now_us(), leader, others);
+            }
         }
     }
 
