@@ -7,8 +7,8 @@ use crate::env::rare;
 /// and leaves 8 MiB for other messages in the queues between peers. Only the leader checks it, so replicas need not agree on it.
 pub const COMMAND_BYTES_MAX: usize = 56 << 20;
 
-/// The most bytes by which the writes in a decision may exceed their request. Each shard gets its own copy of a deleted range, so
-/// a small request could otherwise cost as much as the largest value.
+/// The most bytes by which the writes in a decision may exceed their request. Before cluster version 5 each shard gets its own copy
+/// of a deleted range, so a small request could otherwise cost as much as the largest value.
 pub(super) const COPIED_BYTES_MAX: usize = 8_000_000;
 
 /// Returns the size of the largest command that decides a transaction over several slots, in bytes.

@@ -56,6 +56,10 @@ pub mod since {
     pub const STALE_QUERIES: u32 = 5;
     /// The frames of data shards are relayed around a broken link.
     pub const RELAYS: u32 = 5;
+    /// Each data shard has its own backlog of directives.
+    pub const BACKLOGS: u32 = 5;
+    /// A decision stores the deletion of a range once.
+    pub const SHARED_DELETIONS: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -259,7 +259,8 @@ fn selection(input: &mut Decoder) -> Result<Selection, DecodeError> {
     })
 }
 
-fn keys(input: &mut Decoder) -> Result<KeyRange, DecodeError> {
+/// Decodes a range of keys.
+pub(crate) fn keys(input: &mut Decoder) -> Result<KeyRange, DecodeError> {
     let kind = input.u8("the end of a range")?;
     let start = input.bytes("the start of a range")?;
     let end = match kind {

@@ -118,7 +118,8 @@ impl Txn {
 }
 
 impl KeyRange {
-    fn bytes_about(&self) -> usize {
+    /// Returns the size of the bounds in bytes.
+    pub(crate) fn bytes_about(&self) -> usize {
         match &self.end {
             RangeEnd::Before(end) => self.start.len() + end.len(),
             RangeEnd::Single | RangeEnd::Unbounded => self.start.len(),
@@ -236,7 +237,8 @@ fn put_selection(out: &mut Vec<u8>, selection: &Selection) {
     }
 }
 
-fn put_keys(out: &mut Vec<u8>, start: &Bytes, end: &RangeEnd) {
+/// Appends a range of keys to `out`.
+pub(crate) fn put_keys(out: &mut Vec<u8>, start: &Bytes, end: &RangeEnd) {
     out.push(match end {
         RangeEnd::Single => 1,
         RangeEnd::Before(_) => 2,

@@ -115,6 +115,11 @@ pub fn adds_directive(data: &[u8]) -> bool {
     )
 }
 
+/// Returns true if an encoded command adds a directive that a later one makes needless.
+pub fn is_cancellable(data: &[u8]) -> bool {
+    matches!(data.first(), Some(&LEASE_GRANT | &COMPACT))
+}
+
 /// Returns true if an encoded command may store a value, whichever of its branches is executed.
 pub fn stores_values(data: &Bytes) -> bool {
     let command = Some(data).filter(|data| is_txn(data));

@@ -59,9 +59,11 @@ mod refusal;
 mod tests;
 mod types;
 
+pub(crate) use decode::keys;
 pub use decode::{TXN_DEPTH_MAX, list};
+pub(crate) use encode::put_keys;
 pub use kind::{
-    adds_directive, carried_command, carry_over, is_carried_over, is_compaction,
+    adds_directive, carried_command, carry_over, is_cancellable, is_carried_over, is_compaction,
     is_corruption_alarm, is_txn, members_of_command, revisions_of_command, stores_values,
     tag_of_command, version_of_command,
 };

@@ -6,21 +6,21 @@
 //!                 | 3 u8 | shard varint | count varint | applied varint                   allocate
 //!                 | 4 u8 | shard varint | report                                          report
 //!                 | 5 u8 | written shards u64* | lease u64*                               reserve
-//!                 | 6 u8 | revision varint | part* | outcome bytes | header               decide
+//!                 | 6 u8 | revision varint | parts | outcome bytes | header               decide
 //!                 | 7 u8 | change                                                         placement
 //!                 | 8 u8 | revision varint | after varint | body                          ordered
 //!                 | 10 u8                                                                 reconcile
-//! part      shard varint | writes bytes
+//!                 | 11 u8 | revision varint | parts | deletions | outcome bytes | header  decide
 //! body      0 u8: close   1 u8 | used varint | command   2 u8 | [command]   3 u8 | [writes]   4 u8 | common state
-//! writes    place of its first change varint* | command with as many unconditional operations
+//!           5 u8 | deletions and writes
 //! ```
 //!
-//! The letters and the embedded commands are those of `machine/command`. `placement/codec` has changes and reports, and
-//! `reconciliation` the common state. Kind 9 is that of `archive`.
+//! The letters and the embedded commands are those of `machine/command`. `placement/codec` has changes and reports, `decision`
+//! the writes, and `reconciliation` the common state. Kind 9 is that of `archive`.
 
 use bytes::Bytes;
 
-use super::{PlacementChange, SHARDS_MAX, ShardReport, ShardSet};
+use super::{Decision, PlacementChange, SHARDS_MAX, ShardReport, ShardSet};
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::list,
@@ -66,8 +66,8 @@ pub enum ShardCommand {
     Decide {
         /// The reserved revision.
         revision: Revision,
-        /// The writes of each shard that has some.
-        parts: Vec<(ShardId, Bytes)>,
+        /// The writes.
+        writes: Decision,
         /// The encoded outcome.
         outcome: Bytes,
         /// The client's command without its operations.
@@ -113,6 +113,8 @@ pub enum DirectiveBody {
     Writes(Bytes),
     /// The leases and users of the system group, which replace those of the shard.
     Reconcile(Bytes),
+    /// The shard's part of a transaction that deletes ranges.
+    WritesAndDeletions(Bytes),
 }
 
 impl DirectiveBody {
@@ -122,6 +124,7 @@ impl DirectiveBody {
             DirectiveBody::Command(data) => (2, data),
             DirectiveBody::Writes(data) => (3, data),
             DirectiveBody::Reconcile(data) => (4, data),
+            DirectiveBody::WritesAndDeletions(data) => (5, data),
         }
     }
 }
@@ -181,12 +184,12 @@ impl ShardCommand {
             }
             ShardCommand::Decide {
                 revision,
-                parts,
+                writes,
                 outcome,
                 ..
             } => {
-                begin(6, &[*revision]);
-                put_parts(&mut out, parts);
+                begin(if writes.has_deletions() { 11 } else { 6 }, &[*revision]);
+                writes.encode(&mut out);
                 put_bytes(&mut out, outcome);
             }
             ShardCommand::Placement(change) => {
@@ -246,9 +249,9 @@ impl ShardCommand {
                 written: list(input, |input| input.u64("a set of shards").map(ShardSet))?,
                 leases: list(input, |input| Ok(input.u64("a lease")? as i64))?,
             },
-            6 => ShardCommand::Decide {
+            kind @ (6 | 11) => ShardCommand::Decide {
                 revision: input.varint("a revision")?,
-                parts: parts(input)?,
+                writes: Decision::decode(input, kind == 11)?,
                 outcome: input.bytes("an outcome")?,
                 header: rest(input)?,
             },
@@ -276,6 +279,7 @@ fn body(input: &mut Decoder) -> Result<OrderedBody, DecodeError> {
         2 => OrderedBody::Directive(DirectiveBody::Command(rest(input)?)),
         3 => OrderedBody::Directive(DirectiveBody::Writes(rest(input)?)),
         4 => OrderedBody::Directive(DirectiveBody::Reconcile(rest(input)?)),
+        5 => OrderedBody::Directive(DirectiveBody::WritesAndDeletions(rest(input)?)),
         _ => return Err(input.error("an unknown ordered entry")),
     })
 }
@@ -299,18 +303,4 @@ pub(super) fn shard(input: &mut Decoder) -> Result<ShardId, DecodeError> {
         Ok(id @ 1..=SHARDS_MAX) => Ok(ShardId(id)),
         _ => Err(input.error("a shard that cannot exist")),
     }
-}
-
-/// Appends the parts of a decision to `out`.
-pub(super) fn put_parts(out: &mut Vec<u8>, parts: &[(ShardId, Bytes)]) {
-    put_varint(out, parts.len() as u64);
-    for (shard, writes) in parts {
-        put_varint(out, shard.0.into());
-        put_bytes(out, writes);
-    }
-}
-
-/// Decodes the parts of a decision.
-pub(super) fn parts(input: &mut Decoder) -> Result<Vec<(ShardId, Bytes)>, DecodeError> {
-    list(input, |input| Ok((shard(input)?, input.bytes("writes")?)))
 }

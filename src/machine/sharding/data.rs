@@ -3,13 +3,12 @@
 use bytes::Bytes;
 
 use super::{
-    DirectiveBody, EntryOutcome, OrderedBody, ShardRole, command::rest, owner_of,
+    DirectiveBody, EntryOutcome, OrderedBody, ShardRole, decision::ShardWrites, owner_of,
     reconciliation::CommonState, session_index, single_slot, slot_of,
 };
 use crate::{
-    Bounds, Command, Machine, MachineError, OpResult, Outcome, Request, SESSIONS_MAX,
-    codec::Decoder,
-    command::{list, revisions_of_command},
+    Bounds, Command, Machine, MachineError, OpResult, Outcome, Request, SESSIONS_MAX, Txn,
+    command::revisions_of_command,
     encode_outcome,
     env::rare,
     kv::txn::Stop,
@@ -144,11 +143,12 @@ impl Machine {
                 outcome.map(drop).map_err(Stop::Refused)
             }
             DirectiveBody::Writes(data) => {
-                let input = &mut Decoder::new(data);
-                let places = list(input, |input| input.varint("the place of a change"));
-                let places = places.map_err(undecodable)?;
-                let command = rest(input).and_then(Command::decode).map_err(undecodable)?;
-                self.write_part(&places, command.request).await
+                let writes = ShardWrites::decode(data, false).map_err(undecodable)?;
+                self.write_part(writes).await
+            }
+            DirectiveBody::WritesAndDeletions(data) => {
+                let writes = ShardWrites::decode(data, true).map_err(undecodable)?;
+                self.write_part(writes).await
             }
             DirectiveBody::Reconcile(data) => {
                 let common = CommonState::decode(data).map_err(undecodable)?;
@@ -158,16 +158,17 @@ impl Machine {
     }
 
     /// Writes this shard's part of a transaction. The changes of each operation begin at its place in the whole one.
-    async fn write_part(&mut self, places: &[u64], request: Request) -> Result<(), Stop> {
-        let Request::Txn(txn) = request else {
-            return Ok(());
+    async fn write_part(&mut self, ShardWrites { places, ops }: ShardWrites) -> Result<(), Stop> {
+        let txn = Txn {
+            success: ops,
+            ..Txn::default()
         };
         self.leave_partial_snapshot().await?;
         let mut planned = self.plan(self.rules.bounds(), &txn).await?;
         // The place of each operation's first change here, and in the whole transaction.
         let (mut firsts, mut count) = (Vec::new(), 0);
         for (result, place) in planned.reply.results.iter().zip(places) {
-            firsts.push((count, *place as u32));
+            firsts.push((count, place as u32));
             count += match result {
                 OpResult::Delete { deleted, .. } => *deleted as u32,
                 _ => 1,

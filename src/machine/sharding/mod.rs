@@ -41,7 +41,7 @@
 //!
 //! # Invariants
 //!
-//! * A directive stays in the queue until each of its shards has reported that it is applied.
+//! * A directive stays in the backlog of a shard until that has reported it as applied, or a later one has cancelled it (`order/queue`).
 //! * At most one batch of reservations is undecided. The first decision is final, and the next `Reserve` aborts the rest.
 //! * The path of a request depends on its slots, never on their shards, so that a retry meets the same session.
 //! * The places of changes within a revision are unique across shards.
@@ -55,6 +55,7 @@
 mod archive;
 mod command;
 mod data;
+mod decision;
 mod footprint;
 mod gather;
 mod local;
@@ -74,6 +75,7 @@ mod tests;
 pub(super) use archive::unpack;
 pub use command::{DirectiveBody, OrderedBody, ShardCommand, session_index};
 pub(super) use command::{SHARD_COMMAND, inner_command};
+pub use decision::Decision;
 pub use footprint::{Footprint, TxnBatch, single_slot};
 pub(super) use gather::GatheredShards;
 pub(super) use local::LocalShards;

@@ -1,21 +1,19 @@
 //! The state by which the system group orders its data shards.
 
 mod codec;
-
-use std::collections::VecDeque;
+mod queue;
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 
-use super::{DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet};
+use self::queue::{Backlog, DirectiveContent, DirectiveQueue};
+use super::{Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet};
 use crate::{
-    env::rare,
     raft::Membership,
+    since,
     types::{Revision, ShardId},
 };
-
-/// The number and the size of directives at which the queue is full. All replicas must agree on them.
-const DIRECTIVES_MAX: usize = 16_384;
-const DIRECTIVE_BYTES_MAX: usize = 16 << 20;
 
 /// The number of revisions that a reconciliation leaves out. Clients, and shards that have not reported yet, may know lost ones.
 const LEFT_OUT: Revision = 1_000_000_000;
@@ -27,10 +25,9 @@ pub struct ShardOrder {
     revision: Revision,
     /// The shards by id, from 1.
     shards: Vec<ShardMarks>,
-    /// The directives that some shard has not reported as applied, ascending.
-    queue: VecDeque<Directive>,
-    /// Their size in bytes.
-    queued_bytes: usize,
+    queue: DirectiveQueue,
+    /// True from cluster version 5 on, when the backlogs of the shards are independent.
+    has_backlogs: bool,
     /// The nodes of the shards.
     placement: ShardPlacement,
     /// The last revision before the split.
@@ -45,33 +42,6 @@ struct ShardMarks {
     last: Revision,
     /// The highest revision that it has reported as applied.
     applied: Revision,
-    /// Its last directive that has left the queue; 0 if none has.
-    retired: Revision,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Directive {
-    revision: Revision,
-    shards: ShardSet,
-    content: DirectiveContent,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum DirectiveContent {
-    Undecided,
-    Command(Bytes),
-    Decided(Vec<(ShardId, Bytes)>),
-    Reconcile(Bytes),
-}
-
-impl DirectiveContent {
-    fn bytes(&self) -> usize {
-        match self {
-            DirectiveContent::Undecided => 0,
-            DirectiveContent::Command(data) | DirectiveContent::Reconcile(data) => data.len(),
-            DirectiveContent::Decided(parts) => parts.iter().map(|(_, part)| part.len()).sum(),
-        }
-    }
 }
 
 impl ShardOrder {
@@ -97,40 +67,32 @@ impl ShardOrder {
 
     /// Returns the number of directives in the queue.
     pub fn queued(&self) -> usize {
-        self.queue.len()
+        self.queue.directives.len()
     }
 
-    /// Returns the first directive of a shard after a revision. It has no body while it is undecided.
+    /// Returns the first directive of a shard after a revision. It has no body while it is undecided or held.
     pub fn directive_after(
         &self,
         shard: ShardId,
         revision: Revision,
     ) -> Option<(Revision, Option<DirectiveBody>)> {
-        let mut later = self.queue.range(self.place_of(revision + 1)..);
-        let directive = later.find(|it| it.shards.contains(shard))?;
-        let body = match &directive.content {
-            DirectiveContent::Undecided => None,
-            DirectiveContent::Command(command) => Some(DirectiveBody::Command(command.clone())),
-            DirectiveContent::Decided(parts) => {
-                let part = parts.iter().find(|(owner, _)| *owner == shard);
-                let writes = part.map_or_else(Bytes::new, |(_, writes)| writes.clone());
-                Some(DirectiveBody::Writes(writes))
-            }
-            DirectiveContent::Reconcile(common) => Some(DirectiveBody::Reconcile(common.clone())),
-        };
-        Some((directive.revision, body))
+        self.queue.after(shard, revision)
     }
 
     /// Returns the revision of a shard's last directive below a revision that it has not applied; 0 if there is none.
     pub fn directive_before(&self, shard: ShardId, revision: Revision) -> Revision {
-        let mut earlier = self.queue.range(..self.place_of(revision));
-        let directive = earlier.rfind(|it| it.shards.contains(shard));
-        directive.map_or(self.marks(shard).retired, |it| it.revision)
+        self.queue.before(shard, revision)
     }
 
     /// Returns true if a reservation has no decision.
     pub fn has_undecided(&self) -> bool {
-        (self.queue.iter()).any(|it| it.content == DirectiveContent::Undecided)
+        !self.queue.undecided().is_empty()
+    }
+
+    /// Returns one of these shards that takes no further transaction, because its backlog is full.
+    pub fn congested(&self, shards: ShardSet) -> Option<ShardId> {
+        let mut existing = shards.iter().filter(|shard| shard.0 <= self.shards());
+        existing.find(|shard| self.has_backlogs && self.queue.is_backlog_full(*shard))
     }
 
     /// Returns true once the system group has given up the keys from before the split.
@@ -161,27 +123,27 @@ impl ShardOrder {
     fn marks(&self, shard: ShardId) -> &ShardMarks {
         &self.shards[shard.0 as usize - 1]
     }
-
-    /// Returns the place of the first directive from a revision on.
-    fn place_of(&self, revision: Revision) -> usize {
-        self.queue.partition_point(|it| it.revision < revision)
-    }
 }
 
 /// The changes, which only entries make.
 impl ShardOrder {
-    /// Begins with shards that have the state `seed` at a revision. Their first directive makes each commit an entry.
-    pub(crate) fn new(placement: ShardPlacement, split: Revision, seed: Bytes) -> Self {
+    /// Begins with shards that have the state `seed` at a revision and a cluster version. Their first directive makes each commit an entry.
+    pub(crate) fn new(
+        placement: ShardPlacement,
+        split: Revision,
+        version: u32,
+        seed: Bytes,
+    ) -> Self {
         let marks = ShardMarks {
             last: split,
             applied: split,
-            retired: 0,
         };
+        let shards = placement.shards().count();
         let mut order = ShardOrder {
             revision: split,
-            shards: vec![marks; placement.shards().count()],
-            queue: VecDeque::new(),
-            queued_bytes: 0,
+            shards: vec![marks; shards],
+            queue: DirectiveQueue::new(vec![Backlog::default(); shards]),
+            has_backlogs: version >= since::BACKLOGS,
             placement,
             split,
             seed,
@@ -190,15 +152,42 @@ impl ShardOrder {
         order
     }
 
+    /// Takes the rules of a later cluster version.
+    pub(super) fn raise_version(&mut self, version: u32) {
+        self.has_backlogs = version >= since::BACKLOGS;
+        for revision in Vec::from_iter(self.queue.directives.keys().copied()) {
+            if !self.is_undecided(revision) {
+                self.retire_decided(revision);
+            }
+        }
+    }
+
     /// Returns the state at the split; `None` once the shards no longer depend on it.
     pub(crate) fn seed(&self) -> Option<&Bytes> {
         Some(&self.seed).filter(|seed| !seed.is_empty())
     }
 
-    /// Returns true if only requests that must not be refused may add a directive.
+    /// Returns true if the backlogs of the shards are independent, and the encoding is that of cluster version 5.
+    pub(super) fn has_backlogs(&self) -> bool {
+        self.has_backlogs
+    }
+
+    /// Returns true if only requests that must not be refused may add a directive for these shards.
+    pub(super) fn is_full_for(&self, shards: ShardSet) -> bool {
+        match self.has_backlogs {
+            true => self.congested(shards).is_some(),
+            false => self.queue.is_full(),
+        }
+    }
+
+    /// Does the same for all shards.
     pub(super) fn is_full(&self) -> bool {
-        self.queue.len() >= rare::bound("queued directives", DIRECTIVES_MAX, 2)
-            || self.queued_bytes >= DIRECTIVE_BYTES_MAX
+        self.is_full_for(ShardSet::all(self.shards()))
+    }
+
+    /// Returns true if directives of a shard are held, so that it must get no revision.
+    pub(super) fn is_held(&self, shard: ShardId) -> bool {
+        self.queue.backlog(shard).held_from.is_some()
     }
 
     /// Assigns the next revisions to a shard.
@@ -226,32 +215,47 @@ impl ShardOrder {
         if self.seed().is_some() && self.shards.iter().all(|it| it.applied > self.split) {
             self.seed = Bytes::new();
         }
-        self.retire();
+        self.retire(shard);
     }
 
-    /// Drops the first directives, as far as all their shards have applied them.
-    fn retire(&mut self) {
-        while let Some(first) = self.queue.front()
-            && first.content != DirectiveContent::Undecided
-            && (first.shards.iter()).all(|shard| self.applied(shard) >= first.revision)
-        {
-            self.queued_bytes -= first.content.bytes();
-            for shard in first.shards.iter() {
-                self.shards[shard.0 as usize - 1].retired = first.revision;
-            }
-            self.queue.pop_front();
+    /// Drops the directives that a shard has made needless.
+    fn retire(&mut self, shard: ShardId) {
+        match self.has_backlogs {
+            true => self.queue.retire_through(shard, self.applied(shard)),
+            false => self.retire_in_order(),
+        }
+    }
+
+    /// Does the same by the rule of cluster version 4.
+    fn retire_in_order(&mut self) {
+        (self.queue).retire_in_order(|shard| self.shards[shard.0 as usize - 1].applied);
+    }
+
+    /// Drops a directive with a decision, as far as no shard needs it. No report follows a transaction that writes no shard.
+    fn retire_decided(&mut self, revision: Revision) {
+        if !self.has_backlogs {
+            return self.retire_in_order();
+        }
+        self.queue.drop_if_needless(revision);
+        let directive = self.queue.directives.get(&revision);
+        for shard in directive.map_or(ShardSet::default(), |it| it.shards).iter() {
+            self.retire(shard);
         }
     }
 
     /// Has all shards apply a command at the next revision.
     pub(super) fn direct(&mut self, command: Bytes) {
+        if self.has_backlogs {
+            self.queue.hold_full(self.revision + 1);
+        }
         let all = ShardSet::all(self.shards());
         self.push(all, DirectiveContent::Command(command));
     }
 
     /// Returns true if a shard has not reported the last reconciliation as applied.
     pub(super) fn is_reconciling(&self) -> bool {
-        (self.queue.iter()).any(|it| matches!(it.content, DirectiveContent::Reconcile(_)))
+        let mut directives = self.queue.directives.values();
+        directives.any(|it| matches!(it.content, DirectiveContent::Reconcile(_)))
     }
 
     /// Has all shards take a common state, at a revision far above all that were handed out or reported.
@@ -259,6 +263,8 @@ impl ShardOrder {
         let reported = self.shards.iter().map(|marks| marks.applied);
         self.revision = reported.fold(self.revision, Revision::max) + LEFT_OUT;
         self.placement.forget_report_order();
+        // A shard that refuses its directives would never get to this one.
+        self.queue.end_holds();
         let all = ShardSet::all(self.shards());
         self.push(all, DirectiveContent::Reconcile(common));
     }
@@ -274,41 +280,25 @@ impl ShardOrder {
         for shard in shards.iter() {
             self.shards[shard.0 as usize - 1].last = self.revision;
         }
-        self.queued_bytes += content.bytes();
-        self.queue.push_back(Directive {
-            revision: self.revision,
-            shards,
-            content,
-        });
+        self.queue.push(self.revision, shards, content);
     }
 
     /// Returns true if a revision is reserved and has no decision.
     pub(super) fn is_undecided(&self, revision: Revision) -> bool {
-        let directive = self.queue.get(self.place_of(revision));
-        directive
-            .is_some_and(|it| it.revision == revision && it.content == DirectiveContent::Undecided)
+        self.queue.undecided().contains(&revision)
     }
 
     /// Decides an undecided reservation.
-    pub(super) fn decide(&mut self, revision: Revision, parts: &[(ShardId, Bytes)]) {
-        let (place, content) = (
-            self.place_of(revision),
-            DirectiveContent::Decided(parts.to_vec()),
-        );
-        self.queued_bytes += content.bytes();
-        self.queue[place].content = content;
-        // No report follows a transaction that writes no shard.
-        self.retire();
+    pub(super) fn decide(&mut self, revision: Revision, writes: Decision) {
+        self.queue.decide(revision, writes);
+        self.retire_decided(revision);
     }
 
     /// Decides that the undecided reservations change nothing.
     pub(super) fn abort(&mut self) {
-        for directive in &mut self.queue {
-            if directive.content == DirectiveContent::Undecided {
-                directive.content = DirectiveContent::Decided(Vec::new());
-            }
+        while let Some(&revision) = self.queue.undecided().first() {
+            self.decide(revision, Decision::default());
         }
-        self.retire();
     }
 
     /// Follows the membership of the system group.

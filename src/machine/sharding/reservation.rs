@@ -1,16 +1,17 @@
 //! The evaluation of transactions over several slots, on the leader of the system group, between `Reserve` and `Decide`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Footprint, GatheredShards, ShardCommand, ShardSet, owner_of, single_slot, slot_of};
+use super::{
+    Decision, Footprint, GatheredShards, ShardCommand, ShardSet, decision::DecisionBuilder,
+    single_slot,
+};
 use crate::{
-    Bounds, Command, CommandTag, MachineError, Op, OpResult, Outcome, RangeEnd, Reader, Refusal,
-    Request, Txn,
+    Bounds, Command, CommandTag, MachineError, Outcome, Reader, Refusal, Request, Txn,
     auth::check_txn,
     bounds::COPIED_BYTES_MAX,
-    codec::put_varint,
     command::is_txn,
     decision_bytes_max, encode_outcome,
     env::rare,
@@ -20,6 +21,7 @@ use crate::{
     },
     lease::leases::Leases,
     read::reader::View,
+    since,
     state::State,
     tag_of_command,
     types::{Revision, ShardId},
@@ -86,15 +88,10 @@ impl ClientTxn {
     }
 
     /// Returns the encoded command that decides it at a revision.
-    fn decision(
-        &self,
-        revision: Revision,
-        parts: Vec<(ShardId, Bytes)>,
-        outcome: &Outcome,
-    ) -> Bytes {
+    fn decision(&self, revision: Revision, writes: Decision, outcome: &Outcome) -> Bytes {
         let decision = ShardCommand::Decide {
             revision,
-            parts,
+            writes,
             outcome: encode_outcome(outcome).into(),
             header: self.header.encode_tagged(self.tag),
         };
@@ -155,14 +152,16 @@ impl ReservedBatch {
         if !gathered.is_some_and(|shards| shards.is_valid(self.view.compacted)) {
             return Ok(None);
         }
-        let refuse = |refusal| request.decision(revision, Vec::new(), &Err(refusal));
+        let refuse = |refusal| request.decision(revision, Decision::default(), &Err(refusal));
         let mut planned = match planned {
             Ok(planned) => planned,
             Err(Stop::Refused(refusal)) => return Ok(Some(refuse(refusal))),
             Err(Stop::Failed(error)) => return Err(error),
         };
         planned.reply.revision = revision;
-        let parts = Parts::of(&txn, &planned, self.last.len() as u32).await;
+        let shares_deletions = self.view.version >= since::SHARED_DELETIONS;
+        let parts =
+            DecisionBuilder::of(&txn, &planned, self.last.len() as u32, shares_deletions).await;
         let too_large = |bytes_max: usize| {
             rare::probe("a decision was too large for the log");
             let bytes_max = bytes_max as u64;
@@ -172,7 +171,7 @@ impl ReservedBatch {
         if parts.content_bytes > request.bytes + COPIED_BYTES_MAX {
             return too_large(COPIED_BYTES_MAX);
         }
-        let decision = request.decision(revision, parts.encode().await, &Ok(planned.reply));
+        let decision = request.decision(revision, parts.finish().await, &Ok(planned.reply));
         if decision.len() > decision_bytes_max() {
             return too_large(decision_bytes_max());
         }
@@ -201,121 +200,10 @@ impl ReservedBatch {
     }
 }
 
-/// The writes of a transaction, as they are being divided among the shards. A deletion stays a range.
-struct Parts {
-    /// The shard of each change, by its place.
-    owners: std::vec::IntoIter<ShardId>,
-    /// The place of the next change.
-    place: u64,
-    /// The operations of each shard, with the places of their first changes.
-    parts: BTreeMap<ShardId, (Vec<u64>, Vec<Op>)>,
-    /// The size of the keys and values in all these operations, in bytes.
-    content_bytes: usize,
-    slices: Slices<'static>,
-}
-
-impl Parts {
-    /// Divides the writes among so many shards.
-    async fn of(txn: &Txn, planned: &TxnPlan, shards: u32) -> Parts {
-        let mut slices = Slices::default();
-        let mut owners = vec![ShardId(0); planned.changes.len()];
-        for (key, change) in &planned.changes {
-            owners[change.operation as usize] = owner_of(slot_of(key), shards);
-            if slices.ends_with(key.len()) {
-                slices.next().await;
-            }
-        }
-        let mut all = Parts {
-            owners: owners.into_iter(),
-            place: 0,
-            parts: BTreeMap::new(),
-            content_bytes: 0,
-            slices,
-        };
-        let reply = &planned.reply;
-        all.add_branch(txn, reply.succeeded, &reply.results).await;
-        all
-    }
-
-    /// Returns the encoded writes of each shard that has some.
-    async fn encode(mut self) -> Vec<(ShardId, Bytes)> {
-        let mut encoded = Vec::with_capacity(self.parts.len());
-        for (shard, (places, success)) in self.parts {
-            let mut out = Vec::new();
-            put_varint(&mut out, places.len() as u64);
-            places.iter().for_each(|place| put_varint(&mut out, *place));
-            let txn = Txn {
-                success,
-                ..Txn::default()
-            };
-            out.extend_from_slice(&Command::anonymous(Request::Txn(txn)).encode());
-            if self.slices.ends_with(out.len()) {
-                self.slices.next().await;
-            }
-            encoded.push((shard, out.into()));
-        }
-        encoded
-    }
-
-    async fn add_branch(&mut self, txn: &Txn, succeeded: bool, results: &[OpResult]) {
-        let ops = match succeeded {
-            true => &txn.success,
-            false => &txn.failure,
-        };
-        for (op, result) in ops.iter().zip(results) {
-            match (op, result) {
-                (Op::Txn(txn), OpResult::Txn { succeeded, results }) => {
-                    Box::pin(self.add_branch(txn, *succeeded, results)).await;
-                }
-                (_, OpResult::Put(_)) => self.add(op, 1),
-                (_, OpResult::Delete { deleted, .. }) => self.add(op, *deleted as usize),
-                _ => {}
-            }
-            if self.slices.ends_with(0) {
-                self.slices.next().await;
-            }
-        }
-    }
-
-    /// Gives an operation to each shard that has some of its changes.
-    fn add(&mut self, op: &Op, changes: usize) {
-        let mut op = op.clone();
-        if let Op::Put { want_previous, .. }
-        | Op::PutLeased { want_previous, .. }
-        | Op::Delete { want_previous, .. } = &mut op
-        {
-            *want_previous = false;
-        }
-        let mut counts = BTreeMap::<ShardId, u64>::new();
-        for shard in self.owners.by_ref().take(changes) {
-            *counts.entry(shard).or_default() += 1;
-        }
-        for (shard, count) in counts {
-            let (places, ops) = self.parts.entry(shard).or_default();
-            places.push(self.place);
-            ops.push(op.clone());
-            self.place += count;
-            self.content_bytes += content_bytes(&op);
-        }
-    }
-}
-
-/// Returns the size of the keys and the value of a write, in bytes.
-fn content_bytes(op: &Op) -> usize {
-    match op {
-        Op::Put { key, value, .. } => key.len() + value.len(),
-        Op::PutLeased { key, value, .. } => key.len() + value.as_ref().map_or(0, Bytes::len),
-        Op::Delete { keys, .. } => match &keys.end {
-            RangeEnd::Before(end) => keys.start.len() + end.len(),
-            RangeEnd::Single | RangeEnd::Unbounded => keys.start.len(),
-        },
-        Op::Txn(_) | Op::Range(_) | Op::Select(..) => 0,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Op;
 
     #[test]
     fn small_operations_count_with_their_decoded_size() {

@@ -4,6 +4,7 @@
 //! role   1 u8 | shards varint | prepared node varint*      splitting
 //!        2 u8 | order                                      system
 //!        3 u8 | shard varint | shards varint | directive varint
+//!        4 u8 | order                                      system, from cluster version 5 on
 //! ```
 //!
 //! The state of a machine that is whole has no role in its encoding.
@@ -102,7 +103,7 @@ impl ShardRole {
                 put_members(out, prepared);
             }
             ShardRole::System(order) => {
-                out.push(2);
+                out.push(if order.has_backlogs() { 4 } else { 2 });
                 order.encode(out);
             }
             ShardRole::Data {
@@ -125,7 +126,7 @@ impl ShardRole {
                 shards: shard(input)?.0,
                 prepared: members(input)?,
             },
-            2 => ShardRole::System(Box::new(ShardOrder::decode(input)?)),
+            kind @ (2 | 4) => ShardRole::System(Box::new(ShardOrder::decode(input, kind == 4)?)),
             3 => ShardRole::Data {
                 shard: shard(input)?,
                 shards: shard(input)?.0,

@@ -46,6 +46,11 @@ impl ShardSet {
         (1..=SHARDS_MAX).contains(&shard.0) && self.0 >> (shard.0 - 1) & 1 == 1
     }
 
+    /// Removes a shard.
+    pub fn remove(&mut self, shard: ShardId) {
+        self.0 &= !(1 << (shard.0 - 1));
+    }
+
     /// Returns true if the set has no shard.
     pub fn is_empty(self) -> bool {
         self.0 == 0

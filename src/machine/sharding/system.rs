@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::{
-    EntryOutcome, PlacementChange, ShardCommand, ShardOrder, ShardPhase, ShardPlacement, ShardRole,
-    ShardSet, reservation::ReservedBatch,
+    Decision, EntryOutcome, PlacementChange, ShardCommand, ShardOrder, ShardPhase, ShardPlacement,
+    ShardRole, ShardSet, reservation::ReservedBatch,
 };
 use crate::{
     Command, Machine, MachineError, Outcome, Refusal, Reply, Request,
-    command::{adds_directive, is_compaction, is_txn},
+    command::{adds_directive, is_cancellable, is_compaction, is_txn},
     decode_outcome, encode_outcome,
     env::rare,
     raft::Membership,
@@ -31,6 +31,7 @@ impl Machine {
             ShardRole::System(order) if is_compaction(data) && order.seed().is_some() => {
                 Some(IS_BEING_SPLIT)
             }
+            ShardRole::System(order) if order.has_backlogs() && is_cancellable(data) => None,
             ShardRole::System(order) => {
                 (adds_directive(data) && order.is_full()).then_some(QUEUE_IS_FULL)
             }
@@ -57,10 +58,10 @@ impl Machine {
             } => self.apply_ordered(at, revision, after, body).await?,
             ShardCommand::Decide {
                 revision,
-                parts,
+                writes,
                 outcome,
                 header,
-            } => Box::pin(self.decide(at, revision, &parts, outcome, header)).await?,
+            } => Box::pin(self.decide(at, revision, &writes, outcome, header)).await?,
             command => self.control(command).map(Ok),
         };
         let encoded = outcome.as_ref().map(encode_outcome).unwrap_or_default();
@@ -95,12 +96,16 @@ impl Machine {
                 },
                 ShardPhase::Sharded(shards),
             ) if exists(shard, shards) => {
+                if (self.state.role.order()).is_some_and(|order| order.is_held(shard)) {
+                    return Err(QUEUE_IS_FULL);
+                }
                 self.change_order(|order| order.allocate(shard, count, applied));
             }
             (ShardCommand::Report(shard, report), ShardPhase::Sharded(shards))
                 if exists(shard, shards) =>
             {
-                self.change_order(|order| order.report(shard, &report));
+                // It may end a hold.
+                self.change_directives(|order| order.report(shard, &report));
                 self.shards.announce_placement();
             }
             (ShardCommand::Reserve { written, leases }, ShardPhase::Sharded(_)) => {
@@ -147,7 +152,7 @@ impl Machine {
             self.state.role = ShardRole::Whole;
             let (state, seed) = (&self.state, self.state.encode());
             let placement = ShardPlacement::new(copied, state.revision, state.membership.clone());
-            let order = ShardOrder::new(placement, state.revision, seed);
+            let order = ShardOrder::new(placement, state.revision, state.version, seed);
             self.set_role(ShardRole::System(Box::new(order)));
         }
     }
@@ -204,7 +209,11 @@ impl Machine {
         if self.state.role.order().is_some() {
             let request = match request {
                 // The members may not have permitted the one that was asked for.
-                Request::ClusterVersion(_) => Request::ClusterVersion(self.state.version),
+                Request::ClusterVersion(_) => {
+                    let version = self.state.version;
+                    self.change_order(|order| order.raise_version(version));
+                    Request::ClusterVersion(version)
+                }
                 request => request,
             };
             let command = Command::anonymous(request).encode();
@@ -243,7 +252,8 @@ impl Machine {
             rare::probe("a reservation was aborted");
             self.change_directives(ShardOrder::abort);
         }
-        if self.state.role.order().is_some_and(ShardOrder::is_full) {
+        let shards = written.iter().flat_map(|shards| shards.iter()).collect();
+        if (self.state.role.order()).is_some_and(|order| order.is_full_for(shards)) {
             return Err(QUEUE_IS_FULL);
         }
         let batch = ReservedBatch::new(
@@ -262,7 +272,7 @@ impl Machine {
         &mut self,
         at: LogPosition,
         revision: Revision,
-        parts: &[(ShardId, Bytes)],
+        writes: &Decision,
         encoded: Bytes,
         header: Bytes,
     ) -> Result<EntryOutcome, MachineError> {
@@ -275,10 +285,10 @@ impl Machine {
         let session = [command.session_start, at.index];
         if let Some(known) = self.repeated_outcome(&command, session).await? {
             rare::probe("a repeated transaction over several slots was answered from its session");
-            self.change_directives(|order| order.decide(revision, &[]));
+            self.change_directives(|order| order.decide(revision, Decision::default()));
             return Ok(Ok(withheld(known, &outcome, command.id)));
         }
-        self.change_directives(|order| order.decide(revision, parts));
+        self.change_directives(|order| order.decide(revision, writes.clone()));
         if let Some(id) = command.id {
             (self.state.sessions).record(self.rules.bounds(), id, at.index, &encoded, revision);
         }

@@ -157,7 +157,7 @@ fn the_next_reservation_aborts_the_last_one_for_good() {
             };
             let decision = ShardCommand::Decide {
                 revision,
-                parts: vec![(ShardId(1), "writes".into())],
+                writes: Decision::default(),
                 outcome: crate::encode_outcome(&Ok(reply)).into(),
                 header: Command::anonymous(Request::Txn(Txn::default())).encode(),
             };
@@ -281,7 +281,7 @@ fn a_shard_that_is_ahead_refuses_a_directive_and_continues_after_a_reconciliatio
 
 proptest! {
     #[test]
-    fn any_bytes_are_refused_or_are_the_encoding_of_a_command(kind in 0..12_u8, rest in vec(0..5_u8, 0..12)) {
+    fn any_bytes_are_refused_or_are_the_encoding_of_a_command(kind in 0..13_u8, rest in vec(0..5_u8, 0..12)) {
         let data = Bytes::from([&[SHARD_COMMAND, kind], &rest[..]].concat());
         if let Ok(command) = ShardCommand::decode(data.clone()) {
             prop_assert_eq!(command.encode(), data);

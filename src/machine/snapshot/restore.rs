@@ -291,8 +291,9 @@ impl RestoredState {
             let members = |shard| placement.shard(shard).report.membership.clone();
             shards = seeds.finish_as(state, members).await?;
             seeds.close().await;
-            state.role =
-                ShardRole::System(ShardOrder::new(placement, revision, Bytes::new()).into());
+            state.role = ShardRole::System(
+                ShardOrder::new(placement, revision, state.version, Bytes::new()).into(),
+            );
             state.take_role();
         }
         state.begin_cluster(revisions_ahead.is_none());

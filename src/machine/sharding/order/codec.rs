@@ -1,19 +1,20 @@
-//! The encoding of the order.
+//! The encoding of the order. The fields in brackets exist from cluster version 5 on.
 //!
 //! ```text
 //! order      revision varint | shard* | directive* | placement | split varint | seed bytes
-//! shard      last varint | applied varint | retired varint
-//! directive  revision varint | shards u64 | (0 u8: undecided   1 u8 | command bytes   2 u8 | part*   3 u8 | common state bytes)
+//! shard      last varint | applied varint | retired varint | [held from varint, or 0]
+//! directive  revision varint | shards u64 | content
+//! content    0 u8: undecided   1 u8 | command bytes   2 u8 | parts   3 u8 | common state bytes   4 u8 | parts | deletions
 //! ```
 
-use super::{Directive, DirectiveContent, ShardMarks, ShardOrder};
+use super::{
+    ShardMarks, ShardOrder,
+    queue::{Backlog, DirectiveContent, DirectiveQueue},
+};
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::list,
-    sharding::{
-        SHARDS_MAX, ShardPlacement, ShardSet,
-        command::{parts, put_parts},
-    },
+    sharding::{Decision, SHARDS_MAX, ShardPlacement, ShardSet},
 };
 
 impl ShardOrder {
@@ -21,39 +22,56 @@ impl ShardOrder {
     pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>) {
         put_varint(out, self.revision);
         put_varint(out, self.shards.len() as u64);
-        for marks in &self.shards {
-            for revision in [marks.last, marks.applied, marks.retired] {
+        for shard in ShardSet::all(self.shards()).iter() {
+            let backlog = self.queue.backlog(shard);
+            for revision in [self.last(shard), self.applied(shard), backlog.retired] {
                 put_varint(out, revision);
             }
+            if self.has_backlogs {
+                put_varint(out, backlog.held_from.unwrap_or(0));
+            }
         }
-        put_varint(out, self.queue.len() as u64);
-        self.queue.iter().for_each(|it| it.encode(out));
+        put_varint(out, self.queued() as u64);
+        for (revision, directive) in &self.queue.directives {
+            put_varint(out, *revision);
+            out.extend_from_slice(&directive.shards.0.to_le_bytes());
+            directive.content.encode(out);
+        }
         self.placement.encode(out);
         put_varint(out, self.split);
         put_bytes(out, &self.seed);
     }
 
-    /// Decodes an order.
-    pub(in crate::sharding) fn decode(input: &mut Decoder) -> Result<ShardOrder, DecodeError> {
-        let revision = input.varint("a revision")?;
+    /// Decodes an order. The kind of its role tells whether it `has_backlogs`.
+    pub(in crate::sharding) fn decode(
+        input: &mut Decoder,
+        has_backlogs: bool,
+    ) -> Result<ShardOrder, DecodeError> {
+        let number = |input: &mut Decoder| input.varint("a revision");
+        let revision = number(input)?;
         let shards = list(input, |input| {
-            Ok(ShardMarks {
-                last: input.varint("a revision")?,
-                applied: input.varint("a revision")?,
-                retired: input.varint("a revision")?,
-            })
+            let (last, applied, retired) = (number(input)?, number(input)?, number(input)?);
+            let held_from = has_backlogs.then(|| number(input)).transpose()?;
+            let backlog = Backlog::new(retired, held_from.filter(|it| *it > 0));
+            Ok((ShardMarks { last, applied }, backlog))
         })?;
         if !(2..=SHARDS_MAX as usize).contains(&shards.len()) {
             return Err(input.error("a number of shards that cannot be"));
         }
-        let (queue, all) = (
-            list(input, Directive::decode)?,
-            ShardSet::all(shards.len() as u32),
-        );
-        if !queue.is_sorted_by(|a, b| a.revision < b.revision)
-            || queue.iter().any(|it| it.shards.0 & !all.0 != 0)
+        let (shards, backlogs): (Vec<_>, _) = shards.into_iter().unzip();
+        let directives = list(input, |input| {
+            let (revision, shards) = (number(input)?, ShardSet(input.u64("a set of shards")?));
+            Ok((revision, shards, DirectiveContent::decode(input)?))
+        })?;
+        let all = ShardSet::all(shards.len() as u32);
+        if !directives.is_sorted_by(|a, b| a.0 < b.0)
+            || directives.iter().any(|(_, set, _)| set.0 & !all.0 != 0)
         {
             return Err(input.error("directives out of order, or for unknown shards"));
+        }
+        let mut queue = DirectiveQueue::new(backlogs);
+        for (revision, shards, content) in directives {
+            queue.push(revision, shards, content);
         }
         let placement = ShardPlacement::decode(input)?;
         if placement.shards().count() != shards.len() {
@@ -62,28 +80,26 @@ impl ShardOrder {
         Ok(ShardOrder {
             revision,
             shards,
-            queued_bytes: queue.iter().map(|it| it.content.bytes()).sum(),
-            queue: queue.into(),
+            queue,
+            has_backlogs,
             placement,
-            split: input.varint("a revision")?,
+            split: number(input)?,
             seed: input.bytes("the state at a split")?,
         })
     }
 }
 
-impl Directive {
+impl DirectiveContent {
     fn encode(&self, out: &mut Vec<u8>) {
-        put_varint(out, self.revision);
-        out.extend_from_slice(&self.shards.0.to_le_bytes());
-        match &self.content {
+        match self {
             DirectiveContent::Undecided => out.push(0),
             DirectiveContent::Command(command) => {
                 out.push(1);
                 put_bytes(out, command);
             }
-            DirectiveContent::Decided(parts) => {
-                out.push(2);
-                put_parts(out, parts);
+            DirectiveContent::Decided(writes) => {
+                out.push(if writes.has_deletions() { 4 } else { 2 });
+                writes.encode(out);
             }
             DirectiveContent::Reconcile(common) => {
                 out.push(3);
@@ -92,17 +108,13 @@ impl Directive {
         }
     }
 
-    fn decode(input: &mut Decoder) -> Result<Directive, DecodeError> {
-        Ok(Directive {
-            revision: input.varint("a revision")?,
-            shards: ShardSet(input.u64("a set of shards")?),
-            content: match input.u8("the kind of a directive")? {
-                0 => DirectiveContent::Undecided,
-                1 => DirectiveContent::Command(input.bytes("a command")?),
-                2 => DirectiveContent::Decided(parts(input)?),
-                3 => DirectiveContent::Reconcile(input.bytes("a common state")?),
-                _ => return Err(input.error("an unknown directive")),
-            },
+    fn decode(input: &mut Decoder) -> Result<DirectiveContent, DecodeError> {
+        Ok(match input.u8("the kind of a directive")? {
+            0 => DirectiveContent::Undecided,
+            1 => DirectiveContent::Command(input.bytes("a command")?),
+            kind @ (2 | 4) => DirectiveContent::Decided(Decision::decode(input, kind == 4)?),
+            3 => DirectiveContent::Reconcile(input.bytes("a common state")?),
+            _ => return Err(input.error("an unknown directive")),
         })
     }
 }

@@ -183,15 +183,14 @@ impl Coordinator {
             && bytes < BATCH_BYTES
             && let Some((txn, waiter)) = self.waiting.pop_front()
         {
-            let touched = (!self.stuck.is_empty()).then(|| txn.footprint.touched(shards));
-            let stuck = touched.and_then(|set| self.stuck.keys().find(|it| set.contains(**it)));
+            let stuck = self.unavailable_shard(&txn, shards);
             if stuck.is_none() && !waiter.is_gone() && !batch.add(&txn.footprint) {
                 passed.push((txn, waiter));
                 continue;
             }
             self.waiting_bytes -= txn.memory_bytes();
             match stuck {
-                Some(shard) => group.refuse(waiter, &unavailable(*shard)),
+                Some(shard) => group.refuse(waiter, &unavailable(shard)),
                 None if waiter.is_gone() => {}
                 None => {
                     bytes += txn.bytes;
@@ -202,6 +201,14 @@ impl Coordinator {
         }
         (passed.into_iter().rev()).for_each(|request| self.waiting.push_front(request));
         taken
+    }
+
+    /// Returns a shard for which a transaction would wait, or whose full backlog would get its whole batch refused.
+    fn unavailable_shard(&self, txn: &ClientTxn, shards: u32) -> Option<ShardId> {
+        let touched = (!self.stuck.is_empty()).then(|| txn.footprint.touched(shards));
+        let stuck = touched.and_then(|set| set.iter().find(|it| self.stuck.contains_key(it)));
+        let written = txn.footprint.written(shards);
+        stuck.or_else(|| self.reader.with_order(|order| order.congested(written))?)
     }
 
     /// Proposes the reservations of a batch, and begins its evaluation. An empty one only aborts earlier reservations.
