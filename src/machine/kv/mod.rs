@@ -46,5 +46,6 @@ pub(crate) mod scan_turns;
 pub(crate) mod selection;
 pub(crate) mod sequence;
 pub(crate) mod txn;
+pub(crate) mod txn_reads;
 pub(crate) mod write_batch;
 mod written_once;

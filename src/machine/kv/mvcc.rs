@@ -171,7 +171,7 @@ pub(crate) fn concerned_key<'a>(stored: &'a [u8], value: Option<&'a [u8]>) -> &'
 }
 
 /// Encodes a range of users' keys for the engine; `None` if the range is empty.
-pub(super) fn stored_range(keys: &KeyRange) -> Option<Range<Vec<u8>>> {
+pub(crate) fn stored_range(keys: &KeyRange) -> Option<Range<Vec<u8>>> {
     let end = match &keys.end {
         RangeEnd::Single => key_after(&stored_key(&keys.start)),
         RangeEnd::Before(end) if *end <= keys.start => return None,

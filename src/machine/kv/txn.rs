@@ -10,11 +10,12 @@ use super::{
     mvcc,
     page::{self, answer_bytes},
     scan_turns::Slices,
+    txn_reads::part_of,
     written_once::written_once,
 };
 use crate::{
     AuthError, Bounds, Compare, KeyRange, KeyValue, MachineError, Op, OpResult, Query, RangeEnd,
-    Refusal, Reply, Selection, Selector, SortBy, Target, Txn,
+    Refusal, Reply, Selection, Selector, Target, Txn,
     env::task::yield_now,
     lease::leases::Leases,
     lsm::{LsmError, ValuePart},
@@ -337,8 +338,7 @@ impl TxnRun<'_> {
                 readable(asked, self.view.compacted, self.view.revision)?,
             ),
         };
-        let sorts_values = selection.is_some_and(|it| it.sort_by == SortBy::Value);
-        let part = mvcc::part(!query.count_only && (sorts_values || !query.keys_only));
+        let part = part_of(query, selection);
         let mut cursor = Cursor::new(self.db, overlay, &query.keys, at, part);
         let slices = &mut self.slices;
         let (bytes_max, reads_max) = (

@@ -55,7 +55,11 @@ impl Reader {
                 view = Box::pin(self.gather_shards(view, owners.collect(), revision)).await;
             }
             if let Some(gathered) = &view.gathered {
-                gathered.expect(keys.iter().map(|(key, _)| (key, revision)));
+                let lookups = keys
+                    .iter()
+                    .map(|(key, it)| (key, revision, mvcc::part(*it)));
+                gathered.expect(lookups);
+                Box::pin(gathered.fetch_expected()).await;
             }
             let kvs = self.read_each(&view, keys, admit).await;
             if self.is_valid(&view, revision) {

@@ -276,6 +276,10 @@ impl Reader {
                 let (touched, at) = (Footprint::of(txn).touched(shards), view.revision);
                 view = self.gather_shards(view, touched, at).await;
             }
+            if let Some(gathered) = &view.gathered {
+                gathered.expect_txn(txn, &view);
+                Box::pin(gathered.fetch_expected()).await;
+            }
             let db = view.keyspace(&self.db);
             check_txn(db, &view, &self.caller, txn).await?;
             let (none, slices) = (Leases::default(), Slices::taking(&self.turns));

@@ -8,11 +8,12 @@ use std::{future::pending, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{RemoteShard, ShardPhase, ShardSet, owner_of, slot_of};
+use super::{RemoteShard, SHARDS_MAX, ShardPhase, ShardSet, owner_of, slot_of};
 use crate::{
-    ChangeEvent, KeyRange, Reader, Snapshot,
+    ChangeEvent, KeyRange, RangeEnd, Reader, Snapshot, Txn,
     env::task::select,
-    kv::{keyspace::ShardEngine, mvcc},
+    kv::{keyspace::ShardEngine, mvcc, txn::readable, txn_reads::visit_reads},
+    lsm::ValuePart,
     read::reader::View,
     types::{Revision, ShardId},
 };
@@ -20,6 +21,9 @@ use crate::{
 /// The most events whose previous versions are fetched ahead, and the size of those in bytes.
 const AHEAD_EVENTS: usize = 256;
 const AHEAD_BYTES: usize = 1 << 20;
+
+/// The most first pages of ranges that one read asks for ahead: as many as one range has with the most shards.
+const RANGES_AHEAD: usize = SHARDS_MAX as usize;
 
 /// Replicas that have applied everything up to the revision of a read.
 pub struct GatheredShards {
@@ -81,14 +85,41 @@ impl GatheredShards {
     }
 
     /// Announces lookups of users' keys in their order, so that other nodes are asked for many at a time.
-    pub(crate) fn expect<'a>(&self, keys: impl Iterator<Item = (&'a Bytes, Revision)>) {
+    pub(crate) fn expect<'a>(&self, keys: impl Iterator<Item = (&'a Bytes, Revision, ValuePart)>) {
         if self.remote().next().is_none() {
             return;
         }
-        for (key, at) in keys {
+        for (key, at, part) in keys {
             if let ShardEngine::Remote(shard) = self.engine_of(key) {
-                shard.expect(Bytes::copy_from_slice(&mvcc::stored_key(key)), at);
+                shard.expect(mvcc::stored_key(key).into(), at, part);
             }
+        }
+    }
+
+    /// Announces the reads of both branches of a transaction on a view.
+    pub(crate) fn expect_txn(&self, txn: &Txn, view: &View) {
+        if self.remote().next().is_none() {
+            return;
+        }
+        visit_reads(txn, &mut |keys, revision, part| {
+            let Ok(at) = readable(revision, view.compacted, view.revision) else {
+                return;
+            };
+            if keys.end == RangeEnd::Single {
+                self.expect([(&keys.start, at, part)].into_iter());
+            } else if let Some(range) = mvcc::stored_range(keys) {
+                let bounds = [range.start, range.end].map(Bytes::from);
+                (self.remote()).for_each(|shard| shard.expect_range(bounds.clone(), at, part));
+            }
+        });
+    }
+
+    /// Asks all shards on other nodes for what was announced, at the same time.
+    pub(crate) async fn fetch_expected(&self) {
+        let ranges_ahead = RANGES_AHEAD / self.remote().count().max(1);
+        let fetches = self.remote().map(|it| it.fetch_expected(ranges_ahead));
+        for fetch in Vec::from_iter(fetches) {
+            fetch.await;
         }
     }
 
@@ -229,7 +260,11 @@ impl Reader {
         let set = wanted.iter().map(|event| owner(event)).collect();
         let view = self.gather_shards(view, set, last.revision - 1).await;
         if let Some(gathered) = &view.gathered {
-            gathered.expect(wanted.iter().map(|it| (&it.key, it.revision - 1)));
+            gathered.expect(
+                wanted
+                    .iter()
+                    .map(|it| (&it.key, it.revision - 1, ValuePart::Whole)),
+            );
         }
         let mut bytes = 0;
         for event in wanted {

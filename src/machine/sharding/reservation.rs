@@ -135,6 +135,14 @@ impl ReservedBatch {
         self.view.gathered = Some(Arc::new(gathered));
     }
 
+    /// Fetches the keys of the batch from all gathered shards on other nodes, in one round.
+    pub async fn fetch(&self, txns: &[ClientTxn]) {
+        if let Some(gathered) = &self.view.gathered {
+            (txns.iter()).for_each(|request| gathered.expect_txn(&request.txn, &self.view));
+            gathered.fetch_expected().await;
+        }
+    }
+
     /// Evaluates the transaction at a place of the batch, whose shards are gathered. Returns its decision; `None` if a shard has
     /// been compacted or replaced meanwhile.
     ///

@@ -175,7 +175,7 @@ impl Reader {
         let places = segment.select(keys, from, through);
         if let Some(shards) = &view.gathered {
             let changes = places.iter().map(|place| &segment.changes[*place as usize]);
-            shards.expect(changes.map(|(revision, key)| (key, *revision)));
+            shards.expect(changes.map(|(revision, key)| (key, *revision, ValuePart::Whole)));
         }
         for place in places {
             let (revision, key) = segment.changes[place as usize].clone();

@@ -37,7 +37,8 @@ const FIRST_KEYS: usize = 64;
 const FIRST_SHARE: u64 = 16;
 const GROWTH: u64 = 4;
 
-/// The most keys that are looked up together.
+/// The most keys that are looked up together: in the first query of a transaction, and in others.
+const FIRST_LOOKUPS_MAX: usize = 2_048;
 const LOOKUPS_MAX: usize = 256;
 
 /// The time for which a backup waits for a page.
@@ -55,8 +56,25 @@ struct RemoteRead {
     page_bytes: u64,
     /// True once a query was given up.
     is_void: AtomicBool,
-    /// The keys that will be looked up in this order, each with its version once that has been fetched.
-    expected: Mutex<VecDeque<(Bytes, Revision, Option<StoredVersion>)>>,
+    /// The keys that will be looked up, in this order. Some may be left out.
+    expected: Mutex<VecDeque<ExpectedKey>>,
+    /// The same for ranges, and the number of those whose first pages are asked for ahead.
+    ranges: Mutex<(VecDeque<ExpectedRange>, usize)>,
+}
+
+struct ExpectedKey {
+    key: Bytes,
+    at: Revision,
+    part: ValuePart,
+    /// `None` until it has been fetched.
+    version: Option<StoredVersion>,
+}
+
+struct ExpectedRange {
+    bounds: StoredBounds,
+    part: ValuePart,
+    /// The query of its first page, once that is sent.
+    call: Option<SentQuery>,
 }
 
 /// The keys of a range, ascending.
@@ -95,6 +113,7 @@ impl RemoteShard {
             page_bytes: rare::bound("the size of a remote page", page_bytes as usize, 16) as u64,
             is_void: false.into(),
             expected: Mutex::default(),
+            ranges: Mutex::default(),
         }))
     }
 
@@ -114,44 +133,64 @@ impl RemoteShard {
         self.receive(&mut self.ask(nothing, 0)).await;
     }
 
-    /// Announces the lookup of a whole value, so that it is fetched together with an earlier one.
-    pub fn expect(&self, key: Bytes, at: Revision) {
-        self.0.expected.lock().push_back((key, at, None));
+    /// Announces the lookup of a stored key, so that it is fetched together with an earlier one.
+    pub fn expect(&self, key: Bytes, at: Revision, part: ValuePart) {
+        let key = ExpectedKey::new(key, at, part);
+        self.0.expected.lock().push_back(key);
+    }
+
+    /// Announces the read of a range.
+    pub fn expect_range(&self, [start, end]: [Bytes; 2], at: Revision, part: ValuePart) {
+        let (bounds, call) = (StoredBounds { start, end, at }, None);
+        let (ranges, _) = &mut *self.0.ranges.lock();
+        ranges.push_back(ExpectedRange { bounds, part, call });
+    }
+
+    /// Asks for the announced keys at once, and for the first pages of so many ranges at a time. The future receives the keys.
+    pub fn fetch_expected(&self, ranges_ahead: usize) -> impl Future<Output = ()> {
+        self.0.ranges.lock().1 = ranges_ahead;
+        self.ask_for_ranges();
+        let parts = [ValuePart::Head, ValuePart::Whole];
+        let calls = parts.map(|part| (part, self.ask_for_keys(part, FIRST_LOOKUPS_MAX)));
+        async move {
+            for (part, call) in calls {
+                self.receive_keys(part, call).await;
+            }
+        }
     }
 
     /// Looks up a stored key.
     pub async fn get(&self, key: Bytes, at: Revision, part: ValuePart) -> Option<VersionedValue> {
-        let mut keys = vec![(key, at)];
-        {
+        let missing = {
             let mut expected = self.0.expected.lock();
-            let is_it = |it: &(Bytes, Revision, _)| (&it.0, it.1) == (&keys[0].0, at);
-            let place = expected.iter().position(is_it).unwrap_or(expected.len());
-            expected.drain(..place);
-            if let Some((.., Some(version))) = expected.pop_front() {
-                return found(version).map(|(_, value)| value);
+            let place = expected.iter().position(|it| {
+                let has_part = it.part == part || it.part == ValuePart::Whole;
+                it.key == key && self.is_same_state(it.at, at) && has_part
+            });
+            match place {
+                Some(place) => drop(expected.drain(..place)),
+                None => expected.push_front(ExpectedKey::new(key, at, part)),
             }
-            let next = expected.iter().take(LOOKUPS_MAX);
-            keys.extend(next.map(|(key, at, _)| (key.clone(), *at)));
+            expected[0].version.is_none().then_some(expected[0].part)
+        };
+        if let Some(part) = missing {
+            let call = self.ask_for_keys(part, LOOKUPS_MAX);
+            self.receive_keys(part, call).await;
         }
-        let mut call = self.ask(EngineRead::Keys(part, keys), self.0.page_bytes);
-        let mut versions = self.receive(&mut call).await.versions.into_iter();
-        let first = versions.next();
-        for (expected, version) in self.0.expected.lock().iter_mut().zip(versions) {
-            expected.2 = Some(version);
-        }
-        found(first?).map(|(_, value)| value)
+        let version = self.0.expected.lock().pop_front()?.version?;
+        found(version).map(|(_, value)| value)
     }
 
     /// Begins to read the stored keys from `start` up to, but without, `end`.
     pub fn range(&self, [start, end]: [&[u8]; 2], at: Revision, part: ValuePart) -> RemoteRange {
         let [start, end] = [start, end].map(Bytes::copy_from_slice);
-        let keys = rare::bound("the keys of a remote page", FIRST_KEYS, 1) as u64;
+        let bounds = StoredBounds { start, end, at };
         let mut range = RemoteRange {
             shard: self.clone(),
-            rest: (start < end).then_some(StoredBounds { start, end, at }),
+            call: self.take_first_page(&bounds, part),
+            rest: Some(bounds).filter(|it| it.start < it.end),
             part,
-            limits: (keys, self.0.page_bytes / FIRST_SHARE),
-            call: None,
+            limits: self.first_limits(),
             page: Vec::new().into_iter(),
             counted: 0,
         };
@@ -167,6 +206,64 @@ impl RemoteShard {
             from,
             page: Vec::new().into_iter(),
         }
+    }
+
+    /// Returns true if two revisions of this read show the same keys. The shard has no change after the one that it needs.
+    fn is_same_state(&self, one: Revision, other: Revision) -> bool {
+        one.min(self.0.need) == other.min(self.0.need)
+    }
+
+    /// Asks for this part of the first announced keys that lack it; `None` if there are none.
+    fn ask_for_keys(&self, part: ValuePart, keys_max: usize) -> Option<SentQuery> {
+        let expected = self.0.expected.lock();
+        let missing = expected.iter().filter(|it| it.lacks(part)).take(keys_max);
+        let keys = Vec::from_iter(missing.map(|it| (it.key.clone(), it.at)));
+        drop(expected);
+        (!keys.is_empty()).then(|| self.ask(EngineRead::Keys(part, keys), self.0.page_bytes))
+    }
+
+    /// Stores the answer to such a query.
+    async fn receive_keys(&self, part: ValuePart, call: Option<SentQuery>) {
+        let Some(mut call) = call else {
+            return;
+        };
+        let versions = self.receive(&mut call).await.versions;
+        let mut expected = self.0.expected.lock();
+        for (key, version) in expected
+            .iter_mut()
+            .filter(|it| it.lacks(part))
+            .zip(versions)
+        {
+            key.version = Some(version);
+        }
+    }
+
+    /// Returns the most keys and bytes of a range's first page.
+    fn first_limits(&self) -> (u64, u64) {
+        let keys = rare::bound("the keys of a remote page", FIRST_KEYS, 1) as u64;
+        (keys, self.0.page_bytes / FIRST_SHARE)
+    }
+
+    /// Asks for the first pages of the next announced ranges.
+    fn ask_for_ranges(&self) {
+        let ((ranges, ahead), (keys, bytes)) = (&mut *self.0.ranges.lock(), self.first_limits());
+        for ExpectedRange { bounds, part, call } in ranges.iter_mut().take(*ahead) {
+            let read = || EngineRead::Range(bounds.clone(), *part, keys);
+            call.get_or_insert_with(|| self.ask(read(), bytes));
+        }
+    }
+
+    /// Returns the query of a range's first page, if it has been sent.
+    fn take_first_page(&self, bounds: &StoredBounds, part: ValuePart) -> Option<SentQuery> {
+        let mut ranges = self.0.ranges.lock();
+        let place = ranges.0.iter().position(|it| {
+            (&it.bounds.start, &it.bounds.end, it.part) == (&bounds.start, &bounds.end, part)
+                && self.is_same_state(it.bounds.at, bounds.at)
+        })?;
+        let call = ranges.0.drain(..=place).next_back()?.call;
+        drop(ranges);
+        self.ask_for_ranges();
+        call
     }
 
     fn ask(&self, read: EngineRead, bytes_max: u64) -> SentQuery {
@@ -186,6 +283,21 @@ impl RemoteShard {
         };
         (self.0.local.remote_compacted).fetch_max(page.compacted, Relaxed);
         page
+    }
+}
+
+impl ExpectedKey {
+    fn new(key: Bytes, at: Revision, part: ValuePart) -> ExpectedKey {
+        ExpectedKey {
+            key,
+            at,
+            part,
+            version: None,
+        }
+    }
+
+    fn lacks(&self, part: ValuePart) -> bool {
+        self.part == part && self.version.is_none()
     }
 }
 

@@ -341,7 +341,12 @@ impl BatchDecisions {
         let remote = touched.iter().filter(|it| reader.is_remote(*it)).collect();
         let mut bytes = 0;
         for (place, txn) in txns.iter().enumerate() {
-            let decided = batch.decide(reader, place, txn);
+            let decided = async {
+                if place == 0 {
+                    batch.fetch(txns).await;
+                }
+                batch.decide(reader, place, txn).await
+            };
             let decided = match unless_stuck(reader, remote, patience, decided).await {
                 Ok(decided) => decided,
                 Err(shard) => {
