@@ -22,6 +22,12 @@ impl Gateway {
 
     /// Returns true if this node has known no leader of some shard for longer than an election takes.
     pub fn is_leader_absent(&self) -> bool {
+        self.is_leader_absent_for(|_| true)
+    }
+
+    /// Does the same for the system group, and for the data shards that a call `needs`.
+    #[doc(hidden)]
+    pub fn is_leader_absent_for(&self, needs: impl Fn(ShardId) -> bool) -> bool {
         let ticks = ABSENT_TIMEOUTS * self.limits.election_ticks;
         let patience = (Duration::from_millis(self.limits.tick_ms) * ticks).max(rare::interval(
             "the absence of a leader",
@@ -29,13 +35,14 @@ impl Gateway {
             Duration::from_millis(100),
         ));
         let mut groups = (0..=self.host.data_shards().unwrap_or(0)).map(ShardId);
-        groups.any(|shard| (self.host.leaderless_for(shard)).is_some_and(|time| time >= patience))
+        let is_absent = |shard| (self.host.leaderless_for(shard)).is_some_and(|it| it >= patience);
+        groups.any(|shard| is_absent(shard) && (shard == SHARD || needs(shard)))
     }
 
     /// Waits for the end of an election. False if there is no leader after it, or at the deadline.
     pub async fn await_leader(&self, context: &RequestContext) -> bool {
         while !self.has_leader() {
-            if self.is_leader_absent() || !self.pause(context).await {
+            if self.is_leader_absent_for(|_| false) || !self.pause(context).await {
                 return false;
             }
         }
@@ -50,6 +57,18 @@ impl Gateway {
         }
         let _looking = self.leader_lookout.acquire().await;
         while !self.is_leader_absent() {
+            self.clock.sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Does the same for the system group, and for the data shards that a call `needs`.
+    #[doc(hidden)]
+    pub async fn leader_absent_for(&self, needs: impl Fn(ShardId) -> bool) {
+        loop {
+            self.leader_absent().await;
+            if self.is_leader_absent_for(&needs) {
+                return;
+            }
             self.clock.sleep(CHECK_INTERVAL).await;
         }
     }

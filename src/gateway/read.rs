@@ -105,7 +105,8 @@ impl Gateway {
     }
 
     /// Records the revision of a reply.
-    pub(super) fn has_replied(&self, revision: Revision) {
+    #[doc(hidden)]
+    pub fn has_replied(&self, revision: Revision) {
         self.replied.fetch_max(revision, Ordering::Relaxed);
     }
 

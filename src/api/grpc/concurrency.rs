@@ -49,7 +49,7 @@ impl ConcurrencyService {
         let patience = client_timeout(metadata);
         select! {
             biased;
-            status = self.frontend.interruption(metadata, self.stopping.clone()) => Err(status),
+            status = self.frontend.interruption(metadata, true, self.stopping.clone()) => Err(status),
             turn = self.frontend.gateway.await_turn(name, lease, value, caller) => turn.map_err(errors::of_request),
             // A client that has lost its connection cannot cancel the call.
             () = sleep(patience.unwrap_or_default()), if patience.is_some() => {
@@ -232,9 +232,9 @@ impl Election for ConcurrencyService {
             .begin_stream(request.metadata(), self.stopping.clone(), head)
             .await?;
         let caller = context.caller;
-        let interruption = self
-            .frontend
-            .interruption(request.metadata(), self.stopping.clone());
+        let interruption =
+            self.frontend
+                .interruption(request.metadata(), true, self.stopping.clone());
         let (service, name) = (self.clone(), request.into_inner().name);
         let (responses, stream) = channel(1);
         spawn(async move {

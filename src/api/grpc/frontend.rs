@@ -136,7 +136,7 @@ impl Frontend {
             select! {
                 biased;
                 admitted = admitted => admitted.map_err(errors::of_request),
-                () = self.gateway.leader_absent(), if requires_leader => Err(errors::no_leader()),
+                () = self.gateway.leader_absent_for(|_| false), if requires_leader => Err(errors::no_leader()),
             }
         }
     }

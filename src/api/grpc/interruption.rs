@@ -10,10 +10,11 @@ use crate::{
 
 impl Frontend {
     /// Waits until the server stops, or until there is no leader although the client requires one. Returns the status
-    /// with which the call ends.
+    /// with which the call ends. The leaders of data shards count if the call `reads_keys`.
     pub(super) fn interruption(
         &self,
         metadata: &MetadataMap,
+        reads_keys: bool,
         mut stopping: watch::Receiver<bool>,
     ) -> impl Future<Output = Status> + Send + use<> {
         let (gateway, requires_leader) = (self.gateway.clone(), requires_leader(metadata));
@@ -21,7 +22,7 @@ impl Frontend {
             select! {
                 biased;
                 () = stopped(&mut stopping) => errors::stopping(),
-                () = gateway.leader_absent(), if requires_leader => errors::no_leader(),
+                () = gateway.leader_absent_for(|_| reads_keys), if requires_leader => errors::no_leader(),
             }
         }
     }
@@ -36,7 +37,7 @@ impl Frontend {
     where
         F: Future<Output = Result<T, RequestError>>,
     {
-        let interruption = self.interruption(metadata, stopping);
+        let interruption = self.interruption(metadata, false, stopping);
         async move {
             select! {
                 biased;

@@ -110,9 +110,9 @@ impl Lease for LeaseService {
             .admit("Lease/LeaseKeepAlive", &request)
             .await?;
         let credentials = credentials(&request);
-        let interruption = self
-            .frontend
-            .interruption(request.metadata(), self.stopping.clone());
+        let interruption =
+            self.frontend
+                .interruption(request.metadata(), false, self.stopping.clone());
         let mut requests = request.into_inner();
         let (responses, stream) = channel(rare::bound("responses of renewals", RESPONSES_AHEAD, 1));
         // Renewals run side by side. Their responses keep the order of the requests.

@@ -26,7 +26,9 @@ use crate::{
         rare,
         task::{Receiver, Sender, select, sleep, watch},
     },
-    machine::{AuthError, Caller, EventPage, KeyRange, QueryError, Reader, Refusal, WatchSet},
+    machine::{
+        AuthError, Caller, EventPage, KeyRange, QueryError, RangeEnd, Reader, Refusal, WatchSet,
+    },
     node::RequestError,
     proto::{
         etcdserverpb::{
@@ -89,7 +91,7 @@ impl WatchSession {
         streams: WatchStreams,
         stopping: watch::Receiver<bool>,
     ) -> Result<WatchSession, Status> {
-        if requires_leader && frontend.gateway.is_leader_absent() {
+        if requires_leader && frontend.gateway.is_leader_absent_for(|_| false) {
             return Err(errors::no_leader());
         }
         let reader = frontend.gateway.event_reader(&caller);
@@ -131,6 +133,12 @@ impl WatchSession {
         let mut progress_due = pin!(sleep(interval));
         let mut has_machine = true;
         loop {
+            let (watches, reader) = (&self.watches, &self.reader);
+            let needs = move |shard| {
+                watches
+                    .values()
+                    .any(|it| reader.may_have(shard, &it.range.keys))
+            };
             let step = select! {
                 biased;
                 () = stopped(&mut stopping) => self.end(errors::stopping()).await,
@@ -142,7 +150,7 @@ impl WatchSession {
                     }
                 },
                 () = self.responses.closed() => return,
-                () = gateway.leader_absent(), if self.requires_leader => self.end(errors::no_leader()).await,
+                () = gateway.leader_absent_for(needs), if self.requires_leader => self.end(errors::no_leader()).await,
                 () = &mut progress_due => {
                     progress_due.set(sleep(interval));
                     self.notify().await
@@ -258,6 +266,10 @@ impl WatchSession {
     async fn send_page(&mut self, id: i64, page: EventPage) -> Step {
         let watch = self.watches.get_mut(&id).expect("a page has a watch");
         let has_fragments = watch.has_fragments;
+        if watch.range.keys.end == RangeEnd::Single && !page.events.is_empty() {
+            // Its shard may be ahead of what stale reads show.
+            self.frontend.gateway.has_replied(page.through);
+        }
         let mut parts = PageParts::new(page, &watch.range, watch.has_previous, has_fragments);
         watch.is_active |= !parts.is_empty();
         let mut part = PagePart::default();

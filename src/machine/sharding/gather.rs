@@ -73,6 +73,12 @@ impl GatheredShards {
         self.find(shard).map(|(_, need, _)| *need)
     }
 
+    /// Returns the shards; `None` if they are all of the cluster.
+    pub(crate) fn partial(&self) -> Option<ShardSet> {
+        let shards: ShardSet = self.replicas.iter().map(|(shard, ..)| *shard).collect();
+        (shards != ShardSet::all(self.shards)).then_some(shards)
+    }
+
     /// Returns the engine that has a key. Panics if its shard was not gathered.
     pub(crate) fn engine_of(&self, key: &[u8]) -> ShardEngine<'_> {
         let found = self.find(owner_of(slot_of(key), self.shards));

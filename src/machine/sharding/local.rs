@@ -10,10 +10,12 @@ use parking_lot::Mutex;
 
 use super::{
     RemoteReplicas, ReservedBatch, SentQuery, ShardAnswer, ShardOrder, ShardPhase, ShardQuery,
-    ShardRole, ShardSet, archive::RevisionMarks, resolve::EventFeeds,
+    ShardRole, ShardSet,
+    archive::RevisionMarks,
+    resolve::{EventFeeds, MergeStall},
 };
 use crate::{
-    Reader,
+    KeyRange, Reader,
     env::task::watch,
     lsm::Db,
     types::{Index, NodeId, Revision, ShardId},
@@ -37,6 +39,7 @@ pub struct LocalShards {
     pub(super) resolved: watch::Sender<Revision>,
     /// The events from other nodes, and the right to merge.
     pub(super) feeds: Mutex<EventFeeds>,
+    pub(super) stall: Mutex<MergeStall>,
     /// The revisions of the last entries, for the archive.
     pub(super) marks: Mutex<RevisionMarks>,
     /// The state before the last batch of reservations, until the leader takes it.
@@ -54,6 +57,7 @@ impl Default for LocalShards {
             remote_compacted: 0.into(),
             resolved: watch::Sender::new(0),
             feeds: Mutex::default(),
+            stall: Mutex::default(),
             marks: Mutex::default(),
             reserved: Mutex::default(),
         }
@@ -120,6 +124,11 @@ impl Reader {
             ShardPhase::Sharded(shards) => Some(shards),
             _ => None,
         }
+    }
+
+    /// Returns true if a data shard can have keys of a range.
+    pub fn may_have(&self, shard: ShardId, keys: &KeyRange) -> bool {
+        (self.data_shards()).is_some_and(|shards| ShardSet::of_keys(keys, shards).contains(shard))
     }
 
     /// Returns true once the machine has ended.

@@ -35,7 +35,7 @@
 //! * The transactions of a batch do not touch what earlier ones in it may write (`footprint`). So they need no common overlay,
 //!   and each has a decision of its own, which a repeated request can void without affecting the others.
 //! * Watches see one merged stream per node, so that an event is still matched once. A shard that does not advance therefore
-//!   delays all watches, also those of single keys.
+//!   delays all watches for an election timeout. Then those of single keys go on (`watch/ahead`).
 //! * A backup is the state of the system group with the merged keys, and its log has the merged changes (`archive`). So it can be
 //!   restored to any number of shards, or exported to etcd. A founder writes only the shards that are placed on it (`seeds`).
 //!

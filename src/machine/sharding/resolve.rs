@@ -6,12 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{GatheredShards, SentQuery, ShardAnswer, ShardPhase, ShardQuery, ShardSet};
+use super::{
+    GatheredShards, SentQuery, ShardAnswer, ShardPhase, ShardQuery, ShardSet, owner_of, slot_of,
+};
 use crate::{
-    Reader,
+    EventPage, KeyRange, Reader,
     env::rare,
     types::{Revision, ShardId},
-    watch::events::RecentEvents,
+    watch::{ahead::RevisionsAhead, events::RecentEvents},
 };
 
 /// The feeds of a node.
@@ -59,7 +61,7 @@ impl Reader {
             return;
         };
         let before = *local.resolved.borrow();
-        let has_watches = self.recent.has_watches();
+        let has_watches = self.recent.dispatcher.is_in_use();
         let replicas = local.replicas.borrow();
         let (mut sources, mut is_complete) = (Vec::with_capacity(shards.len()), true);
         for (shard, last, is_local) in shards.iter().copied() {
@@ -97,6 +99,65 @@ impl Reader {
             feeds.values().for_each(|feed| feed.events.release(through));
             local.resolved.send_replace(through);
         }
+        drop(replicas);
+        let merged = through.max(before);
+        if local.stall.lock().is_lasting_at(merged) && self.recent.dispatcher.has_single_keys() {
+            for (shard, ..) in shards.iter().copied() {
+                if let Some((own, complete)) = self.own_events(&feeds, shard) {
+                    let span = [merged, complete];
+                    (self.recent).go_ahead((shard, shards.len() as u32), &own, span);
+                }
+            }
+        }
+    }
+
+    /// Returns the events of one shard in memory, and the revision up to which they are complete.
+    fn own_events(&self, feeds: &EventFeeds, shard: ShardId) -> Option<(RecentEvents, Revision)> {
+        let (revision, last) = self.with_order(|order| (order.revision(), order.last(shard)))?;
+        let (events, reached) = match feeds.get(&shard) {
+            Some(feed) => (feed.events.clone(), feed.revision),
+            None => {
+                let replica = self.shards.replicas.borrow().get(&shard).cloned()?;
+                (replica.recent.clone(), replica.revision())
+            }
+        };
+        Some((events, if reached >= last { revision } else { reached }))
+    }
+
+    /// Returns the events of a single key from its own shard; `None` if they are not in memory.
+    pub(crate) fn events_ahead(
+        &self,
+        keys: &KeyRange,
+        [from, through]: [Revision; 2],
+        bytes_max: usize,
+    ) -> Option<EventPage> {
+        let shard = owner_of(slot_of(&keys.start), self.data_shards()?);
+        let (events, complete) = self.own_events(&self.shards.feeds.lock(), shard)?;
+        (through <= complete).then(|| events.read(keys, from, through, bytes_max))?
+    }
+
+    /// Returns the revisions up to which the watches of single keys can have events beyond the resolved one.
+    pub(crate) fn ahead(&self) -> RevisionsAhead {
+        match self.data_shards() {
+            Some(_) => self.recent.dispatcher.ahead(),
+            None => RevisionsAhead::default(),
+        }
+    }
+}
+
+/// The time for which the merged events have stayed behind.
+#[derive(Default)]
+pub(super) struct MergeStall {
+    /// The resolved revision at the last tick.
+    revision: Revision,
+    /// The number of ticks that it may still stay there.
+    ticks_left: u32,
+}
+
+impl MergeStall {
+    /// Returns true if the merged events have waited at this revision for too long.
+    fn is_lasting_at(&self, resolved: Revision) -> bool {
+        self.revision == resolved && self.ticks_left == 0
     }
 }
 
@@ -106,6 +167,22 @@ impl Reader {
     pub fn resolve(&self) {
         if self.data_shards().is_some() {
             self.resolve_with(None);
+        }
+    }
+
+    /// Lets the watches of single keys go ahead once the merged events have stalled for so many ticks. To be called at each tick.
+    pub fn tick_watches(&self, patience: u32) {
+        let (resolved, mut stall) = (self.resolved(), self.shards.stall.lock());
+        let is_stalled = stall.revision == resolved && resolved < self.revision();
+        stall.ticks_left = match is_stalled {
+            true => stall.ticks_left.saturating_sub(1),
+            false => patience,
+        };
+        stall.revision = resolved;
+        drop(stall);
+        match is_stalled {
+            true => self.resolve(),
+            false => self.recent.dispatcher.end_ahead(resolved),
         }
     }
 

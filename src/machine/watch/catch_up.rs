@@ -22,7 +22,7 @@ use quick_cache::{
 
 use super::events::part_within;
 use crate::{
-    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, Reader,
+    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, Reader, ShardSet,
     env::{rare, task::Semaphore},
     kv::{mvcc, scan_turns::Slices},
     lsm::ValuePart,
@@ -64,6 +64,8 @@ struct Segments {
 
 /// The changes of consecutive revisions.
 struct Segment {
+    /// The shards whose changes it has; `None` for all.
+    shards: Option<ShardSet>,
     from: Revision,
     through: Revision,
     /// The revision and key of each change, in the order in which they happened.
@@ -116,9 +118,12 @@ impl HistoryCache {
 }
 
 impl Segments {
-    /// Returns a segment that has this revision.
-    fn find(&mut self, revision: Revision) -> Option<Arc<Segment>> {
-        let has = |segment: &Arc<Segment>| (segment.from..=segment.through).contains(&revision);
+    /// Returns a segment that has this revision of these shards.
+    fn find(&mut self, revision: Revision, shards: Option<ShardSet>) -> Option<Arc<Segment>> {
+        let has = |segment: &Arc<Segment>| {
+            (segment.from..=segment.through).contains(&revision)
+                && (segment.shards.is_none() || segment.shards == shards)
+        };
         let Some(place) = self.kept.iter().rposition(has) else {
             return self.last.upgrade().filter(has);
         };
@@ -252,6 +257,10 @@ impl Reader {
             }
         }
         for cached in segments {
+            let view = match cached.shards {
+                Some(shards) => self.gather_shards(view.clone(), shards, last).await,
+                None => view.clone(),
+            };
             let stored = self.read_segment(&view, cached.from).await;
             let differs = |stored: Segment| {
                 let through = stored.through.min(cached.through);
@@ -266,12 +275,12 @@ impl Reader {
 
     /// Returns a segment that has the revision `from`.
     async fn segment(&self, view: &View, from: Revision) -> Result<Arc<Segment>, MachineError> {
-        let cache = &self.caches.history;
-        if let Some(segment) = cache.segments.lock().find(from) {
+        let (cache, shards) = (&self.caches.history, partial_shards(view));
+        if let Some(segment) = cache.segments.lock().find(from, shards) {
             return Ok(segment);
         }
         let _reading = cache.reading.acquire().await;
-        if let Some(segment) = cache.segments.lock().find(from) {
+        if let Some(segment) = cache.segments.lock().find(from, shards) {
             rare::probe("watches shared a segment of the history");
             return Ok(segment);
         }
@@ -306,6 +315,7 @@ impl Reader {
         let mut by_key: Vec<u32> = (0..changes.len() as u32).collect();
         by_key.sort_by_key(|place| &changes[*place as usize].1);
         Ok(Segment {
+            shards: partial_shards(view),
             from,
             through,
             was_read: changes.iter().map(|_| AtomicBool::new(false)).collect(),
@@ -314,4 +324,9 @@ impl Reader {
             bytes,
         })
     }
+}
+
+/// Returns the shards of a view that has only some; `None` if it has all keys.
+fn partial_shards(view: &View) -> Option<ShardSet> {
+    view.gathered.as_ref()?.partial()
 }

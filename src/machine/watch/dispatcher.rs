@@ -17,7 +17,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use rb_interval_map::{Interval, IntervalMap};
 
-use crate::{KeyRange, RangeEnd, env::task::Notify, kv::cursor::TxnOverlay, types::Revision};
+use super::{ahead::RevisionsAhead, events::RevisionEvents};
+use crate::{
+    KeyRange, RangeEnd,
+    env::task::Notify,
+    kv::cursor::TxnOverlay,
+    owner_of, slot_of,
+    types::{Revision, ShardId},
+};
 
 /// The watched ranges of a shard. Clones share them.
 #[derive(Clone, Default)]
@@ -28,6 +35,10 @@ struct RangeIndex {
     groups: IntervalMap<KeyBound, Arc<Mutex<WatchGroup>>>,
     /// The last revision that was dispatched.
     revision: Revision,
+    /// The later ones that were dispatched to the watches of single keys.
+    ahead: RevisionsAhead,
+    /// The number of groups that watch a single key.
+    single_keys: usize,
     /// The number of watches that were ever added.
     added: u64,
     /// True if the state machine is gone.
@@ -85,6 +96,7 @@ impl Dispatcher {
         let group = index.groups.get(&range).cloned().unwrap_or_else(|| {
             let group = Arc::<Mutex<WatchGroup>>::default();
             index.groups.insert(range.clone(), group.clone());
+            index.single_keys += usize::from(single_key(&range).is_some());
             group
         });
         group.lock().members += 1;
@@ -98,7 +110,7 @@ impl Dispatcher {
             id,
         };
         subscription.arm();
-        (subscription, index.revision)
+        (subscription, index.revision.max(index.ahead.of(keys)))
     }
 
     /// Wakes the watches that the changes of the next revision concern.
@@ -124,6 +136,42 @@ impl Dispatcher {
         }
     }
 
+    /// Wakes the watches of single keys for the changes of one of so many shards between two revisions; for all its keys if the
+    /// changes are unknown.
+    pub fn dispatch_ahead(
+        &self,
+        (shard, shards): (ShardId, u32),
+        changes: Option<Vec<RevisionEvents>>,
+        [before, through]: [Revision; 2],
+    ) {
+        let mut index = self.0.lock();
+        index.ahead.set((shard, shards), through);
+        let Some(changes) = changes else {
+            let is_own = |key: &Bytes| owner_of(slot_of(key), shards) == shard;
+            let groups = index.groups.unsorted_iter();
+            let own = groups.filter(|(range, _)| single_key(range).is_some_and(is_own));
+            return own.for_each(|(_, group)| group.lock().change(before + 1, through));
+        };
+        for (_, event) in changes.iter().flat_map(|it| it.events.iter()) {
+            if let Some(group) = index.groups.get(&point(&event.key)) {
+                group.lock().change(event.revision, event.revision);
+            }
+        }
+    }
+
+    /// Returns the revisions that were dispatched in that way.
+    pub fn ahead(&self) -> RevisionsAhead {
+        self.0.lock().ahead.clone()
+    }
+
+    /// Forgets them if the merged events have caught up with them at a revision.
+    pub fn end_ahead(&self, merged: Revision) {
+        let mut index = self.0.lock();
+        if index.ahead.highest() <= merged {
+            index.ahead = RevisionsAhead::default();
+        }
+    }
+
     /// Wakes all watches for unknown changes up to a revision.
     pub fn skip_to(&self, revision: Revision) {
         let mut index = self.0.lock();
@@ -146,6 +194,11 @@ impl Dispatcher {
         !self.0.lock().groups.is_empty()
     }
 
+    /// Returns true if there is a watch of a single key.
+    pub fn has_single_keys(&self) -> bool {
+        self.0.lock().single_keys > 0
+    }
+
     /// Tells the watches that no revision follows.
     pub fn close(&self) {
         self.0.lock().is_closed = true;
@@ -161,11 +214,7 @@ impl Dispatcher {
 impl RangeIndex {
     fn change_keys<'a>(&self, keys: impl Iterator<Item = &'a Bytes>, revision: Revision) {
         for key in keys {
-            let point = Interval::new(
-                KeyBound::Key(key.clone(), false),
-                KeyBound::Key(key.clone(), true),
-            );
-            let changed = self.groups.find_all_overlap(&point).into_iter();
+            let changed = self.groups.find_all_overlap(&point(key)).into_iter();
             changed.for_each(|(_, group)| group.lock().change(revision, revision));
         }
     }
@@ -173,7 +222,7 @@ impl RangeIndex {
 
 impl WatchGroup {
     fn change(&mut self, first: Revision, last: Revision) {
-        self.last = last;
+        self.last = self.last.max(last);
         self.wake(first);
     }
 
@@ -223,6 +272,7 @@ impl Drop for Subscription {
         group.members -= 1;
         if group.members == 0 {
             index.groups.remove(&self.range);
+            index.single_keys -= usize::from(single_key(&self.range).is_some());
         }
         // Another watch may get the same id.
         self.inbox.woken.lock().remove(&self.id);
@@ -237,6 +287,18 @@ fn interval(keys: &KeyRange) -> Interval<KeyBound> {
         RangeEnd::Unbounded => KeyBound::End,
     };
     Interval::new(KeyBound::Key(keys.start.clone(), false), end)
+}
+
+fn point(key: &Bytes) -> Interval<KeyBound> {
+    interval(&KeyRange::single(key.clone()))
+}
+
+/// Returns the key of an interval that has only one.
+fn single_key(range: &Interval<KeyBound>) -> Option<&Bytes> {
+    match &range.high {
+        KeyBound::Key(key, true) => Some(key),
+        _ => None,
+    }
 }
 
 /// Returns true if a key of an interval has changed.

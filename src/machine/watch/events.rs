@@ -48,7 +48,7 @@ pub struct EventPage {
 pub(crate) struct RecentEvents {
     recent: Arc<RwLock<Recent>>,
     /// The watches, which learn of each revision before readers see it.
-    pub(super) dispatcher: Dispatcher,
+    pub dispatcher: Dispatcher,
 }
 
 #[derive(Default)]
@@ -98,11 +98,6 @@ impl RecentEvents {
             bytes_max: recent.bytes_max,
             ..Recent::default()
         };
-    }
-
-    /// Returns true if there is a watch.
-    pub fn has_watches(&self) -> bool {
-        self.dispatcher.is_in_use()
     }
 
     /// Wakes all watches, whatever their ranges.
@@ -212,6 +207,16 @@ impl RecentEvents {
             taken.push(changes.clone());
         }
         ([after, through], taken)
+    }
+
+    /// Returns the changes after a revision and up to another; `None` if some are not in memory.
+    pub(super) fn complete_between(
+        &self,
+        after: Revision,
+        through: Revision,
+    ) -> Option<Vec<RevisionEvents>> {
+        let recent = self.recent.read();
+        (recent.after <= after).then(|| recent.between(after, through).cloned().collect())
     }
 
     /// True if all changes after a revision are in memory.

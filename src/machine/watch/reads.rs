@@ -1,7 +1,7 @@
 //! The reads of a watch: the events of a range, and the keys before them.
 
 use crate::{
-    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, QueryError, Reader,
+    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, QueryError, RangeEnd, Reader,
     kv::txn::{Stop, readable},
     sharding::ShardPhase,
     types::Revision,
@@ -32,7 +32,7 @@ impl Reader {
             let mut view = self.steady().await;
             let latest = view.revision;
             if let ShardPhase::Sharded(_) = view.phase {
-                view.revision = self.resolved();
+                view.revision = self.ahead().of(keys).max(self.resolved());
             }
             let through = view.revision.min(last);
             if let Some(page) = self.recent_events(keys, from, through, bytes_max)? {
@@ -41,7 +41,7 @@ impl Reader {
             let from = from.max(1);
             let resolved = view.revision;
             readable(from, view.compacted, latest.max(resolved)).map_err(QueryError::Refused)?;
-            let view = self.gather(view, &KeyRange::all(), resolved).await;
+            let view = self.gather(view, keys, resolved).await;
             let page = self.history(&view, keys, [from, through], bytes_max).await;
             if self.is_valid(&view, from) {
                 return Ok(page?);
@@ -59,9 +59,15 @@ impl Reader {
     ) -> Result<Option<EventPage>, QueryError> {
         self.check_watch(keys)?;
         let events = Vec::new();
-        Ok(match from > through {
-            true => Some(EventPage { events, through }),
-            false => self.recent.read(keys, from, through, bytes_max),
+        // Only the watch of a single key gets beyond the merged events.
+        let merged = match keys.end {
+            RangeEnd::Single => self.resolved().min(through),
+            _ => through,
+        };
+        Ok(match from {
+            _ if from > through => Some(EventPage { events, through }),
+            _ if from > merged => self.events_ahead(keys, [from, through], bytes_max),
+            _ => self.recent.read(keys, from, merged, bytes_max),
         })
     }
 

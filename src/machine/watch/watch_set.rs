@@ -5,7 +5,7 @@
 //! that the others do not wait for the disk.
 //!
 //! # Invariants
-//! * The pages of a watch are complete and in order, and none goes beyond the revision of the round.
+//! * The pages of a watch are complete and in order, and none goes beyond the revision of the round, unless its shard is `ahead`.
 //! * The caller may read the range of a page at the time when it is returned.
 //! * A watch has no events after its `due` revision, unless it is in the inbox.
 
@@ -14,7 +14,10 @@ use std::{
     sync::Arc,
 };
 
-use super::dispatcher::{Subscription, WokenWatches};
+use super::{
+    ahead::RevisionsAhead,
+    dispatcher::{Subscription, WokenWatches},
+};
 use crate::{
     EventPage, KeyRange, QueryError, Reader,
     env::{
@@ -36,6 +39,8 @@ pub struct WatchSet {
     watches: BTreeMap<i64, WatchCursor>,
     /// The revision of the round.
     through: Revision,
+    /// The later ones for watches of single keys.
+    ahead: RevisionsAhead,
     /// The watches that get a page in this round.
     round: BTreeSet<i64>,
     /// The watches that get one in the next round.
@@ -72,6 +77,7 @@ impl WatchSet {
     pub fn new(reader: Reader, page_bytes: usize) -> Self {
         WatchSet {
             through: reader.resolved(),
+            ahead: RevisionsAhead::default(),
             reader,
             page_bytes,
             inbox: Arc::default(),
@@ -133,11 +139,13 @@ impl WatchSet {
     /// Begins a round at the present revision, and returns that.
     pub fn begin_round(&mut self) -> Revision {
         // In this order: the inbox has all revisions that readers see.
+        self.ahead = self.reader.ahead();
         self.through = self.reader.resolved();
         for (id, first) in self.inbox.take() {
             let watch = self.watches.get_mut(&id).expect("its subscription exists");
             if watch.next > watch.due {
-                watch.next = watch.next.max(first.min(self.through + 1));
+                let limit = self.through.max(self.ahead.of(&watch.keys));
+                watch.next = watch.next.max(first.min(limit + 1));
             }
             watch.due = watch.due.max(watch.subscription.arm());
             if !watch.is_behind {
@@ -163,7 +171,7 @@ impl WatchSet {
     pub fn next_page(&mut self) -> Option<(i64, PageResult)> {
         while let Some(id) = self.round.pop_first() {
             let watch = self.watches.get_mut(&id).expect("it was not removed");
-            let last = watch.due.min(self.through);
+            let last = watch.due.min(self.through.max(self.ahead.of(&watch.keys)));
             let recent =
                 (self.reader).recent_events(&watch.keys, watch.next, last, self.page_bytes);
             if let Some(page) = recent.transpose() {
@@ -198,7 +206,7 @@ impl WatchSet {
         match &mut page {
             Ok(page) => {
                 if page.through >= watch.due {
-                    page.through = self.through;
+                    page.through = self.through.max(self.ahead.of(&watch.keys));
                 }
                 watch.next = watch.next.max(page.through + 1);
                 if watch.next <= watch.due {
@@ -217,7 +225,10 @@ impl WatchSet {
         };
         let watch = &self.watches[id];
         let (reader, keys, bytes) = (self.reader.clone(), watch.keys.clone(), self.page_bytes);
-        let (from, last) = (watch.next, watch.due.min(self.through));
+        let (from, last) = (
+            watch.next,
+            watch.due.min(self.through.max(self.ahead.of(&keys))),
+        );
         let ((done, page), mut _task) = (oneshot::channel(), Tasks::default());
         _task.spawn(async move {
             drop(done.send(reader.events_through(&keys, from, last, bytes).await));

@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 104] = [
+pub const PROBES: [&str; 110] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -124,6 +124,12 @@ pub const PROBES: [&str; 104] = [
     "a shard got no revisions",
     "a write to another node's shard was found to be lost",
     "places were planned for an earlier state",
+    "a frame was relayed around a link",
+    "the directives of a shard were held",
+    "the end of a lease cancelled its held grant",
+    "a watch of one key passed a stalled shard",
+    "a cluster served while a shard had no majority",
+    "the replicas of a dead node were rebuilt",
     "the events of a shard on another node had left its memory",
 ];
 

@@ -264,11 +264,13 @@ impl CallHandler {
         if !operation.requires_leader || !lasts || may_be_held {
             return pending().await;
         }
-        let mut checks = 0;
+        // A queue is a range, which needs all shards.
+        let (is_queued, mut checks) = (operation.request.is_blocking(), 0);
         while checks < LEADERLESS_CHECKS {
             sleep(LEADER_INTERVAL).await;
             let has_stalled = self.has_stalled.swap(false, Ordering::Relaxed);
-            checks = match self.services.gateway.is_leader_absent() && !has_stalled {
+            let is_absent = (self.services.gateway).is_leader_absent_for(|_| is_queued);
+            checks = match is_absent && !has_stalled {
                 true => checks + 1,
                 false => 0,
             };

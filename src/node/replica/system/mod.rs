@@ -105,6 +105,7 @@ impl SystemDuties {
         if self.is_sharded() {
             self.placer.tick(group, proposer);
             self.calls.tick(group.limits.election_ticks);
+            self.reader.tick_watches(group.limits.election_ticks);
             if proposer.cluster_version() >= since::RELAYS {
                 let (leader, others) = (group.raft.leader(), group.others().collect());
                 self.relay.tick(group.now_us(), leader, others);
