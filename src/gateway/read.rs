@@ -9,7 +9,7 @@ use super::{Gateway, RequestContext, SHARD, WriteReply, validate};
 use crate::{
     env::{rare, task::timeout},
     machine::{
-        Caller, KeyRange, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal,
+        Caller, Footprint, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal,
         Request, Txn,
     },
     node::{Behind, RequestError},
@@ -119,8 +119,9 @@ impl Gateway {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
-        let (all, read) = (KeyRange::all(), pin!(reader.transaction(&txn)));
-        let read = self.await_shards(&reader, &all, context, read);
+        let needs = |shards| Footprint::of(&txn).touched(shards);
+        let read = pin!(reader.transaction(&txn));
+        let read = self.await_needed(&reader, needs, context, read);
         match read.await? {
             Ok(reply) => Ok(WriteReply {
                 reply,

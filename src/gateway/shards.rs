@@ -88,14 +88,30 @@ impl Gateway {
 
     /// Completes a read of these keys, which may wait for data shards. Errors: one of them is not up to date by the deadline,
     /// or is disputed.
-    pub(super) async fn await_shards<T>(
+    pub(super) fn await_shards<T>(
         &self,
         reader: &Reader,
         keys: &KeyRange,
         context: &RequestContext,
+        read: impl Future<Output = T> + Unpin,
+    ) -> impl Future<Output = Result<T, RequestError>> {
+        self.await_needed(
+            reader,
+            |shards| ShardSet::of_keys(keys, shards),
+            context,
+            read,
+        )
+    }
+
+    /// Does the same for the shards that a read `needs`, of so many.
+    pub(super) async fn await_needed<T>(
+        &self,
+        reader: &Reader,
+        needs: impl Fn(u32) -> ShardSet,
+        context: &RequestContext,
         mut read: impl Future<Output = T> + Unpin,
     ) -> Result<T, RequestError> {
-        let needed = || ShardSet::of_keys(keys, reader.data_shards().unwrap_or(1));
+        let needed = || needs(reader.data_shards().unwrap_or(1));
         while let Some(shard) = self.host.disputed_shard(needed)
             && !reader.is_stale()
         {
@@ -110,8 +126,7 @@ impl Gateway {
         loop {
             match (
                 timeout(patience, &mut read).await,
-                (reader.data_shards())
-                    .and_then(|n| reader.lagging_shard(ShardSet::of_keys(keys, n))),
+                (reader.data_shards()).and_then(|shards| reader.lagging_shard(needs(shards))),
             ) {
                 (Ok(result), _) => return Ok(result),
                 (Err(_), Some(shard)) => {

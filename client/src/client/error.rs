@@ -58,7 +58,7 @@ pub(super) fn reason(status: &Status) -> String {
     match std::error::Error::source(status) {
         Some(source) => root(source),
         None if status.message().is_empty() => status.code().to_string(),
-        None => match reason_of(status) {
+        None => match reason_of(status).filter(|it| !status.message().ends_with(it)) {
             Some(reason) => format!("{} ({reason})", status.message()),
             None => status.message().to_owned(),
         },

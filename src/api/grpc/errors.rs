@@ -24,26 +24,29 @@ pub fn of_request(error: RequestError) -> Status {
         RequestError::Invalid(reason) => invalid(&reason),
         RequestError::Refused(refusal) => of_refusal(&refusal),
         RequestError::Admin(error) => not_done(of_admin(&error)),
-        RequestError::Unavailable(reason) => not_done(with_reason(timed_out(), &reason)),
+        RequestError::Unavailable(reason) => not_done(timed_out("", &reason)),
         RequestError::TooLarge(reason) => {
             not_done(Status::resource_exhausted(format!("etcdserver: {reason}")))
         }
         RequestError::NoSpace => {
             not_done(Status::resource_exhausted(format!("etcdserver: {error}")))
         }
-        RequestError::Unknown(reason) => {
-            let reason = format!("the outcome is unknown: {reason}");
-            with_reason(timed_out(), &reason)
-        }
+        RequestError::Unknown(reason) => timed_out("the outcome is unknown: ", &reason),
         RequestError::Failed(reason) => Status::internal(format!(
             "etcdserver: this node has failed, use another one; the outcome of the request is unknown: {reason}"
         )),
     }
 }
 
-/// Returns the status that etcd's clients know for a request that no quorum has executed in time.
-fn timed_out() -> Status {
-    Status::unavailable("etcdserver: request timed out")
+/// Returns the status that etcd's clients know for a request that no quorum has executed in time. They show no metadata, so a
+/// reason that names a data shard follows the message.
+fn timed_out(outcome: &str, reason: &str) -> Status {
+    let (message, text) = ("etcdserver: request timed out", [outcome, reason].concat());
+    let status = Status::unavailable(match reason.strip_prefix("shard ") {
+        Some(rest) if !rest.starts_with('0') => format!("{message}: {text}"),
+        _ => message.to_owned(),
+    });
+    with_reason(status, &text)
 }
 
 /// Converts the error of a request that is invalid or unsupported.
