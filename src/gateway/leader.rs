@@ -28,15 +28,17 @@ impl Gateway {
     /// Does the same for the system group, and for the data shards that a call `needs`.
     #[doc(hidden)]
     pub fn is_leader_absent_for(&self, needs: impl Fn(ShardId) -> bool) -> bool {
-        let ticks = ABSENT_TIMEOUTS * self.limits.election_ticks;
-        let patience = (Duration::from_millis(self.limits.tick_ms) * ticks).max(rare::interval(
-            "the absence of a leader",
-            ABSENT_TIME_MIN,
-            Duration::from_millis(100),
-        ));
+        let patience = self.absence();
         let mut groups = (0..=self.host.data_shards().unwrap_or(0)).map(ShardId);
         let is_absent = |shard| (self.host.leaderless_for(shard)).is_some_and(|it| it >= patience);
         groups.any(|shard| is_absent(shard) && (shard == SHARD || needs(shard)))
+    }
+
+    /// Returns the time without a leader after which it is absent.
+    pub(super) fn absence(&self) -> Duration {
+        let shortest = Duration::from_millis(100);
+        let least = rare::interval("the absence of a leader", ABSENT_TIME_MIN, shortest);
+        (self.limits.election_timeout() * ABSENT_TIMEOUTS).max(least)
     }
 
     /// Waits for the end of an election. False if there is no leader after it, or at the deadline.

@@ -15,6 +15,7 @@
 //! * `log_time`: the confirmation of this node's log time, by which keys expire.
 //! * `local_state`: the gate in front of this node's own state.
 //! * `leader`: the absence of a leader.
+//! * `readiness`: the rule of the probes.
 //! * `backup`: the whole state of this node.
 //! * `leases`: leases, whose times only the leader knows.
 //! * `settings`: users, roles and alarms.
@@ -39,6 +40,7 @@ mod log_time;
 mod placement;
 mod queue;
 mod read;
+mod readiness;
 mod repair;
 mod settings;
 mod shards;

@@ -113,12 +113,12 @@ impl Node {
 
     /// Returns a shard whose replica on this node is disputed: the system group, or one of the data shards that are `needed`.
     pub fn disputed_shard(&self, needed: impl FnOnce() -> ShardSet) -> Option<ShardId> {
-        self.inner.findings.disputed_among(needed)
+        self.inner.findings.disputed.among(needed)
     }
 
     /// Returns true while the state of the system group has come in a snapshot, and is about to be compared with the others.
     pub fn is_verifying(&self) -> bool {
-        self.inner.findings.is_verifying.load(Ordering::Relaxed)
+        self.inner.findings.verifying.has(SYSTEM)
     }
 
     /// Ends the dispute about a shard: the replicas that differ from this node's are replaced.

@@ -98,6 +98,7 @@ mod log_store;
 mod observe;
 mod pace;
 mod placed_replicas;
+mod readiness;
 mod relay;
 mod remote;
 mod repair;

@@ -1,4 +1,4 @@
-//! The standard gRPC health service. A node is serving while it knows a leader and has not failed.
+//! The standard gRPC health service. A node is serving while it knows a leader, holds its replicas and has not failed.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ async fn update(
 ) {
     let mut reported = None;
     loop {
-        let serving = is_serving(&gateway);
+        let serving = is_serving(&gateway).await;
         if reported != Some(serving) {
             report(&reporter, serving).await;
             reported = Some(serving);
@@ -58,14 +58,13 @@ async fn update(
     }
 }
 
-fn is_serving(gateway: &Gateway) -> bool {
-    let status = gateway.status();
+async fn is_serving(gateway: &Gateway) -> bool {
+    let (status, context) = (gateway.status(), gateway.context(POLL_INTERVAL));
     status.failure.is_none()
+        && gateway.has_leader()
         && !gateway.is_verifying()
-        && status
-            .shards
-            .iter()
-            .all(|shard| shard.raft.leader.is_some() && shard.damage.is_none())
+        && status.shards.iter().all(|shard| shard.damage.is_none())
+        && gateway.await_replicas(&context).await.is_ok()
 }
 
 async fn report(reporter: &HealthReporter, serving: bool) {

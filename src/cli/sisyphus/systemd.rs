@@ -9,6 +9,9 @@ use crate::{env::task::sleep, gateway::Gateway};
 /// The interval at which the node's state is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The time in which the replicas of data shards must reach what their leaders have applied.
+const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// The polls without a leader after which a node counts as started: five seconds. The first node of a cluster has no leader
 /// until the operator starts the next one.
 const LEADERLESS_POLLS_MAX: u32 = 250;
@@ -20,7 +23,7 @@ pub(super) async fn report_ready(gateway: &Gateway) {
         return;
     }
     let mut leaderless = 0;
-    while leaderless < LEADERLESS_POLLS_MAX && !(gateway.has_leader() && gateway.has_caught_up()) {
+    while leaderless < LEADERLESS_POLLS_MAX && !has_caught_up(gateway).await {
         leaderless += u32::from(!gateway.has_leader());
         sleep(POLL_INTERVAL).await;
     }
@@ -28,6 +31,13 @@ pub(super) async fn report_ready(gateway: &Gateway) {
         tracing::info!("reporting the start to systemd without a leader");
     }
     notify(NotifyState::Ready);
+}
+
+async fn has_caught_up(gateway: &Gateway) -> bool {
+    let context = gateway.context(REPLICA_TIMEOUT);
+    gateway.has_leader()
+        && gateway.has_caught_up()
+        && gateway.await_replicas(&context).await.is_ok()
 }
 
 /// Reports that the process is going to end.

@@ -7,7 +7,7 @@
 //! A replica sends its hash to all members after certain entries ([`is_due`]), with its last digest. While no entries come it
 //! repeats both, for a member that has restarted or installed a snapshot.
 
-use std::{collections::BTreeSet, sync::atomic::Ordering};
+use std::collections::BTreeSet;
 
 use super::{
     comparison::{Comparison, ComparisonResult, KEPT, ToldValue},
@@ -188,7 +188,7 @@ impl ConsistencyCheck {
         if self.trust == Trust::Kept {
             return Ok(());
         }
-        if !group.findings.is_disputed(shard) || self.outvoted.is_some() {
+        if !group.findings.disputed.has(shard) || self.outvoted.is_some() {
             return Err(format!(
                 "shard {} is not disputed on {own}: check --shard",
                 shard.0
@@ -260,9 +260,7 @@ impl ConsistencyCheck {
     fn publish(&mut self, group: &RaftGroup, state: StateHash) {
         let report = self.report(group);
         self.reported = Some(report);
-        if group.is_system() {
-            (group.findings.is_verifying).store(report.is_verifying, Ordering::Relaxed);
-        }
+        (group.findings.verifying).set(group.outbox.shard, report.is_verifying);
         for member in group.others() {
             group.outbox.send_report(member, state, report);
         }
@@ -336,7 +334,7 @@ impl ConsistencyCheck {
     fn show_dispute(&mut self, group: &RaftGroup) {
         let (shard, is_wrong) = (group.outbox.shard, self.outvoted.is_some());
         let is_disputed = self.hashes.is_disputed() || self.digests.is_disputed();
-        group.findings.set_disputed(shard, is_disputed || is_wrong);
+        group.findings.disputed.set(shard, is_disputed || is_wrong);
         match (is_disputed && !is_wrong, self.alarm_us) {
             (true, None) => {
                 rare::probe("replicas differed without a majority");

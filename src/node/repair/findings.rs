@@ -27,40 +27,47 @@ pub fn describe_dispute(ShardId(shard): ShardId) -> String {
 pub(crate) struct Findings {
     /// Notified while the cluster needs the alarm `CORRUPT` for which no member is to blame.
     pub disagreement: Notify,
-    /// True while the replica of the system group waits for its verification.
-    pub is_verifying: AtomicBool,
+    /// The replicas that wait for their verification.
+    pub verifying: ReplicaFlags,
+    /// The replicas that differ from others, while it is unknown which are right.
+    pub disputed: ReplicaFlags,
     /// The newest cluster version that the last process of each other member has reported; 0 for release 0.3, which reports none.
     pub versions: Mutex<BTreeMap<NodeId, u32>>,
-    is_system_disputed: AtomicBool,
-    /// One bit for each data shard.
-    disputed: AtomicU64,
 }
 
-impl Findings {
-    /// Records whether this node's replica of a shard is disputed.
-    pub fn set_disputed(&self, shard: ShardId, is_disputed: bool) {
-        match (shard, is_disputed) {
-            (SYSTEM, _) => self.is_system_disputed.store(is_disputed, Relaxed),
-            (_, true) => _ = self.disputed.fetch_or(bit(shard), Relaxed),
-            (_, false) => _ = self.disputed.fetch_and(!bit(shard), Relaxed),
+/// A flag for each replica of a node.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaFlags {
+    system: AtomicBool,
+    /// One bit for each data shard.
+    data: AtomicU64,
+}
+
+impl ReplicaFlags {
+    /// Sets or clears the flag of a replica.
+    pub fn set(&self, shard: ShardId, is_set: bool) {
+        match (shard, is_set) {
+            (SYSTEM, _) => self.system.store(is_set, Relaxed),
+            (_, true) => _ = self.data.fetch_or(bit(shard), Relaxed),
+            (_, false) => _ = self.data.fetch_and(!bit(shard), Relaxed),
         }
     }
 
-    /// Returns true if this node's replica of a shard is disputed.
-    pub fn is_disputed(&self, shard: ShardId) -> bool {
+    /// Returns the flag of a replica.
+    pub fn has(&self, shard: ShardId) -> bool {
         match shard {
-            SYSTEM => self.is_system_disputed.load(Relaxed),
-            _ => self.disputed.load(Relaxed) & bit(shard) != 0,
+            SYSTEM => self.system.load(Relaxed),
+            _ => self.data.load(Relaxed) & bit(shard) != 0,
         }
     }
 
-    /// Returns a disputed replica among those of the system group and of the data shards that are `needed`.
-    pub fn disputed_among(&self, needed: impl FnOnce() -> ShardSet) -> Option<ShardId> {
-        if self.is_disputed(SYSTEM) {
+    /// Returns a replica with the flag, among those of the system group and of the data shards that are `needed`.
+    pub fn among(&self, needed: impl FnOnce() -> ShardSet) -> Option<ShardId> {
+        if self.has(SYSTEM) {
             return Some(SYSTEM);
         }
-        let needed = (self.disputed.load(Relaxed) != 0).then(needed)?;
-        data_shards().find(|shard| needed.contains(*shard) && self.is_disputed(*shard))
+        let needed = (self.data.load(Relaxed) != 0).then(needed)?;
+        data_shards().find(|shard| needed.contains(*shard) && self.has(*shard))
     }
 }
 

@@ -65,7 +65,7 @@ impl Dispatch<'_> {
             Duties::System(system) => system.is_sealed(),
             Duties::Data(_) => false,
         };
-        let is_disputed = group.is_leader() && group.findings.is_disputed(group.outbox.shard);
+        let is_disputed = group.is_leader() && group.findings.disputed.has(group.outbox.shard);
         let (command, caller) = match request {
             _ if group.is_leader() && group.applier.cannot_apply() => {
                 let why = "the state of the leader is damaged, and another node will lead";
@@ -114,7 +114,7 @@ impl Dispatch<'_> {
             // Its retries have to meet the session in its shard.
             Some(txn) if txn.has_one_slot() => RequestStep::Busy("the cluster has just been split"),
             // It may read any replica on this node.
-            Some(txn) => match findings.disputed_among(|| ShardSet::all(SHARDS_MAX)) {
+            Some(txn) => match findings.disputed.among(|| ShardSet::all(SHARDS_MAX)) {
                 Some(shard) => disputed(shard),
                 None => RequestStep::Unreserved(Box::new(txn)),
             },

@@ -4,7 +4,7 @@
 //!   without a quorum must wait, not restart.
 //! * `readyz` executes a linearizable read with a short deadline. Success means that there is a leader, that
 //!   a quorum has confirmed it, and that this node has applied all entries committed before the request. A node
-//!   with damaged tables is not ready.
+//!   with damaged tables is not ready, nor one that lacks its replicas of data shards.
 //!
 //! etcd refuses requests on a learner and during a corruption alarm, and is not ready then. This server serves them. So
 //! these findings fail their own check, but not the whole probe.
@@ -16,7 +16,6 @@ use axum::{
     http::{StatusCode, Uri},
     response::IntoResponse,
 };
-use bytes::Bytes;
 
 use super::{
     App,
@@ -25,8 +24,7 @@ use super::{
 };
 use crate::{
     gateway::{Consistency, RequestContext},
-    machine::{Caller, KeyRange, Query, RangeEnd, ShardPhase},
-    node::RequestError,
+    machine::Caller,
 };
 
 /// Timeout of all checks of a probe; shorter than the usual timeout of its client.
@@ -157,10 +155,12 @@ impl App {
                     None => CheckFinding::Harmless("alarm activated: CORRUPT"),
                 }
             }
-            ProbeCheck::Read(consistency) => match self.probe_read(consistency, context).await {
-                Ok(()) => CheckFinding::Passed,
-                Err(error) => CheckFinding::Failed(error.into()),
-            },
+            ProbeCheck::Read(consistency) => {
+                match self.gateway.check_ready(consistency, context).await {
+                    Ok(()) => CheckFinding::Passed,
+                    Err(error) => CheckFinding::Failed(error.into()),
+                }
+            }
             ProbeCheck::Voter => {
                 let status = self.gateway.status();
                 let system = status.shards.first().map(|shard| &shard.roster.membership);
@@ -176,23 +176,6 @@ impl App {
     pub(super) fn probe_context(&self) -> RequestContext {
         let context = self.gateway.context(PROBE_TIMEOUT);
         context.for_caller(Caller::Cluster)
-    }
-
-    /// Reads a key, which need not exist.
-    pub(super) async fn probe_read(
-        &self,
-        consistency: Consistency,
-        context: &RequestContext,
-    ) -> Result<(), RequestError> {
-        let mut query = Query::of(KeyRange::single(Bytes::from_static(b"readyz")));
-        if let (ShardPhase::Sharded(_), _) = self.gateway.split_progress() {
-            // The same key, from all shards.
-            query.keys.end = RangeEnd::Before(Bytes::from_static(b"readyz\0"));
-        }
-        self.gateway
-            .read(query, consistency, context)
-            .await
-            .map(drop)
     }
 }
 

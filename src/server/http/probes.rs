@@ -8,10 +8,15 @@ use axum::{
     http::{HeaderMap, StatusCode, Uri},
     response::IntoResponse,
 };
+use bytes::Bytes;
 use serde_json::json;
 
 use super::{App, error::HttpResult, exposition, request::Params};
-use crate::{api::etcd::ETCD_VERSION, gateway::Consistency};
+use crate::{
+    api::etcd::ETCD_VERSION,
+    gateway::Consistency,
+    machine::{KeyRange, Query, RangeEnd},
+};
 
 /// Reports in etcd's format whether the cluster accepts requests. `serializable=true` concerns this node alone;
 /// `exclude=NOSPACE` ignores disks that are nearly full.
@@ -25,10 +30,14 @@ pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
     } else if !app.gateway.has_leader() {
         Some("RAFT NO LEADER".to_owned())
     } else {
-        let ready = app
-            .probe_read(Consistency::Linearizable, &app.probe_context())
-            .await;
-        ready.err().map(|error| format!("QGET ERROR:{error}"))
+        // One key, as a range, so that all shards are asked.
+        let query = Query::of(KeyRange {
+            start: Bytes::from_static(b"readyz"),
+            end: RangeEnd::Before(Bytes::from_static(b"readyz\0")),
+        });
+        let context = app.probe_context();
+        let read = app.gateway.read(query, Consistency::Linearizable, &context);
+        read.await.err().map(|error| format!("QGET ERROR:{error}"))
     };
     let (code, health) = match problem {
         None => (StatusCode::OK, "true"),

@@ -12,7 +12,7 @@ use sisyphus::{
     lsm,
     machine::Reader,
     node::{Event, Node, ShardStatus},
-    raft::Body,
+    raft::{Aim, Body, Membership},
     types::{NodeId, ShardId},
 };
 
@@ -168,6 +168,7 @@ impl World {
                 let used = self.resources(&server, replica);
                 self.ask_oracles(|oracles| oracles.check_resources(node, &used))?;
             }
+            self.check_successor(&server)?;
             if let Ok(reader) = server.stale(SHARD) {
                 self.ask_oracles(|oracles| oracles.check_settings(node, &reader))?;
             }
@@ -178,6 +179,28 @@ impl World {
                 .await?;
         }
         Ok(())
+    }
+
+    /// Checks that a node which replaces a member does not hold all its replicas while a shard still counts on that member.
+    fn check_successor(&self, server: &Node) -> OracleResult {
+        let node = server.id();
+        let aim = |members: &Membership| members.learners.get(&node).copied();
+        let known = (server.stale(SHARD).ok())
+            .and_then(|system| system.with_order(|order| aim(order.placement().membership()))?);
+        let Some(Aim::Replace(old)) = known else {
+            return Ok(());
+        };
+        let is_replacing = self.group(SHARD, |group| aim(&group.membership)) == known;
+        let is_ready = is_replacing && server.lacks_replicas(&[], Duration::MAX).is_none();
+        let has_old = |shard: &ShardId| self.group(*shard, |it| it.membership.is_voter(old));
+        match self.data_shards().into_iter().find(has_old) {
+            Some(shard) if is_ready => {
+                let what =
+                    format!("{node} is ready, but {old}, which it replaces, votes in {shard}");
+                Err(Violation::new("SHRD", what))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn resources(&self, server: &Node, replica: &ShardStatus) -> Resources {

@@ -1,0 +1,45 @@
+//! The one rule by which probes, the health service and systemd learn that a node is ready.
+
+use bytes::Bytes;
+
+use super::{Consistency, Gateway, RequestContext};
+use crate::{
+    machine::{KeyRange, Query, Txn},
+    node::RequestError,
+};
+
+#[doc(hidden)]
+impl Gateway {
+    /// Errors: this node serves no read of this consistency. With shards it reads no key, so that a shard without a majority
+    /// does not take all nodes out of service; a linearizable read then also [awaits the node's replicas](Self::await_replicas).
+    pub async fn check_ready(
+        &self,
+        consistency: Consistency,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        match consistency {
+            _ if self.host.data_shards().is_none() => {
+                let query = Query::of(KeyRange::single(Bytes::from_static(b"readyz")));
+                self.read(query, consistency, context).await?;
+            }
+            Consistency::Linearizable => drop(self.read_txn(Txn::default(), context).await?),
+            Consistency::Stale(least) => drop(self.stale_reader(least, context).await?),
+        }
+        match consistency {
+            // A new member may have learned of the shards during the read.
+            Consistency::Linearizable => self.await_replicas(context).await,
+            Consistency::Stale(_) => Ok(()),
+        }
+    }
+
+    /// Waits until this node holds its replicas of data shards, caught up and verified. Errors: what it lacks at the deadline.
+    pub async fn await_replicas(&self, context: &RequestContext) -> Result<(), RequestError> {
+        let owed = self.host.owed_replicas();
+        while let Some(reason) = self.host.lacks_replicas(&owed, self.absence()) {
+            if !self.pause(context).await {
+                return Err(RequestError::Unavailable(reason));
+            }
+        }
+        Ok(())
+    }
+}
