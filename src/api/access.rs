@@ -71,6 +71,7 @@ const TABLE: &[(&str, Need)] = &[
     ("Shards/Split", Need::Root),
     ("Repair/KeepReplica", Need::Root),
     ("Repair/Reconcile", Need::Root),
+    ("Repair/RebuildAfter", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
     ("Auth/AuthStatus", Need::Login),
     // Users read only themselves and their own roles.

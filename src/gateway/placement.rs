@@ -1,5 +1,7 @@
 //! The commands of operators about the nodes of the shards.
 
+use std::collections::BTreeSet;
+
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
     machine::{PlacementChange, REPLICA_COUNTS, ShardCommand, ShardLeader, ShardPlacement, since},
@@ -19,12 +21,27 @@ pub enum PlacementCommand {
     Drain(NodeId, bool),
     /// Sets the number of replicas.
     Replicas(u32),
+    /// Sets the time after which the replicas of a member that is down are rebuilt elsewhere, in seconds; 0 for never.
+    RebuildAfter(u64),
 }
 
 impl PlacementCommand {
-    /// Returns the change that executes the command; `None` if none is needed. Errors: the reason why it is impossible.
-    fn plan(self, placement: &ShardPlacement) -> Result<Option<PlacementChange>, String> {
+    /// Returns the change that executes the command; `None` if none is needed. `full` are the members without space. Errors: the
+    /// reason why it is impossible.
+    fn plan(
+        self,
+        placement: &ShardPlacement,
+        full: &BTreeSet<NodeId>,
+    ) -> Result<Option<PlacementChange>, String> {
         match self {
+            PlacementCommand::Move(_, _, to) if full.contains(&to) => Err(format!(
+                "member {} has the alarm NOSPACE: free space there, or choose another one",
+                to.0
+            )),
+            PlacementCommand::RebuildAfter(seconds) => {
+                let is_due = seconds != placement.rebuild_after_s();
+                Ok(is_due.then_some(PlacementChange::RebuildAfter(seconds)))
+            }
             PlacementCommand::Move(shard, from, to) => placement.plan_move(shard, from, to),
             PlacementCommand::Unpin(shard) => placement.plan_unpin(shard),
             PlacementCommand::Drain(node, is_drained) => placement.plan_drain(node, is_drained),
@@ -51,6 +68,33 @@ impl Gateway {
         self.host.remote_leader(shard).await
     }
 
+    /// Sets the time after which the replicas of a member that is down are rebuilt, if one is given. Returns the time in force. Both
+    /// are in seconds, and 0 stands for never.
+    pub async fn rebuild_after(
+        &self,
+        seconds: Option<u64>,
+        context: &RequestContext,
+    ) -> Result<u64, RequestError> {
+        match seconds {
+            Some(seconds) => {
+                let placed = self.place(PlacementCommand::RebuildAfter(seconds), context);
+                placed.await.map(|()| seconds)
+            }
+            None => Ok(self.latest_placement(context).await?.rebuild_after_s()),
+        }
+    }
+
+    /// Returns the present placement to an administrator. Errors: the cluster has one shard.
+    async fn latest_placement(
+        &self,
+        context: &RequestContext,
+    ) -> Result<ShardPlacement, RequestError> {
+        self.linearizable_reader(context).await?;
+        self.check_root(context)?;
+        let whole = "the cluster has one shard, which every member stores: see `sicli shard split`";
+        (self.placement()).ok_or_else(|| RequestError::Invalid(whole.to_owned()))
+    }
+
     /// Executes a command, and returns before the replicas have moved.
     pub async fn place(
         &self,
@@ -58,16 +102,16 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<(), RequestError> {
         loop {
-            self.linearizable_reader(context).await?;
-            self.check_root(context)?;
-            let whole =
-                "the cluster has one shard, which every member stores: see `sicli shard split`";
-            let planned = self.placement().ok_or(whole.to_owned());
-            let planned = planned.and_then(|placement| command.plan(&placement));
+            let placement = self.latest_placement(context).await?;
+            let planned = command.plan(&placement, &self.space_alarms());
             let Some(change) = planned.map_err(RequestError::Invalid)? else {
                 return Ok(());
             };
-            let tried = self.try_command(ShardCommand::Placement(change), since::SHARDS, context);
+            let version = match change {
+                PlacementChange::RebuildAfter(_) => since::REBUILDS,
+                _ => since::SHARDS,
+            };
+            let tried = self.try_command(ShardCommand::Placement(change), version, context);
             if tried.await?.is_some() {
                 let user = context.caller.name();
                 tracing::info!(target: "audit", user, "changed the placement: {command:?}");

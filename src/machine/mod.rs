@@ -98,11 +98,11 @@ pub use read::key_reads::KeysAtRevision;
 pub use read::reader::Reader;
 #[doc(hidden)]
 pub use sharding::{
-    CallBody, ClientTxn, Decision, DirectiveBody, EntryOutcome, Footprint, OrderedBody,
-    PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, RemoteReplicas, ReservedBatch,
-    SHARDS_MAX, SentQuery, ShardAnswer, ShardCall, ShardCommand, ShardLeader, ShardOrder,
-    ShardPhase, ShardPlace, ShardPlacement, ShardQuery, ShardReport, ShardSeeds, ShardSet,
-    TxnBatch, ZONE_BYTES_MAX, owner_of, session_index, single_slot, slot_of, slots_of,
+    CallBody, ClientTxn, Decision, DirectiveBody, EntryOutcome, Footprint, MemberHealth,
+    OrderedBody, PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, RemoteReplicas,
+    ReservedBatch, SHARDS_MAX, SentQuery, ShardAnswer, ShardCall, ShardCommand, ShardLeader,
+    ShardOrder, ShardPhase, ShardPlace, ShardPlacement, ShardQuery, ShardReport, ShardSeeds,
+    ShardSet, TxnBatch, ZONE_BYTES_MAX, owner_of, session_index, single_slot, slot_of, slots_of,
 };
 pub use snapshot::audit::{SnapshotAudit, SnapshotSummary};
 pub use snapshot::chunk::ChunkReader;

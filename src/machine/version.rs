@@ -60,6 +60,8 @@ pub mod since {
     pub const BACKLOGS: u32 = 5;
     /// A decision stores the deletion of a range once.
     pub const SHARED_DELETIONS: u32 = 5;
+    /// The replicas of a member that stays down can be rebuilt elsewhere.
+    pub const REBUILDS: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

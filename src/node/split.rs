@@ -14,7 +14,7 @@ use crate::{
         Disk, DiskResult, rare,
         task::{sleep, timeout},
     },
-    machine::{ShardCommand, ShardPhase, ShardSeeds, Snapshot},
+    machine::{ShardCommand, ShardPhase, ShardSeeds, Snapshot, since},
     node::{
         Node, RequestError, WriteResult,
         data_dir::{replicas, shard_dir},
@@ -46,6 +46,8 @@ struct SplitProgress {
     /// The copies, and their shards.
     seeds: Option<(ShardSeeds, Vec<ShardId>)>,
     rounds: u32,
+    /// The time at which the copies first were current, in microseconds.
+    prepared_us: Option<u64>,
     /// The time at which the node's report was committed, in microseconds, and true if it was an impatient one.
     reported: Option<(u64, bool)>,
 }
@@ -169,14 +171,20 @@ impl SplitProgress {
             true => Duration::ZERO,
             false => rare::interval("the wait for all copies", PATIENCE, ROUND_TIME_MAX),
         };
-        let is_impatient = match self.reported {
-            None if since(began_us) > ROUND_TIME_MAX && self.rounds < ROUNDS_MAX => return,
-            None => false,
-            Some((at_us, false)) if since(at_us) < patience => return,
+        let is_slow = since(began_us) > ROUND_TIME_MAX && self.rounds < ROUNDS_MAX;
+        if self.prepared_us.is_none() && is_slow {
+            return;
+        }
+        let is_impatient = since(*self.prepared_us.get_or_insert(now_us)) > patience;
+        let is_due = match self.reported {
+            None => is_impatient || !node.awaits_version(),
+            Some((_, false)) => is_impatient,
             // Again, since the voters may have changed, or the split may have been cancelled and begun anew.
-            Some((at_us, true)) if since(at_us) < RETRY_PAUSE => return,
-            Some(_) => true,
+            Some((at_us, true)) => since(at_us) >= RETRY_PAUSE,
         };
+        if !is_due {
+            return;
+        }
         let command = ShardCommand::Prepared {
             shards,
             node: node.id(),
@@ -270,6 +278,15 @@ impl Node {
         let roster = self.inner.system.roster.borrow();
         let mut aims = roster.membership.learners.values();
         aims.any(|aim| matches!(aim, Aim::Replace(_)))
+    }
+
+    /// Returns true if the cluster version is about to rise. The version of a split decides the defaults of the shards, and a new
+    /// cluster reaches the newest one only when its members have heard each other.
+    fn awaits_version(&self) -> bool {
+        let reported = self.inner.findings.versions.lock().values().copied().min();
+        let common = reported.unwrap_or(u32::MAX).min(self.supported_version());
+        (self.cluster_version(SYSTEM) + 1..=common).contains(&since::REBUILDS)
+            && !rare::buggify("split before the version rises")
     }
 
     pub(super) fn resources(&self) -> Result<Arc<NodeResources>, RequestError> {

@@ -6,8 +6,8 @@ use crate::{
     api::grpc::{Frontend, errors},
     gateway::Gateway,
     proto::repair::{
-        KeepReplicaRequest, KeepReplicaResponse, ReconcileRequest, ReconcileResponse,
-        repair_server::Repair,
+        KeepReplicaRequest, KeepReplicaResponse, RebuildAfterRequest, RebuildAfterResponse,
+        ReconcileRequest, ReconcileResponse, repair_server::Repair,
     },
     types::{NodeId, ShardId},
 };
@@ -39,5 +39,17 @@ impl Repair for RepairService {
         let reconciled = self.gateway.reconcile(&context).await;
         let revision = reconciled.map_err(errors::of_request)?;
         Ok(Response::new(ReconcileResponse { revision }))
+    }
+
+    async fn rebuild_after(
+        &self,
+        request: Request<RebuildAfterRequest>,
+    ) -> Result<Response<RebuildAfterResponse>, Status> {
+        let context = self.frontend.admit("Repair/RebuildAfter", &request).await?;
+        let seconds = self
+            .gateway
+            .rebuild_after(request.get_ref().seconds, &context);
+        let seconds = seconds.await.map_err(errors::of_request)?;
+        Ok(Response::new(RebuildAfterResponse { seconds }))
     }
 }

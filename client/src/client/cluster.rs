@@ -10,7 +10,9 @@ use crate::{
         MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest, cluster_client::ClusterClient,
         maintenance_client::MaintenanceClient,
     },
-    rpc::proto::repair::{KeepReplicaRequest, ReconcileRequest, repair_client::RepairClient},
+    rpc::proto::repair::{
+        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, repair_client::RepairClient,
+    },
     rpc::proto::shards::{
         ListRequest, PlaceRequest, ShardMap, SplitRequest, place_request,
         shards_client::ShardsClient,
@@ -136,6 +138,17 @@ impl Client {
         };
         // It may be repeated like a read.
         Ok(self.read(send).await?.revision)
+    }
+
+    /// Sets the time after which the replicas of a member that is down are rebuilt on others, if one is given. Returns the time in
+    /// force. Both are in seconds, and 0 stands for never.
+    pub async fn rebuild_after(&mut self, seconds: Option<u64>) -> Result<u64, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let request = metadata.request(RebuildAfterRequest { seconds });
+            async move { RepairClient::new(channel).rebuild_after(request).await }
+        };
+        // It may be repeated like a read.
+        Ok(self.read(send).await?.seconds)
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter if it is `None`. Waits until the new leader

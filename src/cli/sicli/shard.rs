@@ -75,6 +75,12 @@ pub(super) enum ShardAction {
         /// 3, which survive the loss of one member, or 5, which survive that of two
         count: u32,
     },
+    /// Show or set the time after which the replicas of a member that is down are rebuilt on others
+    RebuildAfter {
+        /// A duration such as 10m, or `never`
+        #[arg(value_parser = rebuild_seconds)]
+        time: Option<u64>,
+    },
     /// Continue after the disks of a majority have lost writes, so that shards disagree with shard 0; this compacts all history
     Reconcile {
         /// Accept that the lost writes stay lost
@@ -116,6 +122,7 @@ pub(super) async fn run(
             client.place(Command::Undrain(id)).await?
         }
         ShardAction::Replicas { count } => client.place(Command::Replicas(count)).await?,
+        ShardAction::RebuildAfter { time } => return rebuild_after(client, time, output).await,
         ShardAction::Reconcile { confirm } => return reconcile(client, confirm, output).await,
     };
     let mut text = table(&HEAD, &map.groups.iter().map(row).collect::<Vec<_>>());
@@ -136,6 +143,26 @@ pub(super) async fn run(
         "groups": map.groups.iter().map(json_shard).collect::<Value>(),
     });
     output.answer(&text, &value)?;
+    Ok(0)
+}
+
+/// Parses the time until a rebuild as whole seconds, of which 0 stands for never.
+fn rebuild_seconds(text: &str) -> Result<u64, String> {
+    if text == "never" {
+        return Ok(0);
+    }
+    let seconds = sisyphus_input::duration(text).map_or(0, |time| time.as_secs());
+    (Some(seconds).filter(|it| *it > 0))
+        .ok_or_else(|| "expected a duration of at least 1s, such as 10m, or `never`".to_owned())
+}
+
+async fn rebuild_after(mut client: Client, seconds: Option<u64>, output: &Output) -> CommandResult {
+    let seconds = client.rebuild_after(seconds).await?;
+    let text = match seconds {
+        0 => "the replicas of a member that is down are never rebuilt".to_owned(),
+        _ => format!("the replicas of a member that is down are rebuilt after {seconds} s"),
+    };
+    output.answer(&text, &json!({ "rebuild_after_seconds": seconds }))?;
     Ok(0)
 }
 

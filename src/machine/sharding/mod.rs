@@ -81,8 +81,8 @@ pub(super) use gather::GatheredShards;
 pub(super) use local::LocalShards;
 pub use order::ShardOrder;
 pub use placement::{
-    PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement, ShardReport,
-    ZONE_BYTES_MAX,
+    MemberHealth, PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement,
+    ShardReport, ZONE_BYTES_MAX,
 };
 pub use remote::{
     CallBody, QueryResources, RemoteReplicas, SentQuery, ShardAnswer, ShardCall, ShardLeader,

@@ -8,7 +8,10 @@ mod tests;
 use bytes::Bytes;
 
 use self::queue::{Backlog, DirectiveContent, DirectiveQueue};
-use super::{Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet};
+use super::{
+    Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet,
+    placement::REBUILD_AFTER_S,
+};
 use crate::{
     raft::Membership,
     since,
@@ -148,6 +151,9 @@ impl ShardOrder {
             split,
             seed,
         };
+        if version >= since::REBUILDS {
+            order.placement.rebuild_after_s = REBUILD_AFTER_S;
+        }
         order.direct(Bytes::new());
         order
     }

@@ -82,6 +82,11 @@ impl ClientTxn {
         self.bytes + self.footprint.element_bytes()
     }
 
+    /// Returns true if it may store a value.
+    pub fn may_put(&self) -> bool {
+        self.txn.may_put()
+    }
+
     /// Returns true if its data shard executes it alone.
     pub fn has_one_slot(&self) -> bool {
         single_slot(&self.txn).is_some()

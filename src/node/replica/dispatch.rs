@@ -14,11 +14,11 @@ use super::{
 };
 use crate::{
     env::{rare, task::oneshot},
-    machine::{Caller, ClientTxn, SHARDS_MAX, ShardSet, is_corruption_alarm, since},
+    machine::{Caller, ClientTxn, is_corruption_alarm, since},
     node::describe_dispute,
     raft::Entry,
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
-    types::{Index, NodeId, ShardId},
+    types::{Index, NodeId},
 };
 
 /// The components of a replica that such a request passes, borrowed for one input.
@@ -75,7 +75,8 @@ impl Dispatch<'_> {
                 return RequestStep::Busy("the restored cluster has not chosen its revision yet");
             }
             LeaderRequest::Write(command) if is_disputed && !is_corruption_alarm(&command) => {
-                return disputed(group.outbox.shard);
+                let why = describe_dispute(group.outbox.shard);
+                return RequestStep::Settled(LeaderResult::NotDone(why));
             }
             LeaderRequest::Write(command) if self.space.refuses(group, &command) => {
                 return RequestStep::Settled(LeaderResult::NoSpace);
@@ -102,20 +103,18 @@ impl Dispatch<'_> {
         if !self.group.is_leader() || self.group.raft.is_transferring_leadership() {
             return self.proposer.propose(self.group, command);
         }
-        let txn = match &*self.duties {
+        let (system, txn) = match &*self.duties {
             Duties::Data(data) if data.sequencer.is_ordered() => {
                 return RequestStep::Unordered(command);
             }
-            Duties::System(system) if system.is_sharded() => ClientTxn::decode(&command),
-            _ => None,
+            Duties::System(system) if system.is_sharded() => (system, ClientTxn::decode(&command)),
+            _ => return self.proposer.propose(self.group, command),
         };
-        let findings = &self.group.findings;
         match txn {
             // Its retries have to meet the session in its shard.
             Some(txn) if txn.has_one_slot() => RequestStep::Busy("the cluster has just been split"),
-            // It may read any replica on this node.
-            Some(txn) => match findings.disputed.among(|| ShardSet::all(SHARDS_MAX)) {
-                Some(shard) => disputed(shard),
+            Some(txn) => match system.coordinator.refusal(self.group, self.space, &txn) {
+                Some(refusal) => RequestStep::Settled(refusal),
                 None => RequestStep::Unreserved(Box::new(txn)),
             },
             None => self.proposer.propose(self.group, command),
@@ -291,9 +290,4 @@ impl Dispatch<'_> {
             self.group.abandon(waiter, why);
         }
     }
-}
-
-/// Returns the refusal of a request that needs a disputed shard.
-fn disputed(shard: ShardId) -> RequestStep {
-    RequestStep::Settled(LeaderResult::NotDone(describe_dispute(shard)))
 }

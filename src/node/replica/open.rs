@@ -229,13 +229,14 @@ fn assemble(
     };
     let (now_us, state) = (group.now_us(), applier.state_hash());
     let (machine, roster) = (&mut applier.machine, applier.roster.subscribe());
+    let reports = node.space_reports.clone();
+    let space = ClusterSpace::new(config.node, node.space.clone(), reports, now_us);
     let duties = match node.system.get() {
         Some(system) => {
             Duties::Data(DataDuties::new(system.clone(), machine.reader(), roster).into())
         }
-        None => Duties::System(SystemDuties::new(machine, roster, node).into()),
+        None => Duties::System(SystemDuties::new(machine, roster, &space, node).into()),
     };
-    let reports = node.space_reports.clone();
     let replica = Replica {
         state: machine.reader(),
         budget: Budget::new(config.limits.clone(), node.machines.clone()),
@@ -249,7 +250,7 @@ fn assemble(
         consistency: ConsistencyCheck::new(&group, state, doubts),
         losses: ReportedLosses::default(),
         disk: DiskWatch::new(config.limits.election_ticks),
-        space: ClusterSpace::new(config.node, node.space.clone(), reports, now_us),
+        space,
         step_down: StepDown::default(),
         duties,
         progress: ProgressReports::new(StatusCell::new(origin, now_us)),

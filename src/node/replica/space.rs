@@ -9,6 +9,8 @@
 //!   It then has room to receive a snapshot, or to compact what it has.
 //! * Otherwise the leader refuses puts. Deletions, compactions and membership changes continue on the reserves.
 //!   The last bytes of all members are used for them.
+//!
+//! The leader of the system group applies the same rule to each shard that a transaction over several slots may write.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -124,13 +126,18 @@ impl ClusterSpace {
         !self.is_low(id) && now_us < heard_us.saturating_add(SILENCE_US)
     }
 
+    /// Returns true if a put in a group would need the reserve of some member.
+    pub(super) fn is_short_for(&self, membership: &Membership, now_us: u64) -> bool {
+        // Silence alone is no reason: then no write is possible, or none needs the silent member.
+        membership.electors().any(|id| self.is_low(id))
+            && !membership.has_quorum(|id| self.has_space(id, now_us))
+    }
+
     /// Evaluates the reports under the present membership.
     fn update(&mut self, membership: &Membership, now_us: u64) {
         let members = membership.members().into_iter();
         let low: BTreeSet<NodeId> = members.filter(|id| self.is_low(*id)).collect();
-        // Silence alone is no reason: then no write is possible, or none needs the silent member.
-        self.is_short = membership.electors().any(|id| low.contains(&id))
-            && !membership.has_quorum(|id| self.has_space(id, now_us));
+        self.is_short = self.is_short_for(membership, now_us);
         if *self.low.borrow() != low {
             self.low.send_replace(low);
         }

@@ -18,7 +18,9 @@ use sisyphus::{
         LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient,
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
-    rpc::proto::repair::{KeepReplicaRequest, ReconcileRequest, repair_client::RepairClient},
+    rpc::proto::repair::{
+        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, repair_client::RepairClient,
+    },
     rpc::proto::shards::{
         ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
     },
@@ -195,6 +197,8 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         let kept = repair.keep_replica(keep).await.unwrap_err();
         let reconcile = as_caller(caller, ReconcileRequest {});
         let reconciled = repair.reconcile(reconcile).await.unwrap_err();
+        let rebuild = as_caller(caller, RebuildAfterRequest::default());
+        let rebuilt = repair.rebuild_after(rebuild).await.unwrap_err();
         let mut shards = ShardsClient::new(channel);
         let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
@@ -202,7 +206,7 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         let split = shards.split(split).await.unwrap_err();
         let command = Some(place_request::Command::Replicas(5));
         let placed = shards.place(as_caller(caller, PlaceRequest { command }));
-        for refused in [kept, reconciled, split, placed.await.unwrap_err()] {
+        for refused in [kept, reconciled, rebuilt, split, placed.await.unwrap_err()] {
             assert!(refused.message().contains(refusal), "{refused:?}");
         }
     }

@@ -1,7 +1,7 @@
 //! The encoding of the order. The fields in brackets exist from cluster version 5 on.
 //!
 //! ```text
-//! order      revision varint | shard* | directive* | placement | split varint | seed bytes
+//! order      revision varint | shard* | directive* | placement | [rebuild after varint] | split varint | seed bytes
 //! shard      last varint | applied varint | retired varint | [held from varint, or 0]
 //! directive  revision varint | shards u64 | content
 //! content    0 u8: undecided   1 u8 | command bytes   2 u8 | parts   3 u8 | common state bytes   4 u8 | parts | deletions
@@ -38,6 +38,9 @@ impl ShardOrder {
             directive.content.encode(out);
         }
         self.placement.encode(out);
+        if self.has_backlogs {
+            put_varint(out, self.placement.rebuild_after_s);
+        }
         put_varint(out, self.split);
         put_bytes(out, &self.seed);
     }
@@ -73,7 +76,10 @@ impl ShardOrder {
         for (revision, shards, content) in directives {
             queue.push(revision, shards, content);
         }
-        let placement = ShardPlacement::decode(input)?;
+        let mut placement = ShardPlacement::decode(input)?;
+        if has_backlogs {
+            placement.rebuild_after_s = input.varint("a number of seconds")?;
+        }
         if placement.shards().count() != shards.len() {
             return Err(input.error("the places of other shards"));
         }

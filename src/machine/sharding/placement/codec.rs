@@ -10,7 +10,10 @@
 //!            3 u8 | node varint | zone bytes                     zone
 //!            4 u8 | node varint | drained u8                     drain
 //!            5 u8 | replicas u8                                  replicas
+//!            6 u8 | seconds varint                               rebuild after
 //! ```
+//!
+//! The time until a rebuild follows the placement in the encoding of the order, which knows its cluster version.
 
 use super::{
     PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement, ShardReport,
@@ -48,6 +51,7 @@ impl ShardPlacement {
         Ok(ShardPlacement {
             version: input.varint("a version")?,
             replicas: replicas(input)?,
+            rebuild_after_s: 0,
             membership: Membership::decode(input)?,
             leaving: members(input)?,
             drained: members(input)?,
@@ -89,6 +93,10 @@ impl PlacementChange {
                 out.push((*is_drained).into());
             }
             PlacementChange::Replicas(replicas) => out.extend([5, *replicas]),
+            PlacementChange::RebuildAfter(seconds) => {
+                out.push(6);
+                put_varint(out, *seconds);
+            }
         }
     }
 
@@ -104,6 +112,7 @@ impl PlacementChange {
             3 => zone(input).map(|(node, zone)| PlacementChange::Zone(node, zone))?,
             4 => PlacementChange::Drain(NodeId(input.varint("a node")?), flag(input)?),
             5 => PlacementChange::Replicas(replicas(input)?),
+            6 => PlacementChange::RebuildAfter(input.varint("a number of seconds")?),
             _ => return Err(input.error("an unknown change of the placement")),
         })
     }

@@ -17,6 +17,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::plan::MemberHealth;
 use super::ShardSet;
 use crate::{
     raft::Membership,
@@ -25,6 +26,9 @@ use crate::{
 
 /// The numbers of replicas that a shard can have. The first is the default.
 pub const REPLICA_COUNTS: [u8; 2] = [3, 5];
+
+/// The time after which a new cluster rebuilds the replicas of a member that is down, in seconds. It outlasts the restart of a machine.
+pub(super) const REBUILD_AFTER_S: u64 = 600;
 
 /// The longest name of a zone, in bytes.
 pub const ZONE_BYTES_MAX: usize = 63;
@@ -36,6 +40,8 @@ pub struct ShardPlacement {
     version: u64,
     /// The number of replicas of a shard, if there are so many nodes.
     replicas: u8,
+    /// The time after which the replicas of a member that is down are rebuilt elsewhere, in seconds; 0 for never.
+    pub(super) rebuild_after_s: u64,
     /// The membership of the system group.
     membership: Membership,
     /// The members that leave the shards, before they leave the cluster.
@@ -94,6 +100,8 @@ pub enum PlacementChange {
     Drain(NodeId, bool),
     /// Sets the number of replicas.
     Replicas(u8),
+    /// Sets the time after which replicas are rebuilt, in seconds; 0 for never.
+    RebuildAfter(u64),
 }
 
 impl PlacedShard {
@@ -152,6 +160,7 @@ impl ShardPlacement {
         ShardPlacement {
             version: 0,
             replicas: REPLICA_COUNTS[0],
+            rebuild_after_s: 0,
             shards: leaders.take(shards as usize).map(placed).collect(),
             membership,
             leaving: BTreeSet::new(),
@@ -169,7 +178,11 @@ impl ShardPlacement {
         let voters = membership.voters.clone();
         let mut placement = ShardPlacement::new(shards, revision, membership);
         placement.zones = voters.iter().map(|id| (*id, String::new())).collect();
-        if let Some(change) = placement.plan(&voters) {
+        let health = MemberHealth {
+            active: voters,
+            ..MemberHealth::default()
+        };
+        if let Some(change) = placement.plan(&health) {
             placement.change(&change, revision);
         }
         for shard in &mut placement.shards {
@@ -207,6 +220,11 @@ impl ShardPlacement {
     /// Returns the number of replicas that a shard has if there are so many nodes.
     pub fn replicas(&self) -> u8 {
         self.replicas
+    }
+
+    /// Returns the time after which the replicas of a member that is down are rebuilt elsewhere, in seconds; 0 for never.
+    pub fn rebuild_after_s(&self) -> u64 {
+        self.rebuild_after_s
     }
 
     /// Returns the membership of the system group.
@@ -275,6 +293,7 @@ impl ShardPlacement {
             PlacementChange::Drain(node, true) => _ = self.drained.insert(*node),
             PlacementChange::Drain(node, false) => _ = self.drained.remove(node),
             PlacementChange::Replicas(replicas) => self.replicas = *replicas,
+            PlacementChange::RebuildAfter(seconds) => self.rebuild_after_s = *seconds,
         }
         self.count_change();
         moved.into_iter().collect()

@@ -2,7 +2,8 @@
 //!
 //! In the order of urgency: each shard gets its number of replicas on nodes that stay, its replicas get different zones, the nodes
 //! get equal numbers of replicas, and equal numbers of leaders. Each move for balance lowers the number of replicas that share a
-//! zone, or else the sum of the squared loads, so the moves end. A node that is merely down keeps its replicas.
+//! zone, or else the sum of the squared loads, so the moves end. A node that is merely down keeps its replicas, until it counts as lost. A
+//! node without space keeps them too, and gets no others.
 
 use std::{
     cmp::Reverse,
@@ -18,6 +19,17 @@ use crate::{
 /// The most shards that gain a node at a time, for any reason but balance. For balance it is one.
 const REPAIRS_MAX: usize = 4;
 
+/// The state of the members, as the leader of the system group sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberHealth {
+    /// Those that are up.
+    pub active: BTreeSet<NodeId>,
+    /// Those with an alarm for lack of space.
+    pub full: BTreeSet<NodeId>,
+    /// Those that have been down for so long that their replicas are rebuilt.
+    pub lost: BTreeSet<NodeId>,
+}
+
 /// The places while they are being planned.
 struct Planner<'a> {
     placement: &'a ShardPlacement,
@@ -26,15 +38,15 @@ struct Planner<'a> {
     eligible: BTreeSet<NodeId>,
     /// Those of them that may get further ones.
     available: BTreeSet<NodeId>,
-    active: &'a BTreeSet<NodeId>,
+    health: &'a MemberHealth,
     /// The number of places that name each node.
     loads: BTreeMap<NodeId, usize>,
 }
 
 impl ShardPlacement {
-    /// Returns the next change of places; `None` if none is due. `active` are the members that are up.
-    pub fn plan(&self, active: &BTreeSet<NodeId>) -> Option<PlacementChange> {
-        let mut planner = Planner::new(self, active);
+    /// Returns the next change of places; `None` if none is due.
+    pub fn plan(&self, health: &MemberHealth) -> Option<PlacementChange> {
+        let mut planner = Planner::new(self, health);
         planner.repair();
         if self.is_settled() && planner.changes().is_none() && planner.balance().is_none() {
             while planner.even_out_leaders().is_some() {}
@@ -151,20 +163,20 @@ impl ShardPlacement {
 }
 
 impl<'a> Planner<'a> {
-    fn new(placement: &'a ShardPlacement, active: &'a BTreeSet<NodeId>) -> Self {
+    fn new(placement: &'a ShardPlacement, health: &'a MemberHealth) -> Self {
         let places: Vec<_> = placement.shards.iter().map(|it| it.place.clone()).collect();
         let (eligible, mut loads) = (placement.eligible(), BTreeMap::new());
         for node in places.iter().flat_map(|place| &place.nodes) {
             *loads.entry(*node).or_default() += 1;
         }
-        let mut available = &eligible & active;
-        available.retain(|node| placement.zones.contains_key(node));
+        let mut available = &eligible & &health.active;
+        available.retain(|node| placement.zones.contains_key(node) && !health.full.contains(node));
         Planner {
             placement,
             places,
             eligible,
             available,
-            active,
+            health,
             loads,
         }
     }
@@ -232,10 +244,15 @@ impl<'a> Planner<'a> {
             let wanted = (&expected | &kept)
                 .len()
                 .min(self.placement.replicas.into());
-            if kept.len() >= wanted || self.can_only_shrink(at, &kept) {
-                self.trim(at, kept, wanted);
-            } else if moving < REPAIRS_MAX && self.add(at, &kept).is_some() {
+            let is_enough = kept.len() >= wanted || self.can_only_shrink(at, &kept);
+            let alive = &kept - &self.health.lost;
+            // A shard without a majority cannot move, and would keep others from it.
+            let may_move =
+                moving < REPAIRS_MAX && self.has_majority(&shard.report.membership.voters);
+            if alive.len() < wanted && may_move && self.add(at, &alive).is_some() {
                 moving += 1;
+            } else if is_enough {
+                self.trim(at, kept, wanted);
             }
         }
     }
@@ -243,21 +260,37 @@ impl<'a> Planner<'a> {
     /// Returns true if no node can join a shard, and it has the usual number of replicas beside members that are down and leaving.
     /// It must not wait for a successor then: of two such members, each would be the successor of the other.
     fn can_only_shrink(&self, at: usize, kept: &BTreeSet<NodeId>) -> bool {
-        let is_gone = |id| self.placement.leaving.contains(id) && !self.active.contains(id);
+        let is_gone = |id| self.placement.leaving.contains(id) && !self.health.active.contains(id);
         self.available.is_subset(kept)
             && kept.len() >= REPLICA_COUNTS[0].into()
             && self.places[at].nodes.difference(kept).all(is_gone)
     }
 
-    /// Gives a shard a further node, in the place of one that is not `kept`.
+    /// Returns true if most of these nodes are up.
+    fn has_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        2 * nodes.intersection(&self.health.active).count() > nodes.len()
+    }
+
+    /// Returns the member that replaces a node, if it is up and may store shards.
+    fn successor(&self, old: NodeId) -> Option<NodeId> {
+        let mut learners = self.placement.membership.learners.iter();
+        let (new, _) = learners.find(|(_, aim)| **aim == Aim::Replace(old))?;
+        let has_room = self.eligible.contains(new) && !self.health.full.contains(new);
+        (has_room && self.health.active.contains(new)).then_some(*new)
+    }
+
+    /// Gives a shard a further node, in the place of one that is not `kept`. It waits for the successor of that one, so that each
+    /// replica is copied once.
     fn add(&mut self, at: usize, kept: &BTreeSet<NodeId>) -> Option<()> {
         let mut nodes = self.places[at].nodes.clone();
-        let candidates = self.available.difference(&nodes).copied();
-        let new = candidates.min_by_key(|id| (self.neighbours(kept, *id), self.load(*id)))?;
         let departing = nodes.difference(kept).copied();
-        if let Some(old) = departing.min_by_key(|id| self.active.contains(id)) {
-            nodes.remove(&old);
-        }
+        let old = departing.min_by_key(|id| self.health.active.contains(id));
+        let successor = old.and_then(|old| self.successor(old));
+        let successor = successor.filter(|id| !nodes.contains(id));
+        let candidates = self.available.difference(&nodes).copied();
+        let candidates = candidates.filter(|id| successor.is_none_or(|it| it == *id));
+        let new = candidates.min_by_key(|id| (self.neighbours(kept, *id), self.load(*id)))?;
+        nodes.retain(|id| Some(*id) != old);
         nodes.insert(new);
         self.set_nodes(at, nodes);
         Some(())
@@ -265,20 +298,21 @@ impl<'a> Planner<'a> {
 
     /// Reduces a shard to so many of the `kept` nodes, if a majority of those is up.
     fn trim(&mut self, at: usize, mut kept: BTreeSet<NodeId>, wanted: usize) {
-        let awaits_zone = |id| self.active.contains(id) && !self.available.contains(id);
+        let awaits_zone =
+            |id| self.health.active.contains(id) && self.placement.zone(*id).is_none();
         if kept.len() > wanted && kept.iter().any(awaits_zone) {
             return;
         }
         while kept.len() > wanted {
             let excess = |id: &&NodeId| {
                 let load = self.load(**id);
-                let is_down = !self.active.contains(id);
+                let is_down = !self.health.active.contains(id);
                 (is_down, self.neighbours(&kept, **id), load)
             };
             let worst = *kept.iter().max_by_key(excess).expect("it has too many");
             kept.remove(&worst);
         }
-        if kept != self.places[at].nodes && 2 * (&kept & self.active).len() > kept.len() {
+        if kept != self.places[at].nodes && self.has_majority(&kept) {
             self.set_nodes(at, kept);
         }
     }
@@ -286,7 +320,8 @@ impl<'a> Planner<'a> {
     /// Makes the move that helps most, among the shards whose nodes are all up.
     fn balance(&mut self) -> Option<()> {
         let mut moves = Vec::new();
-        let is_free = |(_, it): &(_, &ShardPlace)| !it.is_pinned && it.nodes.is_subset(self.active);
+        let is_free =
+            |(_, it): &(_, &ShardPlace)| !it.is_pinned && it.nodes.is_subset(&self.health.active);
         for (at, place) in self.places.iter().enumerate().filter(is_free) {
             for from in place.nodes.iter().copied() {
                 let others = &place.nodes - &BTreeSet::from([from]);

@@ -26,20 +26,32 @@ fn join(placement: &mut ShardPlacement, zone: &str) {
 }
 
 /// Follows the plans to their end, and returns the number of replicas that were copied.
-fn settle_without(placement: &mut ShardPlacement, down: &[u64]) -> usize {
-    let active = &placement.membership.members() - &ids(down.iter().copied());
+fn settle_with(placement: &mut ShardPlacement, health: &MemberHealth) -> usize {
     let mut copied = 0;
     for _ in 0..1_000 {
         for shard in &mut placement.shards {
             copied += shard.joining().count();
             shard.report.membership = Membership::of_voters(shard.place.nodes.clone());
         }
-        match placement.plan(&active) {
+        match placement.plan(health) {
             Some(change) => placement.change(&change, 1),
             None => return copied,
         };
     }
     panic!("the moves do not end: {placement:?}");
+}
+
+/// Returns the health of these members, which are up and have space.
+fn up(nodes: impl IntoIterator<Item = u64>) -> MemberHealth {
+    MemberHealth {
+        active: ids(nodes),
+        ..MemberHealth::default()
+    }
+}
+
+fn settle_without(placement: &mut ShardPlacement, down: &[u64]) -> usize {
+    let members = placement.membership.members().into_iter().map(|id| id.0);
+    settle_with(placement, &up(members.filter(|id| !down.contains(id))))
 }
 
 fn settle(placement: &mut ShardPlacement) -> usize {
@@ -90,9 +102,9 @@ fn a_node_that_is_down_keeps_its_replicas_and_gets_none() {
     assert_eq!(settle_without(&mut placement, &[4]), 0);
     assert_eq!(settle_without(&mut placement, &[3]), 0);
     let before = placement.shards.clone();
-    placement.change(&placement.plan(&ids(1..=4)).unwrap(), 1);
-    assert_eq!(placement.plan(&ids(1..=4)), None, "one move at a time");
-    placement.change(&placement.plan(&ids(1..=3)).unwrap(), 1);
+    placement.change(&placement.plan(&up(1..=4)).unwrap(), 1);
+    assert_eq!(placement.plan(&up(1..=4)), None, "one move at a time");
+    placement.change(&placement.plan(&up(1..=3)).unwrap(), 1);
     assert_eq!(placement.shards, before, "the move is given up");
 }
 
@@ -116,6 +128,50 @@ fn a_replaced_node_stays_until_its_successor_has_started() {
     placement.change(&PlacementChange::Zone(NodeId(4), String::new()), 1);
     assert_eq!(settle(&mut placement), 4);
     assert!(placement.is_ready_for(NodeId(4), aim));
+}
+
+#[test]
+fn a_successor_gets_the_replicas_of_its_predecessor_and_no_other_node_does() {
+    let mut placement = split(10, &[""; 5]);
+    settle(&mut placement);
+    (placement.membership.learners).insert(NodeId(6), Aim::Replace(NodeId(1)));
+    assert_eq!(
+        settle_without(&mut placement, &[1]),
+        0,
+        "it has not announced its zone"
+    );
+    placement.change(&PlacementChange::Zone(NodeId(6), String::new()), 1);
+    assert_eq!(settle_without(&mut placement, &[1]), 6);
+    assert_eq!(loads(&placement).0, [0, 6, 6, 6, 6]);
+}
+
+#[test]
+fn the_replicas_of_a_lost_node_are_rebuilt_on_nodes_with_room() {
+    let mut placement = split(10, &[""; 5]);
+    settle(&mut placement);
+    let mut health = up(2..=5);
+    (health.lost, health.full) = (ids([1]), ids(2..=5));
+    assert_eq!(settle_with(&mut placement, &health), 0);
+    health.full = ids([2]);
+    settle_with(&mut placement, &health);
+    assert!(loads(&placement).0[1] <= 6);
+    health.full.clear();
+    settle_with(&mut placement, &health);
+    assert!(placement.is_without(NodeId(1)));
+    assert!(placement.shards.iter().all(|it| it.place.nodes.len() == 3));
+}
+
+#[test]
+fn a_shard_without_a_majority_or_a_spare_node_keeps_a_lost_one() {
+    for (nodes, lost) in [(3, 1..=1), (5, 1..=3)] {
+        let mut placement = split(1, &vec![""; nodes]);
+        placement.shards[0].place.nodes = ids(1..=3);
+        placement.shards[0].place.leader = NodeId(1);
+        let mut health = up(lost.end() + 1..=nodes as u64);
+        health.lost = ids(lost);
+        assert_eq!(settle_with(&mut placement, &health), 0);
+        assert_eq!(placement.shards[0].place.nodes, ids(1..=3));
+    }
 }
 
 #[test]

@@ -23,9 +23,11 @@ use crate::{
     },
     machine::{ClientTxn, MachineError, Reader, ShardCommand, ShardOrder, ShardSet, TxnBatch},
     node::{
+        describe_dispute,
         replica::{
             group::RaftGroup,
             proposer::{Proposer, RequestStep},
+            space::ClusterSpace,
             waiter::Waiter,
         },
         resources::NodeLink,
@@ -103,6 +105,25 @@ impl Coordinator {
             unchecked: None,
             stuck: BTreeMap::new(),
         }
+    }
+
+    /// Returns the refusal of a transaction that a shard would refuse alone: it is disputed here, or lacks the space for a put.
+    pub fn refusal(
+        &self,
+        group: &RaftGroup,
+        space: &ClusterSpace,
+        txn: &ClientTxn,
+    ) -> Option<LeaderResult> {
+        let shards = self.reader.data_shards()?;
+        if let Some(shard) = (group.findings.disputed).among(|| txn.footprint.touched(shards)) {
+            return Some(LeaderResult::NotDone(describe_dispute(shard)));
+        }
+        let written = txn.may_put().then(|| txn.footprint.written(shards))?;
+        let is_short = self.reader.with_order(|order| {
+            let mut placed = written.iter().map(|shard| order.placement().shard(shard));
+            placed.any(|it| space.is_short_for(&it.report.membership, group.now_us()))
+        })?;
+        is_short.then_some(LeaderResult::NoSpace)
     }
 
     /// Takes a transaction, on the leader.

@@ -22,6 +22,7 @@ use super::{
     group::RaftGroup,
     proposer::{Proposer, RequestStep},
     reads::Reads,
+    space::ClusterSpace,
     waiter::Waiter,
 };
 use crate::{
@@ -65,6 +66,7 @@ impl SystemDuties {
     pub fn new(
         machine: &mut Machine,
         roster: watch::Receiver<Roster>,
+        space: &ClusterSpace,
         node: &NodeResources,
     ) -> Self {
         SystemDuties {
@@ -73,7 +75,7 @@ impl SystemDuties {
             lease_requests: LeaseRequests::default(),
             upkeep: Upkeep::new(machine.reader(), roster, node.config.history),
             coordinator: Coordinator::new(machine.reader(), node.link.clone()),
-            placer: Placer::new(machine.reader()),
+            placer: Placer::new(machine.reader(), space.low_members()),
             reader: machine.reader(),
             phase: machine.reader().phase(),
             node: node.link.clone(),

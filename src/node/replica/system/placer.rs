@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    env::rare,
-    machine::{PlacementChange, Reader, ShardCommand},
+    env::{rare, task::watch},
+    machine::{MemberHealth, PlacementChange, Reader, ShardCommand},
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
@@ -18,19 +18,22 @@ const DOWN_TIMEOUTS: usize = 20;
 /// The state of a leader that places shards.
 pub(super) struct Placer {
     reader: Reader,
+    /// The members whose disks are nearly full.
+    low_on_space: watch::Receiver<BTreeSet<NodeId>>,
     /// The number of ticks for which each follower has been silent.
     silent_ticks: BTreeMap<NodeId, usize>,
     /// The last entry with places that was proposed here.
     proposed: Index,
-    /// The version of a settled placement and the members that were up, if these need no change.
-    at_rest: Option<(u64, BTreeSet<NodeId>)>,
+    /// The version of a settled placement and the health of the members, if these need no change.
+    at_rest: Option<(u64, MemberHealth)>,
 }
 
 impl Placer {
     /// Creates the state of a replica that starts.
-    pub fn new(reader: Reader) -> Self {
+    pub fn new(reader: Reader, low_on_space: watch::Receiver<BTreeSet<NodeId>>) -> Self {
         Placer {
             reader,
+            low_on_space,
             silent_ticks: BTreeMap::new(),
             proposed: 0,
             at_rest: None,
@@ -43,21 +46,21 @@ impl Placer {
             self.proposed = 0;
             return self.silent_ticks.clear();
         }
-        let active = self.active(group);
+        let health = self.health(group);
         if self.proposed > group.applied() {
             return;
         }
         let placement = self.reader.with_order(|order| {
             let placement = order.placement();
             let is_same =
-                |(version, up): &(u64, _)| *version == placement.version() && *up == active;
+                |(version, known): &(u64, _)| *version == placement.version() && *known == health;
             (!self.at_rest.as_ref().is_some_and(is_same)).then(|| placement.clone())
         });
         let Some(placement) = placement.flatten() else {
             return;
         };
-        let Some(change) = placement.plan(&active) else {
-            self.at_rest = (placement.is_settled()).then_some((placement.version(), active));
+        let Some(change) = placement.plan(&health) else {
+            self.at_rest = (placement.is_settled()).then_some((placement.version(), health));
             return;
         };
         if let PlacementChange::Place(_, places) = &change {
@@ -76,8 +79,8 @@ impl Placer {
         }
     }
 
-    /// Counts a tick of silence, and returns the members that are up.
-    fn active(&mut self, group: &RaftGroup) -> BTreeSet<NodeId> {
+    /// Counts a tick of silence, and returns the state of the members. A new leader counts from 0.
+    fn health(&mut self, group: &RaftGroup) -> MemberHealth {
         let timeouts = rare::bound("the silence of a member that is down", DOWN_TIMEOUTS, 2);
         let ticks_max = timeouts * group.limits.election_ticks as usize;
         let followers = group.raft.status().progress;
@@ -86,7 +89,20 @@ impl Placer {
             let ticks = self.silent_ticks.entry(id).or_default();
             *ticks = if follower.active { 0 } else { *ticks + 1 };
         }
-        let up = self.silent_ticks.iter().filter(|(_, it)| **it < ticks_max);
-        up.map(|(id, _)| *id).chain([group.outbox.node]).collect()
+        let rebuild_after_s = (self.reader).with_order(|order| order.placement().rebuild_after_s());
+        let mut health = MemberHealth {
+            active: [group.outbox.node].into(),
+            full: &*self.low_on_space.borrow() | &self.reader.settings().alarms,
+            lost: BTreeSet::new(),
+        };
+        for (id, ticks) in &self.silent_ticks {
+            let silent_s = *ticks as u64 * group.limits.tick_ms / 1_000;
+            if *ticks < ticks_max {
+                health.active.insert(*id);
+            } else if rebuild_after_s.is_some_and(|after_s| (1..=silent_s).contains(&after_s)) {
+                health.lost.insert(*id);
+            }
+        }
+        health
     }
 }
