@@ -12,7 +12,7 @@ mod simulated {
         campaign::campaign,
         commit,
         coverage::Coverage,
-        plan::{Plan, Reseed, off_by_default},
+        plan::{Plan, Reseed},
         report::{report, seed_report, side_report},
         run::run,
         seed::{AnyPlan, Repetition, run_seed},
@@ -23,12 +23,6 @@ mod simulated {
 
     /// The number of seeds that run twice.
     const TWICE: u64 = 40;
-
-    /// The number of further task orders in which a plan may show its failure.
-    const ORDERS: u64 = 30;
-
-    /// The oracle that shows why each fault is off by default.
-    const FAILURES: [(&str, &str); 2] = [("shard-links", "LIVE"), ("lost-shards", "LIVE")];
 
     /// Returns a range of seeds that is derived from the commit. A failing test therefore fails for everybody who checks out
     /// the commit, and the next commit tests other seeds. With uncommitted changes the range depends on the time.
@@ -97,48 +91,25 @@ mod simulated {
         pass_all("plans");
     }
 
-    /// A fault is off by default only as long as the server fails with it.
-    #[test]
-    fn each_fault_that_is_off_has_a_plan_that_fails() {
-        let paths = saved_plans("plans/failing");
-        assert_eq!(paths.len(), FAILURES.len(), "{paths:?}");
-        assert_eq!(
-            Vec::from_iter(off_by_default()),
-            FAILURES.map(|(name, _)| name)
-        );
-        for (name, oracle) in FAILURES {
-            let path = paths
-                .iter()
-                .find(|path| path.ends_with(format!("{name}.json")));
-            let plan = Plan::load(path.expect(name)).unwrap();
-            // A change of the server moves the times of a run.
-            let mut orders = [plan.order].into_iter().chain((0..ORDERS).map(Some));
-            let fails = |order| {
-                let plan = Plan {
-                    order,
-                    ..plan.clone()
-                };
-                let violation = run(&plan, false).violation;
-                // Any stuck cluster fails with LIVE. These plans are about their outages.
-                violation.is_some_and(|it| {
-                    it.oracle == oracle && (oracle != "LIVE" || it.what.contains(", while "))
-                })
-            };
-            assert!(
-                orders.any(fails),
-                "{name} does not fail with {oracle}: switch it on in features.rs, or find another plan with `cargo sim run --with {name}`"
-            );
-        }
-    }
-
     #[test]
     fn failures_and_their_traces_have_no_debug_dumps() {
         const DUMPS: [&str; 5] = ["Some(", "NodeId(", "ShardId(", ": b\\\"", "is Follower"];
-        for path in saved_plans("plans/failing") {
+        for name in [
+            "a-link-between-two-followers-stays-cut",
+            "a-shard-stays-without-a-majority",
+        ] {
+            let path = format!("{}/plans/{name}.json", env!("CARGO_MANIFEST_DIR"));
+            // No cluster recovers in this time.
+            let plan = Plan {
+                liveness_ms: 1,
+                ..Plan::load(path.as_ref()).unwrap()
+            };
+            let outcome = run(&plan, true);
+            assert!(outcome.violation.is_some(), "{name} passes");
             // The trace includes the violation.
-            for line in run(&Plan::load(&path).unwrap(), true).lines {
+            for line in outcome.lines {
                 let has_dump = DUMPS.iter().any(|dump| line.contains(dump));
-                assert!(!has_dump, "{}: {line}", path.display());
+                assert!(!has_dump, "{name}: {line}");
             }
         }
     }

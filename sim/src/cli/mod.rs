@@ -43,10 +43,7 @@ use std::{
 use clap::{Parser, Subcommand, ValueEnum};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::{
-    mutants::{HuntArgs, MutantArgs, WitnessArgs},
-    plan::{enable_features, off_by_default},
-};
+use crate::mutants::{HuntArgs, MutantArgs, WitnessArgs};
 
 pub(crate) use run::range;
 
@@ -70,9 +67,6 @@ If several kinds occurred, the first in the order 1, 4, 3, 5, 6 is returned.";
 struct Cli {
     #[command(subcommand)]
     command: SimCommand,
-    /// Also generate these faults, which the server does not survive yet.
-    #[arg(long, global = true, value_delimiter = ',', value_name = "FAULTS", value_parser = Vec::from_iter(off_by_default()))]
-    with: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -113,9 +107,7 @@ enum SimCommand {
 
 /// Runs the subcommand that the command line names.
 pub fn main() -> ExitCode {
-    let Cli { command, with } = Cli::parse();
-    enable_features(&with);
-    let result = match command {
+    let result = match Cli::parse().command {
         SimCommand::Run(args) => run::execute(args),
         SimCommand::Campaign(args) => campaign::execute(&args),
         SimCommand::Gather(args) => gather::execute(&args),

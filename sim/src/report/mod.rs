@@ -136,7 +136,7 @@ fn report_data(plan: &Plan, outcome: &RunOutcome, name: &str) -> ReportData {
 
 /// The argument that denotes the plan on the command line: its seed if the seed draws this plan, else its file.
 fn name_of(plan: &Plan) -> String {
-    match !crate::plan::are_features_enabled() && *plan == Plan::draw(plan.seed) {
+    match *plan == Plan::draw(plan.seed) {
         true => plan.seed.to_string(),
         false => format!("{DIR}/{}/plan.json", plan.seed),
     }

@@ -103,8 +103,10 @@ pub enum Corruption {
 pub enum PartialOutage {
     /// The link between two nodes. Each node that reaches the leader of the system group owes all services.
     Link,
-    /// The majority of a data shard. Every node owes the keys of the other shards, transactions on them, and leases.
+    /// The majority of a data shard. Every node owes the keys of the other shards, their watches, transactions on them, and leases.
     Shard,
+    /// A node. The others owe its replicas.
+    Node,
 }
 
 /// The shape of a partition.

@@ -62,7 +62,7 @@ pub use fault_kind::FaultKind;
 pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind, PartialOutage};
 pub use file::{from_json, read_plan};
 pub use finale::{Finale, LogRot, ROT_WRITES_MAX};
-pub use generate::{are_features_enabled, disable_features, enable_features, off_by_default};
+pub use generate::disable_features;
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
 pub use node_event::NodeEvent;
 pub use ranges::{FieldRange, check_ranges};

@@ -147,7 +147,8 @@ impl World {
             let node = self.node_in_slot(slot);
             let is_final = |status: &Status| {
                 is_not_done(status)
-                    && matches!(status.code(), Code::NotFound | Code::ResourceExhausted)
+                    && (matches!(status.code(), Code::NotFound | Code::ResourceExhausted)
+                        || status.message().contains("lease already exists"))
             };
             let Some(status) = self
                 .call_last(node, request.clone())

@@ -1,14 +1,16 @@
-//! Outages: one link, or the majority of one shard, stays away from a healed cluster. Whatever does not need it must work.
+//! Outages: one link, one node or the majority of one shard stays away from a healed cluster. Whatever does not need it must work.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::{Consistency, Gateway, RequestContext, SHARD},
-    machine::{Caller, KeyRange, Op, Query, Refusal, Txn, owner_of, slot_of},
+    gateway::{Consistency, Gateway, PlacementCommand, RequestContext, SHARD},
+    machine::{
+        Caller, KeyRange, Op, Query, Refusal, ShardPlacement, Txn, WatchSet, owner_of, slot_of,
+    },
     node::RequestError,
     rng::Rng,
-    rpc::proto::etcdserverpb::LeaseGrantRequest,
+    rpc::proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest},
     types::{NodeId, ShardId},
 };
 use tokio::time::sleep;
@@ -33,6 +35,13 @@ const SETTLING_TIMEOUTS: u64 = 4;
 /// The number of transactions beside a lost shard. It exceeds every small bound on what waits for that shard.
 const TRANSACTIONS: usize = 20;
 
+/// The number of leases that begin and end beside it, and the id of the first.
+const LEASES: usize = 10;
+const FIRST_LEASE: i64 = 7_000_000;
+
+/// The number of election timeouts after which the cluster takes a silent node for down.
+const DOWN_TIMEOUTS: u64 = 20;
+
 impl World {
     /// Checks the services during the outage of the plan, if all members are intact.
     pub(super) async fn check_outage(self: &Arc<Self>) -> OracleResult {
@@ -47,7 +56,10 @@ impl World {
             PartialOutage::Shard if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
                 self.check_lost_shard(&nodes, rng).await
             }
-            PartialOutage::Link | PartialOutage::Shard => Ok(()),
+            PartialOutage::Node if !self.data_shards().is_empty() => {
+                self.check_dead_node(nodes, rng).await
+            }
+            PartialOutage::Link | PartialOutage::Shard | PartialOutage::Node => Ok(()),
         }
     }
 
@@ -105,7 +117,7 @@ impl World {
         self.owe(node, &what, list).await
     }
 
-    /// Checks writes, transactions and leases beside a shard whose replicas do not reach each other.
+    /// Checks writes, watches, transactions, leases and readiness beside a shard whose replicas do not reach each other.
     async fn check_lost_shard(self: &Arc<Self>, nodes: &[NodeId], rng: &mut Rng) -> OracleResult {
         let mut shards = self.data_shards();
         let lost = shards.swap_remove(rng.below(shards.len() as u64) as usize);
@@ -115,16 +127,101 @@ impl World {
         let slot = *rng.pick(&self.slots());
         let node = self.node_in_slot(slot);
         let grant = ApiRequest::LeaseGrant(LeaseGrantRequest { ttl: 1_000, id: 0 });
-        self.insist_on_call(slot, grant.clone()).await?;
+        self.insist_on_call(slot, grant).await?;
         for shard in &shards {
             self.owe_write(node, &[*shard], &outage).await?;
         }
         for _ in 0..TRANSACTIONS {
             self.owe_write(node, &shards[..2], &outage).await?;
         }
-        self.insist_on_call(slot, grant).await?;
+        self.owe_event(node, shards[0], &outage).await?;
+        for id in (FIRST_LEASE..).take(LEASES) {
+            let grant = ApiRequest::LeaseGrant(LeaseGrantRequest { ttl: 1_000, id });
+            self.insist_on_call(slot, grant).await?;
+            let revoke = ApiRequest::LeaseRevoke(LeaseRevokeRequest { id });
+            self.insist_on_call(slot, revoke).await?;
+        }
+        let ready = |gateway: Gateway, context: RequestContext| async move {
+            (gateway.check_ready(Consistency::Linearizable, &context)).await
+        };
+        let what = format!("while {outage}, {node} is not ready");
+        self.owe(node, &what, ready).await?;
         self.mend_shard(NO_FAULT);
+        self.saw("a cluster served while a shard had no majority");
         Ok(())
+    }
+
+    /// Checks that a watch at `node` of a key in a shard receives a later write.
+    async fn owe_event(
+        self: &Arc<Self>,
+        node: NodeId,
+        shard: ShardId,
+        outage: &str,
+    ) -> OracleResult {
+        let key = self.key_in(shard);
+        let watched = |gateway: Gateway, context: RequestContext| {
+            let key = key.clone();
+            async move {
+                let reader = gateway.event_reader(&Caller::Cluster)?;
+                let (next, mut watches) = (reader.revision() + 1, WatchSet::new(reader, 1));
+                watches.add(0, KeyRange::single(key.clone()), next);
+                let put = Txn::of(Op::put(key, "watched".into()));
+                let written = gateway.write(put, &context).await?.reply.revision;
+                while watches.ready().await {
+                    watches.begin_round();
+                    while let Some((_, Ok(page))) = watches.next_page() {
+                        if page.events.iter().any(|it| it.revision == written) {
+                            return Ok(());
+                        }
+                    }
+                    sleep(super::waiting::POLL).await;
+                }
+                Err(RequestError::Unavailable("the watch has ended".to_owned()))
+            }
+        };
+        let what = format!("while {outage}, a watch at {node} of a key in {shard} gets no event");
+        self.owe(node, &what, watched).await
+    }
+
+    /// Checks that the replicas of a node that stays dead are rebuilt on the others, if those are enough.
+    async fn check_dead_node(
+        self: &Arc<Self>,
+        mut nodes: Vec<NodeId>,
+        rng: &mut Rng,
+    ) -> OracleResult {
+        let dead = nodes.swap_remove(rng.below(nodes.len() as u64) as usize);
+        let has_room = |placement: ShardPlacement| {
+            let storing = nodes.iter().filter(|id| !placement.drained().contains(id));
+            storing.count() >= placement.replicas().into()
+        };
+        if !self.placement().is_some_and(has_room) {
+            return Ok(());
+        }
+        let rebuild_after = |seconds| {
+            move |gateway: Gateway, context: RequestContext| async move {
+                (gateway.place(PlacementCommand::RebuildAfter(seconds), &context)).await
+            }
+        };
+        let what = "the time until a rebuild cannot be set";
+        self.owe(nodes[0], what, rebuild_after(1)).await?;
+        self.hold_down(dead);
+        let outage = format!("{dead} is dead");
+        self.begin_outage(&outage).await;
+        sleep(Duration::from_millis(
+            DOWN_TIMEOUTS * self.plan.election_ms(),
+        ))
+        .await;
+        for shard in self.data_shards() {
+            let deadline = self.deadline();
+            while self.group(shard, |group| group.membership.contains(dead)) {
+                let what = format!("while {outage}, its replica of {shard} is not rebuilt");
+                self.pause_owed(deadline, what).await?;
+            }
+        }
+        self.saw("the replicas of a dead node were rebuilt");
+        self.release(dead);
+        self.owe(nodes[0], what, rebuild_after(0)).await?;
+        self.await_placement().await
     }
 
     /// Waits until the cluster has noticed an outage.

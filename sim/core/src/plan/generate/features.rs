@@ -1,17 +1,6 @@
-//! Parts of the generator that can be disabled, to measure which bugs only they find, and those that have to be enabled.
+//! Parts of the generator that can be disabled, to measure which bugs only they find.
 
 use std::sync::OnceLock;
-
-/// The faults that the server does not survive yet, although it promises to. `sim/plans/failing` has a plan for each.
-const OFF: [(&str, Feature); 2] = [
-    ("shard-links", Feature::ShardLinks),
-    ("lost-shards", Feature::LostShards),
-];
-
-/// Returns the names of the features that a plan has only after [`enable_features`].
-pub fn off_by_default() -> impl Iterator<Item = &'static str> {
-    OFF.into_iter().map(|(name, _)| name)
-}
 
 /// A part of the generator. Its name is that of the switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,10 +58,8 @@ pub enum Feature {
     FirstNodes,
     /// A stored value is wrong under a valid checksum.
     WrongValues,
-    /// A link stays cut in a cluster with shards.
-    ShardLinks,
-    /// A data shard stays without a majority.
-    LostShards,
+    /// A link, a node or the majority of a shard stays away from the healed cluster.
+    Outages,
     /// The healed cluster is idle for hours.
     IdleHours,
     /// Servers have etcd's flags or are pods, and operators edit lists of members.
@@ -82,8 +69,8 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// The other features with their names.
-    const ON: [(&'static str, Feature); 29] = [
+    /// The features with their names.
+    const ALL: [(&'static str, Feature); 30] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -113,35 +100,22 @@ impl Feature {
         ("foreign-clusters", Feature::ForeignClusters),
         ("first-nodes", Feature::FirstNodes),
         ("wrong-values", Feature::WrongValues),
+        ("outages", Feature::Outages),
     ];
 
     /// Returns true if plans may have the feature.
     pub(super) fn is_enabled(self) -> bool {
-        let (name, _) = (Feature::ON.iter().chain(&OFF))
+        let (name, _) = (Feature::ALL.iter())
             .find(|(_, feature)| *feature == self)
             .expect("every feature has a name");
-        let is_in = |names: &OnceLock<Vec<String>>| {
-            (names.get()).is_some_and(|names| names.iter().any(|it| it == name))
-        };
-        !is_in(&DISABLED) && (!OFF.contains(&(name, self)) || is_in(&ENABLED))
+        !(DISABLED.get()).is_some_and(|names| names.iter().any(|it| it == name))
     }
 }
 
 static DISABLED: OnceLock<Vec<String>> = OnceLock::new();
-static ENABLED: OnceLock<Vec<String>> = OnceLock::new();
 
 /// Disables the features with these names in all plans that this process generates. Other names are ignored. Only the
 /// first call has an effect.
 pub fn disable_features(names: &[String]) {
     DISABLED.get_or_init(|| names.to_vec());
-}
-
-/// Enables some of those that are [off by default](off_by_default), in the same way.
-pub fn enable_features(names: &[String]) {
-    ENABLED.get_or_init(|| names.to_vec());
-}
-
-/// Returns true if a seed may have another plan in this process than by default.
-pub fn are_features_enabled() -> bool {
-    ENABLED.get().is_some_and(|names| !names.is_empty())
 }

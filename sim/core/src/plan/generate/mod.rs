@@ -29,7 +29,7 @@ use sisyphus::{
     rng::Rng,
 };
 
-pub use self::features::{are_features_enabled, disable_features, enable_features, off_by_default};
+pub use self::features::disable_features;
 use self::{
     faults::{FaultGenerator, victim},
     features::Feature,

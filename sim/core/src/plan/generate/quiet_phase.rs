@@ -11,6 +11,9 @@ use crate::{
 /// The share of runs with each kind of outage, among those that can have it.
 const OUTAGE: f64 = 0.15;
 
+/// The share of the other runs with shards and spare nodes in which one stays dead.
+const DEAD_NODE: f64 = 0.3;
+
 /// The share of runs with idle hours.
 const IDLE: f64 = 0.08;
 
@@ -28,11 +31,14 @@ const LOST_VOLUMES: f64 = 0.15;
 pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
     let cuts_link = rng.chance(OUTAGE) && plan.nodes >= 3;
     let loses_shard = rng.chance(OUTAGE) && plan.nodes >= 2 && plan.shards >= 3;
-    if cuts_link && (plan.shards == 1 || Feature::ShardLinks.is_enabled()) {
-        plan.outage = Some(PartialOutage::Link);
-    } else if loses_shard && Feature::LostShards.is_enabled() {
-        plan.outage = Some(PartialOutage::Shard);
-    }
+    let outage = match (cuts_link, loses_shard) {
+        (true, _) => Some(PartialOutage::Link),
+        (_, true) => Some(PartialOutage::Shard),
+        // A rebuild needs a node without the shard.
+        _ => (plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE))
+            .then_some(PartialOutage::Node),
+    };
+    plan.outage = outage.filter(|_| Feature::Outages.is_enabled());
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {
         plan.idle_hours = log_uniform(rng, 2, 72);
     }
