@@ -263,3 +263,41 @@ async fn a_cluster_serves_while_another_program_fills_the_disk_of_a_node() {
     .await;
     assert_eq!(cluster.running().len(), 3);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_without_space_refuses_transactions_over_several_slots() {
+    let mut disks = Some(Vec::new());
+    let cluster = Cluster::start_on("full_shard", 5, |dir| {
+        disks = disks.take().and_then(|mut disks| {
+            disks.push(SmallDisk::mount(dir)?);
+            Some(disks)
+        });
+    });
+    let Some(disks) = disks else {
+        return;
+    };
+    let mut client = cluster.client(0);
+    client.split(2).await.unwrap();
+    let mut voters = Vec::new();
+    wait_until("the shards are not placed", async || {
+        let shard = client.shards().await.unwrap().groups.into_iter().nth(1);
+        voters = shard.map(|it| it.voters).unwrap_or_default();
+        voters.len() == 3
+    })
+    .await;
+    // Shard 0 keeps a majority with space.
+    for disk in voters[..2].iter().map(|id| &disks[*id as usize - 1]) {
+        let space = rustix::fs::statvfs(&disk.0).unwrap();
+        let bytes = space.f_bavail * space.f_frsize - DISK_BYTES / 16;
+        fs::write(disk.0.join("other"), vec![1; bytes as usize]).unwrap();
+    }
+    let leader = cluster.leader().await;
+    wait_until("no alarm is raised", async || {
+        alarms(&cluster, leader).await == voters[..2]
+    })
+    .await;
+    let entries = Vec::from_iter((0..16).map(|number| (key(number), value(number))));
+    let refusal = client.put_all(entries).await.unwrap_err().to_string();
+    assert!(refusal.contains("space exceeded"), "{refusal}");
+    delete_all(&cluster).await;
+}

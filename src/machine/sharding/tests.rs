@@ -1,15 +1,21 @@
 //! The entries of a system group and of its shards, by hand. The simulation runs the whole protocol.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
 
 use bytes::Bytes;
 use proptest::{collection::vec, prelude::*};
 
 use super::*;
 use crate::{
-    Command, Machine, MachineResources, Op, Refusal, Reply, Request, Txn,
+    Command, KeyRange, Machine, MachineResources, Op, Query, Refusal, Reply, Request, Txn,
     config::Limits,
-    env::{Disk, MemDisk, task::block_on},
+    env::{
+        Disk, MemDisk,
+        task::{block_on, oneshot},
+    },
     raft::{Entry, Membership, Payload},
     state::State,
     types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
@@ -276,6 +282,44 @@ fn a_shard_that_is_ahead_refuses_a_directive_and_continues_after_a_reconciliatio
             let decoded = State::decode(machine.state.encode());
             assert_eq!(decoded, Ok(machine.state.clone()));
         }
+    });
+}
+
+/// Replicas without keys on another node. They count their queries.
+#[derive(Default)]
+struct EmptyReplicas(AtomicUsize);
+
+impl RemoteReplicas for EmptyReplicas {
+    fn ask(&self, _: ShardId, query: ShardQuery) -> SentQuery {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        let ((sender, answer), mut page) = (oneshot::channel(), remote::EnginePage::default());
+        if let ShardQuery::Read { read, .. } = query
+            && let remote::EngineRead::Keys(_, keys) = read
+        {
+            page.versions = vec![(Bytes::new(), 0, None); keys.len()];
+        }
+        sender.send((NodeId(1), ShardAnswer::Read(page))).unwrap();
+        SentQuery::new(answer, ())
+    }
+
+    fn is_overdue(&self, _: ShardId) -> bool {
+        false
+    }
+}
+
+#[test]
+fn the_keys_of_a_transaction_take_one_query_for_each_shard() {
+    block_on(async {
+        let (system, _) = split().await;
+        let (reader, replicas) = (system.reader(), Arc::<EmptyReplicas>::default());
+        reader.connect_shards(NodeId(2), Arc::<EmptyReplicas>::downgrade(&replicas));
+        let get = |number| Op::Range(Query::of(KeyRange::single(format!("k{number}").into())));
+        let txn = Txn {
+            success: (0..1_000).map(get).collect(),
+            ..Txn::default()
+        };
+        assert_eq!(reader.transaction(&txn).await.unwrap().results.len(), 1_000);
+        assert_eq!(replicas.0.load(Ordering::Relaxed), SHARDS as usize);
     });
 }
 

@@ -20,6 +20,7 @@ mod rebuild;
 mod reconciliation;
 mod restores;
 mod reused_term;
+mod shard_outages;
 mod wrong_values;
 
 use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};

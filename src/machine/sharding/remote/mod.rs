@@ -20,4 +20,6 @@ mod replicas;
 pub use answer::QueryResources;
 pub(crate) use engine::{RemoteRange, RemoteShard, RemoteVersions};
 pub use message::{CallBody, ShardAnswer, ShardCall, ShardLeader, ShardQuery};
+#[cfg(test)]
+pub(super) use message::{EnginePage, EngineRead};
 pub use replicas::{RemoteReplicas, SentQuery};

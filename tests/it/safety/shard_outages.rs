@@ -1,0 +1,133 @@
+//! Five nodes with four shards lose machines. What does not need those keeps working, and no data is lost.
+
+use serde_json::{Value, json};
+use sisyphus::{
+    machine::{owner_of, slot_of},
+    rpc::proto::shards::ShardMap,
+};
+use tokio::io::AsyncReadExt;
+
+use super::{Caller, b64, below, eventually, sicli, soon};
+use crate::support::Cluster;
+
+const SHARDS: u32 = 4;
+
+/// Starts the cluster with further arguments, and waits until each shard has three replicas.
+async fn placed(name: &str, arguments: &[&str]) -> (Cluster, ShardMap) {
+    let cluster = Cluster::start_with(name, 5, &[&["--shards=4"], arguments].concat());
+    let map = await_map(&cluster, 0, |_| true).await;
+    (cluster, map)
+}
+
+/// Returns the map of a node once no replica moves, and this holds for the voters of each shard.
+async fn await_map(cluster: &Cluster, at: usize, holds: impl Fn(&[u64]) -> bool) -> ShardMap {
+    let mut map = ShardMap::default();
+    eventually("the shards are placed", async || {
+        map = cluster.client_of(at).shards().await.unwrap_or_default();
+        let mut shards = map.groups.iter().skip(1);
+        map.shards == SHARDS
+            && shards.all(|it| it.voters.len() == 3 && it.moving_to.is_empty() && holds(&it.voters))
+    })
+    .await;
+    map
+}
+
+fn key_in(shard: u32) -> String {
+    let mut keys = (0..).map(|number| format!("data/{number}"));
+    let key = keys.find(|key| owner_of(slot_of(key.as_bytes()), SHARDS).0 == shard);
+    key.unwrap()
+}
+
+fn puts(keys: &[String], value: &str) -> Value {
+    let put = |key: &String| json!({ "request_put": { "key": b64(key), "value": b64(value) } });
+    json!({ "success": Vec::from_iter(keys.iter().map(put)) })
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_without_a_majority_stops_no_other() {
+    let (mut cluster, map) = placed("shard-down", &[]).await;
+    let lost_with = |pair: [u64; 2]| {
+        let shards = map.groups[1..].iter();
+        let lost = shards.filter(|it| pair.iter().all(|id| it.voters.contains(id)));
+        Vec::from_iter(lost.map(|it| it.id))
+    };
+    let mut pairs = (1..=5).flat_map(|one| (1..one).map(move |other| [one, other]));
+    let pair = pairs.find(|pair| lost_with(*pair).len() == 1).unwrap();
+    let lost = lost_with(pair)[0];
+    let keys = Vec::from_iter((1..=SHARDS).filter(|it| *it != lost).map(key_in));
+    pair.iter().for_each(|id| cluster.kill(*id as usize - 1));
+
+    for at in cluster.running() {
+        let node = Caller::of(&cluster, at).await.ready().await;
+        // The lost shard has a directive then, so the merged events wait for it.
+        node.must("lease/grant", json!({ "TTL": 600 })).await;
+        let watcher = node.with_header("grpc-metadata-hasleader: true");
+        let create = json!({ "create_request": { "key": b64(&keys[0]) } });
+        let (mut watch, mut seen) = (watcher.begin("watch", create).await, Vec::new());
+        let mut await_text = async |text: &str| {
+            while !String::from_utf8_lossy(&seen).contains(text) {
+                assert!(soon(watch.read_buf(&mut seen)).await.unwrap() > 0);
+            }
+        };
+        await_text("created").await;
+        for _ in 0..8 {
+            node.must("kv/txn", puts(&keys, &"x".repeat(300_000))).await;
+        }
+        node.put(&keys[0], "the last value").await;
+        await_text(&b64("the last value")).await;
+    }
+    let node = Caller::of(&cluster, cluster.running()[0]).await;
+    let hasty = node.with_header("grpc-timeout: 500m");
+    let refused = hasty.call("kv/range", below("data")).await;
+    let name = format!("request timed out: shard {lost} is unavailable");
+    assert!(refused.text().contains(&name), "{}", refused.text());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machines_can_be_replaced_in_turn_as_soon_as_each_is_ready() {
+    let slow = [
+        "--limit=snapshot_bytes_per_second=1000000",
+        "--limit=log_entries_kept=4",
+    ];
+    let (mut cluster, map) = placed("replaced-in-turn", &slow).await;
+    let node = Caller::of(&cluster, 0).await.ready().await;
+    for number in 0..40 {
+        let value = (0..2_500_u64).map(|word| (word + number).wrapping_mul(u64::MAX / 1_000_003));
+        let value: String = value.map(|word| format!("{word:016x}")).collect();
+        node.put(&format!("data/{number}"), &value).await;
+    }
+    for id in &map.groups[1].voters {
+        let at = *id as usize - 1;
+        cluster.wipe(at);
+        cluster.restart(at);
+        Caller::of(&cluster, at).await.ready().await;
+        let map = cluster.client_of(at).shards().await.unwrap();
+        assert!(map.groups[1..].iter().all(|it| !it.voters.contains(id)));
+        assert!(map.groups[1].voters.contains(&map.member_id));
+    }
+    assert_eq!(Caller::of(&cluster, 0).await.count("data").await, 40);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_replicas_of_a_dead_node_are_rebuilt() {
+    let (mut cluster, _) = placed("rebuilt", &[]).await;
+    let keys = Vec::from_iter((1..=SHARDS).map(key_in));
+    let node = Caller::of(&cluster, 0).await.ready().await;
+    node.must("kv/txn", puts(&keys, "kept")).await;
+    for (time, is_valid, answer) in [
+        ("", true, "after 600 s"),
+        (" never", true, "never rebuilt"),
+        (" 5ms", false, "at least 1s"),
+        (" 1s", true, "after 1 s"),
+    ] {
+        let (is_done, text) = sicli(&cluster, 0, &format!("shard rebuild-after{time}"));
+        assert!(is_done == is_valid && text.contains(answer), "{text}");
+    }
+    // Two nodes are the majority of some shard, unless it was rebuilt in between.
+    for dead in [5, 4] {
+        cluster.kill(dead as usize - 1);
+        await_map(&cluster, 0, |voters| !voters.contains(&dead)).await;
+    }
+    node.must("kv/txn", puts(&keys, "again")).await;
+    assert_eq!(node.count("data").await, 4);
+}
