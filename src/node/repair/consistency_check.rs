@@ -261,7 +261,9 @@ impl ConsistencyCheck {
         let report = self.report(group);
         self.reported = Some(report);
         (group.findings.verifying).set(group.outbox.shard, report.is_verifying);
-        for member in group.others() {
+        // A new replica knows no member before its snapshot, and the leader must not promote it unverified.
+        let leader = group.raft.leader().filter(|_| !group.is_leader());
+        for member in BTreeSet::from_iter(group.others().chain(leader)) {
             group.outbox.send_report(member, state, report);
         }
         self.compare(group, group.outbox.node, state, Some(report));
