@@ -34,8 +34,8 @@ impl Gateway {
 
     /// Waits until this node holds its replicas of data shards, caught up and verified. Errors: what it lacks at the deadline.
     pub async fn await_replicas(&self, context: &RequestContext) -> Result<(), RequestError> {
-        let owed = self.host.owed_replicas();
-        while let Some(reason) = self.host.lacks_replicas(&owed, self.absence()) {
+        let reported = self.host.reported_revisions();
+        while let Some(reason) = self.host.lacks_replicas(&reported, self.absence()) {
             if !self.pause(context).await {
                 return Err(RequestError::Unavailable(reason));
             }

@@ -1,11 +1,12 @@
 //! The readiness of a node's data shards. An operator stops the next node when this one is ready, so it must hold its replicas.
 //!
-//! A replica that is moving here for balance does not count, since the shard has all its others. Nor does a shard that stays without
-//! a leader: this node cannot help it, and still serves the others.
+//! A replica that is moving here for balance does not count, since the shard has all its others. Nor does one whose shard stays without
+//! a leader: this node cannot help it, and still serves the others. A replica of the member that this node replaces always counts.
 
 use std::time::Duration;
 
 use crate::{
+    machine::ShardSet,
     node::{Node, describe_dispute},
     raft::Aim,
     types::{Revision, ShardId},
@@ -13,29 +14,34 @@ use crate::{
 
 #[doc(hidden)]
 impl Node {
-    /// Returns the data shards in which this node votes, each with the revision that its leader has reported as applied.
-    pub fn owed_replicas(&self) -> Vec<(ShardId, Revision)> {
-        let owed = self.inner.system.reader.with_order(|order| {
-            let all = order.placement().shards();
-            let own = all.filter(|(_, placed)| placed.is_served_by(self.id()));
-            own.map(|(shard, _)| (shard, order.applied(shard)))
-                .collect()
+    /// Returns the revision that the leader of each data shard has reported as applied, by id from 1.
+    pub fn reported_revisions(&self) -> Vec<Revision> {
+        let reported = self.inner.system.reader.with_order(|order| {
+            let shards = ShardSet::all(order.shards()).iter();
+            shards.map(|shard| order.applied(shard)).collect()
         });
-        owed.unwrap_or_default()
+        reported.unwrap_or_default()
     }
 
-    /// Returns the reason why this node is not ready, given [what it owes](Self::owed_replicas); `None` if it is. A shard counts as
+    /// Returns the reason why this node is not ready; `None` if it is. Its replicas owe the `reported` revisions. A shard counts as
     /// lost after `patience` without a leader.
-    pub fn lacks_replicas(
-        &self,
-        owed: &[(ShardId, Revision)],
-        patience: Duration,
-    ) -> Option<String> {
-        if self.is_awaited_by_shards() {
-            return Some("this node is still receiving its replicas of the shards".to_owned());
+    pub fn lacks_replicas(&self, reported: &[Revision], patience: Duration) -> Option<String> {
+        let (awaiting, own) = self.inner.system.reader.with_order(|order| {
+            let (placement, node) = (order.placement(), self.id());
+            let aim = placement.membership().learners.get(&node);
+            let aim = aim.filter(|aim| **aim != Aim::Stay);
+            let own = placement.shards().filter(|(_, it)| it.is_served_by(node));
+            let awaiting = aim.and_then(|aim| placement.awaiting(node, *aim));
+            (awaiting, ShardSet::from_iter(own.map(|(shard, _)| shard)))
+        })?;
+        if let Some(ShardId(shard)) = awaiting {
+            return Some(format!(
+                "this node lacks its replica of shard {shard}, which needs a majority to move: see `sicli shard list`"
+            ));
         }
         let findings = &self.inner.findings;
-        owed.iter().find_map(|&(shard, reported)| {
+        own.iter().find_map(|shard| {
+            let reported = reported.get(shard.0 as usize - 1).copied().unwrap_or(0);
             let is_current = self.replica(shard).is_some_and(|replica| {
                 let raft = replica.board.read();
                 !raft.recovering && !raft.lacks_state && replica.reader.revision() >= reported
@@ -52,15 +58,5 @@ impl Node {
                 shard.0
             ))
         })
-    }
-
-    /// Returns true if this node is a new member that shards wait for, such as those of the member that it replaces.
-    fn is_awaited_by_shards(&self) -> bool {
-        let awaited = self.inner.system.reader.with_order(|order| {
-            let placement = order.placement();
-            let aim = placement.membership().learners.get(&self.id());
-            aim.is_some_and(|aim| *aim != Aim::Stay && !placement.is_ready_for(self.id(), *aim))
-        });
-        awaited == Some(true)
     }
 }

@@ -10,7 +10,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
 };
 
-use super::{PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement};
+use super::{PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement};
 use crate::{
     raft::Aim,
     types::{NodeId, ShardId},
@@ -77,13 +77,19 @@ impl ShardPlacement {
     /// Returns true if a learner can become a voter without making the cluster look safer than it is: each shard has it, or all of
     /// its replicas, and none has the member that it replaces.
     pub fn is_ready_for(&self, learner: NodeId, aim: Aim) -> bool {
-        let is_complete = self.shards.iter().all(|shard| {
+        self.awaiting(learner, aim).is_none() && !self.leaving.contains(&learner)
+    }
+
+    /// Returns a shard that waits for a learner in that sense.
+    pub fn awaiting(&self, learner: NodeId, aim: Aim) -> Option<ShardId> {
+        let waits = |shard: &PlacedShard| {
             let nodes = shard.place.nodes.iter();
             let serving = nodes.filter(|node| shard.is_served_by(**node));
-            shard.is_served_by(learner) || serving.count() >= self.replicas.into()
-        });
-        let has_replaced = !matches!(aim, Aim::Replace(old) if !self.is_without(old));
-        is_complete && has_replaced && !self.leaving.contains(&learner)
+            !shard.is_served_by(learner) && serving.count() < self.replicas.into()
+                || matches!(aim, Aim::Replace(old) if !shard.is_without(old))
+        };
+        self.shards()
+            .find_map(|(id, shard)| waits(shard).then_some(id))
     }
 
     /// Returns the change by which an operator moves a replica, and pins its shard; `None` if that is done. Errors: the reason why
