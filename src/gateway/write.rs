@@ -6,7 +6,7 @@ use super::{Gateway, RequestContext, SHARD, validate};
 use crate::{
     env::{rare, task::timeout},
     machine::{
-        AuthError, CALLERS_VERSION, Caller, Command, Refusal, Reply, Request, Txn, since,
+        AuthError, CALLERS_VERSION, Caller, Command, Refusal, Reply, Request, ShardSet, Txn, since,
         single_slot, slot_of,
     },
     node::{RequestError, WriteResult},
@@ -70,7 +70,10 @@ impl Gateway {
             let is_running = self.host.reclaim_space(SHARD).await.is_ok();
             if !is_running || !self.pause(context).await {
                 let reason = "the history is compacted, but its space is not free yet";
-                return Err(RequestError::Unknown(reason.to_owned()));
+                let all = reader.data_shards().map(ShardSet::all);
+                let lagging = all.and_then(|all| reader.lagging_shard(all));
+                let cause = lagging.map(|shard| format!("shard {} is unavailable: ", shard.0));
+                return Err(RequestError::Unknown(cause.unwrap_or_default() + reason));
             }
         }
         Ok(())
