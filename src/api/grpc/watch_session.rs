@@ -11,42 +11,26 @@
 //! * Events of a watch are complete and ordered from its start. All of one revision are in one response, or in several
 //!   that are marked as fragments.
 
+mod pages;
+
 use std::{collections::BTreeMap, pin::pin, sync::Arc};
 
 use tonic::Status;
 
-use super::{
-    Frontend, ResponseMemory, errors,
-    watch_events::{PagePart, PageParts, fitting, fragment_len, page_bytes},
-    watch_pace::WatchStreams,
-};
+use super::{Frontend, ResponseMemory, errors, watch_events::page_bytes, watch_pace::WatchStreams};
 use crate::{
     api::{auth::Credentials, etcd, etcd::WatchRange},
-    env::{
-        rare,
-        task::{Receiver, Sender, select, sleep, watch},
-    },
-    machine::{
-        AuthError, Caller, EventPage, KeyRange, QueryError, RangeEnd, Reader, Refusal, WatchSet,
-    },
+    env::task::{Receiver, Sender, select, sleep, watch},
+    machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal, WatchSet},
     node::RequestError,
-    proto::{
-        etcdserverpb::{
-            WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
-        },
-        mvccpb::Event,
+    proto::etcdserverpb::{
+        WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
     },
     types::Revision,
 };
 
 /// The id in responses that concern no single watch.
 const NO_WATCH: i64 = -1;
-
-/// The size up to which a response is small, in bytes. A larger one waits until all others are sent.
-const SMALL_BYTES: usize = 4 << 10;
-
-/// The memory from which a response may be too large for the smallest budget, in bytes.
-const LARGE_BYTES: usize = 4 << 20;
 
 /// The watches of one stream.
 pub struct WatchSession {
@@ -261,99 +245,6 @@ impl WatchSession {
             }
         }
         Ok(())
-    }
-
-    async fn send_page(&mut self, id: i64, page: EventPage) -> Step {
-        let watch = self.watches.get_mut(&id).expect("a page has a watch");
-        let has_fragments = watch.has_fragments;
-        if watch.range.keys.end == RangeEnd::Single && !page.events.is_empty() {
-            // Its shard may be ahead of what stale reads show.
-            self.frontend.gateway.has_replied(page.through);
-        }
-        let mut parts = PageParts::new(page, &watch.range, watch.has_previous, has_fragments);
-        watch.is_active |= !parts.is_empty();
-        let mut part = PagePart::default();
-        while !parts.is_empty() {
-            if let Err(error) = self.fill(&mut parts, &mut part, has_fragments).await? {
-                drop(part);
-                return self.end_watch(id, &format!("etcdserver: {error}")).await;
-            }
-            self.send_part(id, &mut part, has_fragments).await?;
-            if !parts.is_empty() && !part.is_fragment {
-                rare::probe("previous values divided a page of events");
-                let keys = &self.watches[&id].range.keys;
-                if let Err(error) = self.reader.settings().auth.check_read(&self.caller, keys) {
-                    return self.end_watch(id, &errors::watch_denial(error)).await;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn end_watch(&mut self, id: i64, reason: &str) -> Step {
-        self.cursors.remove(id);
-        self.watches.remove(&id);
-        self.cancelled(id, 0, reason).await
-    }
-
-    /// Reads the next part of a page. An oversized one has all the memory that it can get, until its size is known. The
-    /// inner error: the node cannot hold the part.
-    async fn fill(
-        &self,
-        parts: &mut PageParts,
-        part: &mut PagePart,
-        has_fragments: bool,
-    ) -> Result<Result<(), RequestError>, StreamEnded> {
-        loop {
-            let is_complete = match parts.fill(&self.reader, part).await {
-                Ok(is_complete) => is_complete,
-                Err(error) => return self.fail(error.into()).await.map(Ok),
-            };
-            let is_large = !has_fragments && part.memory_bytes > LARGE_BYTES;
-            if !is_complete || is_large {
-                self.drain().await?;
-            }
-            if let Some(memory) = self.memory.as_ref().filter(|_| !is_complete || is_large) {
-                match memory.grow_events(part.memory_bytes).await {
-                    Ok(()) => {}
-                    Err(error @ RequestError::TooLarge(_)) => return Ok(Err(error)),
-                    Err(error) => return self.end_because(error).await.map(Ok),
-                }
-            }
-            if is_complete {
-                return Ok(Ok(()));
-            }
-        }
-    }
-
-    async fn send_part(&mut self, id: i64, part: &mut PagePart, has_fragments: bool) -> Step {
-        let mut rest = part.take().into_iter();
-        while rest.len() > 0 {
-            let events: Vec<Event> = match has_fragments {
-                true => {
-                    let count = fragment_len(rest.as_slice());
-                    rest.by_ref().take(count).collect()
-                }
-                false => std::mem::take(&mut rest).collect(),
-            };
-            if fitting(&events, rare::bound("a small response", SMALL_BYTES, 64)) < events.len() {
-                self.drain().await?;
-            }
-            self.send(WatchResponse {
-                watch_id: id,
-                fragment: rest.len() > 0 || part.is_fragment,
-                events,
-                ..self.response(part.revision)
-            })
-            .await?;
-        }
-        Ok(())
-    }
-
-    /// Waits until the connection has taken all responses.
-    async fn drain(&self) -> Step {
-        let taken = self.responses.reserve_many(self.responses.max_capacity());
-        taken.await.map(drop).map_err(|_| StreamEnded)
     }
 
     /// Answers a request for progress. It remains unanswered while a watch begins in the future, as far as this node
