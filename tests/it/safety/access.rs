@@ -237,6 +237,7 @@ fn every_method_and_route_is_tried() {
         "KeepReplica",
         "List",
         "Place",
+        "RebuildAfter",
         "Reconcile",
         "Split",
     ]);

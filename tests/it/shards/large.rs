@@ -32,26 +32,17 @@ fn long_deletions(ranges: usize) -> TxnRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_whose_decision_is_too_large_is_refused_and_holds_no_shard() {
+async fn a_decision_does_not_repeat_the_bounds_of_a_deletion_for_each_shard() {
     let mut cluster = Cluster::start_with("shard-large-decision", 3, &["--shards", "16"]);
     await_shards(&cluster, 16, 3).await;
     fill(&mut cluster.client(0), 4_000).await;
-    for at in 0..3 {
-        let error = cluster
-            .client_of(at)
-            .txn(long_deletions(40))
-            .await
-            .unwrap_err();
-        assert!(error.to_string().contains("shorter bounds"), "{error}");
-    }
+    // Sixteen copies of these bounds would exceed the largest entry.
+    cluster.client(0).txn(long_deletions(40)).await.unwrap();
     cluster.assert_all_run();
     (0..3).for_each(|at| cluster.kill(at));
     (0..3).for_each(|at| cluster.restart(at));
     await_shards(&cluster, 16, 3).await;
-    let mut client = cluster.client(0);
-    assert_eq!(all_keys(&mut client, 0).await.len(), 4_000);
-    client.txn(long_deletions(1)).await.unwrap();
-    assert_eq!(all_keys(&mut client, 0).await.len(), 4_000 - 99);
+    assert_eq!(all_keys(&mut cluster.client(0), 0).await.len(), 40);
 }
 
 #[tokio::test(flavor = "multi_thread")]
