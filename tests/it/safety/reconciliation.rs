@@ -99,13 +99,19 @@ async fn a_cluster_with_one_shard_has_nothing_to_reconcile() {
     assert_eq!(node.put("key", "new").await, first + 1);
 }
 
-/// The log of the sample has a reconciliation, between two writes with a lease.
+/// The sample has a time for rebuilds, a reconciliation between two writes with a lease, and a deletion of a range.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_on_the_sample_of_cluster_version_5() {
     let cluster = Cluster::start_on_sample("cluster-version-5");
     let node = Caller::of(&cluster, 0).await.ready().await;
     let lease = node.must("lease/timetolive", json!({ "ID": 7, "keys": true }));
     assert_eq!(lease.await["keys"], json!([b64("after"), b64("before")]));
+    assert_eq!(node.count("gone").await, 0);
+    assert!(
+        sicli(&cluster, 0, "shard rebuild-after")
+            .1
+            .contains("3600 s")
+    );
     let before = node.must("kv/range", json!({ "key": b64("before") })).await;
     let old = json!({ "key": b64("before"), "revision": before["kvs"][0]["mod_revision"] });
     let refused = node.call("kv/range", old).await;
