@@ -6,6 +6,9 @@
 //!
 //! A node is heard by its reports about space (`replica/space`), which are never relayed. The direct frame is sent in any case, so a
 //! wrong suspicion only causes duplicates.
+//!
+//! Nothing is relayed around the links of the leader itself. If it does not hear a node, it says so by an empty frame. That node may still
+//! get heartbeats, but no more entries, and has to give up the shards that it leads.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -28,21 +31,26 @@ pub(crate) struct Relay {
     links: RwLock<LinkTable>,
 }
 
+/// Its time is the sum of the ticks, so that a pause of this process makes no peer silent.
 #[derive(Default)]
 struct LinkTable {
     /// The leader of the system group, if that is another node.
     hub: Option<NodeId>,
-    /// The time of the last tick, in microseconds.
-    now_us: u64,
+    now: Duration,
+    /// The time until which that leader is taken not to hear this node.
+    cut_off_until: Duration,
     /// The links to the other members.
     peers: BTreeMap<NodeId, PeerLink>,
 }
 
+#[derive(Default)]
 struct PeerLink {
-    /// The time from which on the peer counts as unheard, in microseconds.
-    heard_until_us: u64,
+    /// The time of the peer's last report.
+    heard: Duration,
+    /// The time at which it was last told that this leader does not hear it.
+    told: Duration,
     /// The time until which it is taken not to hear this node.
-    deaf_until_us: u64,
+    deaf_until: Duration,
 }
 
 impl Relay {
@@ -55,28 +63,45 @@ impl Relay {
         }
     }
 
-    /// Follows the time, and the leader and the other members of the system group.
-    pub fn tick(&self, now_us: u64, leader: Option<NodeId>, others: Vec<NodeId>) {
-        let mut links = self.links.write();
-        (links.now_us, links.hub) = (now_us, leader.filter(|id| *id != self.node));
+    /// Counts a tick of this length, and follows the leader and the other members of the system group.
+    pub fn tick(&self, length: Duration, leader: Option<NodeId>, others: Vec<NodeId>) {
+        let (mut links, mut unheard) = (self.links.write(), Vec::new());
+        let (now, leads) = (links.now + length, leader == Some(self.node));
+        (links.now, links.hub) = (now, leader.filter(|_| !leads));
         links.peers.retain(|id, _| others.contains(id));
         for id in others {
-            links.peers.entry(id).or_insert(PeerLink {
-                heard_until_us: after_silence(now_us),
-                deaf_until_us: 0,
+            let link = links.peers.entry(id).or_insert(PeerLink {
+                heard: now,
+                ..PeerLink::default()
             });
+            if leads && link.heard + SILENCE <= now && link.told + SILENCE / 3 <= now {
+                link.told = now;
+                unheard.push(id);
+            }
         }
+        drop(links);
+        for id in unheard {
+            let notice = self.wrap(id, Lane::Urgent, true, Bytes::new());
+            self.direct.send(id, Lane::Urgent, notice);
+        }
+    }
+
+    /// Returns true if the leader of the system group has lately said that it does not hear this node.
+    pub fn is_cut_off(&self) -> bool {
+        let links = self.links.read();
+        links.now < links.cut_off_until
     }
 
     /// Records a report that a peer has sent directly.
     pub fn heard(&self, peer: NodeId) {
         let links = &mut *self.links.write();
         if let Some(link) = links.peers.get_mut(&peer) {
-            link.heard_until_us = after_silence(links.now_us);
+            link.heard = links.now;
         }
     }
 
-    /// Takes a relayed frame that `from` has sent as these bytes. Returns true if it is for this node, and passes it on otherwise.
+    /// Takes a relayed frame that `from` has sent as these bytes. Passes it on if it is for another node, and
+    /// returns true if it has an inner frame for this one.
     pub fn receive(&self, from: NodeId, relayed: &RelayedFrame, bytes: Bytes) -> bool {
         if relayed.destination != self.node {
             if relayed.origin == from {
@@ -84,12 +109,18 @@ impl Relay {
             }
             return false;
         }
-        rare::probe("a frame was relayed around a link");
         let links = &mut *self.links.write();
+        if relayed.frame.is_empty() {
+            if links.hub == Some(from) {
+                links.cut_off_until = links.now + SILENCE;
+            }
+            return false;
+        }
+        rare::probe("a frame was relayed around a link");
         if let Some(link) = links.peers.get_mut(&relayed.origin)
             && relayed.is_origin_deaf
         {
-            link.deaf_until_us = after_silence(links.now_us);
+            link.deaf_until = links.now + silence();
         }
         true
     }
@@ -98,29 +129,33 @@ impl Relay {
     fn detour(&self, to: NodeId) -> Option<(NodeId, bool)> {
         let links = self.links.read();
         let (hub, link) = (links.hub.filter(|hub| *hub != to)?, links.peers.get(&to)?);
-        let is_unheard = link.heard_until_us <= links.now_us;
-        (is_unheard || links.now_us < link.deaf_until_us).then_some((hub, is_unheard))
+        let is_unheard = link.heard + silence() <= links.now;
+        (is_unheard || links.now < link.deaf_until).then_some((hub, is_unheard))
+    }
+
+    fn wrap(&self, destination: NodeId, lane: Lane, is_origin_deaf: bool, frame: Bytes) -> Bytes {
+        let relayed = RelayedFrame {
+            origin: self.node,
+            destination,
+            lane,
+            is_origin_deaf,
+            frame,
+        };
+        relayed.encode()
     }
 }
 
 impl Transport for Relay {
     fn send(&self, to: NodeId, lane: Lane, frame: Bytes) {
-        if let Some((hub, is_origin_deaf)) = self.detour(to) {
-            let relayed = RelayedFrame {
-                origin: self.node,
-                destination: to,
-                lane,
-                is_origin_deaf,
-                frame: frame.clone(),
-            };
-            self.direct.send(hub, lane, relayed.encode());
+        if let Some((hub, is_unheard)) = self.detour(to) {
+            let relayed = self.wrap(to, lane, is_unheard, frame.clone());
+            self.direct.send(hub, lane, relayed);
         }
         self.direct.send(to, lane, frame);
     }
 }
 
-/// Returns the end of a silence that begins at this time, in microseconds.
-fn after_silence(now_us: u64) -> u64 {
-    let silence = rare::interval("the silence of a broken link", SILENCE, SILENCE / 8);
-    now_us + silence.as_micros() as u64
+/// Returns the silence after which frames are relayed.
+fn silence() -> Duration {
+    rare::interval("the silence of a broken link", SILENCE, SILENCE / 8)
 }

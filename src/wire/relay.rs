@@ -29,7 +29,7 @@ pub struct RelayedFrame {
     pub lane: Lane,
     /// True if the origin does not hear the destination, which should therefore answer through a relay.
     pub is_origin_deaf: bool,
-    /// The inner frame.
+    /// The inner frame. An empty one only tells that the origin is deaf.
     pub frame: Bytes,
 }
 

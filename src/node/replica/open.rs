@@ -104,6 +104,7 @@ impl Pipeline {
                     reader,
                     status: replica.progress.board.clone(),
                     requests: requests.clone(),
+                    relay: node.relay.clone(),
                 });
             }
         }

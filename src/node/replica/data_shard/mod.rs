@@ -8,6 +8,8 @@ mod members;
 mod order_check;
 mod sequencer;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use self::sequencer::Sequencer;
@@ -19,7 +21,7 @@ use crate::{
         task::{Sender, oneshot, watch},
     },
     machine::{Reader, ShardCommand, ShardPlace, ShardReport},
-    node::status::StatusCell,
+    node::{relay::Relay, status::StatusCell},
     raft::{Membership, PeerState, ReplicaStatus},
     rpc::{LeaderRequest, LeaderResult},
     types::{NodeId, Term},
@@ -39,6 +41,7 @@ pub(crate) struct SystemLink {
     pub reader: Reader,
     pub status: StatusCell,
     pub requests: Sender<LocalRequest>,
+    pub relay: Arc<Relay>,
 }
 
 /// The state of these duties in one replica.
@@ -145,7 +148,8 @@ impl DataDuties {
         let patience_us = ticks * group.limits.tick_ms * 1_000;
         let leaderless_since_us = self.system.status.leaderless_since_us();
         let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
-        self.sequencer.take_timeout() || lacks_leader && self.led_ticks as u64 > ticks
+        let lacks_leader = lacks_leader || self.system.relay.is_cut_off();
+        self.sequencer.take_timeout() || lacks_leader && self.led_ticks as u64 >= ticks
     }
 
     /// Tells the system group what it needs to know of the applied state.

@@ -12,7 +12,7 @@ mod leases;
 mod placer;
 mod upkeep;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use self::{
     admin::Admin, coordinator::Coordinator, lease_requests::LeaseRequests, leases::LeaseTimers,
@@ -110,7 +110,8 @@ impl SystemDuties {
             self.reader.tick_watches(group.limits.election_ticks);
             if proposer.cluster_version() >= since::RELAYS {
                 let (leader, others) = (group.raft.leader(), group.others().collect());
-                self.relay.tick(group.now_us(), leader, others);
+                let length = Duration::from_millis(group.limits.tick_ms);
+                self.relay.tick(length, leader, others);
             }
         }
     }
