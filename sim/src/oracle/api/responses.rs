@@ -34,7 +34,6 @@ impl ApiOracles {
     ) -> OracleResult {
         let facts = window.facts;
         let requests::TranslatedRequest { command, defects } = requests::translate(facts, None);
-        // While only a data shard lacks its leader, a call that needs no wait may still succeed.
         let lacks_leader = facts.requires_leader && facts.is_leader_absent && !facts.has_leader;
         let mut expected: Vec<RightAnswer> = defects.iter().cloned().map(Err).collect();
         if facts.requires_leader {

@@ -38,7 +38,7 @@ pub(super) struct WatchStream {
     watches: BTreeMap<i64, WatchState>,
     /// The lowest id that the server may choose.
     next_id: i64,
-    /// True if a watch has begun in the future. Then a request for progress may remain unanswered.
+    /// True if a watch has begun in the future, or may have got beyond the others. Then a request for progress may remain unanswered.
     was_ahead: bool,
 }
 
@@ -99,6 +99,7 @@ impl WatchStream {
         header: HeaderBase,
         found: &pb::WatchResponse,
     ) -> OracleResult {
+        self.was_ahead |= self.may_go_ahead(opened.reference);
         let plain = pb::WatchResponse {
             header: header.local(),
             watch_id: found.watch_id,
@@ -138,6 +139,12 @@ impl WatchStream {
             })?;
         }
         Err("no request asks for it".to_owned())
+    }
+
+    /// Returns true if the watch of a single key may get beyond the others, because a shard has stalled.
+    fn may_go_ahead(&self, reference: &ReferenceStore) -> bool {
+        let is_single = |watch: &WatchState| watch.keys.end == RangeEnd::Single;
+        reference.now().shards().is_some() && self.watches.values().any(is_single)
     }
 
     /// Returns true if a message needs a response.
@@ -364,10 +371,11 @@ impl WatchStream {
 
     /// Describes the first thing that the stream lacks, up to a revision.
     pub fn owed(&self, reference: &ReferenceStore, revision: Revision) -> Option<String> {
-        let request = self
-            .pending
-            .iter()
-            .find(|(request, _)| self.is_owed(request));
+        let is_excused = |request: &RequestUnion| {
+            matches!(request, RequestUnion::ProgressRequest(_)) && self.may_go_ahead(reference)
+        };
+        let mut pending = self.pending.iter();
+        let request = pending.find(|(request, _)| self.is_owed(request) && !is_excused(request));
         let event = self.watches.iter().find_map(|(id, watch)| {
             Some((id, watch.expected(reference, revision).into_iter().next()?))
         });
