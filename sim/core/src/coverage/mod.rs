@@ -134,7 +134,8 @@ pub const PROBES: [&str; 110] = [
 ];
 
 /// Rare events that may need more than 2,000 runs.
-const SCARCE: [&str; 12] = [
+const SCARCE: [&str; 13] = [
+    "the end of a lease cancelled its held grant",
     "a decision was too large for the log",
     "a query was left to a new local replica",
     "a write to another node's shard was found to be lost",
