@@ -69,11 +69,13 @@ impl Machine {
                 Err(Stop::Refused(_)) => Ok(Err("the shard disagrees with shard 0")),
             },
         };
-        // A declined request has used its revision, unlike a declined directive.
-        if outcome
-            .as_ref()
-            .map_or(true, |it| is_directive && it.is_err())
-        {
+        let has_used_revision = match &outcome {
+            Ok(Ok(_)) => true,
+            // A declined request has used its revision, unlike a declined directive.
+            Ok(Err(_)) => !is_directive,
+            Err(_) => false,
+        };
+        if !has_used_revision {
             self.state.revision = before;
             return outcome;
         }
