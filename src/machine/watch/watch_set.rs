@@ -37,10 +37,7 @@ pub struct WatchSet {
     page_bytes: usize,
     inbox: Arc<WokenWatches>,
     watches: BTreeMap<i64, WatchCursor>,
-    /// The revision of the round.
-    through: Revision,
-    /// The later ones for watches of single keys.
-    ahead: RevisionsAhead,
+    horizon: Horizon,
     /// The watches that get a page in this round.
     round: BTreeSet<i64>,
     /// The watches that get one in the next round.
@@ -49,6 +46,21 @@ pub struct WatchSet {
     behind: VecDeque<i64>,
     /// The page of the first of them.
     catch_up: CatchUp,
+}
+
+/// How far the pages of a round may go.
+struct Horizon {
+    /// The revision of the round.
+    through: Revision,
+    /// The later ones for watches of single keys.
+    ahead: RevisionsAhead,
+}
+
+impl Horizon {
+    /// Returns the last revision that a watch of these keys may be told of.
+    fn of(&self, keys: &KeyRange) -> Revision {
+        self.through.max(self.ahead.of(keys))
+    }
 }
 
 /// The place of a watch in the history.
@@ -76,8 +88,10 @@ impl WatchSet {
     /// Creates an empty set for the caller of a reader.
     pub fn new(reader: Reader, page_bytes: usize) -> Self {
         WatchSet {
-            through: reader.resolved(),
-            ahead: RevisionsAhead::default(),
+            horizon: Horizon {
+                through: reader.resolved(),
+                ahead: RevisionsAhead::default(),
+            },
             reader,
             page_bytes,
             inbox: Arc::default(),
@@ -139,12 +153,12 @@ impl WatchSet {
     /// Begins a round at the present revision, and returns that.
     pub fn begin_round(&mut self) -> Revision {
         // In this order: the inbox has all revisions that readers see.
-        self.ahead = self.reader.ahead();
-        self.through = self.reader.resolved();
+        self.horizon.ahead = self.reader.ahead();
+        self.horizon.through = self.reader.resolved();
         for (id, first) in self.inbox.take() {
             let watch = self.watches.get_mut(&id).expect("its subscription exists");
             if watch.next > watch.due {
-                let limit = self.through.max(self.ahead.of(&watch.keys));
+                let limit = self.horizon.of(&watch.keys);
                 watch.next = watch.next.max(first.min(limit + 1));
             }
             watch.due = watch.due.max(watch.subscription.arm());
@@ -154,12 +168,13 @@ impl WatchSet {
         }
         self.round.append(&mut self.next_round);
         self.catch_up.poll();
-        self.through
+        self.horizon.through
     }
 
     /// Begins another round at the same revision. False if all watches have their events up to there.
     pub async fn repeat_round(&mut self) -> bool {
-        let is_owed = |id: &i64| self.watches[id].next <= self.watches[id].due.min(self.through);
+        let is_owed =
+            |id: &i64| self.watches[id].next <= self.watches[id].due.min(self.horizon.through);
         (self.round, self.next_round) = self.next_round.iter().copied().partition(is_owed);
         if self.round.is_empty() {
             self.catch_up.complete().await;
@@ -171,7 +186,7 @@ impl WatchSet {
     pub fn next_page(&mut self) -> Option<(i64, PageResult)> {
         while let Some(id) = self.round.pop_first() {
             let watch = self.watches.get_mut(&id).expect("it was not removed");
-            let last = watch.due.min(self.through.max(self.ahead.of(&watch.keys)));
+            let last = watch.due.min(self.horizon.of(&watch.keys));
             let recent =
                 (self.reader).recent_events(&watch.keys, watch.next, last, self.page_bytes);
             if let Some(page) = recent.transpose() {
@@ -194,8 +209,8 @@ impl WatchSet {
     /// Returns true if a watch has all its events up to the revision of the round, and does not begin later.
     pub fn is_synced(&self, id: i64) -> bool {
         self.watches.get(&id).is_some_and(|watch| {
-            let has_all = watch.next > watch.due.min(self.through);
-            has_all && watch.next <= self.through + 1
+            let has_all = watch.next > watch.due.min(self.horizon.through);
+            has_all && watch.next <= self.horizon.through + 1
         })
     }
 
@@ -206,7 +221,7 @@ impl WatchSet {
         match &mut page {
             Ok(page) => {
                 if page.through >= watch.due {
-                    page.through = self.through.max(self.ahead.of(&watch.keys));
+                    page.through = self.horizon.of(&watch.keys);
                 }
                 watch.next = watch.next.max(page.through + 1);
                 if watch.next <= watch.due {
@@ -225,10 +240,8 @@ impl WatchSet {
         };
         let watch = &self.watches[id];
         let (reader, keys, bytes) = (self.reader.clone(), watch.keys.clone(), self.page_bytes);
-        let (from, last) = (
-            watch.next,
-            watch.due.min(self.through.max(self.ahead.of(&keys))),
-        );
+        let from = watch.next;
+        let last = watch.due.min(self.horizon.of(&keys));
         let ((done, page), mut _task) = (oneshot::channel(), Tasks::default());
         _task.spawn(async move {
             drop(done.send(reader.events_through(&keys, from, last, bytes).await));
