@@ -11,7 +11,7 @@ use crate::{
     env::{rare, task::timeout},
     machine::{
         Caller, Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request,
-        Txn, expiry_of, owner_of, slot_of,
+        Txn, expiry_of, slot_of,
     },
     node::{Contender, RequestError},
     types::{Revision, ShardId},
@@ -169,12 +169,11 @@ impl Gateway {
         admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<KeysAtRevision, RequestError> {
         let reader = self.reader_for(consistency, context).await?;
-        let needs = |shards| {
-            let owners = keys.iter().map(|(key, _)| owner_of(slot_of(key), shards));
-            owners.collect()
-        };
         let read = pin!(reader.read_keys_within(keys, admit));
-        match self.await_needed(&reader, needs, context, read).await? {
+        match self
+            .await_needed(&reader, |map| map.owners(keys), context, read)
+            .await?
+        {
             Ok(found) => {
                 self.has_replied(found.revision);
                 if found.has_deadlines {

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
-    machine::{PlacementChange, REPLICA_COUNTS, ShardCommand, ShardLeader, ShardPlacement, since},
+    machine::{
+        PlacementChange, REPLICA_COUNTS, ShardCommand, ShardLeader, ShardPlacement, SlotMap, since,
+    },
     node::RequestError,
     types::{NodeId, ShardId},
 };
@@ -61,6 +63,12 @@ impl Gateway {
     pub fn placement(&self) -> Option<ShardPlacement> {
         let reader = self.host.stale(SHARD).ok()?;
         reader.with_order(|order| order.placement().clone())
+    }
+
+    /// Returns the slots of the shards as this node knows them, with their placement; `None` if the cluster has one shard.
+    pub fn placed_slots(&self) -> Option<(SlotMap, ShardPlacement)> {
+        let reader = self.host.stale(SHARD).ok()?;
+        reader.with_order(|order| (order.map().clone(), order.placement().clone()))
     }
 
     /// Returns the leader of a shard that this node does not serve, if it answers soon.

@@ -119,7 +119,7 @@ impl Gateway {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
-        let needs = |shards| Footprint::of(&txn).touched(shards);
+        let needs = |map: &_| Footprint::of(&txn).touched(map);
         let read = pin!(reader.transaction(&txn));
         let read = self.await_needed(&reader, needs, context, read);
         match read.await? {

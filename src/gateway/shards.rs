@@ -9,7 +9,7 @@ use crate::{
     env::task::timeout,
     machine::{
         Access, Caller, Expiry, Footprint, KeyRange, Reader, Reply, Request, SHARDS_MAX,
-        ShardCommand, ShardPhase, ShardSet, owner_of, since,
+        ShardCommand, ShardOrder, ShardPhase, ShardSet, SlotMap, since,
     },
     node::{RequestError, WriteResult, describe_dispute},
     types::{Revision, ShardId},
@@ -25,8 +25,7 @@ const SIZE_INTERVAL: Duration = Duration::from_secs(1);
 impl Gateway {
     /// Returns the group that executes a write to this single slot, or to several.
     pub(super) fn shard_of(&self, slot: Option<u16>) -> ShardId {
-        let shards = self.host.data_shards();
-        (slot.zip(shards)).map_or(SHARD, |(slot, shards)| owner_of(slot, shards))
+        slot.map_or(SHARD, |slot| self.host.owner_of(slot))
     }
 
     /// Returns true if a request that is sent now may meet data shards.
@@ -95,23 +94,18 @@ impl Gateway {
         context: &RequestContext,
         read: impl Future<Output = T> + Unpin,
     ) -> impl Future<Output = Result<T, RequestError>> {
-        self.await_needed(
-            reader,
-            |shards| ShardSet::of_keys(keys, shards),
-            context,
-            read,
-        )
+        self.await_needed(reader, |map| map.shards_of(keys), context, read)
     }
 
-    /// Does the same for the shards that a read `needs`, of so many.
+    /// Does the same for the shards that a read `needs`.
     pub(super) async fn await_needed<T>(
         &self,
         reader: &Reader,
-        needs: impl Fn(u32) -> ShardSet,
+        needs: impl Fn(&SlotMap) -> ShardSet,
         context: &RequestContext,
         mut read: impl Future<Output = T> + Unpin,
     ) -> Result<T, RequestError> {
-        let needed = || needs(reader.data_shards().unwrap_or(1));
+        let needed = || reader.slot_map().as_ref().map(&needs).unwrap_or_default();
         while let Some(shard) = self.host.disputed_shard(needed)
             && !reader.is_stale()
         {
@@ -124,26 +118,21 @@ impl Gateway {
         }
         let mut patience = self.remaining(context).saturating_sub(self.margin());
         loop {
-            match (
-                timeout(patience, &mut read).await,
-                (reader.data_shards()).and_then(|shards| reader.lagging_shard(needs(shards))),
-            ) {
-                (Ok(result), _) => return Ok(result),
-                (Err(_), Some(shard)) => {
-                    return Err(RequestError::Unavailable(format!(
-                        "shard {} is unavailable, or behind on this node",
-                        shard.0
-                    )));
-                }
-                // Nobody repeats its queries to other nodes any more.
-                (Err(_), None) if reader.is_gone() => {
-                    return Err(RequestError::Unavailable(
-                        "this node is stopping".to_owned(),
-                    ));
-                }
-                // A long scan has no deadline here.
-                (Err(_), None) => patience = self.request_timeout(),
+            if let Ok(result) = timeout(patience, &mut read).await {
+                return Ok(result);
             }
+            if let Some(ShardId(shard)) = reader.lagging_shard(needed()) {
+                let reason = format!("shard {shard} is unavailable, or behind on this node");
+                return Err(RequestError::Unavailable(reason));
+            }
+            // Nobody repeats its queries to other nodes any more.
+            if reader.is_gone() {
+                return Err(RequestError::Unavailable(
+                    "this node is stopping".to_owned(),
+                ));
+            }
+            // A long scan has no deadline here.
+            patience = self.request_timeout();
         }
     }
 
@@ -171,13 +160,17 @@ impl Gateway {
         (self.host.phase(), self.host.copied_bytes())
     }
 
+    /// Returns the number of shards for which the nodes are copying keys; `None` if they are not.
+    #[doc(hidden)]
+    pub fn splitting_into(&self) -> Option<u32> {
+        self.host.splitting_into()
+    }
+
     /// Has the cluster split into so many shards as soon as it can be, once this node stores `from_bytes`.
     #[doc(hidden)]
     pub async fn split_from_size(self, shards: u32, from_bytes: u64) {
-        let is_small = |reader: Reader| {
-            reader.phase() == ShardPhase::Whole && reader.stats().bytes() < from_bytes
-        };
-        while self.host.stale(SHARD).is_ok_and(is_small) {
+        let stored = || (self.status().shards.iter().map(|it| it.lsm.bytes())).sum::<u64>();
+        while self.host.data_shards() < Some(shards) && stored() < from_bytes {
             self.clock.sleep(SIZE_INTERVAL).await;
         }
         loop {
@@ -193,7 +186,7 @@ impl Gateway {
     }
 
     /// Begins to split the cluster into so many shards, unless it has them or is preparing them. With 1 it cancels a split that is
-    /// being prepared. Errors: the cluster has another number of shards, or cannot have these.
+    /// being prepared. Errors: the cluster has more shards, or prepares others.
     #[doc(hidden)]
     pub async fn split(&self, shards: u32, context: &RequestContext) -> Result<(), RequestError> {
         if !(1..=SHARDS_MAX).contains(&shards) {
@@ -207,30 +200,39 @@ impl Gateway {
         loop {
             let reader = self.linearizable_reader(context).await?;
             self.check_root(context)?;
-            match reader.phase() {
-                ShardPhase::Whole if shards == 1 => return Ok(()),
-                ShardPhase::Splitting(n) | ShardPhase::Sharded(n) if n == shards => return Ok(()),
-                ShardPhase::Sharded(present) if shards == 1 => {
-                    let reason = format!(
-                        "the split into {present} shards is complete, and cannot be cancelled"
-                    );
-                    return Err(RequestError::Invalid(reason));
-                }
-                ShardPhase::Splitting(other) if shards > 1 => {
-                    return Err(RequestError::Invalid(format!(
-                        "a split into {other} shards is running: end it first, with `sicli shard cancel`"
-                    )));
-                }
-                ShardPhase::Sharded(present) => {
-                    return Err(RequestError::Invalid(format!(
-                        "the cluster has {present} shards, which cannot be split again or merged: restore a backup into a \
-                         new cluster with `--shards {shards}`"
-                    )));
-                }
-                _ if shards > 1 => self.host.check_room_to_split()?,
-                _ => {}
+            let present = reader.data_shards().unwrap_or(1);
+            let refusal = match self.host.splitting_into() {
+                Some(running) if running == shards => return Ok(()),
+                Some(_) if shards == 1 => None,
+                // A node that was started with the present number.
+                _ if present == shards => return Ok(()),
+                Some(other) => Some(format!(
+                    "a split into {other} shards is running: end it first, with `sicli shard cancel`"
+                )),
+                None if shards == 1 => Some(format!(
+                    "the split into {present} shards is complete, and cannot be cancelled"
+                )),
+                None if shards < present => Some(format!(
+                    "the cluster has {present} shards, which cannot be merged: restore a backup into a new cluster with \
+                     `--shards {shards}`"
+                )),
+                None => self.host.check_room_to_split().map(|()| None)?,
+            };
+            if let Some(reason) = refusal {
+                return Err(RequestError::Invalid(reason));
             }
-            let tried = self.try_command(ShardCommand::Split(shards), since::SHARDS, context);
+            if shards > 1 && reader.with_order(ShardOrder::has_founded_shards) == Some(false) {
+                if self.pause(context).await {
+                    continue;
+                }
+                let reason = "the last split is not complete: see `sicli shard list`";
+                return Err(RequestError::Unavailable(reason.to_owned()));
+            }
+            let version = match present {
+                1 => since::SHARDS,
+                _ => since::FURTHER_SPLITS,
+            };
+            let tried = self.try_command(ShardCommand::Split(shards), version, context);
             if tried.await?.is_some() {
                 let user = context.caller.name();
                 tracing::info!(target: "audit", user, "asked for {shards} shards");

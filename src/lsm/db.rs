@@ -16,7 +16,7 @@ use super::{
     batch::{Batch, Mutation},
     checkpoint::checkpoint,
     error::{LsmError, Result},
-    iter::{DbSnapshot, Range, ReadView, VersionedValue, prefix_bounds},
+    iter::{DbSnapshot, KeyFilter, Range, ReadView, VersionedValue, prefix_bounds},
     key_version::{KeyVersion, SEQ_MAX, Seq, ValuePart},
     open::open,
     options::Options,
@@ -243,7 +243,7 @@ impl Db {
         at: impl FnOnce() -> Seq,
     ) -> Range {
         let view = ReadView::all(&self.state.versions.load());
-        Range::new(view, bounds, at())
+        Range::new(view, bounds, at()).with_filter(self.state.filters.visible.read().clone())
     }
 
     /// Iterates over the keys that begin with `prefix` as they are at `at`, ascending.
@@ -261,6 +261,19 @@ impl Db {
     #[doc(hidden)]
     pub fn separate_values(&self, bytes_min: usize) {
         self.state.files.separate_values(bytes_min);
+    }
+
+    /// Has later ranges show only these keys, until the database is closed. Lookups and snapshots still find the others.
+    #[doc(hidden)]
+    pub fn show_only(&self, filter: KeyFilter) {
+        *self.state.filters.visible.write() = Some(filter);
+    }
+
+    /// Has compactions remove all keys but these, until the database is closed. The others must be [hidden](Self::show_only).
+    #[doc(hidden)]
+    pub fn keep_only(&self, filter: KeyFilter) {
+        self.state.filters.keep_only(filter);
+        self.state.work.wake();
     }
 
     /// The bytes in value files that no table refers to any more. [`Stats::level_bytes`] includes them.

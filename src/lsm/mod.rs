@@ -93,6 +93,8 @@ pub use background::StallCounts;
 pub use batch::{Batch, Mutation, RangeDelete};
 pub use db::Db;
 pub use error::LsmError;
+#[doc(hidden)]
+pub use iter::KeyFilter;
 pub use iter::{DbSnapshot, Entries, OwnedEntry, Range, VersionedValue, prefix_bounds};
 pub use key_version::{KeyVersion, SEQ_MAX, Seq, VALUE_HEAD_BYTES, ValuePart};
 pub use options::Options;

@@ -102,7 +102,8 @@ pub use sharding::{
     OrderedBody, PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, RemoteReplicas,
     ReservedBatch, SHARDS_MAX, SentQuery, ShardAnswer, ShardCall, ShardCommand, ShardLeader,
     ShardOrder, ShardPhase, ShardPlace, ShardPlacement, ShardQuery, ShardReport, ShardSeeds,
-    ShardSet, TxnBatch, ZONE_BYTES_MAX, owner_of, session_index, single_slot, slot_of, slots_of,
+    ShardSet, SlotMap, TxnBatch, ZONE_BYTES_MAX, owner_of, session_index, single_slot, slot_of,
+    slots_of,
 };
 pub use snapshot::audit::{SnapshotAudit, SnapshotSummary};
 pub use snapshot::chunk::ChunkReader;

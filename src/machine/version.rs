@@ -62,6 +62,8 @@ pub mod since {
     pub const SHARED_DELETIONS: u32 = 5;
     /// The replicas of a member that stays down can be rebuilt elsewhere.
     pub const REBUILDS: u32 = 5;
+    /// A cluster with shards can be split further.
+    pub const FURTHER_SPLITS: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -41,6 +41,12 @@ impl Node {
         self.inner.system.reader.data_shards()
     }
 
+    /// Returns the group that has a slot, as far as this node knows.
+    pub fn owner_of(&self, slot: u16) -> ShardId {
+        let owner = self.inner.system.reader.with_map(|map| map.owner(slot));
+        owner.unwrap_or(SYSTEM)
+    }
+
     /// Returns the memory of the replicas, in bytes. The logs and the caches of events count as full.
     pub fn replica_bytes(&self) -> u64 {
         let mut memtable_bytes = 0;

@@ -7,8 +7,12 @@ use crate::{
         rare,
         task::{sleep, timeout},
     },
-    machine::{PlacedShard, PlacementChange, ShardCommand, ShardPhase},
-    node::{Node, RequestError, WriteResult, shard::SYSTEM},
+    machine::{PlacedShard, PlacementChange, ShardCommand},
+    node::{
+        Node, RequestError, WriteResult,
+        shard::SYSTEM,
+        split::{Split, SplitStage},
+    },
     types::{NodeId, ShardId},
 };
 
@@ -28,18 +32,19 @@ impl Node {
 }
 
 impl Node {
-    /// Returns the shards that this node is to have in a phase, and lacks.
-    pub(super) fn missing_shards(&self, phase: ShardPhase) -> Vec<ShardId> {
+    /// Returns the shards that this node is to have after a split, and lacks. A new one begins on the nodes of its parent.
+    pub(super) fn missing_shards(&self, split: &Split) -> Vec<ShardId> {
         let roster = self.inner.system.roster.borrow();
         let is_learner = roster.membership.learners.contains_key(&self.id());
         drop(roster);
-        let mut shards = match phase {
-            ShardPhase::Splitting(shards) if !is_learner => (1..=shards).map(ShardId).collect(),
-            ShardPhase::Sharded(_) => self.shards_where(|it, node| it.nodes().contains(&node)),
-            _ => Vec::new(),
+        let placed = self.shards_where(|it, node| it.nodes().contains(&node));
+        let is_due = |shard: &ShardId| match (split.stage, split.map.parent(*shard)) {
+            (SplitStage::Copying, SYSTEM) => !is_learner,
+            (SplitStage::Copying, parent) => placed.contains(&parent),
+            _ => placed.contains(shard),
         };
-        shards.retain(|shard| self.replica(*shard).is_none());
-        shards
+        let due = split.map.all().iter().filter(is_due);
+        due.filter(|shard| self.replica(*shard).is_none()).collect()
     }
 
     fn shards_where(&self, holds: impl Fn(&PlacedShard, NodeId) -> bool) -> Vec<ShardId> {

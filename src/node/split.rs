@@ -1,10 +1,11 @@
-//! A node's part in the split of its cluster: it copies its keys, reports that, and starts its replicas of the data shards.
+//! A node's part in a split of its cluster: it copies keys, reports that, and starts its replicas of the new shards.
 //!
 //! `machine/sharding` describes the protocol. Nothing here needs to outlast a crash. A copy is marked like a removed replica
 //! (`data_dir/replicas`) until it is a complete state, so the next start discards it and begins again. A node that finds the old
 //! keys gone starts empty replicas, which get snapshots from their leaders. So does one that a shard moves to (`placed_replicas`).
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -14,7 +15,7 @@ use crate::{
         Disk, DiskResult, rare,
         task::{sleep, timeout},
     },
-    machine::{ShardCommand, ShardPhase, ShardSeeds, Snapshot, since},
+    machine::{ShardCommand, ShardPhase, ShardSeeds, SlotMap, Snapshot, since},
     node::{
         Node, RequestError, WriteResult,
         data_dir::{replicas, shard_dir},
@@ -22,7 +23,7 @@ use crate::{
         log_store::writer::WriterJob,
         repair::marks::{Doubt, RepairMarks},
         resources::{NodeLink, NodeResources},
-        shard::SYSTEM,
+        shard::{SYSTEM, owner_of_file},
     },
     raft::{Aim, Base, Membership},
     types::ShardId,
@@ -37,14 +38,33 @@ const ROUNDS_MAX: u32 = 16;
 /// The time for which a prepared node waits for all other voters, before a majority suffices.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The pause after a failure.
+/// The pause after a failure, and between two reports.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The last split, as the system group has applied it here.
+pub(super) struct Split {
+    /// The slots after it.
+    pub map: SlotMap,
+    pub stage: SplitStage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SplitStage {
+    /// The new shards do not exist yet.
+    Copying,
+    /// They exist, and begin with the copies.
+    Founding,
+    /// Each has committed an entry.
+    Founded,
+}
 
 /// The progress of a node.
 #[derive(Default)]
 struct SplitProgress {
-    /// The copies, and their shards.
-    seeds: Option<(ShardSeeds, Vec<ShardId>)>,
+    /// The number of shards that it copies for.
+    shards: u32,
+    /// The copies, by the group whose keys they have.
+    copies: BTreeMap<ShardId, ShardSeeds>,
     rounds: u32,
     /// The time at which the copies first were current, in microseconds.
     prepared_us: Option<u64>,
@@ -52,7 +72,7 @@ struct SplitProgress {
     reported: Option<(u64, bool)>,
 }
 
-/// Follows the role of the system group, and then the placement.
+/// Follows the splits of the system group, and its placement.
 pub(super) async fn keep_shards(link: NodeLink) {
     let mut progress = SplitProgress::default();
     while let Some(node) = link.upgrade() {
@@ -60,8 +80,8 @@ pub(super) async fn keep_shards(link: NodeLink) {
         let (changed, phase) = (reader.placement_changed(), reader.phase());
         let tick = Duration::from_millis(node.inner.config.limits.tick_ms);
         let is_complete = Box::pin(async {
-            progress.step(&node, phase).await?;
-            Ok(node.announce_zone().await & node.remove_surplus().await?)
+            let has_shards = progress.step(&node).await?;
+            Ok(has_shards & node.announce_zone().await & node.remove_surplus().await?)
         });
         let is_complete: Result<bool, RequestError> = is_complete.await;
         if let Err(error) = &is_complete {
@@ -72,50 +92,86 @@ pub(super) async fn keep_shards(link: NodeLink) {
         drop(node);
         match (is_complete, phase) {
             (Err(_), _) => sleep(RETRY_PAUSE).await,
-            (Ok(true), ShardPhase::Sharded(_) | ShardPhase::Part) => changed.await,
             (Ok(_), ShardPhase::Whole) => reader.leaves(phase).await,
-            (Ok(_), _) => _ = timeout(tick, reader.leaves(phase)).await,
+            (Ok(true), _) => changed.await,
+            (Ok(false), _) => _ = timeout(tick, reader.leaves(phase)).await,
         }
     }
 }
 
 impl SplitProgress {
-    async fn step(&mut self, node: &Node, phase: ShardPhase) -> Result<(), RequestError> {
-        let (ShardPhase::Splitting(shards) | ShardPhase::Sharded(shards)) = phase else {
-            return self.abandon(node).await;
+    /// Does a round of copying, or starts the replicas that are missing. False if that has to be repeated.
+    async fn step(&mut self, node: &Node) -> Result<bool, RequestError> {
+        let Some(split) = node.last_split() else {
+            return self.abandon(node).await.map(|()| true);
         };
-        if self
-            .seeds
-            .as_ref()
-            .is_some_and(|(seeds, _)| seeds.shards() != shards)
+        let mut by_parent = BTreeMap::<ShardId, Vec<ShardId>>::new();
+        for shard in node.missing_shards(&split) {
+            let parent = split.map.parent(shard);
+            by_parent.entry(parent).or_default().push(shard);
+        }
+        let is_wanted = |(parent, seeds): (_, &ShardSeeds)| {
+            (by_parent.get(parent)).is_some_and(|it| seeds.opened().eq(it.iter().copied()))
+        };
+        if self.shards != split.map.shards() || !self.copies.iter().all(is_wanted) {
+            self.abandon(node).await?;
+            self.shards = split.map.shards();
+        }
+        let (began_us, mut is_current) = (node.inner.clock.now_us(), true);
+        for (parent, shards) in by_parent {
+            is_current &= self.serve(node, &split, parent, shards).await?;
+        }
+        if split.stage == SplitStage::Copying && is_current {
+            self.report(node, began_us).await;
+        }
+        Ok(split.stage == SplitStage::Founded && is_current)
+    }
+
+    /// Takes the next step for the missing shards that have one parent. False if they wait for it, beyond the stage of the split.
+    async fn serve(
+        &mut self,
+        node: &Node,
+        split: &Split,
+        parent: ShardId,
+        shards: Vec<ShardId>,
+    ) -> Result<bool, RequestError> {
+        let resources = node.resources()?;
+        if shards.contains(&parent) {
+            // Its state comes in a snapshot, with the seed of the others if they still need one.
+            let empty = Membership::default();
+            return node
+                .open_replica(&resources, parent, empty)
+                .await
+                .map(|()| false);
+        }
+        let snapshot = match node
+            .replica(parent)
+            .is_some_and(|it| it.board.read().applied > 0)
         {
-            self.abandon(node).await?;
-        }
-        // After a restart, the system group applies the split again beside the replicas that it has led to.
-        let missing = node.missing_shards(phase);
-        if missing.is_empty() {
-            return self.abandon(node).await;
-        }
-        let (resources, snapshot) = (node.resources()?, node.snapshot(SYSTEM).await?);
-        if snapshot.has_handed_over() {
+            true => Some(node.snapshot(parent).await?),
+            false => None,
+        };
+        let is_split = |it: &&Snapshot| it.slot_map() == Some(&split.map);
+        let seed = snapshot.as_ref().filter(is_split).and_then(Snapshot::seed);
+        if seed.is_none() && split.stage == SplitStage::Founded {
             rare::probe("a node started empty replicas of data shards");
-            self.abandon(node).await?;
-            for shard in missing {
+            self.discard_copies(node, parent).await?;
+            for shard in shards {
                 (node.open_replica(&resources, shard, Membership::default())).await?;
             }
-            return Ok(());
+            return Ok(true);
         }
-        let (seed, began_us) = (snapshot.seed(), node.inner.clock.now_us());
-        if self.seeds.is_none() {
-            self.begin(node, &resources, shards, missing).await?;
+        let Some(snapshot) = snapshot else {
+            return Ok(false);
+        };
+        if !self.copies.contains_key(&parent) {
+            (self.begin(node, &resources, &split.map, parent, shards)).await?;
         }
-        self.copy(node, snapshot).await?;
-        match seed.filter(|_| phase == ShardPhase::Sharded(shards)) {
-            Some(seed) => self.start_replicas(node, &resources, seed).await,
-            None => {
-                self.report(node, shards, began_us).await;
-                Ok(())
-            }
+        self.copy(node, parent, snapshot).await?;
+        match (split.stage, seed) {
+            (SplitStage::Copying, _) => Ok(true),
+            (_, None) => Ok(false),
+            (_, Some(seed)) => self.start_replicas(node, parent, seed).await.map(|()| true),
         }
     }
 
@@ -124,17 +180,19 @@ impl SplitProgress {
         &mut self,
         node: &Node,
         resources: &NodeResources,
-        shards: u32,
-        missing: Vec<ShardId>,
+        map: &SlotMap,
+        parent: ShardId,
+        shards: Vec<ShardId>,
     ) -> Result<(), RequestError> {
-        node.check_room_to_split()?;
-        tracing::info!("copying the keys into {} shards", missing.len());
-        node.inner.copied_bytes.store(0, Ordering::Relaxed);
-        let (seeds, _) = self
-            .seeds
-            .insert((ShardSeeds::new(shards), missing.clone()));
+        if self.copies.is_empty() {
+            node.check_room_to_split()?;
+            node.inner.copied_bytes.store(0, Ordering::Relaxed);
+        }
+        tracing::info!("{parent}: copying the keys into {} shards", shards.len());
+        let seeds = ShardSeeds::of_map(map.clone());
+        let seeds = self.copies.entry(parent).or_insert(seeds);
         let (disk, limits) = (&resources.environment.disk, &resources.config.limits);
-        for shard in missing {
+        for shard in shards {
             replicas::mark(disk, shard).await.map_err(failed(shard))?;
             discard(resources, shard).await?;
             // A state without a log would stop the next start.
@@ -149,28 +207,33 @@ impl SplitProgress {
         Ok(())
     }
 
-    async fn copy(&mut self, node: &Node, snapshot: Snapshot) -> Result<(), RequestError> {
-        let (seeds, _) = self.seeds.as_mut().expect("the copies were begun");
+    async fn copy(
+        &mut self,
+        node: &Node,
+        parent: ShardId,
+        snapshot: Snapshot,
+    ) -> Result<(), RequestError> {
+        let seeds = self.copies.get_mut(&parent).expect("the copies were begun");
         let count =
             |bytes| _ = (node.inner.copied_bytes).fetch_add(bytes as u64, Ordering::Relaxed);
-        self.rounds += 1;
         let Err(error) = seeds.copy(snapshot, count).await else {
             return Ok(());
         };
-        if error.is_damaged_file() && super::shard::owner_of_file(&error).is_none() {
-            node.report_damage(SYSTEM, &error).await;
+        if error.is_damaged_file() && owner_of_file(&error).unwrap_or(SYSTEM) == parent {
+            node.report_damage(parent, &error).await;
         }
-        Err(failed(SYSTEM)(error))
+        Err(failed(parent)(error))
     }
 
     /// Tells the system group that the copies are current, if the round that began at this time says so.
-    async fn report(&mut self, node: &Node, shards: u32, began_us: u64) {
+    async fn report(&mut self, node: &Node, began_us: u64) {
         let now_us = node.inner.clock.now_us();
         let since = |us: u64| Duration::from_micros(now_us - us);
         let patience = match node.is_replacing_a_voter() {
             true => Duration::ZERO,
             false => rare::interval("the wait for all copies", PATIENCE, ROUND_TIME_MAX),
         };
+        self.rounds += 1;
         let is_slow = since(began_us) > ROUND_TIME_MAX && self.rounds < ROUNDS_MAX;
         if self.prepared_us.is_none() && is_slow {
             return;
@@ -178,15 +241,15 @@ impl SplitProgress {
         let is_impatient = since(*self.prepared_us.get_or_insert(now_us)) > patience;
         let is_due = match self.reported {
             None => is_impatient || !node.awaits_version(),
-            Some((_, false)) => is_impatient,
-            // Again, since the voters may have changed, or the split may have been cancelled and begun anew.
-            Some((at_us, true)) => since(at_us) >= RETRY_PAUSE,
+            Some((_, false)) if is_impatient => true,
+            // Again, since the replicas may have changed, or the split may have been cancelled and begun anew.
+            Some((at_us, _)) => since(at_us) >= RETRY_PAUSE,
         };
         if !is_due {
             return;
         }
         let command = ShardCommand::Prepared {
-            shards,
+            shards: self.shards,
             node: node.id(),
             is_impatient,
         };
@@ -196,21 +259,20 @@ impl SplitProgress {
         }
     }
 
-    /// Makes the copies complete states, and starts their replicas.
+    /// Makes the copies of a parent complete states, and starts their replicas.
     async fn start_replicas(
         &mut self,
         node: &Node,
-        resources: &NodeResources,
+        parent: ShardId,
         seed: bytes::Bytes,
     ) -> Result<(), RequestError> {
-        let (seeds, _) = self.seeds.as_ref().expect("the copies were begun");
-        let base = seeds.finish(seed).await.map_err(failed(SYSTEM))?;
-        let (seeds, shards) = self.seeds.take().expect("the copies were begun");
-        seeds.close().await;
-        for shard in shards {
-            let adopted = adopt_copy(&resources.environment.disk, shard).await;
+        let resources = node.resources()?;
+        let base = self.copies[&parent].finish(seed).await;
+        let base = base.map_err(failed(parent))?;
+        for shard in self.close_copies(parent).await {
+            let adopted = adopt_copy(&resources.environment.disk, parent, shard).await;
             let started = match adopted.map_err(failed(shard)) {
-                Ok(()) => node.run_replica(resources, shard, base.clone()).await,
+                Ok(()) => node.run_replica(&resources, shard, base.clone()).await,
                 Err(error) => Err(error),
             };
             if let Err(error) = started {
@@ -222,23 +284,38 @@ impl SplitProgress {
         Ok(())
     }
 
-    /// Removes the copies.
-    async fn abandon(&mut self, node: &Node) -> Result<(), RequestError> {
-        let Some((seeds, shards)) = std::mem::take(self).seeds else {
-            return Ok(());
+    /// Closes the copies of a parent, and returns their shards.
+    async fn close_copies(&mut self, parent: ShardId) -> Vec<ShardId> {
+        let Some(seeds) = self.copies.remove(&parent) else {
+            return Vec::new();
         };
+        let shards = seeds.opened().collect();
         seeds.close().await;
-        for shard in shards {
+        shards
+    }
+
+    async fn discard_copies(&mut self, node: &Node, parent: ShardId) -> Result<(), RequestError> {
+        for shard in self.close_copies(parent).await {
             discard(&*node.resources()?, shard).await?;
         }
         Ok(())
     }
+
+    /// Removes all copies. All are closed, also after an error.
+    async fn abandon(&mut self, node: &Node) -> Result<(), RequestError> {
+        let mut result = Ok(());
+        while let Some(&parent) = self.copies.keys().next() {
+            result = result.and(self.discard_copies(node, parent).await);
+        }
+        *self = SplitProgress::default();
+        result
+    }
 }
 
-/// Makes a complete copy a replica, durably. It is unverified if the state of the system group is.
-async fn adopt_copy(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<()> {
+/// Makes a complete copy a replica, durably. It is unverified if the state of its parent is.
+async fn adopt_copy(disk: &Arc<dyn Disk>, parent: ShardId, shard: ShardId) -> DiskResult<()> {
     let marks = |shard| RepairMarks::new(disk, shard);
-    if marks(SYSTEM).has(Doubt::Unverified).await? {
+    if marks(parent).has(Doubt::Unverified).await? {
         marks(shard).set(Doubt::Unverified, true).await?;
     }
     replicas::unmark(disk, shard).await
@@ -251,10 +328,16 @@ impl Node {
         self.inner.copied_bytes.load(Ordering::Relaxed)
     }
 
+    /// Returns the number of shards for which the nodes are copying keys; `None` if they are not.
+    pub fn splitting_into(&self) -> Option<u32> {
+        let split = self.last_split()?;
+        (split.stage == SplitStage::Copying).then(|| split.map.shards())
+    }
+
     /// Errors: this node's disk has no room for a second copy of its keys.
     pub fn check_room_to_split(&self) -> Result<(), RequestError> {
-        let stats = self.inner.system.reader.stats();
-        let needed = stats.level_bytes.iter().sum::<u64>() + stats.memtable_bytes;
+        let replicas = self.shards().into_iter();
+        let needed: u64 = replicas.map(|it| it.reader.stats().bytes()).sum();
         let space = *self.inner.space.borrow();
         match space
             .free_bytes
@@ -273,6 +356,23 @@ impl Node {
 }
 
 impl Node {
+    /// Returns the last split; `None` if there is none, or the first one was cancelled.
+    fn last_split(&self) -> Option<Split> {
+        let system = &self.inner.system.reader;
+        let ordered = system.with_order(|order| match order.next_map() {
+            Some(next) => (next.clone(), SplitStage::Copying),
+            None if order.has_founded_shards() => (order.map().clone(), SplitStage::Founded),
+            None => (order.map().clone(), SplitStage::Founding),
+        });
+        let (map, stage) = ordered.or_else(|| match system.phase() {
+            ShardPhase::Splitting(shards) => Some((SlotMap::new(shards), SplitStage::Copying)),
+            // The order may have begun just now.
+            ShardPhase::Sharded(shards) => Some((SlotMap::new(shards), SplitStage::Founding)),
+            _ => None,
+        })?;
+        Some(Split { map, stage })
+    }
+
     /// Returns true if a learner is to take the place of a voter. That voter is lost, and its successor waits for the split.
     fn is_replacing_a_voter(&self) -> bool {
         let roster = self.inner.system.roster.borrow();

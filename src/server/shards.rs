@@ -6,7 +6,7 @@ use tonic::{Request, Response, Status};
 use crate::{
     api::grpc::{Frontend, errors},
     gateway::{Gateway, PlacementCommand, SHARD},
-    machine::{ShardPhase, slots_of},
+    machine::slots_of,
     node::ShardStatus,
     proto::shards::{
         ListRequest, Node, PlaceRequest, Shard, ShardMap, SplitRequest, place_request::Command,
@@ -29,7 +29,9 @@ impl ShardsService {
 
 /// Returns the shards as a node knows them. Unless the map `is_local`, it asks the leaders of those that it lacks.
 async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
-    let (phase, copied_bytes) = gateway.split_progress();
+    let (_, copied_bytes) = gateway.split_progress();
+    // First: a split that ends meanwhile must show as running or as complete.
+    let splitting_into = gateway.splitting_into().unwrap_or(0);
     let status = gateway.status();
     let replica = |shard| status.shards.iter().find(|it| it.shard == shard);
     let mut map = ShardMap {
@@ -37,12 +39,11 @@ async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
         shards: 1,
         member_id: status.node.0,
         copied_bytes,
+        splitting_into,
         ..ShardMap::default()
     };
-    let (Some(placement), Some(system)) = (gateway.placement(), replica(SHARD)) else {
-        if let ShardPhase::Splitting(into) = phase {
-            map.splitting_into = into;
-        }
+    let (Some((slot_map, placement)), Some(system)) = (gateway.placed_slots(), replica(SHARD))
+    else {
         let all = slots_of(ShardId(1), 1).end;
         map.groups.iter_mut().for_each(|it| it.end_slot = all);
         return map;
@@ -61,7 +62,7 @@ async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
         if let Some((node, state)) = leader {
             (shard.leader, shard.revision, shard.bytes) = (node.0, state.revision, state.bytes);
         }
-        let (slots, members) = (slots_of(id, map.shards), &placed.report.membership);
+        let (slots, members) = (slot_map.slots(id), &placed.report.membership);
         let moving_to = placed.place.nodes.iter().filter(|_| !placed.is_settled());
         map.groups.push(Shard {
             id: id.0,

@@ -126,7 +126,7 @@ impl MergedOrder {
             Some(ShardCommand::Decide { revision, .. }) => self.decide(execution, revision)?,
             _ => {}
         }
-        for shard in (1..=execution.shards.unwrap_or(0)).map(ShardId) {
+        for shard in execution.shards.iter().flat_map(|map| map.all().iter()) {
             ensure(
                 !execution.has_handed_over || self.reached.contains_key(&shard),
                 || format!("entry {at} gives up the keys of {shard} before its first entry"),
@@ -137,7 +137,7 @@ impl MergedOrder {
             at,
             command: command(execution, data.unwrap_or_default()),
             writes: Vec::new(),
-            sharded: execution.shards.map(|shards| (shards, revision)),
+            sharded: execution.shards.clone().map(|map| (map, revision)),
         };
         Ok(OpenEntry { entry, awaited })
     }
@@ -179,7 +179,11 @@ impl MergedOrder {
 
     /// Returns true if each revision of an entry is used or abandoned. The earlier entries must be complete.
     pub fn is_complete(&self, open: &OpenEntry) -> bool {
-        let last = open.entry.sharded.map_or(0, |(_, revision)| revision);
+        let last = open
+            .entry
+            .sharded
+            .as_ref()
+            .map_or(0, |(_, revision)| *revision);
         let has_reached = |shard: ShardId| self.reached.get(&shard) >= Some(&last);
         open.awaited.is_none_or(has_reached) && self.undecided.range(..=last).next().is_none()
     }
@@ -199,7 +203,7 @@ impl MergedOrder {
 
 #[cfg(test)]
 mod tests {
-    use sisyphus::raft::Membership;
+    use sisyphus::{machine::SlotMap, raft::Membership};
 
     use super::*;
 
@@ -213,7 +217,7 @@ mod tests {
             revision,
             log_time_ms: 0,
             membership: Membership::default(),
-            shards: (shard == 0).then_some(2),
+            shards: (shard == 0).then(|| SlotMap::new(2)),
             has_handed_over: false,
         }
     }

@@ -33,7 +33,7 @@ const LEADERLESS_POLLS_MAX: u32 = 30;
 pub(super) enum ShardAction {
     /// List the shards with their slots, leaders and sizes, as one endpoint knows them
     List,
-    /// Divide the keys of a cluster with one shard among several while it serves, and wait for the end; this cannot be undone
+    /// Divide the keys among more shards while the cluster serves, and wait for the end; this cannot be undone
     Split {
         /// Number of shards
         #[arg(value_parser = clap::value_parser!(u32).range(2..=64))]
@@ -101,8 +101,8 @@ pub(super) async fn run(
             shards,
         } => {
             return Err(CommandError::usage(format!(
-                "a split cannot be undone: shards never merge, writes take longer, and only a backup restores a cluster \
-                 that has lost its majority; save a backup, then run `sicli shard split {shards} --confirm`"
+                "a split cannot be undone: shards never merge, writes take longer than with one shard, and only a backup \
+                 restores a cluster that has lost its majority; save a backup, then run `sicli shard split {shards} --confirm`"
             )));
         }
         ShardAction::Split { shards, .. } => split(&mut client, shards).await?,
@@ -200,7 +200,7 @@ async fn split(client: &mut Client, shards: u32) -> Result<ShardMap, CommandErro
             map = client.shards().await?;
             bar.set_position(map.copied_bytes);
         }
-        if map.shards == 1 {
+        if map.shards < shards {
             let reason =
                 "the split was cancelled, or this endpoint is behind: see `sicli shard list`";
             return Err(CommandError::unknown(reason.to_owned()));

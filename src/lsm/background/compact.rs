@@ -5,6 +5,7 @@ use std::sync::{Arc, atomic::Ordering};
 use super::{
     job::CompactionJob,
     pool::WorkKind,
+    purge::sample_tables,
     requests::VersionChange,
     retry::Attempts,
     state::{DbState, guarded},
@@ -35,6 +36,7 @@ pub(super) async fn run(db: Arc<DbState>) {
         changes.borrow_and_update();
         let gc_watermark = db.versions.gc_watermark();
         db.files.remove_obsolete().await;
+        sample_tables(&db).await;
         let space = db.files.disk().space().await;
         let room_bytes = space.map_or(u64::MAX, |space| space.free_bytes);
         match CompactionJob::begin(&db, room_bytes) {
@@ -158,11 +160,12 @@ async fn merge_part(
     let mut writer = TableWriter::new(Arc::clone(&db.files), level, options.table_bytes);
     writer.limit_overlap(job.grandparents());
     writer.add_range_tombstones(gc.tombstones());
-    let large_bytes = large_bytes(options);
+    let (large_bytes, kept) = (large_bytes(options), db.filters.kept());
     let mut yielder = Yielder::new(Some(&db.work.pool.compaction_rate));
     while let Some(entry) = merge.entry().filter(|entry| !part.is_beyond(entry.key)) {
         let mut bytes = entry.bytes();
-        if gc.keeps(entry) && !expiring.has_expired(entry, gc_watermark) {
+        let is_wanted = kept.as_ref().is_none_or(|kept| kept(entry.key));
+        if is_wanted && gc.keeps(entry) && !expiring.has_expired(entry, gc_watermark) {
             bytes = copy(&mut merge, &mut writer, &job.choice.kept, large_bytes).await?;
         }
         merge.advance().await?;

@@ -58,6 +58,7 @@ impl CompactionJob {
             running: &claims,
             room_bytes,
             reclaims: db.work.reclaims(),
+            purgeable: db.filters.purgeable(),
         };
         let choice = pick(&situation)?;
         let table_bytes = options.table_bytes as u64;

@@ -24,6 +24,7 @@ mod flush;
 mod job;
 mod pacing;
 mod pool;
+mod purge;
 mod requests;
 mod retry;
 mod scrub;
@@ -67,6 +68,7 @@ pub(crate) fn start(
     let db = Arc::new(DbState {
         files: Arc::new(files),
         versions: VersionSet::new(version, options.memtable_bytes, share, metadata),
+        filters: Default::default(),
         write_stall: WriteStall::default(),
         work: Arc::new(WorkState::new(&options, pool, changes, requests)),
     });

@@ -8,6 +8,7 @@ use std::{
 use bytes::Bytes;
 
 use super::{
+    purge::KeyFilters,
     requests::{CommitRequest, CommittedState, VersionChange},
     work::WorkState,
     write_stall::{StallReason, WriteStall},
@@ -38,6 +39,8 @@ pub(crate) struct DbState {
     pub(crate) files: Arc<Files>,
     /// The memtables and tables that readers see.
     pub(crate) versions: VersionSet,
+    /// The keys that the owner has not given up.
+    pub(crate) filters: KeyFilters,
     /// The control that slows down and stops writers.
     pub(crate) write_stall: WriteStall,
     /// The state of the background work.
@@ -157,6 +160,7 @@ impl DbState {
             running: &[],
             room_bytes: u64::MAX,
             reclaims,
+            purgeable: self.filters.purgeable(),
         };
         pick(&situation).is_none()
     }

@@ -47,7 +47,7 @@ mod targets;
 mod value_files;
 mod version_gc;
 
-use std::{cmp::Reverse, ops::Range};
+use std::{cmp::Reverse, collections::BTreeSet, ops::Range};
 
 use bytes::Bytes;
 
@@ -89,6 +89,8 @@ pub(crate) struct Situation<'a> {
     pub(crate) room_bytes: u64,
     /// True while the disk is nearly full.
     pub(crate) reclaims: bool,
+    /// The ids of the tables with keys that the owner has given up.
+    pub(crate) purgeable: BTreeSet<u64>,
 }
 
 /// A compaction to perform.
@@ -143,6 +145,7 @@ pub(crate) fn pick(situation: &Situation<'_>) -> Option<Choice> {
         })
         .or_else(|| situation.sweep())
         .or_else(|| situation.sink(&targets))
+        .or_else(|| situation.purge(&targets))
         .or_else(|| situation.empty_value_files())
 }
 

@@ -39,6 +39,23 @@ impl Situation<'_> {
         })
     }
 
+    /// A table with keys that the owner has given up, to be rewritten in place. One of level 0 goes down.
+    pub(super) fn purge(&self, targets: &Targets) -> Option<Choice> {
+        if self.purgeable.is_empty() || !self.has_room_below() {
+            return None;
+        }
+        let is_due = |level: usize, table: usize| {
+            self.purgeable.contains(&self.shape.level(level)[table].id)
+        };
+        let has_due = |group: &[usize]| group.iter().any(|table| is_due(0, *table));
+        level0::choose(self, targets.base, has_due).or_else(|| {
+            (1..LEVELS).find_map(|level| {
+                let mut due = (0..self.shape.level(level).len()).filter(|it| is_due(level, *it));
+                due.find_map(|table| self.complete(vec![(level, table..table + 1)], level))
+            })
+        })
+    }
+
     /// True if a table should be rewritten to reclaim space.
     pub(super) fn is_wasteful(&self, table: &TableInfo) -> bool {
         is_wasteful(table, self.gc_watermark, self.waste_share())

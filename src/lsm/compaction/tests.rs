@@ -69,6 +69,7 @@ fn choose(levels: &Levels, running: &[CompactionClaim]) -> Option<Choice> {
         room_bytes: u64::MAX,
         compacted: 0,
         reclaims: false,
+        purgeable: Default::default(),
     })
 }
 
@@ -111,6 +112,7 @@ fn level_0_goes_down_early_once_its_history_is_compacted() {
             running: &[],
             room_bytes: u64::MAX,
             reclaims: false,
+            purgeable: Default::default(),
         };
         pick(&situation).map(|choice| choice.inputs.len())
     };
@@ -426,6 +428,7 @@ fn expired_tables_of_the_expiring_keyspace_are_removed_first() {
             room_bytes: u64::MAX,
             compacted: 0,
             reclaims: false,
+            purgeable: Default::default(),
         })
     };
     let choice = choose(&[]).expect("a choice");

@@ -24,7 +24,7 @@ mod source;
 mod view;
 
 pub use prefix::prefix_bounds;
-pub use range::{Range, VersionedValue};
+pub use range::{KeyFilter, Range, VersionedValue};
 pub use snapshot::{DbSnapshot, Entries, OwnedEntry};
 
 pub(crate) use merge::MergeIter;

@@ -1,6 +1,6 @@
 //! Iteration over keys as of one version number.
 
-use std::{borrow::Cow, ops::Bound};
+use std::{borrow::Cow, ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 
@@ -30,6 +30,9 @@ const EAGER_SEEKS: u32 = 8;
 /// The number of invisible versions after which a range yields. A long run of them would block its thread.
 const HIDDEN_PER_TURN: u64 = 2_048;
 
+/// Returns true for the keys that count.
+pub type KeyFilter = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
+
 /// A value together with the number of its version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionedValue {
@@ -52,6 +55,8 @@ pub struct Range {
     at: Seq,
     is_reversed: bool,
     part: ValuePart,
+    /// Accepts the keys that are shown; `None` for all.
+    filter: Option<KeyFilter>,
     /// The number of invisible versions that were visited.
     hidden: u64,
     /// The number of keys that are left with a seek at once, because those before them needed one.
@@ -84,6 +89,7 @@ impl Range {
             at,
             is_reversed: false,
             part: ValuePart::Whole,
+            filter: None,
             hidden: 0,
             eager_seeks: 0,
             progress: RangeState::Begun,
@@ -109,6 +115,11 @@ impl Range {
     #[must_use]
     pub fn with_part(self, part: ValuePart) -> Self {
         Range { part, ..self }
+    }
+
+    /// Shows only the keys that a filter accepts.
+    pub(crate) fn with_filter(self, filter: Option<KeyFilter>) -> Self {
+        Range { filter, ..self }
     }
 
     /// The number of tombstones and invisible versions that were visited so far.
@@ -216,7 +227,9 @@ impl Range {
             self.key.clear();
             self.key.extend_from_slice(entry.key);
             self.has_key = true;
-            if is_put && (tombstones.newest(&self.key, self.at).await?).is_none_or(|it| it <= seq) {
+            let is_shown = is_put && self.filter.as_ref().is_none_or(|it| it(&self.key));
+            if is_shown && (tombstones.newest(&self.key, self.at).await?).is_none_or(|it| it <= seq)
+            {
                 keys += 1;
             } else {
                 count_hidden(&mut self.hidden).await;
@@ -246,7 +259,8 @@ impl Range {
                 }
                 merge.advance().await?;
             }
-            let Some((seq, Some(value))) = newest else {
+            let is_shown = self.filter.as_ref().is_none_or(|it| it(&self.key));
+            let Some((seq, Some(value))) = newest.filter(|_| is_shown) else {
                 count_hidden(&mut self.hidden).await;
                 continue;
             };

@@ -11,6 +11,7 @@ mod directory;
 mod expiring;
 mod faults;
 mod model;
+mod purge;
 mod ranges;
 mod readers;
 mod sharing;

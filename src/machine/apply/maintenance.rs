@@ -61,6 +61,7 @@ impl Machine {
         if self.storage.may_have_keys() && self.state.role.has_handed_over() {
             Box::pin(self.drop_handed_over()).await?;
         }
+        self.purge_foreign_keys().await?;
         self.storage.reclaim_space(&self.state, is_urgent).await
     }
 

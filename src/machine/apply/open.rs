@@ -49,8 +49,8 @@ impl Machine {
     /// manifest in the place of another under a valid checksum. Errors: the manifest is corrupt; the machine is closed then.
     #[doc(hidden)]
     pub async fn unless_foreign(self, shard: ShardId, dir: &str) -> Result<Machine, MachineError> {
-        let owner = match self.state.role {
-            ShardRole::Data { shard, .. } => shard,
+        let owner = match &self.state.role {
+            ShardRole::Data(own) => own.shard,
             ShardRole::Splitting { .. } | ShardRole::System(_) => ShardId(0),
             // Every replica begins with this role.
             ShardRole::Whole => shard,
@@ -88,7 +88,7 @@ impl Machine {
         shards.replace(&state.role, state.applied.index, whole_until);
         publisher.recent().reset(whole_until);
         publisher.deadlines().reset(state.log_time_ms);
-        Ok(Machine {
+        let machine = Machine {
             storage: MachineStorage::new(db, &state),
             rules: VersionRules::new(bounds, state.version),
             writer: KeyWriter::new(),
@@ -99,6 +99,8 @@ impl Machine {
             shards,
             state,
             last_stored: Revision::MAX,
-        })
+        };
+        machine.hide_foreign_keys();
+        Ok(machine)
     }
 }

@@ -4,6 +4,8 @@ use bytes::Bytes;
 
 use crate::{
     Install, Machine, MachineError, Snapshot,
+    kv::keyspace::PinnedKeys,
+    sharding::DataShard,
     snapshot::install::ReceivedSnapshot,
     state::State,
     types::{LogPosition, Revision},
@@ -13,10 +15,14 @@ impl Machine {
     /// Pins the state as it is, to be sent elsewhere. Nobody waits for it: what is applied from now
     /// on has higher revisions, by which it is told apart.
     pub fn snapshot(&self) -> Snapshot {
+        let pinned = PinnedKeys {
+            snapshot: self.db().pin(),
+            slots: self.state.role.data().and_then(DataShard::stored_slots),
+        };
         Snapshot::new(
             &self.state,
             self.storage.collected(),
-            vec![self.db().pin()],
+            vec![pinned],
             Vec::new(),
         )
     }
@@ -95,6 +101,7 @@ impl Machine {
         self.lessor.replace(&state.leases);
         self.publisher.replace(&state);
         self.state = state;
+        self.hide_foreign_keys();
         self.receiver.reset();
     }
 }

@@ -1,14 +1,21 @@
 //! The engines that hold the keys: that of one machine, or those of data shards, read as one.
 //!
-//! No stored key is in two shards, so their ranges are merged by key alone.
+//! No user's key is visible in two shards, so their ranges are merged by key alone. An entry of the revision index is in two after a
+//! split, with the same value.
 
-use std::{cmp::Reverse, collections::BinaryHeap, ops::Bound};
+use std::{
+    cmp::Reverse,
+    collections::BinaryHeap,
+    ops::{Bound, Range},
+};
 
 use bytes::Bytes;
 
+use super::mvcc;
 use crate::{
+    env::task::yield_now,
     lsm::{self, Db, LsmError, Seq, ValuePart, VersionedValue},
-    sharding::{GatheredShards, RemoteRange, RemoteShard, RemoteVersions},
+    sharding::{GatheredShards, RemoteRange, RemoteShard, RemoteVersions, slot_of},
     types::Revision,
 };
 
@@ -202,9 +209,60 @@ impl SortedSource<VersionedValue> for ShardRange {
     }
 }
 
+/// The number of foreign versions after which a scan yields.
+const FOREIGN_PER_TURN: u32 = 1_024;
+
+/// The contents of an engine, as far as they belong to some slots.
+pub(crate) struct PinnedKeys {
+    pub snapshot: lsm::DbSnapshot,
+    /// `None` for all.
+    pub slots: Option<Range<u32>>,
+}
+
+/// The versions of such contents.
+pub(crate) struct PinnedVersions {
+    entries: lsm::Entries,
+    slots: Option<Range<u32>>,
+}
+
+/// Returns true if a user's key is in these slots; `None` stands for all.
+pub(crate) fn is_within(slots: &Option<Range<u32>>, key: &[u8]) -> bool {
+    (slots.as_ref()).is_none_or(|slots| slots.contains(&slot_of(key).into()))
+}
+
+impl PinnedKeys {
+    /// Begins at the first version, or behind one.
+    pub fn versions(&self, behind: Option<(Bytes, Seq)>) -> PinnedVersions {
+        PinnedVersions {
+            entries: match behind {
+                Some((key, seq)) => self.snapshot.entries_behind(key, seq),
+                None => self.snapshot.entries(),
+            },
+            slots: self.slots.clone(),
+        }
+    }
+}
+
+impl PinnedVersions {
+    /// Returns the next version; its value is `None` for a tombstone.
+    pub async fn next(&mut self) -> Result<Option<(Bytes, Seq, Option<Bytes>)>, LsmError> {
+        let mut foreign = 0_u32;
+        while let Some((key, seq, value)) = self.entries.next().await? {
+            if is_within(&self.slots, mvcc::concerned_key(&key, value.as_deref())) {
+                return Ok(Some((key, seq, value)));
+            }
+            foreign += 1;
+            if foreign.is_multiple_of(FOREIGN_PER_TURN) {
+                yield_now().await;
+            }
+        }
+        Ok(None)
+    }
+}
+
 /// All versions of one engine.
 enum ShardVersions {
-    Local(Box<lsm::Entries>),
+    Local(Box<PinnedVersions>),
     Remote(RemoteVersions),
 }
 
@@ -223,16 +281,16 @@ pub(crate) struct AllVersions(MergedSources<ShardVersions, (Seq, Option<Bytes>)>
 
 impl AllVersions {
     /// Begins at the first version of engines on this node and on others, which are not compacted beyond a revision.
-    pub fn of(pinned: &[lsm::DbSnapshot], remote: &[RemoteShard], compacted: Revision) -> Self {
-        let local = |it: &lsm::DbSnapshot| ShardVersions::Local(it.entries().into());
+    pub fn of(pinned: &[PinnedKeys], remote: &[RemoteShard], compacted: Revision) -> Self {
+        let local = |it: &PinnedKeys| ShardVersions::Local(it.versions(None).into());
         let other = |it: &RemoteShard| ShardVersions::Remote(it.versions(compacted));
         let sources = pinned.iter().map(local).chain(remote.iter().map(other));
         AllVersions(MergedSources::new(sources))
     }
 
     /// Begins behind a version of one engine.
-    pub fn behind(pinned: &lsm::DbSnapshot, key: Bytes, seq: Seq) -> Self {
-        let rest = ShardVersions::Local(pinned.entries_behind(key, seq).into());
+    pub fn behind(pinned: &PinnedKeys, key: Bytes, seq: Seq) -> Self {
+        let rest = ShardVersions::Local(pinned.versions(Some((key, seq))).into());
         AllVersions(MergedSources::new([rest].into_iter()))
     }
 

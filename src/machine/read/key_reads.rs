@@ -6,10 +6,9 @@ use bytes::Bytes;
 
 use super::reader::View;
 use crate::{
-    ClusterSettings, Expiry, KeyValue, QueryError, Reader, Refusal, ShardPhase,
+    ClusterSettings, Expiry, KeyValue, QueryError, Reader, Refusal, ShardSet, SlotMap,
     kv::{mvcc, scan_turns::Slices},
     lsm::ValuePart,
-    owner_of, slot_of,
     types::Revision,
 };
 
@@ -23,6 +22,13 @@ pub struct KeysAtRevision {
     pub has_deadlines: bool,
     /// The keys in the order of the request; `None` for one that does not exist.
     pub kvs: Vec<Option<KeyValue>>,
+}
+
+impl SlotMap {
+    /// Returns the shards that [such a read](Reader::read_keys) needs.
+    pub fn owners(&self, keys: &[(Bytes, bool)]) -> ShardSet {
+        keys.iter().map(|(key, _)| self.shard_of(key)).collect()
+    }
 }
 
 impl KeyValue {
@@ -48,12 +54,11 @@ impl Reader {
         admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<KeysAtRevision, QueryError> {
         loop {
-            let mut view = self.steady().await;
+            let view = self.steady().await;
             let revision = view.revision;
-            if let ShardPhase::Sharded(shards) = view.phase {
-                let owners = keys.iter().map(|(key, _)| owner_of(slot_of(key), shards));
-                view = Box::pin(self.gather_shards(view, owners.collect(), revision)).await;
-            }
+            let view = self
+                .gather_shards(view, |map| map.owners(keys), revision)
+                .await;
             if let Some(gathered) = &view.gathered {
                 let lookups = keys
                     .iter()

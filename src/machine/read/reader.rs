@@ -14,7 +14,7 @@ use crate::{
     },
     lease::{deadlines::DeadlineBoard, leases::Leases},
     lsm::{self, Db, Finding, LsmError},
-    sharding::{Footprint, GatheredShards, LocalShards, ShardPhase},
+    sharding::{Footprint, GatheredShards, LocalShards, ShardPhase, SlotMap},
     state::{State, origin::Origin},
     types::{NodeId, Revision},
     watch::{catch_up::HistoryCache, events::RecentEvents},
@@ -85,6 +85,8 @@ pub(crate) struct View {
     pub has_deadlines: bool,
     /// The role of the machine.
     pub phase: ShardPhase,
+    /// The slots of all shards; `None` before the first split.
+    pub map: Option<SlotMap>,
     /// The data shards that a read has [gathered](Reader::gather) for its copy of the view.
     pub gathered: Option<Arc<GatheredShards>>,
 }
@@ -102,6 +104,7 @@ impl View {
             corrupt: state.corrupt.clone(),
             has_deadlines: state.leases.has_deadlines(),
             phase: state.role.phase(),
+            map: state.role.slot_map().cloned(),
             gathered: None,
         }
     }
@@ -109,6 +112,11 @@ impl View {
     /// Returns the engines that have the keys, where `own` is that of the machine.
     pub fn keyspace<'a>(&'a self, own: &'a Db) -> Keyspace<'a> {
         (self.gathered.as_deref()).map_or(Keyspace::Own(own), Keyspace::Shards)
+    }
+
+    /// Returns the number of data shards in its map; 0 before the first split.
+    pub fn shards(&self) -> u32 {
+        self.map.as_ref().map_or(0, SlotMap::shards)
     }
 
     /// Returns true unless a snapshot is replacing the engine's content.
@@ -271,11 +279,9 @@ impl Reader {
     pub async fn transaction(&self, txn: &Txn) -> Result<Reply, QueryError> {
         assert!(!txn.writes(), "readers do not write");
         loop {
-            let mut view = self.steady().await;
-            if let ShardPhase::Sharded(shards) = view.phase {
-                let (touched, at) = (Footprint::of(txn).touched(shards), view.revision);
-                view = self.gather_shards(view, touched, at).await;
-            }
+            let view = self.steady().await;
+            let (touched, at) = (|map: &_| Footprint::of(txn).touched(map), view.revision);
+            let view = self.gather_shards(view, touched, at).await;
             if let Some(gathered) = &view.gathered {
                 gathered.expect_txn(txn, &view);
                 Box::pin(gathered.fetch_expected()).await;

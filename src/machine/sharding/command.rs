@@ -12,7 +12,7 @@
 //!                 | 10 u8                                                                 reconcile
 //!                 | 11 u8 | revision varint | parts | deletions | outcome bytes | header  decide
 //! body      0 u8: close   1 u8 | used varint | command   2 u8 | [command]   3 u8 | [writes]   4 u8 | common state
-//!           5 u8 | deletions and writes
+//!           5 u8 | deletions and writes   6 u8 | slot map
 //! ```
 //!
 //! The letters and the embedded commands are those of `machine/command`. `placement/codec` has changes and reports, `decision`
@@ -115,6 +115,8 @@ pub enum DirectiveBody {
     Reconcile(Bytes),
     /// The shard's part of a transaction that deletes ranges.
     WritesAndDeletions(Bytes),
+    /// The slots of all shards.
+    Map(Bytes),
 }
 
 impl DirectiveBody {
@@ -125,6 +127,7 @@ impl DirectiveBody {
             DirectiveBody::Writes(data) => (3, data),
             DirectiveBody::Reconcile(data) => (4, data),
             DirectiveBody::WritesAndDeletions(data) => (5, data),
+            DirectiveBody::Map(data) => (6, data),
         }
     }
 }
@@ -280,6 +283,7 @@ fn body(input: &mut Decoder) -> Result<OrderedBody, DecodeError> {
         3 => OrderedBody::Directive(DirectiveBody::Writes(rest(input)?)),
         4 => OrderedBody::Directive(DirectiveBody::Reconcile(rest(input)?)),
         5 => OrderedBody::Directive(DirectiveBody::WritesAndDeletions(rest(input)?)),
+        6 => OrderedBody::Directive(DirectiveBody::Map(rest(input)?)),
         _ => return Err(input.error("an unknown ordered entry")),
     })
 }

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 
 use super::{
-    DirectiveBody, EntryOutcome, OrderedBody, ShardRole, decision::ShardWrites, owner_of,
+    DirectiveBody, EntryOutcome, OrderedBody, ShardRole, SlotMap, decision::ShardWrites,
     reconciliation::CommonState, session_index, single_slot, slot_of,
 };
 use crate::{
     Bounds, Command, Machine, MachineError, OpResult, Outcome, Request, SESSIONS_MAX, Txn,
+    codec::Decoder,
     command::revisions_of_command,
     encode_outcome,
     env::rare,
@@ -38,7 +39,7 @@ impl Machine {
         after: Revision,
         body: OrderedBody,
     ) -> Result<EntryOutcome, MachineError> {
-        let ShardRole::Data { directive, .. } = self.state.role else {
+        let Some(directive) = self.state.role.data().map(|own| own.directive) else {
             return Ok(Err("this group is no data shard"));
         };
         let replaces_directives =
@@ -64,9 +65,9 @@ impl Machine {
                 self.apply_request(at, used, last, command).await
             }
             OrderedBody::Directive(body) => match Box::pin(self.apply_directive(at, body)).await {
-                Ok(()) => Ok(Ok(Ok(self.nothing_done()))),
-                Err(Stop::Failed(error)) => Err(error),
-                Err(Stop::Refused(_)) => Ok(Err("the shard disagrees with shard 0")),
+                Ok(true) => Ok(Ok(Ok(self.nothing_done()))),
+                Ok(false) => Ok(Err("the shard disagrees with shard 0")),
+                Err(error) => Err(error),
             },
         };
         let has_used_revision = match &outcome {
@@ -79,8 +80,8 @@ impl Machine {
             self.state.revision = before;
             return outcome;
         }
-        if let (true, ShardRole::Data { directive, .. }) = (is_directive, &mut self.state.role) {
-            *directive = revision;
+        if let (true, ShardRole::Data(own)) = (is_directive, &mut self.state.role) {
+            own.directive = revision;
         }
         if std::mem::replace(&mut self.state.revision, last) < last {
             self.publisher.update(|view| view.revision = last);
@@ -97,14 +98,20 @@ impl Machine {
         data: Bytes,
     ) -> Result<EntryOutcome, MachineError> {
         let command = Command::decode(data).map_err(|error| MachineError::Command { at, error })?;
-        let (&ShardRole::Data { shard, shards, .. }, Request::Txn(txn) | Request::Sequence(txn)) =
+        let (ShardRole::Data(own), Request::Txn(txn) | Request::Sequence(txn)) =
             (&self.state.role, &command.request)
         else {
             return Ok(Err("the command is no transaction"));
         };
         let is_sequence = matches!(command.request, Request::Sequence(_));
-        let is_foreign = |slot| owner_of(slot, shards) != shard;
-        if !is_sequence && single_slot(txn).is_none_or(is_foreign) {
+        let (slots, shards) = (own.map.slots(own.shard), own.map.shards());
+        let is_foreign = |slot: u16| !slots.contains(&slot.into());
+        // The first key of a sequence selects the shard whose session its retries meet.
+        let is_misdirected = match is_sequence {
+            true => (txn.keys_of_sequence().next()).is_some_and(|key| is_foreign(slot_of(key))),
+            false => single_slot(txn).is_none_or(is_foreign),
+        };
+        if is_misdirected {
             return Ok(Err("another shard has the slot"));
         }
         let start = session_index(command.session_start, u16::MAX);
@@ -114,7 +121,7 @@ impl Machine {
         }
         let mut outcome: Outcome = match self.authoriser().authorise(&command).await {
             Ok(()) if !is_sequence => self.txn(txn).await?,
-            // It was formed before the split. The session has told that it was not applied then.
+            // It was formed before a split. The session has told that it was not applied then.
             Ok(()) if txn.keys_of_sequence().any(|key| is_foreign(slot_of(key))) => {
                 Ok(self.conditions_failed())
             }
@@ -133,29 +140,37 @@ impl Machine {
         Ok(Ok(outcome))
     }
 
-    /// Applies a directive at the next revision. The system group has accepted it on the same state, so it is refused only if one
-    /// of the two groups has lost entries.
-    async fn apply_directive(&mut self, at: LogPosition, body: DirectiveBody) -> Result<(), Stop> {
+    /// Applies a directive at the next revision; false if it is refused. The system group has accepted it on the same state, so one
+    /// of the two groups has lost entries then.
+    async fn apply_directive(
+        &mut self,
+        at: LogPosition,
+        body: DirectiveBody,
+    ) -> Result<bool, MachineError> {
         let undecodable = |error| MachineError::Command { at, error };
-        match body {
-            DirectiveBody::Command(data) | DirectiveBody::Writes(data) if data.is_empty() => Ok(()),
+        let writes = match body {
+            DirectiveBody::Command(data) | DirectiveBody::Writes(data) if data.is_empty() => {
+                return Ok(true);
+            }
             DirectiveBody::Command(data) => {
                 let command = Command::decode(data).map_err(undecodable)?;
-                let outcome = self.execute(command.request).await?;
-                outcome.map(drop).map_err(Stop::Refused)
-            }
-            DirectiveBody::Writes(data) => {
-                let writes = ShardWrites::decode(data, false).map_err(undecodable)?;
-                self.write_part(writes).await
-            }
-            DirectiveBody::WritesAndDeletions(data) => {
-                let writes = ShardWrites::decode(data, true).map_err(undecodable)?;
-                self.write_part(writes).await
+                return Ok(self.execute(command.request).await?.is_ok());
             }
             DirectiveBody::Reconcile(data) => {
                 let common = CommonState::decode(data).map_err(undecodable)?;
-                Ok(self.reconcile(common).await?)
+                return self.reconcile(common).await;
             }
+            DirectiveBody::Map(data) => {
+                self.take_map(SlotMap::decode(&mut Decoder::new(data)).map_err(undecodable)?);
+                return Ok(true);
+            }
+            DirectiveBody::Writes(data) => ShardWrites::decode(data, false),
+            DirectiveBody::WritesAndDeletions(data) => ShardWrites::decode(data, true),
+        };
+        match self.write_part(writes.map_err(undecodable)?).await {
+            Ok(()) => Ok(true),
+            Err(Stop::Refused(_)) => Ok(false),
+            Err(Stop::Failed(error)) => Err(error),
         }
     }
 

@@ -16,9 +16,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{
-    DirectiveBody,
+    DirectiveBody, SlotMap,
     command::{rest, shard},
-    owner_of, slot_of,
 };
 use crate::{
     Command, KeyRange, Op, OpResult, RangeEnd, Request, Txn,
@@ -189,12 +188,12 @@ pub(super) struct DecisionBuilder {
 }
 
 impl DecisionBuilder {
-    /// Divides the writes among so many shards.
-    pub async fn of(txn: &Txn, planned: &TxnPlan, shards: u32, shares_deletions: bool) -> Self {
+    /// Divides the writes among the shards.
+    pub async fn of(txn: &Txn, planned: &TxnPlan, map: &SlotMap, shares_deletions: bool) -> Self {
         let mut slices = Slices::default();
         let mut owners = vec![ShardId(0); planned.changes.len()];
         for (key, change) in &planned.changes {
-            owners[change.operation as usize] = owner_of(slot_of(key), shards);
+            owners[change.operation as usize] = map.shard_of(key);
             if slices.ends_with(key.len()) {
                 slices.next().await;
             }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{ShardSet, slot_of};
+use super::{ShardSet, SlotMap, slot_of};
 use crate::{KeyRange, Op, RangeEnd, Txn};
 
 /// The most ranges that a batch may write. Each later transaction is compared with all of them.
@@ -92,14 +92,14 @@ impl Footprint {
         &self.leases
     }
 
-    /// Returns the shards that are read or written, of so many.
-    pub fn touched(&self, shards: u32) -> ShardSet {
-        shards_of(self.ranges.iter().map(|(keys, _)| keys), shards)
+    /// Returns the shards that are read or written.
+    pub fn touched(&self, map: &SlotMap) -> ShardSet {
+        shards_of(self.ranges.iter().map(|(keys, _)| keys), map)
     }
 
-    /// Returns the shards that may be written, of so many.
-    pub fn written(&self, shards: u32) -> ShardSet {
-        shards_of(self.writes(), shards)
+    /// Returns the shards that may be written.
+    pub fn written(&self, map: &SlotMap) -> ShardSet {
+        shards_of(self.writes(), map)
     }
 
     fn writes(&self) -> impl Iterator<Item = &KeyRange> {
@@ -108,8 +108,8 @@ impl Footprint {
     }
 }
 
-fn shards_of<'a>(ranges: impl Iterator<Item = &'a KeyRange>, shards: u32) -> ShardSet {
-    ShardSet(ranges.fold(0, |all, keys| all | ShardSet::of_keys(keys, shards).0))
+fn shards_of<'a>(ranges: impl Iterator<Item = &'a KeyRange>, map: &SlotMap) -> ShardSet {
+    ShardSet(ranges.fold(0, |all, keys| all | map.shards_of(keys).0))
 }
 
 impl TxnBatch {

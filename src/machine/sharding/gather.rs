@@ -4,15 +4,23 @@
 //! It waits for that on its own node, and names the revision to the others (`remote`). It then reads their engines as one
 //! (`keyspace`).
 
-use std::{future::pending, sync::Arc};
+use std::{
+    future::pending,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
 use bytes::Bytes;
 
-use super::{RemoteShard, SHARDS_MAX, ShardPhase, ShardSet, owner_of, slot_of};
+use super::{RemoteShard, SHARDS_MAX, ShardPhase, ShardSet, SlotMap};
 use crate::{
     ChangeEvent, KeyRange, RangeEnd, Reader, Snapshot, Txn,
     env::task::select,
-    kv::{keyspace::ShardEngine, mvcc, txn::readable, txn_reads::visit_reads},
+    kv::{
+        keyspace::{PinnedKeys, ShardEngine},
+        mvcc,
+        txn::readable,
+        txn_reads::visit_reads,
+    },
     lsm::ValuePart,
     read::reader::View,
     types::{Revision, ShardId},
@@ -25,10 +33,13 @@ const AHEAD_BYTES: usize = 1 << 20;
 /// The most first pages of ranges that one read asks for ahead: as many as one range has with the most shards.
 const RANGES_AHEAD: usize = SHARDS_MAX as usize;
 
+/// Some of the shards, with the number of all, which tells their map.
+pub type SomeShards = (u32, ShardSet);
+
 /// Replicas that have applied everything up to the revision of a read.
 pub struct GatheredShards {
-    /// The number of shards in the cluster.
-    shards: u32,
+    /// The slots that the read expects them to have.
+    map: SlotMap,
     /// The shards by id, each with the revision that it has reached.
     replicas: Vec<(ShardId, Revision, GatheredReplica)>,
 }
@@ -49,20 +60,22 @@ enum GatheredReplica {
 
 impl GatheredShards {
     /// Waits until each of these shards that this node serves has reached its revision.
-    pub(super) async fn at(system: &Reader, shards: u32, needs: Vec<(ShardId, Revision)>) -> Self {
+    pub(super) async fn at(system: &Reader, map: SlotMap, needs: Vec<(ShardId, Revision)>) -> Self {
         let mut replicas = Vec::with_capacity(needs.len());
         for (shard, need) in needs {
-            let replica = GatheredReplica::at(system, shard, shards, need).await;
+            let replica = GatheredReplica::at(system, shard, map.shards(), need).await;
             replicas.push((shard, need, replica));
         }
-        GatheredShards { shards, replicas }
+        GatheredShards { map, replicas }
     }
 
-    /// Returns true if no replica was replaced or removed, and none has compacted a revision.
+    /// Returns true if no replica was replaced, removed or split, and none has compacted a revision.
     pub fn is_valid(&self, revision: Revision) -> bool {
         self.replicas.iter().all(|(.., replica)| match replica {
             GatheredReplica::Local(reader, installs) => {
-                reader.is_same(*installs) && reader.compacted() <= revision
+                reader.is_same(*installs)
+                    && reader.compacted() <= revision
+                    && reader.view.borrow().shards() <= self.map.shards()
             }
             GatheredReplica::Remote(shard) => shard.is_valid(revision),
         })
@@ -74,14 +87,14 @@ impl GatheredShards {
     }
 
     /// Returns the shards; `None` if they are all of the cluster.
-    pub(crate) fn partial(&self) -> Option<ShardSet> {
+    pub(crate) fn partial(&self) -> Option<SomeShards> {
         let shards: ShardSet = self.replicas.iter().map(|(shard, ..)| *shard).collect();
-        (shards != ShardSet::all(self.shards)).then_some(shards)
+        (shards != self.map.all()).then_some((self.map.shards(), shards))
     }
 
     /// Returns the engine that has a key. Panics if its shard was not gathered.
     pub(crate) fn engine_of(&self, key: &[u8]) -> ShardEngine<'_> {
-        let found = self.find(owner_of(slot_of(key), self.shards));
+        let found = self.find(self.map.shard_of(key));
         found.expect("the shard was gathered").2.engine()
     }
 
@@ -141,13 +154,22 @@ impl GatheredShards {
         })
     }
 
-    /// Returns the highest revision that a shard is known to have compacted.
-    fn compacted(&self) -> Revision {
-        let each = self.replicas.iter().map(|(.., replica)| match replica {
-            GatheredReplica::Local(reader, _) => reader.compacted(),
-            GatheredReplica::Remote(shard) => shard.compacted(),
-        });
-        each.max().unwrap_or(0)
+    /// Returns true if the view of the system group has the compactions and the splits that these shards are known to have applied.
+    fn are_explained_by(&self, system: &Reader) -> impl Fn(&View) -> bool + use<> {
+        let (mut compacted, mut shards) = (0, 0);
+        for (.., replica) in &self.replicas {
+            let known = match replica {
+                GatheredReplica::Local(reader, _) => {
+                    let view = reader.view.borrow();
+                    (view.compacted, view.shards())
+                }
+                GatheredReplica::Remote(shard) => {
+                    (shard.compacted(), system.shards.remote_shards.load(Relaxed))
+                }
+            };
+            (compacted, shards) = (compacted.max(known.0), shards.max(known.1));
+        }
+        move |view| view.compacted >= compacted && view.shards() >= shards
     }
 }
 
@@ -182,32 +204,49 @@ impl GatheredReplica {
 
 impl Reader {
     /// Adds the replicas that have a range at a revision to a view. Without shards it stays as it is.
-    pub(crate) async fn gather(&self, view: View, keys: &KeyRange, at: Revision) -> View {
+    pub(crate) fn gather(
+        &self,
+        view: View,
+        keys: &KeyRange,
+        at: Revision,
+    ) -> impl Future<Output = View> {
+        self.gather_shards(view, |map| map.shards_of(keys), at)
+    }
+
+    /// Does the same for the shards that a read `needs`.
+    pub(crate) async fn gather_shards(
+        &self,
+        view: View,
+        needs: impl Fn(&SlotMap) -> ShardSet,
+        at: Revision,
+    ) -> View {
         match view.phase {
-            ShardPhase::Sharded(shards) => {
-                Box::pin(self.gather_shards(view, ShardSet::of_keys(keys, shards), at)).await
-            }
+            ShardPhase::Sharded(_) => Box::pin(self.gather_replicas(view, needs, at)).await,
             _ => view,
         }
     }
 
-    /// Does the same for these shards of a sharded cluster.
-    pub(crate) async fn gather_shards(&self, mut view: View, set: ShardSet, at: Revision) -> View {
-        let needs = self.with_order(|order| {
-            let needs = set.iter().map(|shard| (shard, order.last(shard).min(at)));
-            (order.shards(), needs.collect())
-        });
-        let (shards, needs) = needs.expect("a view with shards has an order");
-        let gathered = GatheredShards::at(self, shards, needs).await;
-        if set == ShardSet::all(shards) {
+    async fn gather_replicas(
+        &self,
+        mut view: View,
+        needs: impl Fn(&SlotMap) -> ShardSet,
+        at: Revision,
+    ) -> View {
+        let expected = "a view with shards has an order";
+        let map = view.map.clone().expect(expected);
+        let set = needs(&map).iter();
+        let needs = self.with_order(|order| set.map(|it| (it, order.need(it, at))).collect());
+        let needs = needs.expect(expected);
+        let gathered = GatheredShards::at(self, map, needs).await;
+        if gathered.partial().is_none() {
             // The caches of ranges rely on the recent events up to the revision of a read.
             self.resolve_with(Some((&gathered, at)));
         }
         // The next view must explain why a shard refuses this one.
-        let compacted = gathered.compacted();
-        if compacted > view.compacted {
+        let explains = gathered.are_explained_by(self);
+        if !explains(&view) {
             let mut own = self.view.clone();
-            if own.wait_for(|it| it.compacted >= compacted).await.is_err() {
+            if own.wait_for(explains).await.is_err() {
                 pending::<()>().await;
             }
         }
@@ -252,18 +291,19 @@ impl Reader {
     /// Fetches the [previous versions](Self::before) of the first events from other nodes together. Returns the number of events
     /// for which this need not be called again.
     pub async fn fetch_previous(&self, events: &[ChangeEvent]) -> usize {
-        let (Some(shards), [.., _, last]) = (self.data_shards(), events) else {
+        let (Some(map), [.., _, last]) = (self.slot_map(), events) else {
             return events.len();
         };
         let (view, events) = (
             self.steady().await,
             &events[..events.len().min(AHEAD_EVENTS)],
         );
-        let owner = |event: &ChangeEvent| owner_of(slot_of(&event.key), shards);
         let is_wanted = |it: &&ChangeEvent| !it.is_creation() && it.revision > view.compacted;
         let wanted = events.iter().filter(is_wanted);
-        let wanted: Vec<_> = wanted.filter(|it| self.is_remote(owner(it))).collect();
-        let set = wanted.iter().map(|event| owner(event)).collect();
+        let wanted: Vec<_> = wanted
+            .filter(|it| self.is_remote(map.shard_of(&it.key)))
+            .collect();
+        let set = |map: &SlotMap| wanted.iter().map(|it| map.shard_of(&it.key)).collect();
         let view = self.gather_shards(view, set, last.revision - 1).await;
         if let Some(gathered) = &view.gathered {
             gathered.expect(
@@ -290,13 +330,20 @@ impl Reader {
         let Some(state) = snapshot.state_of_system() else {
             return Some(snapshot);
         };
-        let (view, compacted) = (View::of(&state), state.compacted);
+        let (mut view, compacted) = (View::of(&state), state.compacted);
+        view.map = self.slot_map();
         let view = self.gather(view, &KeyRange::all(), state.revision).await;
         let gathered = view.gathered?;
-        let pinned = gathered.engines().filter_map(|engine| match engine {
-            ShardEngine::Local(db) => Some(db.pin()),
-            ShardEngine::Remote(_) => None,
-        });
+        let pinned = gathered
+            .replicas
+            .iter()
+            .filter_map(|(shard, _, replica)| match replica {
+                GatheredReplica::Local(reader, _) => Some(PinnedKeys {
+                    snapshot: reader.db.pin(),
+                    slots: gathered.map.remaining(*shard),
+                }),
+                GatheredReplica::Remote(_) => None,
+            });
         // Its first queries have the other nodes pin their engines.
         let whole = Snapshot::merged(
             state,

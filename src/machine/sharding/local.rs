@@ -3,14 +3,17 @@
 use std::{
     collections::BTreeMap,
     future::pending,
-    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicU32, AtomicU64},
+    },
 };
 
 use parking_lot::Mutex;
 
 use super::{
     RemoteReplicas, ReservedBatch, SentQuery, ShardAnswer, ShardOrder, ShardPhase, ShardQuery,
-    ShardRole, ShardSet,
+    ShardRole, SlotMap,
     archive::RevisionMarks,
     resolve::{EventFeeds, MergeStall},
 };
@@ -35,6 +38,8 @@ pub struct LocalShards {
     remote: OnceLock<Weak<dyn RemoteReplicas>>,
     /// The highest compacted revision in their answers.
     pub(super) remote_compacted: AtomicU64,
+    /// The highest number of shards in their maps, after a further split.
+    pub(super) remote_shards: AtomicU32,
     /// The revision up to which the events of all shards are merged.
     pub(super) resolved: watch::Sender<Revision>,
     /// The events from other nodes, and the right to merge.
@@ -55,6 +60,7 @@ impl Default for LocalShards {
             replicas: watch::Sender::new(BTreeMap::new()),
             remote: OnceLock::new(),
             remote_compacted: 0.into(),
+            remote_shards: 0.into(),
             resolved: watch::Sender::new(0),
             feeds: Mutex::default(),
             stall: Mutex::default(),
@@ -126,9 +132,21 @@ impl Reader {
         }
     }
 
+    /// Returns the slots of the data shards; `None` if the machine has the keys itself.
+    pub fn slot_map(&self) -> Option<SlotMap> {
+        self.with_map(SlotMap::clone)
+    }
+
+    /// Reads them without a copy.
+    pub fn with_map<T>(&self, read: impl FnOnce(&SlotMap) -> T) -> Option<T> {
+        let view = self.view.borrow();
+        let is_part = view.phase == ShardPhase::Part;
+        view.map.as_ref().filter(|_| !is_part).map(read)
+    }
+
     /// Returns true if a data shard can have keys of a range.
     pub fn may_have(&self, shard: ShardId, keys: &KeyRange) -> bool {
-        (self.data_shards()).is_some_and(|shards| ShardSet::of_keys(keys, shards).contains(shard))
+        self.with_map(|map| map.shards_of(keys).contains(shard)) == Some(true)
     }
 
     /// Returns true once the machine has ended.
@@ -147,6 +165,15 @@ impl Reader {
     /// Reads the applied order of the data shards; `None` if there are none.
     pub fn with_order<T>(&self, read: impl FnOnce(&ShardOrder) -> T) -> Option<T> {
         self.shards.order.lock().as_ref().map(read)
+    }
+
+    /// Does the same if the order has a shard. After a restart, the replica of a shard may run before its split is applied again.
+    pub fn with_order_of<T>(
+        &self,
+        shard: ShardId,
+        read: impl FnOnce(&ShardOrder) -> T,
+    ) -> Option<T> {
+        self.with_order(|order| order.map().all().contains(shard).then(|| read(order)))?
     }
 
     /// Returns a channel that changes with each directive and each decision.
@@ -183,7 +210,7 @@ impl Reader {
         self.with_order(|order| {
             let local = &self.shards;
             let votes = |node: &NodeId| order.placement().shard(shard).has_voter(*node);
-            ShardSet::all(order.shards()).contains(shard)
+            order.map().all().contains(shard)
                 && !local.serves(order, shard)
                 && !(self.is_stale() && local.node.get().is_some_and(votes))
         }) == Some(true)

@@ -28,10 +28,14 @@
 //! has committed an entry, so that any node can begin its copy again after a crash. Every voter begins with all shards,
 //! and then drops those that are placed elsewhere.
 //!
+//! A further split takes the same steps, with data shards as the sources of the copies (`order/split`). Each keeps a part of its
+//! slots (`parent`), and its children begin on its nodes. A child has the whole history of its keys, so a read may use a later map
+//! than that of its revision. A replica with a later map than the reader's makes the read invalid, like a compaction.
+//!
 //! # Choices
 //!
-//! * A split copies instead of linking files. With links, every reader and every compaction would have to hide foreign slots,
-//!   and each shard would read all inherited files to drop them. The copy reads them once, and needs their size again on disk.
+//! * A split copies instead of linking files. With links, each new shard would have to hide foreign slots, and read all inherited
+//!   files to drop them. The copy reads them once, and needs their size again on disk.
 //! * The transactions of a batch do not touch what earlier ones in it may write (`footprint`). So they need no common overlay,
 //!   and each has a decision of its own, which a repeated request can void without affecting the others.
 //! * Watches see one merged stream per node, so that an event is still matched once. A shard that does not advance therefore
@@ -50,7 +54,7 @@
 //!
 //! * Balance by size or load: the hash gives all shards about the same.
 //! * Feeds of single ranges. A node with any watch receives the events of all shards.
-//! * Further splits of a cluster that has several shards.
+//! * Merges of shards.
 
 mod archive;
 mod command;
@@ -60,6 +64,7 @@ mod footprint;
 mod gather;
 mod local;
 mod order;
+mod parent;
 mod placement;
 mod reconciliation;
 mod remote;
@@ -77,7 +82,7 @@ pub use command::{DirectiveBody, OrderedBody, ShardCommand, session_index};
 pub(super) use command::{SHARD_COMMAND, inner_command};
 pub use decision::Decision;
 pub use footprint::{Footprint, TxnBatch, single_slot};
-pub(super) use gather::GatheredShards;
+pub(super) use gather::{GatheredShards, SomeShards};
 pub(super) use local::LocalShards;
 pub use order::ShardOrder;
 pub use placement::{
@@ -91,10 +96,10 @@ pub use remote::{
 pub(super) use remote::{RemoteRange, RemoteShard, RemoteVersions};
 pub use reservation::{ClientTxn, ReservedBatch};
 pub use role::ShardPhase;
-pub(super) use role::ShardRole;
+pub(super) use role::{DataShard, ShardRole};
 pub(super) use seeds::SeedRound;
 pub use seeds::ShardSeeds;
-pub use slots::{SHARDS_MAX, ShardSet, owner_of, slot_of, slots_of};
+pub use slots::{SHARDS_MAX, ShardSet, SlotMap, owner_of, slot_of, slots_of};
 
 use super::Outcome;
 

@@ -2,14 +2,19 @@
 
 mod codec;
 mod queue;
+mod split;
 #[cfg(test)]
 mod tests;
 
 use bytes::Bytes;
 
-use self::queue::{Backlog, DirectiveContent, DirectiveQueue};
+pub(super) use self::split::is_prepared;
+use self::{
+    queue::{Backlog, DirectiveContent, DirectiveQueue},
+    split::SplitStage,
+};
 use super::{
-    Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet,
+    Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet, SlotMap,
     placement::REBUILD_AFTER_S,
 };
 use crate::{
@@ -33,10 +38,12 @@ pub struct ShardOrder {
     has_backlogs: bool,
     /// The nodes of the shards.
     placement: ShardPlacement,
-    /// The last revision before the split.
+    map: SlotMap,
+    /// The revision with which the shards of the last split begin.
     split: Revision,
-    /// The encoded state at that revision. Empty once every shard has committed an entry.
+    /// The encoded state at the first split. Empty once every shard has committed an entry.
     seed: Bytes,
+    stage: SplitStage,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +54,27 @@ struct ShardMarks {
     applied: Revision,
 }
 
+impl ShardMarks {
+    /// Returns the marks of a shard that begins at a revision.
+    fn at(revision: Revision) -> ShardMarks {
+        ShardMarks {
+            last: revision,
+            applied: revision,
+        }
+    }
+}
+
 impl ShardOrder {
+    /// Returns the slots of the shards.
+    pub fn map(&self) -> &SlotMap {
+        &self.map
+    }
+
+    /// Returns the revision that a shard must have reached to be read at another one. Before the last split it has other slots.
+    pub fn need(&self, shard: ShardId, at: Revision) -> Revision {
+        self.last(shard).min(at).max(self.split)
+    }
+
     /// Returns the number of data shards.
     pub fn shards(&self) -> u32 {
         self.shards.len() as u32
@@ -137,19 +164,17 @@ impl ShardOrder {
         version: u32,
         seed: Bytes,
     ) -> Self {
-        let marks = ShardMarks {
-            last: split,
-            applied: split,
-        };
         let shards = placement.shards().count();
         let mut order = ShardOrder {
             revision: split,
-            shards: vec![marks; shards],
+            shards: vec![ShardMarks::at(split); shards],
             queue: DirectiveQueue::new(vec![Backlog::default(); shards]),
             has_backlogs: version >= since::BACKLOGS,
             placement,
+            map: SlotMap::new(shards as u32),
             split,
             seed,
+            stage: SplitStage::Complete,
         };
         if version >= since::REBUILDS {
             order.placement.rebuild_after_s = REBUILD_AFTER_S;
@@ -188,7 +213,7 @@ impl ShardOrder {
 
     /// Does the same for all shards.
     pub(super) fn is_full(&self) -> bool {
-        self.is_full_for(ShardSet::all(self.shards()))
+        self.is_full_for(self.map.all())
     }
 
     /// Returns true if directives of a shard are held, so that it must get no revision.
@@ -198,9 +223,10 @@ impl ShardOrder {
 
     /// Assigns the next revisions to a shard.
     pub(super) fn allocate(&mut self, shard: ShardId, count: u16, applied: Revision) {
+        // First, since it may add a directive, and the reply names the last revision.
+        self.confirm(shard, applied);
         self.revision += Revision::from(count);
         self.shards[shard.0 as usize - 1].last = self.revision;
-        self.confirm(shard, applied);
     }
 
     /// Leaves out the revisions up to a later one.
@@ -218,9 +244,7 @@ impl ShardOrder {
     fn confirm(&mut self, shard: ShardId, applied: Revision) {
         let marks = &mut self.shards[shard.0 as usize - 1];
         marks.applied = marks.applied.max(applied);
-        if self.seed().is_some() && self.shards.iter().all(|it| it.applied > self.split) {
-            self.seed = Bytes::new();
-        }
+        self.hand_over();
         self.retire(shard);
     }
 
@@ -254,7 +278,7 @@ impl ShardOrder {
         if self.has_backlogs {
             self.queue.hold_full(self.revision + 1);
         }
-        let all = ShardSet::all(self.shards());
+        let all = self.map.all();
         self.push(all, DirectiveContent::Command(command));
     }
 
@@ -271,13 +295,13 @@ impl ShardOrder {
         self.placement.forget_report_order();
         // A shard that refuses its directives would never get to this one.
         self.queue.end_holds();
-        let all = ShardSet::all(self.shards());
+        let all = self.map.all();
         self.push(all, DirectiveContent::Reconcile(common));
     }
 
     /// Has these shards wait for a decision at the next revision.
     pub(super) fn reserve(&mut self, written: ShardSet) {
-        let existing = ShardSet(written.0 & ShardSet::all(self.shards()).0);
+        let existing = ShardSet(written.0 & self.map.all().0);
         self.push(existing, DirectiveContent::Undecided);
     }
 

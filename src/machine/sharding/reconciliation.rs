@@ -8,7 +8,7 @@
 //! transaction that one shard has lost stays in the others.
 //!
 //! ```text
-//! common state   cluster version varint | has deadlines u8 | leases | settings
+//! common state   cluster version varint | has deadlines u8 | leases | settings | slot map
 //! ```
 
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
+    ShardRole, SlotMap,
     command::flag,
     system::{IS_BEING_SPLIT, QUEUE_IS_FULL},
 };
@@ -32,15 +33,17 @@ pub(super) struct CommonState {
     version: u32,
     leases: Leases,
     settings: ClusterSettings,
+    map: SlotMap,
 }
 
 impl CommonState {
-    fn encode(state: &State) -> Bytes {
+    fn encode(state: &State, map: &SlotMap) -> Bytes {
         let mut out = Vec::new();
         put_varint(&mut out, state.version.into());
         out.push(state.leases.has_deadlines.into());
         state.leases.encode(&mut out);
         state.settings.encode(&mut out);
+        map.encode(&mut out);
         out.into()
     }
 
@@ -54,11 +57,13 @@ impl CommonState {
         let mut leases = Leases::decode(input)?;
         leases.has_deadlines = has_deadlines;
         let settings = ClusterSettings::decode(input)?;
+        let map = SlotMap::decode(input)?;
         decoder.finish()?;
         Ok(CommonState {
             version,
             leases,
             settings,
+            map,
         })
     }
 }
@@ -67,22 +72,37 @@ impl Machine {
     /// Queues the directive in the system group. Errors: the reason why that is not possible now.
     pub(super) fn begin_reconciliation(&mut self) -> Result<(), &'static str> {
         let order = self.state.role.order().ok_or("the cluster has one shard")?;
-        if !order.has_handed_over() {
+        if !order.has_founded_shards() {
             return Err(IS_BEING_SPLIT);
         }
         // A shard that refuses its directives fills the queue, so the first reconciliation must pass.
         if order.is_full() && order.is_reconciling() {
             return Err(QUEUE_IS_FULL);
         }
-        let common = CommonState::encode(&self.state);
+        let common = CommonState::encode(&self.state, order.map());
         self.change_directives(|order| order.reconcile(common.clone()));
         self.compact_all();
         Ok(())
     }
 
-    /// Applies the directive in a data shard, at the next revision.
-    pub(super) async fn reconcile(&mut self, mut common: CommonState) -> Result<(), MachineError> {
+    /// Applies the directive in a data shard, at the next revision. False if the system group has lost a split: the
+    /// keys of the children cannot return.
+    pub(super) async fn reconcile(
+        &mut self,
+        mut common: CommonState,
+    ) -> Result<bool, MachineError> {
+        let own = self.state.role.slot_map().expect("a data shard has slots");
+        if !common.map.history().any(|map| map == own) {
+            return Ok(false);
+        }
         self.raise_version(common.version)?;
+        if common.map.previous().is_some() {
+            self.take_map(common.map);
+        }
+        // All shards are founded, although this one may have missed that.
+        if let ShardRole::Data(own) = &mut self.state.role {
+            own.seed = Bytes::new();
+        }
         self.leave_partial_snapshot().await?;
         let (before, mut changes) = (self.state.revision, TxnOverlay::new());
         let ended = self.state.leases.ids();
@@ -101,7 +121,7 @@ impl Machine {
         self.state.settings = Arc::new(common.settings);
         self.publisher.show_settings(&self.state);
         self.compact_all();
-        Ok(())
+        Ok(true)
     }
 
     /// Compacts the history before the present revision, and shows that revision to readers.

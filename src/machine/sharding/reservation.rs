@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    Decision, Footprint, GatheredShards, ShardCommand, ShardSet, decision::DecisionBuilder,
-    single_slot,
+    Decision, Footprint, GatheredShards, ShardCommand, ShardSet, SlotMap,
+    decision::DecisionBuilder, single_slot,
 };
 use crate::{
     Bounds, Command, CommandTag, MachineError, Outcome, Reader, Refusal, Request, Txn,
@@ -128,6 +128,11 @@ impl ReservedBatch {
         self.view.revision
     }
 
+    /// Returns the slots of the shards at that revision.
+    pub fn map(&self) -> &SlotMap {
+        self.view.map.as_ref().expect("the cluster has shards")
+    }
+
     /// Returns the revision that a shard must have reached for the batch to be evaluated.
     pub fn need(&self, shard: ShardId) -> Revision {
         self.last[shard.0 as usize - 1]
@@ -136,7 +141,7 @@ impl ReservedBatch {
     /// Waits until this node's replicas of these shards have reached the batch.
     pub async fn gather(&mut self, system: &Reader, shards: ShardSet) {
         let needs = shards.iter().map(|shard| (shard, self.need(shard)));
-        let gathered = GatheredShards::at(system, self.last.len() as u32, needs.collect()).await;
+        let gathered = GatheredShards::at(system, self.map().clone(), needs.collect()).await;
         self.view.gathered = Some(Arc::new(gathered));
     }
 
@@ -149,7 +154,7 @@ impl ReservedBatch {
     }
 
     /// Evaluates the transaction at a place of the batch, whose shards are gathered. Returns its decision; `None` if a shard has
-    /// been compacted or replaced meanwhile.
+    /// been compacted, replaced or split meanwhile.
     ///
     /// A decision that is too large is replaced by a refusal. That releases the shards, and its session records it.
     pub async fn decide(
@@ -173,8 +178,7 @@ impl ReservedBatch {
         };
         planned.reply.revision = revision;
         let shares_deletions = self.view.version >= since::SHARED_DELETIONS;
-        let parts =
-            DecisionBuilder::of(&txn, &planned, self.last.len() as u32, shares_deletions).await;
+        let parts = DecisionBuilder::of(&txn, &planned, self.map(), shares_deletions).await;
         let too_large = |bytes_max: usize| {
             rare::probe("a decision was too large for the log");
             let bytes_max = bytes_max as u64;

@@ -6,9 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    GatheredShards, SentQuery, ShardAnswer, ShardPhase, ShardQuery, ShardSet, owner_of, slot_of,
-};
+use super::{GatheredShards, SentQuery, ShardAnswer, ShardPhase, ShardQuery, SlotMap};
 use crate::{
     EventPage, KeyRange, Reader,
     env::rare,
@@ -53,10 +51,14 @@ impl Reader {
     pub(super) fn resolve_with(&self, read: Option<(&GatheredShards, Revision)>) {
         let local = &self.shards;
         let mut feeds = local.feeds.lock();
-        let Some((mut through, shards)) = self.with_order(|order| {
-            let all = ShardSet::all(order.shards()).iter();
+        let Some((mut through, map, shards)) = self.with_order(|order| {
+            let all = order.map().all().iter();
             let shards = all.map(|shard| (shard, order.last(shard), local.serves(order, shard)));
-            (order.revision(), shards.collect::<Vec<_>>())
+            (
+                order.revision(),
+                order.map().clone(),
+                shards.collect::<Vec<_>>(),
+            )
         }) else {
             return;
         };
@@ -103,17 +105,24 @@ impl Reader {
         let merged = through.max(before);
         if local.stall.lock().is_lasting_at(merged) && self.recent.dispatcher.has_single_keys() {
             for (shard, ..) in shards.iter().copied() {
-                if let Some((own, complete)) = self.own_events(&feeds, shard) {
+                if let Some((own, complete)) = self.own_events(&feeds, &map, shard) {
                     let span = [merged, complete];
-                    (self.recent).go_ahead((shard, shards.len() as u32), &own, span);
+                    (self.recent).go_ahead((shard, &map), &own, span);
                 }
             }
         }
     }
 
     /// Returns the events of one shard in memory, and the revision up to which they are complete.
-    fn own_events(&self, feeds: &EventFeeds, shard: ShardId) -> Option<(RecentEvents, Revision)> {
-        let (revision, last) = self.with_order(|order| (order.revision(), order.last(shard)))?;
+    fn own_events(
+        &self,
+        feeds: &EventFeeds,
+        map: &SlotMap,
+        shard: ShardId,
+    ) -> Option<(RecentEvents, Revision)> {
+        let (revision, last) = self.with_order(|order| {
+            (order.shards() == map.shards()).then(|| (order.revision(), order.last(shard)))
+        })??;
         let (events, reached) = match feeds.get(&shard) {
             Some(feed) => (feed.events.clone(), feed.revision),
             None => {
@@ -131,8 +140,9 @@ impl Reader {
         [from, through]: [Revision; 2],
         bytes_max: usize,
     ) -> Option<EventPage> {
-        let shard = owner_of(slot_of(&keys.start), self.data_shards()?);
-        let (events, complete) = self.own_events(&self.shards.feeds.lock(), shard)?;
+        let map = self.slot_map()?;
+        let shard = map.shard_of(&keys.start);
+        let (events, complete) = self.own_events(&self.shards.feeds.lock(), &map, shard)?;
         (through <= complete).then(|| events.read(keys, from, through, bytes_max))?
     }
 

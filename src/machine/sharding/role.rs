@@ -5,15 +5,18 @@
 //!        2 u8 | order                                      system
 //!        3 u8 | shard varint | shards varint | directive varint
 //!        4 u8 | order                                      system, from cluster version 5 on
+//!        5 u8 | shard varint | map | directive varint | map since varint | seed bytes     after a further split
 //! ```
 //!
 //! The state of a machine that is whole has no role in its encoding.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
-use super::{ShardOrder, command::shard};
+use bytes::Bytes;
+
+use super::{ShardOrder, SlotMap, command::shard};
 use crate::{
-    codec::{DecodeError, Decoder, put_varint},
+    codec::{DecodeError, Decoder, put_bytes, put_varint},
     state::settings::{members, put_members},
     types::{NodeId, Revision, ShardId},
 };
@@ -34,12 +37,21 @@ pub enum ShardRole {
     },
     /// It orders the data shards.
     System(Box<ShardOrder>),
-    /// It has the keys of one shard of so many. `directive` is the revision of the last one that it has applied.
-    Data {
-        shard: ShardId,
-        shards: u32,
-        directive: Revision,
-    },
+    /// It has the keys of one shard.
+    Data(DataShard),
+}
+
+/// The state of a data shard as such.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DataShard {
+    pub shard: ShardId,
+    pub map: SlotMap,
+    /// The revision of the last directive that it has applied.
+    pub directive: Revision,
+    /// The revision of the last one with a map; 0 if there was none.
+    pub map_since: Revision,
+    /// Its encoded state at the last split, while its children depend on that; otherwise empty.
+    pub seed: Bytes,
 }
 
 /// The role of a machine as readers see it.
@@ -62,7 +74,7 @@ impl ShardRole {
             ShardRole::Whole => ShardPhase::Whole,
             ShardRole::Splitting { shards, .. } => ShardPhase::Splitting(*shards),
             ShardRole::System(order) => ShardPhase::Sharded(order.shards()),
-            ShardRole::Data { .. } => ShardPhase::Part,
+            ShardRole::Data(_) => ShardPhase::Part,
         }
     }
 
@@ -74,10 +86,33 @@ impl ShardRole {
         }
     }
 
+    /// Returns the state of a data shard; `None` for another machine.
+    pub fn data(&self) -> Option<&DataShard> {
+        match self {
+            ShardRole::Data(own) => Some(own),
+            _ => None,
+        }
+    }
+
+    /// Returns the slots of all shards, as far as this machine has applied the splits; `None` before the first one.
+    pub fn slot_map(&self) -> Option<&SlotMap> {
+        (self.order().map(ShardOrder::map)).or_else(|| self.data().map(|own| &own.map))
+    }
+
+    /// Returns the slots of a shard whose engine may have keys of others; `None` if it has none.
+    pub fn own_slots(&self) -> Option<Range<u32>> {
+        self.data().and_then(|own| own.map.remaining(own.shard))
+    }
+
+    /// Returns the encoded state at the last split, while new shards depend on it.
+    pub fn seed(&self) -> Option<&Bytes> {
+        let own = self.data().map(|own| &own.seed).filter(|it| !it.is_empty());
+        own.or_else(|| self.order()?.seed())
+    }
+
     /// Returns true while nodes may copy the keys of this machine, with their history.
     pub fn is_being_copied(&self) -> bool {
-        matches!(self, ShardRole::Splitting { .. })
-            || self.order().is_some_and(|it| it.seed().is_some())
+        matches!(self, ShardRole::Splitting { .. }) || self.seed().is_some()
     }
 
     /// Returns true if the keys of this machine live in data shards alone.
@@ -87,10 +122,7 @@ impl ShardRole {
 
     /// Returns the place of the first deletion when a lease ends.
     pub fn first_place(&self) -> u32 {
-        match self {
-            ShardRole::Data { shard, .. } => shard.0 << PLACE_BITS,
-            _ => 0,
-        }
+        self.data().map_or(0, |own| own.shard.0 << PLACE_BITS)
     }
 
     /// Appends the role to `out`.
@@ -106,15 +138,19 @@ impl ShardRole {
                 out.push(if order.has_backlogs() { 4 } else { 2 });
                 order.encode(out);
             }
-            ShardRole::Data {
-                shard,
-                shards,
-                directive,
-            } => {
+            ShardRole::Data(own) if own.map.previous().is_none() => {
                 out.push(3);
-                for number in [shard.0.into(), (*shards).into(), *directive] {
+                for number in [own.shard.0.into(), own.map.shards().into(), own.directive] {
                     put_varint(out, number);
                 }
+            }
+            ShardRole::Data(own) => {
+                out.push(5);
+                put_varint(out, own.shard.0.into());
+                own.map.encode(out);
+                put_varint(out, own.directive);
+                put_varint(out, own.map_since);
+                put_bytes(out, &own.seed);
             }
         }
     }
@@ -127,12 +163,32 @@ impl ShardRole {
                 prepared: members(input)?,
             },
             kind @ (2 | 4) => ShardRole::System(Box::new(ShardOrder::decode(input, kind == 4)?)),
-            3 => ShardRole::Data {
-                shard: shard(input)?,
-                shards: shard(input)?.0,
-                directive: input.varint("a revision")?,
-            },
+            kind @ (3 | 5) => ShardRole::Data(DataShard::decode(input, kind == 5)?),
             _ => return Err(input.error("an unknown role")),
         })
+    }
+}
+
+impl DataShard {
+    /// Decodes it. The kind of its role tells whether the cluster `is_split_further`.
+    fn decode(input: &mut Decoder, is_split_further: bool) -> Result<DataShard, DecodeError> {
+        let mut own = DataShard {
+            shard: shard(input)?,
+            map: match is_split_further {
+                true => SlotMap::decode(input)?,
+                false => SlotMap::new(shard(input)?.0),
+            },
+            directive: input.varint("a revision")?,
+            map_since: 0,
+            seed: Bytes::new(),
+        };
+        if is_split_further {
+            own.map_since = input.varint("a revision")?;
+            own.seed = input.bytes("the state at a split")?;
+        }
+        match own.map.all().contains(own.shard) {
+            true => Ok(own),
+            false => Err(input.error("a shard without slots")),
+        }
     }
 }

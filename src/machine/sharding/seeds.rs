@@ -1,4 +1,4 @@
-//! The first states of data shards: copies of the system group's keys, or of a backup, divided by slot.
+//! The first states of data shards: copies of the keys of their parent, or of a backup, divided by slot.
 //!
 //! They are filled from snapshots, in rounds. The first round copies all versions, and each later one the changes since the round
 //! before. So the last round, which the cluster waits for, is short.
@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{ShardRole, owner_of, session_index, slot_of};
+use super::{DataShard, ShardRole, SlotMap, session_index};
 use crate::{
     Bounds, MachineError, MachineResources, Members, Snapshot,
     config::Limits,
@@ -29,8 +29,8 @@ const FIRST_POSITION: LogPosition = LogPosition { term: 1, index: 1 };
 
 /// The engines of data shards while they are being filled. Their files are no state machine before [`Self::finish`].
 pub struct ShardSeeds {
-    /// The number of shards in the cluster.
-    shards: u32,
+    /// The slots of the shards.
+    map: SlotMap,
     /// The engines of those that this node lacks.
     engines: BTreeMap<ShardId, Db>,
     /// The revision up to which they have all versions; 0 before the first round is complete.
@@ -56,10 +56,15 @@ impl SeedRound {
 }
 
 impl ShardSeeds {
-    /// Creates the seeds of a cluster with so many shards, without an engine.
+    /// Creates the seeds of a first split into so many shards, without an engine.
     pub fn new(shards: u32) -> ShardSeeds {
+        ShardSeeds::of_map(SlotMap::new(shards))
+    }
+
+    /// Does the same for any split.
+    pub fn of_map(map: SlotMap) -> ShardSeeds {
         ShardSeeds {
-            shards,
+            map,
             engines: BTreeMap::new(),
             copied: 0,
         }
@@ -67,7 +72,12 @@ impl ShardSeeds {
 
     /// Returns the number of shards in the cluster.
     pub fn shards(&self) -> u32 {
-        self.shards
+        self.map.shards()
+    }
+
+    /// Returns the shards that have an engine.
+    pub fn opened(&self) -> impl Iterator<Item = ShardId> {
+        self.engines.keys().copied()
     }
 
     /// Adds the engine of a shard in an empty directory. To be called before the first round.
@@ -83,7 +93,7 @@ impl ShardSeeds {
         Ok(())
     }
 
-    /// Copies what a snapshot of the system group has beyond the last round. Tells `on_progress` the size of each piece in bytes.
+    /// Copies what a snapshot of the parent has beyond the last round. Tells `on_progress` the size of each piece in bytes.
     /// After an error the seeds must be closed.
     pub async fn copy(
         &mut self,
@@ -125,7 +135,7 @@ impl ShardSeeds {
                 continue;
             };
             let value = value.as_deref();
-            let shard = owner_of(slot_of(mvcc::concerned_key(&key, value)), self.shards);
+            let shard = self.map.shard_of(mvcc::concerned_key(&key, value));
             match (round.restores.get_mut(&shard), self.engines.get(&shard)) {
                 (Some(restore), _) => restore.add(&key, seq, value).await?,
                 (None, Some(db)) => _ = db.write_joined(&key, seq, value.map(|it| [it, &[]])),
@@ -145,7 +155,7 @@ impl ShardSeeds {
 
     /// Returns the engine of a user's key; `None` if this node lacks its shard.
     pub(crate) fn engine_of(&self, key: &[u8]) -> Option<&Db> {
-        self.engines.get(&owner_of(slot_of(key), self.shards))
+        self.engines.get(&self.map.shard_of(key))
     }
 
     /// Makes each engine the state machine of its shard at the split, durably. The last round must have copied a snapshot with
@@ -168,7 +178,7 @@ impl ShardSeeds {
     ) -> Result<Vec<(ShardId, Base)>, MachineError> {
         let mut bases = Vec::new();
         for (shard, db) in &self.engines {
-            let state = whole.of_shard(*shard, self.shards, members(*shard));
+            let state = whole.of_shard(*shard, &self.map, members(*shard));
             db.freeze(state.encode()).await?;
             let (at, membership) = (state.applied, state.membership);
             bases.push((*shard, Base { at, membership }));
@@ -188,9 +198,11 @@ impl ShardSeeds {
 }
 
 impl State {
-    /// Returns the first state of one of so many shards that this state is split into.
-    fn of_shard(&self, shard: ShardId, shards: u32, membership: Membership) -> State {
-        let sessions_max = Bounds::new().of_shard(shards).sessions_max;
+    /// Returns the first state of a shard that this state is split into.
+    fn of_shard(&self, shard: ShardId, map: &SlotMap, membership: Membership) -> State {
+        let sessions_max = Bounds::new().of_shard(map.shards()).sessions_max;
+        let parent = self.role.data();
+        let index_of = |used| parent.map_or_else(|| session_index(used, 0), |_| used);
         State {
             applied: FIRST_POSITION,
             revision: self.revision,
@@ -200,14 +212,16 @@ impl State {
             hash: self.hash ^ u64::from(shard.0),
             membership,
             members: Members::default(),
-            sessions: (self.sessions).renumbered(sessions_max, |used| session_index(used, 0)),
+            sessions: (self.sessions).renumbered(sessions_max, index_of),
             leases: self.leases.clone(),
             settings: self.settings.clone(),
-            role: ShardRole::Data {
+            role: ShardRole::Data(DataShard {
                 shard,
-                shards,
-                directive: 0,
-            },
+                map: map.clone(),
+                directive: parent.map_or(0, |it| it.directive),
+                map_since: parent.map_or(0, |it| it.map_since),
+                seed: Bytes::new(),
+            }),
             ..State::default()
         }
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     Decision, EntryOutcome, PlacementChange, ShardCommand, ShardOrder, ShardPhase, ShardPlacement,
-    ShardRole, ShardSet, reservation::ReservedBatch,
+    ShardRole, ShardSet, order::is_prepared, reservation::ReservedBatch,
 };
 use crate::{
     Command, Machine, MachineError, Outcome, Refusal, Reply, Request,
@@ -26,9 +26,9 @@ impl Machine {
     pub(crate) fn declines(&self, data: &[u8]) -> Option<&'static str> {
         match &self.state.role {
             ShardRole::Whole | ShardRole::Splitting { .. } => None,
-            ShardRole::Data { .. } => Some("the command has no revision"),
+            ShardRole::Data(_) => Some("the command has no revision"),
             ShardRole::System(_) if is_txn(data) => Some("the cluster has just been split"),
-            ShardRole::System(order) if is_compaction(data) && order.seed().is_some() => {
+            ShardRole::System(order) if is_compaction(data) && !order.has_founded_shards() => {
                 Some(IS_BEING_SPLIT)
             }
             ShardRole::System(order) if order.has_backlogs() && is_cancellable(data) => None,
@@ -78,8 +78,23 @@ impl Machine {
             (ShardCommand::Split(shards), ShardPhase::Whole | ShardPhase::Splitting(_)) => {
                 self.begin_split(shards);
             }
+            (ShardCommand::Split(shards), _) if self.state.version >= since::FURTHER_SPLITS => {
+                self.change_order(|order| order.begin_split(shards));
+                self.shards.announce_placement();
+            }
             // The sender reads from the state what became of these.
             (ShardCommand::Split(_), _) => {}
+            (
+                ShardCommand::Prepared {
+                    shards,
+                    node,
+                    is_impatient,
+                },
+                ShardPhase::Sharded(_),
+            ) => {
+                self.change_directives(|order| order.count_prepared(shards, node, is_impatient));
+                self.shards.announce_placement();
+            }
             (
                 ShardCommand::Prepared {
                     shards,
@@ -145,10 +160,7 @@ impl Machine {
             return;
         }
         prepared.insert(node);
-        let voters = &membership.voters;
-        let count = voters.intersection(prepared).count();
-        let suffices = count == voters.len() || is_impatient && 2 * count > voters.len();
-        if suffices && !membership.is_joint() {
+        if is_prepared(&membership.voters, prepared, is_impatient) && !membership.is_joint() {
             self.state.role = ShardRole::Whole;
             let (state, seed) = (&self.state, self.state.encode());
             let placement = ShardPlacement::new(copied, state.revision, state.membership.clone());
@@ -163,9 +175,18 @@ impl Machine {
         self.state.role = role;
         // The shards have no changes before the split.
         self.shards.replace(&self.state.role, 0, whole_until);
-        let (phase, revision) = (self.state.role.phase(), self.state.revision);
-        self.publisher
-            .update(|view| (view.phase, view.revision) = (phase, revision));
+        self.show_role();
+    }
+
+    /// Shows readers the role and the revision together.
+    fn show_role(&self) {
+        self.publisher.update(|view| {
+            view.revision = self.state.revision;
+            if view.phase != self.state.role.phase() {
+                view.phase = self.state.role.phase();
+                view.map = self.state.role.slot_map().cloned();
+            }
+        });
     }
 
     /// Changes the order in the state and in the copy that other tasks read, and shows its revision to readers.
@@ -179,7 +200,7 @@ impl Machine {
         // The entry that is being applied. Only a change of members has advanced the state before, and it assigns no revision.
         (self.shards.marks.lock()).record(self.state.applied.index + 1, revision);
         self.state.revision = revision;
-        self.publisher.update(|view| view.revision = revision);
+        self.show_role();
     }
 
     /// Does the same for a change that the leaders of shards act on.
@@ -237,7 +258,11 @@ impl Machine {
     }
 
     fn change_placement(&mut self, change: &PlacementChange) -> Result<(), &'static str> {
-        if !(self.state.role.order()).is_some_and(|order| order.placement().admits(change)) {
+        let order = self.state.role.order().expect("the cluster has shards");
+        if matches!(change, PlacementChange::Place(..)) && order.is_handing_over() {
+            return Err(IS_BEING_SPLIT);
+        }
+        if !order.placement().admits(change) {
             rare::probe("places were planned for an earlier state");
             return Err("the placement has changed meanwhile");
         }

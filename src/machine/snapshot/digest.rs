@@ -7,7 +7,10 @@ use bytes::Bytes;
 
 use crate::{
     Machine, MachineError,
-    kv::{keyspace::AllVersions, mvcc},
+    kv::{
+        keyspace::{AllVersions, PinnedKeys},
+        mvcc,
+    },
     state::{mix, mix_bytes},
     types::{Index, Revision},
 };
@@ -37,7 +40,10 @@ impl Machine {
         state.settings.encode(&mut metadata);
         let revisions = mix(mix(state.hash, state.revision), state.compacted);
         // After a split each node drops the keys of the system group at its own time.
-        let engine = state.role.order().is_none().then(|| self.db().pin());
+        let engine = state.role.order().is_none().then(|| PinnedKeys {
+            snapshot: self.db().pin(),
+            slots: state.role.own_slots(),
+        });
         DigestScan {
             index: state.applied.index,
             revision: state.revision,

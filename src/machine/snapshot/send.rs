@@ -10,10 +10,13 @@ use super::{
 };
 use crate::{
     ClusterSettings, MachineError, ResumePoint, StoredHistory,
-    kv::{keyspace::AllVersions, mvcc},
+    kv::{
+        keyspace::{AllVersions, PinnedKeys, is_within},
+        mvcc,
+    },
     lease::leases::Leases,
     lsm,
-    sharding::{RemoteShard, ShardOrder, ShardRole},
+    sharding::{RemoteShard, ShardRole, SlotMap},
     state::State,
     types::{LogPosition, Revision, key_after},
 };
@@ -36,7 +39,7 @@ pub struct Snapshot {
     /// The encoded state.
     note: Bytes,
     /// The engine of the machine, or those of the data shards on this node.
-    pinned: Vec<lsm::DbSnapshot>,
+    pinned: Vec<PinnedKeys>,
     /// The other data shards.
     remote: Vec<RemoteShard>,
     versions: Versions,
@@ -68,7 +71,7 @@ impl Snapshot {
     pub(crate) fn new(
         state: &State,
         collected: Revision,
-        pinned: Vec<lsm::DbSnapshot>,
+        pinned: Vec<PinnedKeys>,
         remote: Vec<RemoteShard>,
     ) -> Self {
         let (mut stream, note) = (StreamWriter::default(), state.encode());
@@ -102,7 +105,7 @@ impl Snapshot {
     /// Returns the snapshot of a system group with the keys of its data shards, for a backup.
     pub(crate) fn merged(
         state: State,
-        pinned: Vec<lsm::DbSnapshot>,
+        pinned: Vec<PinnedKeys>,
         remote: Vec<RemoteShard>,
     ) -> Snapshot {
         Snapshot::new(&state, state.compacted, pinned, remote)
@@ -131,7 +134,13 @@ impl Snapshot {
     /// Returns the state at the split, if this snapshot is of a later entry and still has the keys from then.
     #[doc(hidden)]
     pub fn seed(&self) -> Option<Bytes> {
-        self.role.order().and_then(ShardOrder::seed).cloned()
+        self.role.seed().cloned()
+    }
+
+    /// Returns the slots of all shards, as far as its machine has applied the splits; `None` before the first one.
+    #[doc(hidden)]
+    pub fn slot_map(&self) -> Option<&SlotMap> {
+        self.role.slot_map()
     }
 
     /// Returns the contents for a store of another kind.
@@ -160,7 +169,8 @@ impl Snapshot {
             return false;
         }
         // The earlier state may have had keys.
-        if here != there && self.has_handed_over() {
+        let had_other_slots = (self.role.data()).is_some_and(|it| there.2 < it.map_since);
+        if here != there && self.has_handed_over() || had_other_slots {
             return false;
         }
         let ([pinned], [], (key, seq)) = (&self.pinned[..], &self.remote[..], &resume_point.last)
@@ -190,7 +200,7 @@ impl Snapshot {
         };
         let [first, end] = [revision + 1, self.revision + 1].map(|at| mvcc::index_key(at, 0));
         let bounds = (Bound::Included(&first[..]), Bound::Excluded(&end[..]));
-        self.versions = Versions::Changes(pinned.range(bounds, self.revision));
+        self.versions = Versions::Changes(pinned.snapshot.range(bounds, self.revision));
         true
     }
 
@@ -239,6 +249,7 @@ impl Snapshot {
                 None => false,
             },
             Versions::Changes(index) => match index.next().await? {
+                Some((_, change)) if !is_within(&self.pinned[0].slots, &change.value) => true,
                 Some((place, change)) => {
                     let (key, seq) = (mvcc::stored_key(&change.value), change.seq);
                     let value = value_at(&self.pinned[0], &key, seq).await?;
@@ -272,12 +283,12 @@ impl Snapshot {
 
 /// Returns the value of a stored key at a revision; `None` if it does not exist.
 async fn value_at(
-    pinned: &lsm::DbSnapshot,
+    pinned: &PinnedKeys,
     key: &[u8],
     at: Revision,
 ) -> Result<Option<Bytes>, MachineError> {
     let end = key_after(key);
     let bounds = (Bound::Included(key), Bound::Excluded(&end[..]));
-    let found = pinned.range(bounds, at).next().await?;
+    let found = pinned.snapshot.range(bounds, at).next().await?;
     Ok(found.map(|(_, version)| version.value))
 }

@@ -138,7 +138,7 @@ impl State {
         }
         // A data shard counts by the log of the system group.
         let mut sessions = state.sessions.iter();
-        if !matches!(state.role, ShardRole::Data { .. })
+        if state.role.data().is_none()
             && sessions.any(|(_, session)| session.used > state.applied.index)
         {
             return Err(input.error("a session that no entry used"));

@@ -1,6 +1,6 @@
 //! The storage engine of a machine: its flushes, and the reclaiming of the space of deleted keys and compacted revisions.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use bytes::Bytes;
 
@@ -8,9 +8,9 @@ use super::engine_options::use_formats;
 use crate::{
     MachineError, Reader,
     env::{rare, task::watch},
-    lsm::Db,
+    lsm::{Db, KeyFilter},
     state::{State, metadata},
-    types::{LogPosition, Revision},
+    types::{Index, LogPosition, Revision},
 };
 
 /// The number of calls after which a compaction of the history is flushed, even if the memtable is nearly empty.
@@ -33,6 +33,8 @@ pub(crate) struct MachineStorage {
     collected: Revision,
     /// False once the engine is known to hold no keys from before a split.
     may_have_keys: bool,
+    /// The slots whose keys the engine is to keep, and the entry that must be durable first; `None` once it has been told.
+    purge: (Range<u32>, Option<Index>),
 }
 
 fn durable_position(metadata: &watch::Receiver<Bytes>) -> LogPosition {
@@ -57,6 +59,7 @@ impl MachineStorage {
             awaits_flush: 0,
             collected: state.compacted,
             may_have_keys: true,
+            purge: Default::default(),
             db,
         }
     }
@@ -95,6 +98,21 @@ impl MachineStorage {
     /// Records that the engine holds no keys from before a split.
     pub fn record_empty(&mut self) {
         self.may_have_keys = false;
+    }
+
+    /// Takes note that the state after an entry needs only the keys of some slots. Returns the entry that must be durable before the
+    /// others are [purged](Self::purge); `None` if that has begun.
+    pub fn plan_purge(&mut self, slots: &Range<u32>, applied: Index) -> Option<Index> {
+        if self.purge.0 != *slots {
+            self.purge = (slots.clone(), Some(applied));
+        }
+        self.purge.1
+    }
+
+    /// Has the engine remove all keys but these.
+    pub fn purge(&mut self, kept: KeyFilter) {
+        self.purge.1 = None;
+        self.db.keep_only(kept);
     }
 
     /// Records that a flush with this state was begun.

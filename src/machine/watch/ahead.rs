@@ -9,54 +9,53 @@ use std::sync::Arc;
 
 use super::events::RecentEvents;
 use crate::{
-    KeyRange, RangeEnd,
+    KeyRange, RangeEnd, SlotMap,
     env::rare,
-    owner_of, slot_of,
+    slot_of,
     types::{Revision, ShardId},
 };
 
-/// The revisions up to which the shards have gone ahead, by id from 1; `None` if none has. Clones are cheap.
+/// The revisions up to which the shards of a map have gone ahead, by id from 1; `None` if none has. Clones are cheap.
 #[derive(Clone, Default)]
-pub(crate) struct RevisionsAhead(Option<Arc<[Revision]>>);
+pub(crate) struct RevisionsAhead(Option<(SlotMap, Arc<[Revision]>)>);
 
 impl RevisionsAhead {
     /// Returns the revision up to which a watch of these keys can have events; 0 if it has only the merged ones.
     pub fn of(&self, keys: &KeyRange) -> Revision {
         match (&self.0, &keys.end) {
-            (Some(all), RangeEnd::Single) => {
-                self.of_shard(owner_of(slot_of(&keys.start), all.len() as u32))
-            }
+            (Some(_), RangeEnd::Single) => self.of_slot(slot_of(&keys.start)),
             _ => 0,
         }
     }
 
     /// Returns the highest of them.
     pub fn highest(&self) -> Revision {
-        self.0
-            .iter()
-            .flat_map(|all| all.iter().copied())
-            .max()
-            .unwrap_or(0)
+        let all = self.0.iter().flat_map(|(_, all)| all.iter().copied());
+        all.max().unwrap_or(0)
     }
 
-    fn of_shard(&self, shard: ShardId) -> Revision {
-        self.0.as_ref().map_or(0, |all| all[shard.0 as usize - 1])
+    fn of_slot(&self, slot: u16) -> Revision {
+        (self.0.as_ref()).map_or(0, |(map, all)| all[map.owner(slot).0 as usize - 1])
     }
 
-    /// Records the revision of one of so many shards.
-    pub(super) fn set(&mut self, (shard, shards): (ShardId, u32), revision: Revision) {
-        let all = self
-            .0
-            .get_or_insert_with(|| vec![0; shards as usize].into());
-        Arc::make_mut(all)[shard.0 as usize - 1] = revision;
+    /// Returns the revision of a shard, which is that of its parent if the map is a later one.
+    fn of_shard(&self, (shard, map): (ShardId, &SlotMap)) -> Revision {
+        self.of_slot(map.slots(shard).start as u16)
+    }
+
+    /// Records the revision of a shard.
+    pub(super) fn set(&mut self, (shard, map): (ShardId, &SlotMap), revision: Revision) {
+        let mut all = Vec::from_iter(map.all().iter().map(|it| self.of_shard((it, map))));
+        all[shard.0 as usize - 1] = revision;
+        self.0 = Some((map.clone(), all.into()));
     }
 }
 
 impl RecentEvents {
-    /// Has one of so many shards go ahead of these merged events, which end at `merged`. Its own are complete up to `through`.
+    /// Has a shard go ahead of these merged events, which end at `merged`. Its own are complete up to `through`.
     pub fn go_ahead(
         &self,
-        (shard, shards): (ShardId, u32),
+        shard: (ShardId, &SlotMap),
         own: &RecentEvents,
         [merged, through]: [Revision; 2],
     ) {
@@ -64,7 +63,7 @@ impl RecentEvents {
         if through > before {
             rare::probe("a watch of one key passed a stalled shard");
             let changes = own.complete_between(before, through);
-            (self.dispatcher).dispatch_ahead((shard, shards), changes, [before, through]);
+            (self.dispatcher).dispatch_ahead(shard, changes, [before, through]);
         }
     }
 }

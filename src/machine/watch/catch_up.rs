@@ -22,11 +22,12 @@ use quick_cache::{
 
 use super::events::part_within;
 use crate::{
-    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, Reader, ShardSet,
+    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, Reader,
     env::{rare, task::Semaphore},
     kv::{mvcc, scan_turns::Slices},
     lsm::ValuePart,
     read::reader::View,
+    sharding::SomeShards,
     types::Revision,
 };
 
@@ -65,7 +66,7 @@ struct Segments {
 /// The changes of consecutive revisions.
 struct Segment {
     /// The shards whose changes it has; `None` for all.
-    shards: Option<ShardSet>,
+    shards: Option<SomeShards>,
     from: Revision,
     through: Revision,
     /// The revision and key of each change, in the order in which they happened.
@@ -119,7 +120,7 @@ impl HistoryCache {
 
 impl Segments {
     /// Returns a segment that has this revision of these shards.
-    fn find(&mut self, revision: Revision, shards: Option<ShardSet>) -> Option<Arc<Segment>> {
+    fn find(&mut self, revision: Revision, shards: Option<SomeShards>) -> Option<Arc<Segment>> {
         let has = |segment: &Arc<Segment>| {
             (segment.from..=segment.through).contains(&revision)
                 && (segment.shards.is_none() || segment.shards == shards)
@@ -258,7 +259,8 @@ impl Reader {
         }
         for cached in segments {
             let view = match cached.shards {
-                Some(shards) => self.gather_shards(view.clone(), shards, last).await,
+                Some((count, _)) if Some(count) != self.data_shards() => continue,
+                Some((_, shards)) => self.gather_shards(view.clone(), |_| shards, last).await,
                 None => view.clone(),
             };
             let stored = self.read_segment(&view, cached.from).await;
@@ -298,7 +300,12 @@ impl Reader {
         let changes_max = rare::bound("the changes of a page of history", SEGMENT_CHANGES, 1);
         let (mut changes, mut bytes) = (Vec::<(Revision, Bytes)>::new(), 0);
         let mut slices = Slices::default();
-        while let Some((_, change)) = index.next().await? {
+        let mut last_place = Bytes::new();
+        while let Some((place, change)) = index.next().await? {
+            // A parent and its child both have the changes from before their split.
+            if std::mem::replace(&mut last_place, place) == last_place {
+                continue;
+            }
             let (key, revision) = (change.value, change.seq);
             let is_full = changes.len() >= changes_max || bytes >= SEGMENT_BYTES;
             if is_full && changes.last().is_some_and(|(last, _)| *last < revision) {
@@ -327,6 +334,6 @@ impl Reader {
 }
 
 /// Returns the shards of a view that has only some; `None` if it has all keys.
-fn partial_shards(view: &View) -> Option<ShardSet> {
+fn partial_shards(view: &View) -> Option<SomeShards> {
     view.gathered.as_ref()?.partial()
 }

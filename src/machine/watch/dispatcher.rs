@@ -19,10 +19,9 @@ use rb_interval_map::{Interval, IntervalMap};
 
 use super::{ahead::RevisionsAhead, events::RevisionEvents};
 use crate::{
-    KeyRange, RangeEnd,
+    KeyRange, RangeEnd, SlotMap,
     env::task::Notify,
     kv::cursor::TxnOverlay,
-    owner_of, slot_of,
     types::{Revision, ShardId},
 };
 
@@ -136,18 +135,18 @@ impl Dispatcher {
         }
     }
 
-    /// Wakes the watches of single keys for the changes of one of so many shards between two revisions; for all its keys if the
+    /// Wakes the watches of single keys for the changes of a shard between two revisions; for all its keys if the
     /// changes are unknown.
     pub fn dispatch_ahead(
         &self,
-        (shard, shards): (ShardId, u32),
+        (shard, map): (ShardId, &SlotMap),
         changes: Option<Vec<RevisionEvents>>,
         [before, through]: [Revision; 2],
     ) {
         let mut index = self.0.lock();
-        index.ahead.set((shard, shards), through);
+        index.ahead.set((shard, map), through);
         let Some(changes) = changes else {
-            let is_own = |key: &Bytes| owner_of(slot_of(key), shards) == shard;
+            let is_own = |key: &Bytes| map.shard_of(key) == shard;
             let groups = index.groups.unsorted_iter();
             let own = groups.filter(|(range, _)| single_key(range).is_some_and(is_own));
             return own.for_each(|(_, group)| group.lock().change(before + 1, through));

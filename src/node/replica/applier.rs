@@ -143,7 +143,7 @@ impl Applier {
                 // A later snapshot needs its own verification.
                 ApplierJob::MarkVerified(index) if index < self.installed => Ok(None),
                 // The digest after a split omits the keys. Their copies still have to inherit the mark, so the next start removes it.
-                ApplierJob::MarkVerified(_) if self.machine.snapshot().seed().is_some() => Ok(None),
+                ApplierJob::MarkVerified(_) if self.machine.has_seed() => Ok(None),
                 ApplierJob::MarkVerified(_) => {
                     self.warn_of(self.marks.verified().await);
                     Ok(None)

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use sisyphus::{
-    machine::{EntryOutcome, Machine, Refusal},
+    machine::{EntryOutcome, Machine, Refusal, SlotMap},
     raft::Membership,
     types::{LogPosition, Revision, ShardId},
 };
@@ -26,9 +26,9 @@ pub struct Execution {
     pub log_time_ms: u64,
     /// Its members.
     pub membership: Membership,
-    /// The number of data shards, if it is the system group of a cluster that has been split.
-    pub shards: Option<u32>,
-    /// True if it has given up the keys from before the split.
+    /// The slots of the data shards, if it is the system group of a cluster that has been split.
+    pub shards: Option<SlotMap>,
+    /// True if the parents of the last split may give up the keys from before it.
     pub has_handed_over: bool,
 }
 
@@ -48,8 +48,8 @@ impl Execution {
             revision: machine.revision(),
             log_time_ms: machine.log_time_ms(),
             membership: machine.membership().clone(),
-            shards: reader.data_shards(),
-            has_handed_over: reader.with_order(|order| order.has_handed_over()) == Some(true),
+            shards: reader.slot_map(),
+            has_handed_over: reader.with_order(|order| order.has_founded_shards()) == Some(true),
         }
     }
 }

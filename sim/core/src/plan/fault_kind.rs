@@ -248,6 +248,11 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from_bytes: Option<u64>,
     },
+    /// An operator splits the cluster into fewer shards than the plan has, so that its own split is a further one.
+    FirstSplit {
+        /// The number of shards.
+        shards: u32,
+    },
     /// An operator cancels a split that is being prepared.
     CancelSplit,
     /// An operator moves a replica of the fault's shard, and unpins the shard at the end of the fault.
@@ -324,6 +329,7 @@ impl FaultKind {
             FaultKind::Grow
             | FaultKind::Burst { .. }
             | FaultKind::Split { .. }
+            | FaultKind::FirstSplit { .. }
             | FaultKind::CancelSplit
             | FaultKind::Alarm
             | FaultKind::RivalCluster

@@ -5,9 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Consistency, Gateway, PlacementCommand, RequestContext, SHARD},
-    machine::{
-        Caller, KeyRange, Op, Query, Refusal, ShardPlacement, Txn, WatchSet, owner_of, slot_of,
-    },
+    machine::{Caller, KeyRange, Op, Query, Refusal, ShardPlacement, SlotMap, Txn, WatchSet},
     node::RequestError,
     rng::Rng,
     rpc::proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest},
@@ -100,7 +98,7 @@ impl World {
     }
 
     async fn check_all_keys(self: &Arc<Self>, node: NodeId, outage: &str) -> OracleResult {
-        for shard in (1..=self.plan.shards).map(ShardId) {
+        for shard in self.final_map().all().iter() {
             self.owe_write(node, &[shard], outage).await?;
         }
         let list = |gateway: Gateway, context: RequestContext| async move {
@@ -293,7 +291,13 @@ impl World {
     /// Returns a key that a data shard has after the split.
     pub(super) fn key_in(&self, shard: ShardId) -> Bytes {
         let mut keys = (0_u64..).map(|number| Bytes::from(format!("%outage{number}")));
-        let key = keys.find(|key| owner_of(slot_of(key), self.plan.shards) == shard);
+        let map = self.final_map();
+        let key = keys.find(|key| map.shard_of(key) == shard);
         key.expect("every shard has slots")
+    }
+
+    /// Returns the slots of a cluster whose splits are complete. Without a split, any keys will do.
+    pub(super) fn final_map(&self) -> SlotMap {
+        (self.slot_map()).unwrap_or_else(|| SlotMap::new(self.plan.shards))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     gateway::SHARD,
-    machine::{ShardCommand, ShardPhase, ShardPlacement},
+    machine::{ShardCommand, ShardPlacement},
     node::{Node, Status},
     types::{NodeId, ShardId},
 };
@@ -43,16 +43,15 @@ struct NodeShare {
 impl World {
     /// Waits until the operators are done, a split is complete, and every shard has its replicas and no others.
     pub(super) async fn await_placement(&self) -> OracleResult {
-        let is_split = |phase: fn(ShardPhase) -> bool| self.servers().any(|it| phase(it.phase()));
         self.await_shards("an operator's request is not accepted", || {
             !self.is_operating()
         })
         .await?;
         self.await_shards("the split does not complete", || {
-            !is_split(|phase| matches!(phase, ShardPhase::Splitting(_)))
+            self.servers().all(|it| it.splitting_into().is_none())
         })
         .await?;
-        if !is_split(|phase| matches!(phase, ShardPhase::Sharded(_))) {
+        if self.slot_map().is_none() {
             return Ok(());
         }
         let is_complete = || self.distribution().is_some_and(|it| it.is_complete());

@@ -11,8 +11,8 @@ use std::{
 use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
-    gateway::{Gateway, PlacementCommand, RequestContext},
-    machine::{Caller, ShardPlacement},
+    gateway::{Gateway, PlacementCommand, RequestContext, SHARD},
+    machine::{Caller, ShardPlacement, SlotMap},
     node::RequestError,
     rpc::{self, RelayedFrame},
     types::{NodeId, ShardId},
@@ -55,6 +55,7 @@ impl World {
                 FaultKind::Split {
                     from_bytes: Some(bytes),
                 } => self.split_from_size(bytes).await,
+                FaultKind::FirstSplit { shards } => self.split(shards.min(self.plan.shards)).await,
                 FaultKind::CancelSplit => self.split(1).await,
                 FaultKind::Move { from, to } => self.move_replica(index, from, to).await,
                 FaultKind::Drain { .. } => self.drain(index, nodes[0]).await,
@@ -84,7 +85,13 @@ impl World {
 
     async fn split(&self, shards: u32) {
         let split = move |gateway: Gateway, context: RequestContext| async move {
-            gateway.split(shards, &context).await
+            match gateway.split(shards, &context).await {
+                // The operator waits for a split into fewer shards.
+                Err(RequestError::Invalid(reason)) if reason.contains("is running") => {
+                    Err(RequestError::Unavailable(reason))
+                }
+                result => result,
+            }
         };
         self.insist_on_request(format!("asks for {shards} shards"), split)
             .await;
@@ -215,6 +222,14 @@ impl World {
         let services = services.filter_map(|node| self.with_node(node, |it| it.service.clone()));
         let placements = services.filter_map(|services| services.gateway.placement());
         placements.max_by_key(ShardPlacement::version)
+    }
+
+    /// Returns the newest slots that a running node has; `None` before the split.
+    pub(crate) fn slot_map(&self) -> Option<SlotMap> {
+        let maps = self
+            .servers()
+            .filter_map(|it| it.stale(SHARD).ok()?.slot_map());
+        maps.max_by_key(SlotMap::shards)
     }
 
     /// Drops the frames of a group to and from `nodes`, on behalf of the fault with this index.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sisyphus::{
     gateway::SHARD,
-    machine::{Caller, Command, KeyValue, Op, Refusal, Reply, Request, Txn, owner_of, slot_of},
+    machine::{Caller, Command, KeyValue, Op, Refusal, Reply, Request, SlotMap, Txn},
     types::{LogPosition, Revision, ShardId},
 };
 use sisyphus_sim_core::trace::request_name;
@@ -27,8 +27,8 @@ pub struct OrderedEntry {
     pub command: ExecutedCommand,
     /// The commands at the revisions that it has handed out, ascending.
     pub writes: Vec<(Revision, ExecutedCommand)>,
-    /// The number of data shards and the revision after it; `None` before the split.
-    pub sharded: Option<(u32, Revision)>,
+    /// The slots of the data shards and the revision after it; `None` before the split.
+    pub sharded: Option<(SlotMap, Revision)>,
 }
 
 /// A command, with the choices that the server has made for it.
@@ -86,10 +86,10 @@ impl ReferenceStore {
             self.execute(&command)?;
             executed(self, &command.data);
         }
-        if let Some((shards, revision)) = entry.sharded {
-            if self.now().shards().is_none() {
-                Arc::make_mut(&mut self.state_mut().settings).shards = Some(shards);
-                self.sessions.split();
+        if let Some((map, revision)) = entry.sharded {
+            if self.now().shards() != Some(&map) {
+                self.sessions.split(&map);
+                Arc::make_mut(&mut self.state_mut().settings).shards = Some(map);
             }
             if revision < self.latest() {
                 return Err(format!("{at} changes keys beyond its revision, {revision}"));
@@ -189,10 +189,9 @@ impl ReferenceStore {
             compares: txn.compares.clone(),
             ..Txn::default()
         };
-        // One that was formed before the split may reach a shard that lacks some of its keys.
-        let is_own = |key: &Bytes| {
-            (moment.shards()).is_none_or(|shards| owner_of(slot_of(key), shards) == executed.group)
-        };
+        // One that was formed before a split may reach a shard that lacks some of its keys.
+        let is_own =
+            |key: &Bytes| (moment.shards()).is_none_or(|map| map.shard_of(key) == executed.group);
         let holds = moment.admit(caller, txn).is_ok()
             && txn.keys_of_sequence().all(is_own)
             && (moment.evaluate(&conditions, u64::MAX)).is_ok_and(|(_, reply)| reply.succeeded)

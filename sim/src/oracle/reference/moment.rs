@@ -11,7 +11,7 @@ use sisyphus::{
     gateway::SHARD,
     machine::{
         Access, AuthError, Caller, Expiry, Footprint, KeyRange, KeyValue, Op, Outcome, Refusal,
-        Reply, Request, Txn, decision_bytes_max, owner_of, slot_of,
+        Reply, Request, SlotMap, Txn, decision_bytes_max,
     },
     types::{Index, NodeId, Revision},
 };
@@ -50,8 +50,8 @@ pub(super) struct ReferenceSettings {
     corrupt: BTreeSet<NodeId>,
     /// True if keys may have deadlines.
     pub has_deadlines: bool,
-    /// The number of data shards, once the cluster is split.
-    pub shards: Option<u32>,
+    /// The slots of the data shards, once the cluster is split.
+    pub shards: Option<SlotMap>,
 }
 
 /// A lease.
@@ -139,9 +139,9 @@ impl<'a> StoreMoment<'a> {
         &self.state.settings.corrupt
     }
 
-    /// The number of data shards; `None` before the split.
-    pub fn shards(self) -> Option<u32> {
-        self.state.settings.shards
+    /// The slots of the data shards; `None` before the split.
+    pub fn shards(self) -> Option<&'a SlotMap> {
+        self.state.settings.shards.as_ref()
     }
 
     /// Returns true if keys can be attached to this id, which may stand for none or for a deadline.
@@ -183,7 +183,7 @@ impl<'a> StoreMoment<'a> {
     /// Puts the deletions of one operation in the order in which watches see them: by shard, and then by key.
     pub(super) fn sort_deletions(self, deletions: &mut [(Bytes, Option<KeyValue>)]) {
         if let Some(shards) = self.shards() {
-            deletions.sort_by_key(|(key, _)| owner_of(slot_of(key), shards));
+            deletions.sort_by_key(|(key, _)| shards.shard_of(key));
         }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use sisyphus::{
-    machine::{Command, Refusal, Request},
+    machine::{Command, Refusal, Request, SlotMap},
     types::{Index, RequestId, ShardId},
 };
 use sisyphus_sim_core::runtime::SESSIONS_MAX;
@@ -66,9 +66,19 @@ impl ReferenceSessions {
         is_first
     }
 
-    /// Records the split.
-    pub fn split(&mut self) {
+    /// Records a split. A new shard has the sessions of its parent.
+    pub fn split(&mut self, map: &SlotMap) {
         self.is_split = true;
+        let is_new = |shard: &ShardId| ![*shard, ShardId(0)].contains(&map.parent(*shard));
+        for child in map.all().iter().filter(is_new) {
+            for executed in self.executed.values_mut() {
+                let of_parent = executed
+                    .iter()
+                    .find(|(by, _)| *by == Some(map.parent(child)));
+                let inherited = of_parent.map(|(_, request)| (Some(child), request.clone()));
+                executed.extend(inherited);
+            }
+        }
     }
 
     /// Returns true if there has been one.

@@ -13,6 +13,7 @@ fn choose_with(levels: &Levels, room_bytes: u64) -> Option<Choice> {
         room_bytes,
         compacted: 0,
         reclaims: true,
+        purgeable: Default::default(),
     })
 }
 

@@ -1,20 +1,24 @@
 //! The encoding of the order. The fields in brackets exist from cluster version 5 on.
 //!
 //! ```text
-//! order      revision varint | shard* | directive* | placement | [rebuild after varint] | split varint | seed bytes
+//! order      revision varint | shard* | directive* | placement | split varint | seed bytes | [map | stage]
+//! stage      0 u8: complete   1 u8 | shards varint | prepared node varint*   2 u8: handing over
 //! shard      last varint | applied varint | retired varint | [held from varint, or 0]
 //! directive  revision varint | shards u64 | content
 //! content    0 u8: undecided   1 u8 | command bytes   2 u8 | parts   3 u8 | common state bytes   4 u8 | parts | deletions
+//!            5 u8 | map bytes
 //! ```
 
 use super::{
     ShardMarks, ShardOrder,
     queue::{Backlog, DirectiveContent, DirectiveQueue},
+    split::SplitStage,
 };
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::list,
-    sharding::{Decision, SHARDS_MAX, ShardPlacement, ShardSet},
+    sharding::{Decision, SHARDS_MAX, ShardPlacement, ShardSet, SlotMap, command::shard},
+    state::settings::{members, put_members},
 };
 
 impl ShardOrder {
@@ -37,12 +41,13 @@ impl ShardOrder {
             out.extend_from_slice(&directive.shards.0.to_le_bytes());
             directive.content.encode(out);
         }
-        self.placement.encode(out);
-        if self.has_backlogs {
-            put_varint(out, self.placement.rebuild_after_s);
-        }
+        self.placement.encode(out, self.has_backlogs);
         put_varint(out, self.split);
         put_bytes(out, &self.seed);
+        if self.has_backlogs {
+            self.map.encode(out);
+            self.stage.encode(out);
+        }
     }
 
     /// Decodes an order. The kind of its role tells whether it `has_backlogs`.
@@ -76,12 +81,16 @@ impl ShardOrder {
         for (revision, shards, content) in directives {
             queue.push(revision, shards, content);
         }
-        let mut placement = ShardPlacement::decode(input)?;
+        let placement = ShardPlacement::decode(input, has_backlogs)?;
+        let split = number(input)?;
+        let seed = input.bytes("the state at a split")?;
+        let (mut map, mut stage) = (SlotMap::new(shards.len() as u32), SplitStage::Complete);
         if has_backlogs {
-            placement.rebuild_after_s = input.varint("a number of seconds")?;
+            map = SlotMap::decode(input)?;
+            stage = SplitStage::decode(input, &map)?;
         }
-        if placement.shards().count() != shards.len() {
-            return Err(input.error("the places of other shards"));
+        if placement.shards().count() != shards.len() || map.all() != all {
+            return Err(input.error("the places or the slots of other shards"));
         }
         Ok(ShardOrder {
             revision,
@@ -89,8 +98,33 @@ impl ShardOrder {
             queue,
             has_backlogs,
             placement,
-            split: number(input)?,
-            seed: input.bytes("the state at a split")?,
+            map,
+            split,
+            seed,
+            stage,
+        })
+    }
+}
+
+impl SplitStage {
+    fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            SplitStage::Complete => out.push(0),
+            SplitStage::Copying(map, prepared) => {
+                out.push(1);
+                put_varint(out, map.shards().into());
+                put_members(out, prepared);
+            }
+            SplitStage::HandingOver => out.push(2),
+        }
+    }
+
+    fn decode(input: &mut Decoder, present: &SlotMap) -> Result<SplitStage, DecodeError> {
+        Ok(match input.u8("the stage of a split")? {
+            0 => SplitStage::Complete,
+            1 => SplitStage::Copying(present.split(shard(input)?.0), members(input)?),
+            2 => SplitStage::HandingOver,
+            _ => return Err(input.error("an unknown stage of a split")),
         })
     }
 }
@@ -111,6 +145,10 @@ impl DirectiveContent {
                 out.push(3);
                 put_bytes(out, common);
             }
+            DirectiveContent::Map(map) => {
+                out.push(5);
+                put_bytes(out, map);
+            }
         }
     }
 
@@ -120,6 +158,7 @@ impl DirectiveContent {
             1 => DirectiveContent::Command(input.bytes("a command")?),
             kind @ (2 | 4) => DirectiveContent::Decided(Decision::decode(input, kind == 4)?),
             3 => DirectiveContent::Reconcile(input.bytes("a common state")?),
+            5 => DirectiveContent::Map(input.bytes("a slot map")?),
             _ => return Err(input.error("an unknown directive")),
         })
     }

@@ -49,6 +49,7 @@ pub(super) enum DirectiveContent {
     Command(Bytes),
     Decided(Decision),
     Reconcile(Bytes),
+    Map(Bytes),
 }
 
 /// The directives of one shard.
@@ -76,7 +77,9 @@ impl DirectiveContent {
     fn bytes(&self, shard: Option<ShardId>) -> usize {
         match self {
             DirectiveContent::Undecided => 0,
-            DirectiveContent::Command(data) | DirectiveContent::Reconcile(data) => data.len(),
+            DirectiveContent::Command(data)
+            | DirectiveContent::Reconcile(data)
+            | DirectiveContent::Map(data) => data.len(),
             DirectiveContent::Decided(decision) => decision.bytes(shard),
         }
     }
@@ -120,6 +123,11 @@ impl DirectiveQueue {
         }
     }
 
+    /// Adds the backlog of a new shard, whose state has the directive at this revision.
+    pub fn add_backlog(&mut self, retired: Revision) {
+        self.backlogs.push(Backlog::new(retired, None));
+    }
+
     pub fn backlog(&self, shard: ShardId) -> &Backlog {
         &self.backlogs[shard.0 as usize - 1]
     }
@@ -138,6 +146,7 @@ impl DirectiveQueue {
             DirectiveContent::Command(command) => Some(DirectiveBody::Command(command.clone())),
             DirectiveContent::Decided(decision) => Some(decision.body_for(shard)),
             DirectiveContent::Reconcile(common) => Some(DirectiveBody::Reconcile(common.clone())),
+            DirectiveContent::Map(map) => Some(DirectiveBody::Map(map.clone())),
         };
         Some((next, body))
     }

@@ -1,8 +1,8 @@
-//! The encoding of the placement and of its changes.
+//! The encoding of the placement and of its changes. The fields in brackets exist from cluster version 5 on.
 //!
 //! ```text
 //! placement  version varint | replicas u8 | membership | leaving node varint* | drained node varint*
-//!            | (node varint | zone bytes)* | (place | changed varint | report)*
+//!            | (node varint | zone bytes)* | (place | changed varint | report)* | [rebuild after varint]
 //! place      node varint* | leader varint | pinned u8
 //! report     index varint | revision varint | membership
 //! change     1 u8 | version varint | (shard varint | place)*     place
@@ -12,8 +12,6 @@
 //!            5 u8 | replicas u8                                  replicas
 //!            6 u8 | seconds varint                               rebuild after
 //! ```
-//!
-//! The time until a rebuild follows the placement in the encoding of the order, which knows its cluster version.
 
 use super::{
     PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement, ShardReport,
@@ -29,7 +27,8 @@ use crate::{
 };
 
 impl ShardPlacement {
-    pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>) {
+    /// Appends the placement to `out`, with the fields of cluster version 5 if it `is_extended`.
+    pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>, is_extended: bool) {
         put_varint(out, self.version);
         out.push(self.replicas);
         self.membership.encode(out);
@@ -45,10 +44,16 @@ impl ShardPlacement {
             put_varint(out, placed.changed);
             placed.report.encode(out);
         }
+        if is_extended {
+            put_varint(out, self.rebuild_after_s);
+        }
     }
 
-    pub(in crate::sharding) fn decode(input: &mut Decoder) -> Result<ShardPlacement, DecodeError> {
-        Ok(ShardPlacement {
+    pub(in crate::sharding) fn decode(
+        input: &mut Decoder,
+        is_extended: bool,
+    ) -> Result<ShardPlacement, DecodeError> {
+        let mut placement = ShardPlacement {
             version: input.varint("a version")?,
             replicas: replicas(input)?,
             rebuild_after_s: 0,
@@ -63,7 +68,11 @@ impl ShardPlacement {
                     report: ShardReport::decode(input)?,
                 })
             })?,
-        })
+        };
+        if is_extended {
+            placement.rebuild_after_s = input.varint("a number of seconds")?;
+        }
+        Ok(placement)
     }
 }
 

@@ -247,6 +247,14 @@ impl ShardPlacement {
         self.zones.get(&node).map(String::as_str)
     }
 
+    /// Adds a shard on the nodes of its parent, which must be settled.
+    pub(super) fn add_child(&mut self, parent: ShardId) {
+        let mut child = self.shard(parent).clone();
+        child.report.index = 0;
+        self.shards.push(child);
+        self.count_change();
+    }
+
     /// Records the report of a shard, unless there is a newer one.
     pub(super) fn report(&mut self, shard: ShardId, report: &ShardReport) {
         let known = &mut self.shards[shard.0 as usize - 1].report;

@@ -28,6 +28,8 @@ pub struct MemberHealth {
     pub full: BTreeSet<NodeId>,
     /// Those that have been down for so long that their replicas are rebuilt.
     pub lost: BTreeSet<NodeId>,
+    /// True while they copy keys for a split, which waits for all moves. None begins for balance then.
+    pub are_copying: bool,
 }
 
 /// The places while they are being planned.
@@ -48,7 +50,8 @@ impl ShardPlacement {
     pub fn plan(&self, health: &MemberHealth) -> Option<PlacementChange> {
         let mut planner = Planner::new(self, health);
         planner.repair();
-        if self.is_settled() && planner.changes().is_none() && planner.balance().is_none() {
+        let may_balance = self.is_settled() && !health.are_copying;
+        if may_balance && planner.changes().is_none() && planner.balance().is_none() {
             while planner.even_out_leaders().is_some() {}
         }
         planner.changes()

@@ -221,7 +221,7 @@ proptest! {
             prop_assert_eq!(used.len(), BTreeSet::from_iter(&names).len().min(3));
         }
         let mut encoded = Vec::new();
-        placement.encode(&mut encoded);
-        prop_assert_eq!(ShardPlacement::decode(&mut crate::codec::Decoder::new(encoded.into())), Ok(placement));
+        placement.encode(&mut encoded, true);
+        prop_assert_eq!(ShardPlacement::decode(&mut crate::codec::Decoder::new(encoded.into()), true), Ok(placement));
     }
 }

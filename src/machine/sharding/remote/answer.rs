@@ -16,8 +16,11 @@ use crate::{
         rare,
         task::{Semaphore, timeout},
     },
-    kv::scan_turns::Slices,
-    lsm::{self, DbSnapshot, LsmError, Seq, VALUE_HEAD_BYTES, ValuePart},
+    kv::{
+        keyspace::{PinnedKeys, PinnedVersions},
+        scan_turns::Slices,
+    },
+    lsm::{self, LsmError, Seq, VALUE_HEAD_BYTES, ValuePart},
     read::reader::View,
     types::{Revision, ShardId},
 };
@@ -48,7 +51,7 @@ struct PinnedEngine {
     span: [Revision; 2],
     replica: Reader,
     installs: u64,
-    snapshot: DbSnapshot,
+    keys: PinnedKeys,
     /// True if it was read since the last sweep.
     is_used: bool,
     /// True if the last page that was read is its last one. That page may be asked for again, until the next backup begins.
@@ -130,7 +133,8 @@ impl QueryResources {
             EngineRead::Versions(from, behind) => {
                 match self.entries((shard, replica), &view, [from, need], behind) {
                     Some(entries) => {
-                        let page = builder.versions(entries).await?;
+                        let mut page = builder.versions(entries).await?;
+                        page.shards = shards_after_further_split(replica);
                         let mut pins = self.pins.lock();
                         if let Some(pin) = pins.iter_mut().rfind(|it| it.has(shard, [from, need])) {
                             pin.is_exhausted = !page.has_more;
@@ -146,6 +150,7 @@ impl QueryResources {
             return Ok(None);
         }
         builder.page.compacted = replica.compacted();
+        builder.page.shards = shards_after_further_split(replica);
         if at.is_none_or(|at| at >= builder.page.compacted) {
             filled?;
         }
@@ -159,7 +164,7 @@ impl QueryResources {
         view: &View,
         span: [Revision; 2],
         behind: Option<(Bytes, Seq)>,
-    ) -> Option<lsm::Entries> {
+    ) -> Option<PinnedVersions> {
         let mut pins = self.pins.lock();
         pins.retain(|pin| pin.replica.is_same(pin.installs));
         let mut pin = match pins.iter().position(|it| it.has(shard, span)) {
@@ -167,7 +172,10 @@ impl QueryResources {
             None => PinnedEngine {
                 shard,
                 // In this order: no version that is readable afterwards was removed before.
-                snapshot: replica.db.pin(),
+                keys: PinnedKeys {
+                    snapshot: replica.db.pin(),
+                    slots: view.map.as_ref().and_then(|map| map.remaining(shard)),
+                },
                 span: [replica.compacted(), view.revision],
                 replica: replica.clone(),
                 installs: view.installs,
@@ -178,10 +186,7 @@ impl QueryResources {
         if !pin.has(shard, span) || !pin.replica.is_same(pin.installs) {
             return None;
         }
-        let entries = match behind {
-            Some((key, seq)) => pin.snapshot.entries_behind(key, seq),
-            None => pin.snapshot.entries(),
-        };
+        let entries = pin.keys.versions(behind);
         (pin.is_used, pin.is_exhausted) = (true, false);
         pins.retain(|other| other.shard != shard || !other.is_exhausted);
         pins.push_back(pin);
@@ -190,6 +195,13 @@ impl QueryResources {
         }
         Some(entries)
     }
+}
+
+/// Returns the number of shards in the map of a replica; 0 unless the cluster was split further.
+fn shards_after_further_split(replica: &Reader) -> u32 {
+    let view = replica.view.borrow();
+    let map = view.map.as_ref().filter(|map| map.previous().is_some());
+    map.map_or(0, |map| map.shards())
 }
 
 fn range_of(replica: &Reader, StoredBounds { start, end, at }: &StoredBounds) -> lsm::Range {
@@ -258,7 +270,7 @@ impl PageBuilder {
         self.range(range, ValuePart::Head, 0).await
     }
 
-    async fn versions(mut self, mut entries: lsm::Entries) -> Result<EnginePage, MachineError> {
+    async fn versions(mut self, mut entries: PinnedVersions) -> Result<EnginePage, MachineError> {
         while let Some((key, seq, value)) = entries.next().await? {
             if !self.add(key, seq, value, ValuePart::Whole).await {
                 self.page.has_more = true;

@@ -1,6 +1,6 @@
 //! The engine of a shard on other nodes, as one read sees it.
 //!
-//! A read that meets a compaction finds nothing, and is [invalid](RemoteShard::is_valid) afterwards, like a local one.
+//! A read that meets a compaction or a split finds nothing, and is [invalid](RemoteShard::is_valid) afterwards, like a local one.
 
 use std::{
     collections::VecDeque,
@@ -51,6 +51,8 @@ pub(crate) struct RemoteShard(Arc<RemoteRead>);
 struct RemoteRead {
     local: Arc<LocalShards>,
     shard: ShardId,
+    /// The number of shards in the map of the read.
+    shards: u32,
     need: Revision,
     is_stale: bool,
     page_bytes: u64,
@@ -58,8 +60,15 @@ struct RemoteRead {
     is_void: AtomicBool,
     /// The keys that will be looked up, in this order. Some may be left out.
     expected: Mutex<VecDeque<ExpectedKey>>,
-    /// The same for ranges, and the number of those whose first pages are asked for ahead.
-    ranges: Mutex<(VecDeque<ExpectedRange>, usize)>,
+    ranges: Mutex<ExpectedRanges>,
+}
+
+#[derive(Default)]
+struct ExpectedRanges {
+    /// The ranges that will be read, in this order. Some may be left out.
+    queue: VecDeque<ExpectedRange>,
+    /// The number of those whose first pages are asked for ahead.
+    ahead: usize,
 }
 
 struct ExpectedKey {
@@ -108,6 +117,7 @@ impl RemoteShard {
         RemoteShard(Arc::new(RemoteRead {
             local: system.shards.clone(),
             shard,
+            shards,
             need,
             is_stale: system.is_stale() && system.cluster_version() >= since::STALE_QUERIES,
             page_bytes: rare::bound("the size of a remote page", page_bytes as usize, 16) as u64,
@@ -119,7 +129,12 @@ impl RemoteShard {
 
     /// Returns true if all that was read at a revision is right.
     pub fn is_valid(&self, revision: Revision) -> bool {
-        !self.0.is_void.load(Relaxed) && self.compacted() <= revision
+        !self.0.is_void.load(Relaxed) && self.compacted() <= revision && !self.is_outdated()
+    }
+
+    /// Returns true if a shard on another node has shown a later map than that of the read.
+    fn is_outdated(&self) -> bool {
+        self.0.local.remote_shards.load(Relaxed) > self.0.shards
     }
 
     /// Returns the highest compacted revision that any shard on another node has shown.
@@ -142,13 +157,13 @@ impl RemoteShard {
     /// Announces the read of a range.
     pub fn expect_range(&self, [start, end]: [Bytes; 2], at: Revision, part: ValuePart) {
         let (bounds, call) = (StoredBounds { start, end, at }, None);
-        let (ranges, _) = &mut *self.0.ranges.lock();
-        ranges.push_back(ExpectedRange { bounds, part, call });
+        let range = ExpectedRange { bounds, part, call };
+        self.0.ranges.lock().queue.push_back(range);
     }
 
     /// Asks for the announced keys at once, and for the first pages of so many ranges at a time. The future receives the keys.
     pub fn fetch_expected(&self, ranges_ahead: usize) -> impl Future<Output = ()> {
-        self.0.ranges.lock().1 = ranges_ahead;
+        self.0.ranges.lock().ahead = ranges_ahead;
         self.ask_for_ranges();
         let parts = [ValuePart::Head, ValuePart::Whole];
         let calls = parts.map(|part| (part, self.ask_for_keys(part, FIRST_LOOKUPS_MAX)));
@@ -246,8 +261,9 @@ impl RemoteShard {
 
     /// Asks for the first pages of the next announced ranges.
     fn ask_for_ranges(&self) {
-        let ((ranges, ahead), (keys, bytes)) = (&mut *self.0.ranges.lock(), self.first_limits());
-        for ExpectedRange { bounds, part, call } in ranges.iter_mut().take(*ahead) {
+        let ExpectedRanges { queue, ahead } = &mut *self.0.ranges.lock();
+        let (keys, bytes) = self.first_limits();
+        for ExpectedRange { bounds, part, call } in queue.iter_mut().take(*ahead) {
             let read = || EngineRead::Range(bounds.clone(), *part, keys);
             call.get_or_insert_with(|| self.ask(read(), bytes));
         }
@@ -256,11 +272,11 @@ impl RemoteShard {
     /// Returns the query of a range's first page, if it has been sent.
     fn take_first_page(&self, bounds: &StoredBounds, part: ValuePart) -> Option<SentQuery> {
         let mut ranges = self.0.ranges.lock();
-        let place = ranges.0.iter().position(|it| {
+        let place = ranges.queue.iter().position(|it| {
             (&it.bounds.start, &it.bounds.end, it.part) == (&bounds.start, &bounds.end, part)
                 && self.is_same_state(it.bounds.at, bounds.at)
         })?;
-        let call = ranges.0.drain(..=place).next_back()?.call;
+        let call = ranges.queue.drain(..=place).next_back()?.call;
         drop(ranges);
         self.ask_for_ranges();
         call
@@ -282,6 +298,7 @@ impl RemoteShard {
             return EnginePage::default();
         };
         (self.0.local.remote_compacted).fetch_max(page.compacted, Relaxed);
+        (self.0.local.remote_shards).fetch_max(page.shards, Relaxed);
         page
     }
 }
@@ -361,6 +378,9 @@ impl RemoteVersions {
             let page = timeout(BACKUP_PATIENCE, self.shard.receive(call)).await;
             let is_answered = !self.shard.0.is_void.load(Relaxed);
             let page = match page.ok().filter(|_| is_answered) {
+                Some(page) if page.shards > self.shard.0.shards => {
+                    return Err(self.error("it was split meanwhile: begin again"));
+                }
                 Some(page) if page.compacted <= self.from => page,
                 Some(_) => return Err(self.error("it was compacted meanwhile: begin again")),
                 None => return Err(self.error("it is unavailable")),

@@ -109,6 +109,8 @@ pub enum ShardAnswer {
 pub struct EnginePage {
     /// The oldest revision that was readable at the end of the read. For an older one the page means nothing.
     pub compacted: Revision,
+    /// The number of shards in the map of the replica by then; 0 unless the cluster was split further.
+    pub shards: u32,
     /// The number of keys that were counted.
     pub count: u64,
     /// True if more may follow the last version.
@@ -155,7 +157,11 @@ impl ShardCall {
                 put_numbers(out, [tag.origin, tag.number]);
             }
             CallBody::Answer(ShardAnswer::Read(page)) => {
-                put_numbers(out, [5, page.compacted, page.count, page.has_more.into()]);
+                match page.shards {
+                    0 => out.push(5),
+                    shards => put_numbers(out, [10, shards.into()]),
+                }
+                put_numbers(out, [page.compacted, page.count, page.has_more.into()]);
                 put_list(out, &page.versions, |out, (key, seq, value)| {
                     put_key(out, key, *seq);
                     put_optional(out, value, |out, value| put_bytes(out, value));
@@ -195,7 +201,8 @@ impl ShardCall {
                     number: number(input)?,
                 },
             }),
-            5 => CallBody::Answer(ShardAnswer::Read(EnginePage {
+            kind @ (5 | 10) => CallBody::Answer(ShardAnswer::Read(EnginePage {
+                shards: if kind == 10 { shard_count(input)? } else { 0 },
                 compacted: number(input)?,
                 count: number(input)?,
                 has_more: flag(input)?,
@@ -298,6 +305,10 @@ fn put_numbers<const N: usize>(out: &mut Vec<u8>, numbers: [u64; N]) {
     numbers.into_iter().for_each(|it| put_varint(out, it));
 }
 
+fn shard_count(input: &mut Decoder) -> Result<u32, DecodeError> {
+    Ok(shard(input)?.0)
+}
+
 fn number(input: &mut Decoder) -> Result<u64, DecodeError> {
     input.varint("a number")
 }
@@ -335,7 +346,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_refused_or_begin_with_the_encoding_of_a_call(kind in 0..11_u8, rest in vec(0..5_u8, 0..24)) {
+        fn any_bytes_are_refused_or_begin_with_the_encoding_of_a_call(kind in 0..16_u8, rest in vec(0..5_u8, 0..24)) {
             let data = Bytes::from([&[1, 7, kind], &rest[..]].concat());
             if let Ok(call) = ShardCall::decode(&mut Decoder::new(data.clone())) {
                 let mut encoded = Vec::new();

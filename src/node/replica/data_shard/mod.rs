@@ -107,12 +107,15 @@ impl DataDuties {
             return;
         }
         self.report_progress(group);
-        let place = self.system.reader.with_order(|order| {
-            let placed = order.placement().shard(group.outbox.shard);
-            // So the place is in the log before the change, and no later leader acts on an older one.
-            let is_current = (placed.changed..=order.revision()).contains(&proposed);
-            is_current.then(|| placed.place.clone())
-        });
+        let place = self
+            .system
+            .reader
+            .with_order_of(group.outbox.shard, |order| {
+                let placed = order.placement().shard(group.outbox.shard);
+                // So the place is in the log before the change, and no later leader acts on an older one.
+                let is_current = (placed.changed..=order.revision()).contains(&proposed);
+                is_current.then(|| placed.place.clone())
+            });
         match place.flatten() {
             Some(place) if has_only(group.raft.membership(), &place) => self.balance(group, &place),
             Some(place) => self.change_members(group, &place),
@@ -167,7 +170,9 @@ impl DataDuties {
             revision,
             membership: self.roster.borrow().membership.clone(),
         };
-        if (self.system.reader).with_order(|order| order.lacks(shard, &report)) == Some(true) {
+        if (self.system.reader).with_order_of(shard, |order| order.lacks(shard, &report))
+            == Some(true)
+        {
             let command = ShardCommand::Report(shard, report);
             let (request, result) = SystemLink::request(group, &command);
             if self.system.requests.try_send(request).is_ok() {

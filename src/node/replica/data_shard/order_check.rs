@@ -42,7 +42,10 @@ impl OrderCheck {
         let (shard, applied) = (group.outbox.shard, group.applied());
         let compare =
             |order: &ShardOrder| (order.applied(shard) > proposed, order.is_behind(shard));
-        let (lacks_reported, is_ahead) = system.reader.with_order(compare).unwrap_or_default();
+        let (lacks_reported, is_ahead) = system
+            .reader
+            .with_order_of(shard, compare)
+            .unwrap_or_default();
         if self.suspected.take_if(|last| applied > *last).is_some() {
             self.report(group, "has lost writes that shard 0 saw applied");
         } else if lacks_reported {

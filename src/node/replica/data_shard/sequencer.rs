@@ -236,7 +236,7 @@ impl Sequencer {
     /// Proposes the entry with the next revision; `None` if there is none, or Raft does not take it now.
     fn propose_next(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) -> Option<()> {
         let (shard, proposed) = (group.outbox.shard, self.proposed?);
-        let (revision, after, body) = self.system.reader.with_order(|order| {
+        let (revision, after, body) = self.system.reader.with_order_of(shard, |order| {
             let (revision, body) = self.next_entry(order, shard, proposed)?;
             Some((revision, order.directive_before(shard, revision), body))
         })??;

@@ -21,7 +21,9 @@ use crate::{
             timeout, yield_now,
         },
     },
-    machine::{ClientTxn, MachineError, Reader, ShardCommand, ShardOrder, ShardSet, TxnBatch},
+    machine::{
+        ClientTxn, MachineError, Reader, ShardCommand, ShardOrder, ShardSet, SlotMap, TxnBatch,
+    },
     node::{
         describe_dispute,
         replica::{
@@ -114,11 +116,11 @@ impl Coordinator {
         space: &ClusterSpace,
         txn: &ClientTxn,
     ) -> Option<LeaderResult> {
-        let shards = self.reader.data_shards()?;
-        if let Some(shard) = (group.findings.disputed).among(|| txn.footprint.touched(shards)) {
+        let map = &self.reader.slot_map()?;
+        if let Some(shard) = (group.findings.disputed).among(|| txn.footprint.touched(map)) {
             return Some(LeaderResult::NotDone(describe_dispute(shard)));
         }
-        let written = txn.may_put().then(|| txn.footprint.written(shards))?;
+        let written = txn.may_put().then(|| txn.footprint.written(map))?;
         let is_short = self.reader.with_order(|order| {
             let mut placed = written.iter().map(|shard| order.placement().shard(shard));
             placed.any(|it| space.is_short_for(&it.report.membership, group.now_us()))
@@ -148,21 +150,21 @@ impl Coordinator {
         }
     }
 
-    /// Decides the batch once it is evaluated, and reserves the next one. For a cluster with so many data shards.
-    pub fn advance(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, shards: u32) {
+    /// Decides the batch once it is evaluated, and reserves the next one.
+    pub fn advance(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, map: &SlotMap) {
         self.follow_term(group);
         if let Some(batch) = self.batch.take_if(|it| it.decisions.is_some()) {
-            self.decide(group, proposer, shards, batch);
+            self.decide(group, proposer, map, batch);
         }
         if self.term.is_none() || self.batch.is_some() || !group.has_applied_own_term() {
             return;
         }
-        let (txns, waiters) = self.next_batch(group, shards);
+        let (txns, waiters) = self.next_batch(group, map);
         let is_applied = self.unchecked.is_some_and(|index| index <= group.applied());
         if !txns.is_empty()
             || is_applied && self.reader.with_order(ShardOrder::has_undecided) == Some(true)
         {
-            self.reserve(group, proposer, shards, txns, waiters);
+            self.reserve(group, proposer, map, txns, waiters);
         } else if is_applied {
             self.unchecked = None;
         }
@@ -197,14 +199,14 @@ impl Coordinator {
     }
 
     /// Takes the first waiting transactions that can share a batch.
-    fn next_batch(&mut self, group: &RaftGroup, shards: u32) -> (Vec<ClientTxn>, Vec<Waiter>) {
+    fn next_batch(&mut self, group: &RaftGroup, map: &SlotMap) -> (Vec<ClientTxn>, Vec<Waiter>) {
         let (mut batch, mut bytes) = (TxnBatch::default(), 0);
         let (mut taken, mut passed) = ((Vec::new(), Vec::new()), Vec::new());
         while !batch.is_full()
             && bytes < BATCH_BYTES
             && let Some((txn, waiter)) = self.waiting.pop_front()
         {
-            let stuck = self.unavailable_shard(&txn, shards);
+            let stuck = self.unavailable_shard(&txn, map);
             if stuck.is_none() && !waiter.is_gone() && !batch.add(&txn.footprint) {
                 passed.push((txn, waiter));
                 continue;
@@ -225,10 +227,10 @@ impl Coordinator {
     }
 
     /// Returns a shard for which a transaction would wait, or whose full backlog would get its whole batch refused.
-    fn unavailable_shard(&self, txn: &ClientTxn, shards: u32) -> Option<ShardId> {
-        let touched = (!self.stuck.is_empty()).then(|| txn.footprint.touched(shards));
+    fn unavailable_shard(&self, txn: &ClientTxn, map: &SlotMap) -> Option<ShardId> {
+        let touched = (!self.stuck.is_empty()).then(|| txn.footprint.touched(map));
         let stuck = touched.and_then(|set| set.iter().find(|it| self.stuck.contains_key(it)));
-        let written = txn.footprint.written(shards);
+        let written = txn.footprint.written(map);
         stuck.or_else(|| self.reader.with_order(|order| order.congested(written))?)
     }
 
@@ -237,13 +239,13 @@ impl Coordinator {
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,
-        shards: u32,
+        map: &SlotMap,
         txns: Vec<ClientTxn>,
         waiters: Vec<Waiter>,
     ) {
         let footprints = txns.iter().map(|txn| &txn.footprint);
         let command = ShardCommand::Reserve {
-            written: footprints.clone().map(|it| it.written(shards)).collect(),
+            written: footprints.clone().map(|it| it.written(map)).collect(),
             leases: footprints.flat_map(|it| it.leases()).copied().collect(),
         };
         let RequestStep::Proposed(at) = proposer.propose(group, command.encode()) else {
@@ -262,6 +264,7 @@ impl Coordinator {
         let ticks = SHARD_TIMEOUTS * group.limits.election_ticks;
         let patience = Duration::from_millis(group.limits.tick_ms) * ticks;
         let (reader, node, mut _task) = (self.reader.clone(), self.node.clone(), Tasks::default());
+        let map = map.clone();
         _task.spawn(async move {
             let mut decisions = BatchDecisions::default();
             decisions.reason = match reserved.await {
@@ -269,7 +272,7 @@ impl Coordinator {
                     outcome: Ok(reply), ..
                 }) => {
                     let base = reply.revision - txns.len() as Revision;
-                    (decisions.evaluate(&reader, base, &txns, patience)).await
+                    (decisions.evaluate(&reader, (base, &map), &txns, patience)).await
                 }
                 Ok(LeaderResult::NotDone(reason)) => reason,
                 _ => "the leader changed".to_owned(),
@@ -293,13 +296,13 @@ impl Coordinator {
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,
-        shards: u32,
+        map: &SlotMap,
         batch: BatchInProgress,
     ) {
         let decisions = batch.decisions.unwrap_or_default();
         if let Some((shard, need)) = decisions.stuck {
             let ((done, reached), mut _task) = (oneshot::channel(), Tasks::default());
-            let reader = self.reader.clone();
+            let (reader, shards) = (self.reader.clone(), map.shards());
             _task.spawn(async move {
                 reader.await_shard(shard, shards, need).await;
                 drop(done);
@@ -331,22 +334,22 @@ impl Coordinator {
 }
 
 impl BatchDecisions {
-    /// Evaluates the transactions that are reserved after a revision. Returns the reason why some may have no decision.
+    /// Evaluates the transactions that are reserved after a revision, for the shards of a map. Returns the reason why some may have no decision.
     async fn evaluate(
         &mut self,
         reader: &Reader,
-        base: Revision,
+        (base, map): (Revision, &SlotMap),
         txns: &[ClientTxn],
         patience: Duration,
     ) -> String {
         let aborted = "the transaction was aborted".to_owned();
-        let (Some(mut batch), Some(shards)) = (reader.take_reserved(base), reader.data_shards())
-        else {
+        // After a split in between, the reservations may lack shards that are written.
+        let Some(mut batch) = reader.take_reserved(base).filter(|it| it.map() == map) else {
             return aborted;
         };
         let touched = txns
             .iter()
-            .flat_map(|txn| txn.footprint.touched(shards).iter());
+            .flat_map(|txn| txn.footprint.touched(map).iter());
         let touched: ShardSet = touched.collect();
         let gathered = timeout(patience, batch.gather(reader, touched)).await;
         if gathered.is_err() {

@@ -28,7 +28,7 @@ use super::{
 use crate::{
     cluster::{AdminCommand, Roster},
     env::task::{Tasks, watch},
-    machine::{Caller, LeaseChange, Machine, Reader, ShardPhase, since},
+    machine::{Caller, LeaseChange, Machine, Reader, ShardPhase, SlotMap, since},
     node::{
         expiry::expire_keys,
         relay::Relay,
@@ -50,8 +50,8 @@ pub(super) struct SystemDuties {
     pub coordinator: Coordinator,
     placer: Placer,
     reader: Reader,
-    /// The applied role.
-    phase: ShardPhase,
+    /// The applied slots; `None` without data shards.
+    map: Option<SlotMap>,
     node: NodeLink,
     relay: Arc<Relay>,
     calls: Arc<Calls>,
@@ -77,7 +77,7 @@ impl SystemDuties {
             coordinator: Coordinator::new(machine.reader(), node.link.clone()),
             placer: Placer::new(machine.reader(), space.low_members()),
             reader: machine.reader(),
-            phase: machine.reader().phase(),
+            map: machine.reader().slot_map(),
             node: node.link.clone(),
             relay: node.relay.clone(),
             calls: node.calls.clone(),
@@ -93,7 +93,9 @@ impl SystemDuties {
             self.upkeep.tick(group, proposer);
             self.coordinator.tick(group);
         }
-        if self.phase != ShardPhase::Whole && self.split.is_none() && self.node.upgrade().is_some()
+        if self.split.is_none()
+            && self.reader.phase() != ShardPhase::Whole
+            && self.node.upgrade().is_some()
         {
             let tasks = self.split.insert(Tasks::default());
             tasks.spawn(keep_shards(self.node.clone()));
@@ -118,7 +120,7 @@ impl SystemDuties {
 
     /// Returns true if the applied state has data shards.
     pub fn is_sharded(&self) -> bool {
-        matches!(self.phase, ShardPhase::Sharded(_))
+        self.map.is_some()
     }
 
     /// Executes an administrative command of a caller, if this replica leads.
@@ -139,7 +141,7 @@ impl SystemDuties {
 
     /// Follows the applied state, in which these leases have changed.
     pub fn applied(&mut self, changes: Vec<LeaseChange>, now_us: u64) {
-        self.phase = self.reader.phase();
+        self.map = self.reader.slot_map();
         self.timers.update(changes, now_us);
     }
 
@@ -156,8 +158,8 @@ impl SystemDuties {
         proposer: &mut Proposer,
         reads: &mut Reads,
     ) {
-        if let ShardPhase::Sharded(shards) = self.phase {
-            self.coordinator.advance(group, proposer, shards);
+        if let Some(map) = &self.map {
+            self.coordinator.advance(group, proposer, map);
         }
         self.lease_requests.confirm_leader(reads);
     }

@@ -54,7 +54,8 @@ impl Placer {
             let placement = order.placement();
             let is_same =
                 |(version, known): &(u64, _)| *version == placement.version() && *known == health;
-            (!self.at_rest.as_ref().is_some_and(is_same)).then(|| placement.clone())
+            let is_due = !self.at_rest.as_ref().is_some_and(is_same) && !order.is_handing_over();
+            is_due.then(|| placement.clone())
         });
         let Some(placement) = placement.flatten() else {
             return;
@@ -94,6 +95,7 @@ impl Placer {
             active: [group.outbox.node].into(),
             full: &*self.low_on_space.borrow() | &self.reader.settings().alarms,
             lost: BTreeSet::new(),
+            are_copying: self.reader.with_order(|order| order.next_map().is_some()) == Some(true),
         };
         for (id, ticks) in &self.silent_ticks {
             let silent_s = *ticks as u64 * group.limits.tick_ms / 1_000;

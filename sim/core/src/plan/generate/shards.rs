@@ -14,6 +14,9 @@ const SHARDS: f64 = 1.0 / 3.0;
 /// The share of those whose split begins at once, so that most of the run has shards.
 const EARLY_SPLIT: f64 = 0.6;
 
+/// The share of runs with more than two shards that reach them in two splits.
+const TWO_SPLITS: f64 = 0.6;
+
 /// The share of the faults of such a run that aim at a data shard.
 const AT_DATA_SHARD: f64 = 0.6;
 
@@ -39,7 +42,7 @@ pub(super) fn choose_shards(plan: &mut Plan, rng: &mut Rng) {
     if !rng.chance(SHARDS) || !Feature::Shards.is_enabled() {
         return;
     }
-    plan.shards = *rng.pick(&[2, 2, 2, 3, 3, 4, 7]);
+    plan.shards = *rng.pick(&[2, 2, 3, 3, 4, 4, 7]);
     plan.zones = *rng.pick(&[0, 0, 3]);
     // With more nodes than replicas, some read and write shards that they do not have.
     plan.nodes = *rng.pick(&[1, 2, 3, 3, 3, 4, 4, 4, 4, 5]);
@@ -107,7 +110,7 @@ impl OperatorGenerator<'_> {
         FaultTarget::Nodes(vec![NodeId(self.rng.between(1, self.plan.nodes))])
     }
 
-    /// Adds the split, which is sometimes cancelled and begun again.
+    /// Adds the split, which sometimes follows another one, and is sometimes cancelled and begun again.
     fn split(&mut self) {
         let from_bytes = (self.rng.chance(0.1)).then(|| log_uniform(&mut self.rng, 100, 10_000));
         let mut steps = vec![FaultKind::Split { from_bytes }];
@@ -118,6 +121,13 @@ impl OperatorGenerator<'_> {
             ]);
         }
         let mut ms = self.split_ms;
+        if self.plan.shards > 2 && self.rng.chance(TWO_SPLITS) {
+            let shards = self.rng.between(2, u64::from(self.plan.shards) - 1) as u32;
+            let first = FaultKind::FirstSplit { shards };
+            self.plan
+                .add_fault(Trigger::At { ms }, first, Until::Healed);
+            ms = self.rng.between(ms, self.plan.safety_ms * 4 / 5);
+        }
         for what in steps {
             self.plan.add_fault(Trigger::At { ms }, what, Until::Healed);
             ms += log_uniform(&mut self.rng, 10, 500);
@@ -153,7 +163,12 @@ impl OperatorGenerator<'_> {
             return;
         }
         let share = *rng.pick(&[0.0, 0.2]);
-        let is_split = |fault: &Fault| matches!(fault.what, FaultKind::Split { .. });
+        let is_split = |fault: &Fault| {
+            matches!(
+                fault.what,
+                FaultKind::Split { .. } | FaultKind::FirstSplit { .. }
+            )
+        };
         (plan.faults).retain(|fault| is_split(fault) || rng.chance(share));
         plan.history = Some(HistoryLimit::Duration { ms: 50 });
         plan.small_bounds = Feature::SmallBounds.is_enabled();

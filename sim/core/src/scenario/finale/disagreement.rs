@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Consistency, Gateway, RequestContext, SHARD},
-    machine::{KeyRange, Op, Query, Refusal, Txn, owner_of, slot_of},
+    machine::{KeyRange, Op, Query, Refusal, Txn},
     node::{RequestError, Status},
     types::{NodeId, Revision, ShardId},
 };
@@ -209,10 +209,10 @@ impl World {
 
     /// Returns the keys for a lease: one in each shard.
     fn keys_of(&self, lease: i64) -> Vec<Bytes> {
-        let (shards, mut used) = (self.data_shards().len(), BTreeSet::new());
+        let (map, mut used) = (self.final_map(), BTreeSet::new());
         let keys = (0..).map(|number| Bytes::from(format!("%{}/{number}", lease % 16)));
-        let firsts = keys.filter(|key| used.insert(owner_of(slot_of(key), shards as u32)));
-        firsts.take(shards).collect()
+        let firsts = keys.filter(|key| used.insert(map.shard_of(key)));
+        firsts.take(map.shards() as usize).collect()
     }
 
     async fn attach(&self, node: NodeId, key: Bytes, lease: i64) -> NodeResponse<()> {

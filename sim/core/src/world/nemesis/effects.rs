@@ -77,6 +77,7 @@ impl World {
             // These need a task, which the agenda starts.
             FaultKind::Grow
             | FaultKind::Split { .. }
+            | FaultKind::FirstSplit { .. }
             | FaultKind::CancelSplit
             | FaultKind::Alarm
             | FaultKind::Move { .. }
@@ -150,6 +151,7 @@ impl World {
                 drop(madsim::task::spawn(world.update_member(nodes[0])));
             }
             FaultKind::Split { .. }
+            | FaultKind::FirstSplit { .. }
             | FaultKind::CancelSplit
             | FaultKind::Alarm
             | FaultKind::Move { .. }
@@ -209,6 +211,7 @@ impl World {
             FaultKind::Move { .. } | FaultKind::Drain { .. } | FaultKind::Alarm => {}
             FaultKind::Damage { .. }
             | FaultKind::Split { .. }
+            | FaultKind::FirstSplit { .. }
             | FaultKind::CancelSplit
             | FaultKind::Replicas { .. }
             | FaultKind::Drill { .. }
