@@ -64,6 +64,10 @@ pub mod since {
     pub const REBUILDS: u32 = 5;
     /// A cluster with shards can be split further.
     pub const FURTHER_SPLITS: u32 = 5;
+    /// A replica sends another node only the events that it watches.
+    pub const FILTERED_FEEDS: u32 = 5;
+    /// A replica keeps the counts of ranges for other nodes.
+    pub const REMOTE_SUMMARIES: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

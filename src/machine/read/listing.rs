@@ -2,10 +2,11 @@
 
 use super::{
     hot_ranges::{HotRange, may_be_long},
-    range_summaries::{RangeSummaries, RangeSummary},
+    range_summaries::{PartialSummary, RangeSummaries, RangeSummary},
 };
 use crate::{
     MachineError, Page, Query, RangeEnd, Reader,
+    env::rare,
     kv::{
         cursor::{Cursor, TxnOverlay},
         keyspace::Keyspace,
@@ -13,6 +14,7 @@ use crate::{
         page::{collect, count, needs_count},
         scan_turns::Slices,
     },
+    since,
     types::Revision,
 };
 
@@ -51,9 +53,26 @@ impl Reader {
     ) -> Result<ListedPage, MachineError> {
         let is_range = query.keys.end != RangeEnd::Single;
         // The events of shards on other nodes may still be on their way.
-        let has_events = is_range && at <= self.resolved();
-        let summaries = Some(&self.caches.summaries).filter(|_| has_events);
-        let known = summaries.and_then(|it| it.get(&query.keys, at, &self.recent));
+        let resolved = if is_range { self.resolved() } else { 0 };
+        let (has_events, summaries) = (at <= resolved, &self.caches.summaries);
+        let known = has_events.then(|| summaries.get(&query.keys, [at, resolved], &self.recent));
+        let mut known = known.flatten();
+        let is_present = query.revision == 0;
+        let replicas = match db {
+            Keyspace::Shards(shards) if is_range && shards.has_remote() => {
+                (self.cluster_version() >= since::REMOTE_SUMMARIES).then_some(shards)
+            }
+            _ => None,
+        };
+        // A list of the whole range gains nothing from a summary.
+        let is_partial = is_present && (query.count_only || query.limit > 0);
+        if let Some(replicas) =
+            replicas.filter(|_| known.is_none() && is_partial && summaries.has(&query.keys))
+        {
+            let found = Box::pin(replicas.summarise(&query.keys, at, true));
+            let PartialSummary { count, first, .. } = found.await?;
+            known = Some(RangeSummary { at, count, first });
+        }
         let mut keys = query.keys.clone();
         match known.as_ref().map(|known| &known.first) {
             Some(Some(first)) => keys.start = first.clone(),
@@ -68,7 +87,7 @@ impl Reader {
         let (nothing, mut slices) = (TxnOverlay::new(), Slices::restarting(&self.turns));
         let part = mvcc::part(!query.keys_only && !query.count_only);
         let hot_ranges = Some(&self.caches.hot)
-            .filter(|_| has_events && may_be_long(query) && self.recent.reaches(at));
+            .filter(|_| has_events && may_be_long(query) && self.recent.reaches(&keys, at));
         let cached = match hot_ranges {
             Some(hot) => hot.get(&keys, at, part, &self.recent, &mut slices).await,
             None => None,
@@ -91,17 +110,29 @@ impl Reader {
         };
         let hot = hot_ranges.and_then(|it| it.of_page(&keys, at, part, &page, cursor.hidden()));
         let mut total = known.as_ref().map(|known| known.count);
+        let mut is_long = known.is_some();
         if needs_count(query, &page) {
-            page.count = match total.or_else(|| self.caches.counts.get(&query.keys, at)) {
-                Some(known) => known,
-                None => count(&mut cursor, &page, self.bounds.reads_max, &mut slices).await?,
+            page.count = match (
+                total.or_else(|| self.caches.counts.get(&query.keys, at)),
+                replicas,
+            ) {
+                (Some(known), _) => known,
+                (None, Some(replicas)) => {
+                    rare::probe("the replicas of shards counted a range for another node");
+                    let found = Box::pin(replicas.summarise(&query.keys, at, is_present)).await?;
+                    is_long = found.is_long;
+                    found.count
+                }
+                (None, None) => {
+                    count(&mut cursor, &page, self.bounds.reads_max, &mut slices).await?
+                }
             };
         }
         if needs_count(query, &page) || !page.more {
             total = Some(page.count);
         }
-        let is_long = known.is_some() || RangeSummaries::is_long(cursor.reads() + cursor.hidden());
-        let count = total.filter(|_| is_range && is_long && query.revision == 0);
+        is_long |= RangeSummaries::is_long(cursor.reads() + cursor.hidden());
+        let count = total.filter(|_| is_range && is_long && is_present);
         let summary = count.map(|count| RangeSummary { at, count, first });
         Ok(ListedPage { page, summary, hot })
     }

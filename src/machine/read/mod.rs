@@ -19,5 +19,5 @@ pub(crate) mod key_hash;
 pub(crate) mod key_reads;
 mod listing;
 pub(crate) mod publisher;
-mod range_summaries;
+pub(crate) mod range_summaries;
 pub(crate) mod reader;

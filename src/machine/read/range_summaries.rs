@@ -3,13 +3,26 @@
 //! Clients ask for the count or the first page of the same range again and again, while it changes. Each would scan the
 //! whole range, and the head of a queue would pass all keys that were deleted before it. With a summary, the cost is that
 //! of the changes since the last request.
+//!
+//! A node that lacks some shards lacks their events. It adds up the summaries that the replicas of all shards keep of their own keys.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::{KeyRange, env::rare, types::Revision, watch::events::RecentEvents};
+use crate::{
+    KeyRange, MachineError, Page, Reader,
+    env::rare,
+    kv::{
+        cursor::{Cursor, TxnOverlay},
+        page::count,
+        scan_turns::Slices,
+    },
+    lsm::ValuePart,
+    types::Revision,
+    watch::events::RecentEvents,
+};
 
 /// The number of ranges that are kept.
 const RANGES: usize = 128;
@@ -31,29 +44,115 @@ pub(crate) struct RangeSummary {
     pub first: Option<Bytes>,
 }
 
-impl RangeSummaries {
-    /// Returns the summary of a range at a revision. `None` if there is no earlier one, or the changes since are not in memory.
-    pub fn get(
+/// The facts about the keys of a range in some shards.
+#[derive(Default)]
+pub(crate) struct PartialSummary {
+    pub count: u64,
+    pub first: Option<Bytes>,
+    /// True if a replica keeps them up to date.
+    pub is_long: bool,
+}
+
+impl PartialSummary {
+    /// Adds the keys of other shards.
+    pub fn add(&mut self, other: PartialSummary) {
+        self.count += other.count;
+        self.first = self.first.take().into_iter().chain(other.first).min();
+        self.is_long |= other.is_long;
+    }
+}
+
+impl Reader {
+    /// Summarises the keys of a range in this machine's own engine, at a revision that it has reached. The summary of a long range
+    /// `is_kept` if that is asked for. The result is right only if the revision is still readable afterwards.
+    pub(crate) async fn summarise(
         &self,
         keys: &KeyRange,
         at: Revision,
+        is_kept: bool,
+    ) -> Result<PartialSummary, MachineError> {
+        let (view, summaries) = (self.steady().await, &self.caches.summaries);
+        let find = || summaries.get(keys, [at, view.revision], &self.recent);
+        let (mut known, mut _scanning) = (find(), None);
+        if known.is_none() {
+            // A query is repeated while its scan lasts, and then finds the result.
+            _scanning = Some(self.caches.summarising.acquire().await);
+            known = find();
+        }
+        let mut rest = keys.clone();
+        if let Some(first) = known.as_ref().and_then(|it| it.first.clone()) {
+            rest.start = first;
+        }
+        let nothing = TxnOverlay::new();
+        let mut cursor = Cursor::new((&self.db).into(), &nothing, &rest, at, ValuePart::Head);
+        let first = match known.as_ref().is_some_and(|it| it.count == 0) {
+            true => None,
+            false => cursor.peek().await?,
+        };
+        let count = match &known {
+            Some(known) => known.count,
+            None => {
+                count(
+                    &mut cursor,
+                    &Page::default(),
+                    u64::MAX,
+                    &mut Slices::default(),
+                )
+                .await?
+            }
+        };
+        let is_long = known.is_some() || RangeSummaries::is_long(cursor.reads() + cursor.hidden());
+        if is_kept && is_long && self.is_valid(&view, at) {
+            let first = first.clone();
+            summaries.put(keys, RangeSummary { at, count, first });
+        }
+        Ok(PartialSummary {
+            count,
+            first,
+            is_long,
+        })
+    }
+}
+
+impl RangeSummaries {
+    /// Returns the summary of a range at a revision. `None` if there is no other one, or the changes in between are not in memory.
+    /// Those up to `resolved` can be.
+    pub fn get(
+        &self,
+        keys: &KeyRange,
+        [at, resolved]: [Revision; 2],
         recent: &RecentEvents,
     ) -> Option<RangeSummary> {
-        let is_wanted =
-            |(range, summary): &&(KeyRange, RangeSummary)| range == keys && summary.at <= at;
+        let is_wanted = |(range, summary): &&(KeyRange, RangeSummary)| {
+            range == keys && at.max(summary.at) <= resolved
+        };
         let mut summary = self.0.lock().iter().rfind(is_wanted)?.1.clone();
-        for event in recent.read(keys, summary.at + 1, at, usize::MAX)?.events {
-            match event.kv {
-                None => summary.count = summary.count.checked_sub(1)?,
-                Some(kv) if kv.version == 1 => {
-                    summary.count += 1;
-                    summary.first = summary.first.into_iter().chain([kv.key]).min();
-                }
-                Some(_) => {}
+        let (from, through) = (at.min(summary.at) + 1, at.max(summary.at));
+        let mut change = 0;
+        for event in recent.read(keys, from, through, usize::MAX)?.events {
+            if event.kv.is_some() && !event.is_creation() {
+                continue;
+            }
+            // Backwards in time, a deletion brings a key.
+            if event.is_creation() == (summary.at < at) {
+                change += 1;
+                summary.first = summary.first.into_iter().chain([event.key]).min();
+            } else {
+                change -= 1;
             }
         }
         rare::probe("the count of a range followed from an earlier one");
-        Some(RangeSummary { at, ..summary })
+        let count = summary.count.checked_add_signed(change)?;
+        Some(RangeSummary {
+            at,
+            count,
+            ..summary
+        })
+    }
+
+    /// Returns true if there is a summary of a range, at any revision.
+    pub fn has(&self, keys: &KeyRange) -> bool {
+        self.0.lock().iter().any(|(range, _)| range == keys)
     }
 
     /// Returns each range with its summary.

@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use super::{RemoteShard, SHARDS_MAX, ShardPhase, ShardSet, SlotMap};
 use crate::{
-    ChangeEvent, KeyRange, RangeEnd, Reader, Snapshot, Txn,
+    ChangeEvent, KeyRange, MachineError, RangeEnd, Reader, Snapshot, Txn,
     env::task::select,
     kv::{
         keyspace::{PinnedKeys, ShardEngine},
@@ -22,7 +22,7 @@ use crate::{
         txn_reads::visit_reads,
     },
     lsm::ValuePart,
-    read::reader::View,
+    read::{range_summaries::PartialSummary, reader::View},
     types::{Revision, ShardId},
 };
 
@@ -105,7 +105,7 @@ impl GatheredShards {
 
     /// Announces lookups of users' keys in their order, so that other nodes are asked for many at a time.
     pub(crate) fn expect<'a>(&self, keys: impl Iterator<Item = (&'a Bytes, Revision, ValuePart)>) {
-        if self.remote().next().is_none() {
+        if !self.has_remote() {
             return;
         }
         for (key, at, part) in keys {
@@ -117,7 +117,7 @@ impl GatheredShards {
 
     /// Announces the reads of both branches of a transaction on a view.
     pub(crate) fn expect_txn(&self, txn: &Txn, view: &View) {
-        if self.remote().next().is_none() {
+        if !self.has_remote() {
             return;
         }
         visit_reads(txn, &mut |keys, revision, part| {
@@ -140,6 +140,31 @@ impl GatheredShards {
         for fetch in Vec::from_iter(fetches) {
             fetch.await;
         }
+    }
+
+    /// Returns true if some of the shards are on other nodes.
+    pub(crate) fn has_remote(&self) -> bool {
+        self.remote().next().is_some()
+    }
+
+    /// Adds up the summaries of a range that the replicas make, all at the same time.
+    pub(crate) async fn summarise(
+        &self,
+        keys: &KeyRange,
+        at: Revision,
+        is_kept: bool,
+    ) -> Result<PartialSummary, MachineError> {
+        let asked = Vec::from_iter(self.remote().map(|it| it.summarise(keys, at, is_kept)));
+        let mut all = PartialSummary::default();
+        for (_, need, replica) in &self.replicas {
+            if let GatheredReplica::Local(reader, _) = replica {
+                all.add(reader.summarise(keys, at.min(*need), is_kept).await?);
+            }
+        }
+        for summary in asked {
+            all.add(summary.await);
+        }
+        Ok(all)
     }
 
     fn find(&self, shard: ShardId) -> Option<&(ShardId, Revision, GatheredReplica)> {

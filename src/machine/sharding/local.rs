@@ -13,9 +13,7 @@ use parking_lot::Mutex;
 
 use super::{
     RemoteReplicas, ReservedBatch, SentQuery, ShardAnswer, ShardOrder, ShardPhase, ShardQuery,
-    ShardRole, SlotMap,
-    archive::RevisionMarks,
-    resolve::{EventFeeds, MergeStall},
+    ShardRole, SlotMap, archive::RevisionMarks, feed::EventFeeds, resolve::MergeStall,
 };
 use crate::{
     KeyRange, Reader,

@@ -53,13 +53,13 @@
 //! # Left out
 //!
 //! * Balance by size or load: the hash gives all shards about the same.
-//! * Feeds of single ranges. A node with any watch receives the events of all shards.
 //! * Merges of shards.
 
 mod archive;
 mod command;
 mod data;
 mod decision;
+mod feed;
 mod footprint;
 mod gather;
 mod local;

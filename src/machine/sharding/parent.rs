@@ -47,6 +47,8 @@ impl Machine {
         (own.map, own.map_since) = (map, revision);
         own.seed = Bytes::new();
         if has_children {
+            // The earlier events have keys that this shard no longer counts.
+            self.publisher.recent().reset(revision);
             let role = ShardRole::Data(DataShard {
                 directive: revision,
                 ..own.clone()

@@ -1,50 +1,17 @@
 //! The events of all shards in one order, for the watches of a node.
 //!
-//! The events of a shard come from the node's replica, or from a *feed*: a copy that the node fetches from another one whenever the
-//! shard has been assigned a later revision. So an idle shard sends nothing. Only a node with watches has feeds. The others count
-//! those events as no longer in memory, and a later watch reads them from the engines.
+//! The events of a shard come from the node's replica, or from its `feed`. Only a node with watches has feeds. The others count those
+//! events as no longer in memory, and a later watch reads them from the engines.
 
-use std::collections::BTreeMap;
-
-use super::{GatheredShards, SentQuery, ShardAnswer, ShardPhase, ShardQuery, SlotMap};
+use super::{
+    GatheredShards, ShardPhase, SlotMap,
+    feed::{EventFeed, EventFeeds},
+};
 use crate::{
     EventPage, KeyRange, Reader,
-    env::rare,
     types::{Revision, ShardId},
     watch::{ahead::RevisionsAhead, events::RecentEvents},
 };
-
-/// The feeds of a node.
-pub(super) type EventFeeds = BTreeMap<ShardId, EventFeed>;
-
-/// The last events of a shard on other nodes.
-pub(super) struct EventFeed {
-    events: RecentEvents,
-    /// The revision up to which they have arrived.
-    revision: Revision,
-    /// The query for later ones.
-    call: Option<SentQuery>,
-}
-
-impl EventFeed {
-    /// Takes the events that have arrived, and asks for further ones if the shard is to reach `last`.
-    fn advance(&mut self, system: &Reader, shard: ShardId, last: Revision) {
-        if let Some(answer) = self.call.as_mut().and_then(SentQuery::try_answer) {
-            self.call = None;
-            if let Some(ShardAnswer::Events([after, through], events)) = answer {
-                if after > self.revision {
-                    rare::probe("the events of a shard on another node had left its memory");
-                    self.events.reset(after);
-                }
-                self.events.extend(events);
-                self.revision = through;
-            }
-        }
-        if self.call.is_none() && self.revision < last {
-            self.call = Some((system.shards).ask(shard, ShardQuery::Events(self.revision)));
-        }
-    }
-}
 
 impl Reader {
     /// Merges the events up to where all shards are complete. A read may know that its shards are complete up to its revision.
@@ -63,24 +30,22 @@ impl Reader {
             return;
         };
         let before = *local.resolved.borrow();
-        let has_watches = self.recent.dispatcher.is_in_use();
+        let lacks_shards = shards.iter().any(|(.., is_local)| !is_local);
+        let filter = feeds.follow_watches(self, lacks_shards);
         let replicas = local.replicas.borrow();
         let (mut sources, mut is_complete) = (Vec::with_capacity(shards.len()), true);
         for (shard, last, is_local) in shards.iter().copied() {
-            if is_local || !has_watches {
-                feeds.remove(&shard);
+            if is_local || filter.is_none() {
+                feeds.by_shard.remove(&shard);
             }
             let reached = if is_local {
                 let replica = replicas.get(&shard);
                 sources.extend(replica.map(|reader| &reader.recent));
                 replica.map_or(0, |reader| reader.revision())
-            } else if has_watches {
-                let feed = feeds.entry(shard).or_insert_with(|| EventFeed {
-                    events: self.recent.share(shards.len(), before),
-                    revision: before,
-                    call: None,
-                });
-                feed.advance(self, shard, last);
+            } else if let Some(filter) = &filter {
+                let new = || EventFeed::new(self.recent.share(shards.len(), before), before);
+                let feed = feeds.by_shard.entry(shard).or_insert_with(new);
+                feed.advance(self, shard, last, filter);
                 feed.revision
             } else {
                 is_complete &= last <= before;
@@ -93,12 +58,15 @@ impl Reader {
             }
         }
         if through > before {
-            sources.extend(feeds.values().map(|feed| &feed.events));
+            sources.extend(feeds.by_shard.values().map(|feed| &feed.events));
             match is_complete {
                 true => self.recent.merge(sources.into_iter(), before, through),
                 false => self.recent.reset(through),
             }
-            feeds.values().for_each(|feed| feed.events.release(through));
+            feeds
+                .by_shard
+                .values()
+                .for_each(|feed| feed.events.release(through));
             local.resolved.send_replace(through);
         }
         drop(replicas);
@@ -123,7 +91,7 @@ impl Reader {
         let (revision, last) = self.with_order(|order| {
             (order.shards() == map.shards()).then(|| (order.revision(), order.last(shard)))
         })??;
-        let (events, reached) = match feeds.get(&shard) {
+        let (events, reached) = match feeds.by_shard.get(&shard) {
             Some(feed) => (feed.events.clone(), feed.revision),
             None => {
                 let replica = self.shards.replicas.borrow().get(&shard).cloned()?;
@@ -143,7 +111,9 @@ impl Reader {
         let map = self.slot_map()?;
         let shard = map.shard_of(&keys.start);
         let (events, complete) = self.own_events(&self.shards.feeds.lock(), &map, shard)?;
-        (through <= complete).then(|| events.read(keys, from, through, bytes_max))?
+        let has_all =
+            through <= complete && self.recent.coverage.read().is_complete(keys, from - 1);
+        has_all.then(|| events.read(keys, from, through, bytes_max))?
     }
 
     /// Returns the revisions up to which the watches of single keys can have events beyond the resolved one.

@@ -305,6 +305,10 @@ impl RemoteReplicas for EmptyReplicas {
     fn is_overdue(&self, _: ShardId) -> bool {
         false
     }
+
+    fn unique_id(&self) -> u64 {
+        1
+    }
 }
 
 #[test]

@@ -11,13 +11,21 @@
 //! * The watches learn of a revision before readers see it.
 //! * A watch is either armed in its group, or noted in the inbox of its stream.
 
-use std::{collections::BTreeMap, ops::Bound, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rb_interval_map::{Interval, IntervalMap};
 
-use super::{ahead::RevisionsAhead, events::RevisionEvents};
+use super::{
+    ahead::RevisionsAhead,
+    events::RevisionEvents,
+    filter::{Coverage, EventFilter, KeySpan, spans_max},
+};
 use crate::{
     KeyRange, RangeEnd, SlotMap,
     env::task::Notify,
@@ -36,12 +44,24 @@ struct RangeIndex {
     revision: Revision,
     /// The later ones that were dispatched to the watches of single keys.
     ahead: RevisionsAhead,
+    /// The groups whose changes may be missing; `None` unless the node filters those of other nodes' shards.
+    uncovered: Option<UncoveredGroups>,
     /// The number of groups that watch a single key.
     single_keys: usize,
     /// The number of watches that were ever added.
     added: u64,
     /// True if the state machine is gone.
     is_closed: bool,
+}
+
+#[derive(Default)]
+struct UncoveredGroups {
+    /// The bounds of their ranges. Each revision wakes them.
+    bounds: BTreeSet<[KeyBound; 2]>,
+    /// The last revision for which they were woken.
+    through: Revision,
+    /// True if a group has come or gone since the last filter was made.
+    has_changed: bool,
 }
 
 /// A place between keys.
@@ -96,6 +116,10 @@ impl Dispatcher {
             let group = Arc::<Mutex<WatchGroup>>::default();
             index.groups.insert(range.clone(), group.clone());
             index.single_keys += usize::from(single_key(&range).is_some());
+            if let Some(uncovered) = &mut index.uncovered {
+                uncovered.bounds.insert(bounds(&range));
+                uncovered.has_changed = true;
+            }
             group
         });
         group.lock().members += 1;
@@ -109,7 +133,46 @@ impl Dispatcher {
             id,
         };
         subscription.arm();
-        (subscription, index.revision.max(index.ahead.of(keys)))
+        let skipped = index.uncovered.as_ref().map_or(0, |it| it.through);
+        (
+            subscription,
+            index.revision.max(skipped).max(index.ahead.of(keys)),
+        )
+    }
+
+    /// Returns a filter for all watches, unless they are the same as for one `before`. Watches that begin later count as uncovered.
+    pub fn changed_filter(&self, before: Option<&EventFilter>) -> Option<EventFilter> {
+        let index = &mut *self.0.lock();
+        let all = || index.groups.unsorted_iter().map(|(range, _)| bounds(range));
+        let uncovered = index.uncovered.get_or_insert_with(|| UncoveredGroups {
+            bounds: all().collect(),
+            ..UncoveredGroups::default()
+        });
+        (std::mem::take(&mut uncovered.has_changed) || before.is_none()).then_some(())?;
+        let span = |bounds: &[KeyBound; 2]| KeySpan::around(&keys_between(bounds));
+        let spans = match before.filter(|_| index.groups.len() > spans_max()) {
+            // Many watches cost no more than a few, but their filter does not shrink.
+            Some(before) => (before.spans().iter().cloned())
+                .chain(uncovered.bounds.iter().map(span))
+                .collect(),
+            None => all().map(|it| span(&it)).collect(),
+        };
+        Some(EventFilter::of(spans))
+    }
+
+    /// Takes note that all further changes are dispatched.
+    pub fn end_filter(&self) {
+        self.0.lock().uncovered = None;
+    }
+
+    /// Wakes the watches whose changes between two revisions may be missing.
+    pub fn skip_uncovered(&self, coverage: &Coverage, [before, through]: [Revision; 2]) {
+        let index = &mut *self.0.lock();
+        if let Some(uncovered) = &mut index.uncovered {
+            uncovered.through = through;
+            (uncovered.bounds).retain(|it| !coverage.stays_complete(&keys_between(it), before));
+        }
+        index.change_uncovered(|_| true, [before, through]);
     }
 
     /// Wakes the watches that the changes of the next revision concern.
@@ -145,10 +208,11 @@ impl Dispatcher {
     ) {
         let mut index = self.0.lock();
         index.ahead.set((shard, map), through);
+        let is_own = |range: &_| single_key(range).is_some_and(|key| map.shard_of(key) == shard);
+        index.change_uncovered(is_own, [before, through]);
         let Some(changes) = changes else {
-            let is_own = |key: &Bytes| map.shard_of(key) == shard;
             let groups = index.groups.unsorted_iter();
-            let own = groups.filter(|(range, _)| single_key(range).is_some_and(is_own));
+            let own = groups.filter(|(range, _)| is_own(range));
             return own.for_each(|(_, group)| group.lock().change(before + 1, through));
         };
         for (_, event) in changes.iter().flat_map(|it| it.events.iter()) {
@@ -188,11 +252,6 @@ impl Dispatcher {
         }
     }
 
-    /// Returns true if there is a watch.
-    pub fn is_in_use(&self) -> bool {
-        !self.0.lock().groups.is_empty()
-    }
-
     /// Returns true if there is a watch of a single key.
     pub fn has_single_keys(&self) -> bool {
         self.0.lock().single_keys > 0
@@ -211,6 +270,20 @@ impl Dispatcher {
 }
 
 impl RangeIndex {
+    /// Records unknown changes between two revisions in the uncovered groups that are `concerned`.
+    fn change_uncovered(
+        &self,
+        concerned: impl Fn(&Interval<KeyBound>) -> bool,
+        [before, through]: [Revision; 2],
+    ) {
+        for [low, high] in self.uncovered.iter().flat_map(|it| &it.bounds) {
+            let range = Interval::new(low.clone(), high.clone());
+            if let Some(group) = self.groups.get(&range).filter(|_| concerned(&range)) {
+                group.lock().change(before + 1, through);
+            }
+        }
+    }
+
     fn change_keys<'a>(&self, keys: impl Iterator<Item = &'a Bytes>, revision: Revision) {
         for key in keys {
             let changed = self.groups.find_all_overlap(&point(key)).into_iter();
@@ -272,6 +345,10 @@ impl Drop for Subscription {
         if group.members == 0 {
             index.groups.remove(&self.range);
             index.single_keys -= usize::from(single_key(&self.range).is_some());
+            if let Some(uncovered) = &mut index.uncovered {
+                uncovered.bounds.remove(&bounds(&self.range));
+                uncovered.has_changed = true;
+            }
         }
         // Another watch may get the same id.
         self.inbox.woken.lock().remove(&self.id);
@@ -286,6 +363,26 @@ fn interval(keys: &KeyRange) -> Interval<KeyBound> {
         RangeEnd::Unbounded => KeyBound::End,
     };
     Interval::new(KeyBound::Key(keys.start.clone(), false), end)
+}
+
+fn bounds(range: &Interval<KeyBound>) -> [KeyBound; 2] {
+    [range.low.clone(), range.high.clone()]
+}
+
+/// Returns the range with the bounds of an interval.
+fn keys_between([low, high]: &[KeyBound; 2]) -> KeyRange {
+    let KeyBound::Key(start, _) = low else {
+        unreachable!("an interval begins with a key");
+    };
+    let end = match high {
+        KeyBound::Key(_, true) => RangeEnd::Single,
+        KeyBound::Key(end, false) => RangeEnd::Before(end.clone()),
+        KeyBound::End => RangeEnd::Unbounded,
+    };
+    KeyRange {
+        start: start.clone(),
+        end,
+    }
 }
 
 fn point(key: &Bytes) -> Interval<KeyBound> {
@@ -315,56 +412,4 @@ fn has_key(changes: &TxnOverlay, range: &Interval<KeyBound>) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::{collection::vec, prelude::*};
-
-    use super::*;
-    use crate::kv::cursor::Change;
-
-    fn range((start, end): (u8, u8)) -> KeyRange {
-        KeyRange {
-            start: vec![start].into(),
-            end: match end {
-                0..4 => RangeEnd::Single,
-                4 => RangeEnd::Unbounded,
-                _ => RangeEnd::Before(vec![start + end - 4].into()),
-            },
-        }
-    }
-
-    fn deletions(keys: &[u8]) -> TxnOverlay {
-        let change = || Change {
-            operation: 0,
-            to: None,
-            lease_before: 0,
-        };
-        keys.iter()
-            .map(|key| (vec![*key].into(), change()))
-            .collect()
-    }
-
-    proptest! {
-        #[test]
-        fn changes_wake_exactly_the_watches_of_their_keys(
-            steps in vec((vec((0..60_u8, 0..12_u8), 0..30), vec(0..200_i64, 0..40), vec(0..70_u8, 1..6)), 1..8),
-        ) {
-            let (dispatcher, inbox) = (Dispatcher::default(), Arc::<WokenWatches>::default());
-            let (mut watches, mut ids) = (BTreeMap::new(), 0..);
-            for (revision, (added, removed, changed)) in (2..).zip(steps) {
-                for (keys, id) in added.into_iter().map(range).zip(&mut ids) {
-                    watches.insert(id, (dispatcher.subscribe(&keys, inbox.clone(), id).0, keys));
-                }
-                watches.retain(|id, _| !removed.contains(id));
-                dispatcher.dispatch(&deletions(&changed), revision);
-                let concerned = watches.iter().filter(|(_, (_, keys))| changed.iter().any(|key| keys.contains(&vec![*key].into())));
-                let expected: BTreeMap<_, _> = concerned.map(|(id, _)| (*id, revision)).collect();
-                prop_assert_eq!(&inbox.take(), &expected);
-                for id in expected.keys() {
-                    prop_assert_eq!(watches[id].0.arm(), revision);
-                }
-            }
-            watches.clear();
-            prop_assert!(dispatcher.0.lock().groups.is_empty());
-        }
-    }
-}
+mod tests;

@@ -9,7 +9,10 @@ use std::{cmp::Ordering, collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::dispatcher::Dispatcher;
+use super::{
+    dispatcher::Dispatcher,
+    filter::{Coverage, EventFilter},
+};
 use crate::{
     COMMAND_BYTES_MAX, KeyRange, KeyValue,
     env::rare,
@@ -49,6 +52,8 @@ pub(crate) struct RecentEvents {
     recent: Arc<RwLock<Recent>>,
     /// The watches, which learn of each revision before readers see it.
     pub dispatcher: Dispatcher,
+    /// The ranges for which the changes of shards on other nodes are among them.
+    pub coverage: Arc<RwLock<Coverage>>,
 }
 
 #[derive(Default)]
@@ -82,6 +87,7 @@ impl RecentEvents {
         RecentEvents {
             recent: Arc::new(recent.into()),
             dispatcher: Dispatcher::default(),
+            coverage: Arc::default(),
         }
     }
 
@@ -147,6 +153,7 @@ impl RecentEvents {
         if !is_complete || parts.iter().map(|it| it.events.len()).sum::<usize>() > events_max {
             return self.reset(through);
         }
+        (self.dispatcher).skip_uncovered(&self.coverage.read(), [before, through]);
         parts.sort_by_key(|part| part.revision);
         for same in parts.chunk_by(|a, b| a.revision == b.revision) {
             let joined = RevisionEvents::join(same);
@@ -183,20 +190,23 @@ impl RecentEvents {
         }
     }
 
-    /// Returns the changes after a revision and up to another, as far as they are in memory and have about `bytes_max` bytes. Also
+    /// Returns the changes between two revisions that pass a filter, as far as they are in memory and have about `bytes_max` bytes. Also
     /// returns the revisions after which they begin and with which they end. A revision that is too large for a message
     /// between peers counts as no longer in memory.
     pub fn after(
         &self,
-        after: Revision,
-        through: Revision,
+        [after, through]: [Revision; 2],
+        filter: &EventFilter,
         bytes_max: usize,
     ) -> ([Revision; 2], Vec<RevisionEvents>) {
         let recent = self.recent.read();
         let after = recent.after.clamp(after, through);
         let (mut taken, mut bytes) = (Vec::new(), 0);
         let revision_bytes_max = rare::bound("the size of a sent revision", COMMAND_BYTES_MAX, 64);
-        for changes in recent.between(after, through) {
+        for changes in recent
+            .between(after, through)
+            .filter_map(|it| it.passing(filter))
+        {
             if changes.bytes > revision_bytes_max {
                 return ([changes.revision; 2], Vec::new());
             }
@@ -204,7 +214,7 @@ impl RecentEvents {
                 return ([after, changes.revision - 1], taken);
             }
             bytes += changes.bytes;
-            taken.push(changes.clone());
+            taken.push(changes);
         }
         ([after, through], taken)
     }
@@ -219,9 +229,13 @@ impl RecentEvents {
         (recent.after <= after).then(|| recent.between(after, through).cloned().collect())
     }
 
-    /// True if all changes after a revision are in memory.
-    pub fn reaches(&self, revision: Revision) -> bool {
-        self.recent.read().after <= revision
+    /// True if all changes of a range after a revision are in memory, and further ones are likely to be.
+    pub fn reaches(&self, keys: &KeyRange, revision: Revision) -> bool {
+        let coverage = self.coverage.read();
+        let is_fetched =
+            coverage.filter().spans().is_empty() || coverage.stays_complete(keys, revision);
+        drop(coverage);
+        is_fetched && self.recent.read().after <= revision
     }
 
     /// Returns the events of a range from revision `from` to `through`, of about `bytes_max` bytes. `None` if some of
@@ -233,8 +247,9 @@ impl RecentEvents {
         through: Revision,
         bytes_max: usize,
     ) -> Option<EventPage> {
+        let is_complete = (self.coverage.read()).is_complete(keys, from.saturating_sub(1));
         let recent = self.recent.read();
-        if from <= recent.after {
+        if from <= recent.after || !is_complete {
             return None;
         }
         let (mut events, mut bytes) = (Vec::new(), 0);
@@ -303,6 +318,19 @@ impl RevisionEvents {
         }
     }
 
+    /// Returns the changes that a filter accepts; `None` if there are none.
+    fn passing(&self, filter: &EventFilter) -> Option<Self> {
+        let passing = || self.events.iter().filter(|(_, it)| filter.accepts(&it.key));
+        match passing().count() {
+            0 => None,
+            count if count == self.events.len() => Some(self.clone()),
+            _ => Some(RevisionEvents::of(
+                self.revision,
+                passing().cloned().collect(),
+            )),
+        }
+    }
+
     /// Joins the changes of several shards at one revision.
     fn join(parts: &[RevisionEvents]) -> Self {
         if let [only] = parts {
@@ -358,66 +386,4 @@ impl ChangeEvent {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::machine::RangeEnd;
-
-    fn deletions(keys: &[&'static str]) -> TxnOverlay {
-        let change = |(operation, key): (usize, &&'static str)| {
-            let operation = operation as u32;
-            (
-                Bytes::from_static(key.as_bytes()),
-                Change {
-                    operation,
-                    to: None,
-                    lease_before: 0,
-                },
-            )
-        };
-        keys.iter().enumerate().map(change).collect()
-    }
-
-    #[test]
-    fn a_gap_begins_behind_merged_revisions_without_changes() {
-        let recent = RecentEvents::new(1 << 20);
-        let inbox = Arc::default();
-        recent.reset(5);
-        let _watch = (recent.dispatcher).subscribe(&KeyRange::all(), Arc::clone(&inbox), 1);
-        recent.merge([recent.share(1, 5)].iter(), 5, 9);
-        recent.reset(12);
-        assert_eq!(inbox.take(), [(1, 10)].into());
-    }
-
-    #[test]
-    fn a_page_has_whole_revisions_in_the_order_of_their_operations() {
-        let recent = RecentEvents::new(16 << 20);
-        recent.reset(1);
-        recent.add(&deletions(&["b", "a"]), 2);
-        recent.add(&deletions(&["c"]), 3);
-        let page = recent.read(&KeyRange::all(), 2, 3, 1).unwrap();
-        let keys: Vec<&[u8]> = page.events.iter().map(|event| &event.key[..]).collect();
-        assert_eq!((keys, page.through), (vec![&b"b"[..], b"a"], 2));
-        assert_eq!(recent.read(&KeyRange::all(), 3, 3, 1).unwrap().through, 3);
-        assert_eq!(
-            recent.read(&KeyRange::all(), 1, 3, 1),
-            None,
-            "older than the memory"
-        );
-        let only = KeyRange {
-            start: Bytes::from_static(b"c"),
-            end: RangeEnd::Single,
-        };
-        let page = recent.read(&only, 2, 3, 100).unwrap();
-        assert_eq!((page.events.len(), page.through), (1, 3));
-    }
-
-    #[test]
-    fn the_oldest_revisions_make_room() {
-        let recent = RecentEvents::new(16 << 20);
-        for revision in 1..=RECENT_MAX as u64 + 1 {
-            recent.add(&deletions(&["a"]), revision);
-        }
-        assert_eq!(recent.read(&KeyRange::all(), 1, 2, 1), None);
-        assert!(recent.read(&KeyRange::all(), 2, 2, 1).is_some());
-    }
-}
+mod tests;

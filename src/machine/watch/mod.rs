@@ -4,7 +4,7 @@
 //! events (`watch_set`): recent ones from memory (`events`), older ones from the store, as a group (`catch_up`).
 //!
 //! `RecentEvents` owns the events in memory and the dispatcher. `reads` selects the source of a page of events. With shards,
-//! the watches of single keys can go `ahead` of the others.
+//! the watches of single keys can go `ahead` of the others, and a node has only the events that pass its `filter`.
 //!
 //! An event is stored once, but not in its encoded form. Encoding is a few numbers and one copy into the stream's buffer,
 //! which an encoded event needs too. It takes about 5 % of the CPU time with 1,000 watches of one key, headers included;
@@ -14,5 +14,6 @@ pub(crate) mod ahead;
 pub(crate) mod catch_up;
 mod dispatcher;
 pub(crate) mod events;
+pub(crate) mod filter;
 mod reads;
 pub(crate) mod watch_set;

@@ -127,13 +127,13 @@ impl Calls {
 
     /// Completes a query, unless it has been answered or given up.
     pub fn answered(&self, from: NodeId, id: u64, answer: ShardAnswer) {
-        let has_events = matches!(answer, ShardAnswer::Events(..));
+        let is_for_feed = matches!(answer, ShardAnswer::Events(..) | ShardAnswer::UnknownFilter);
         let Some(pending) = self.table.lock().complete(from, id) else {
             return;
         };
         // The caller may be giving up.
         let _ = pending.waiter.send((from, answer));
-        if let Some(system) = self.system.get().filter(|_| has_events) {
+        if let Some(system) = self.system.get().filter(|_| is_for_feed) {
             system.resolve();
         }
     }
@@ -141,7 +141,7 @@ impl Calls {
     /// Returns the number of ticks for which the events of a shard have been awaited; `None` if they are not.
     pub fn awaits_events(&self, shard: ShardId) -> Option<u32> {
         self.table.lock().pending.values().find_map(|pending| {
-            let is_feed = matches!(pending.call.body, CallBody::Query(ShardQuery::Events(_)));
+            let is_feed = matches!(&pending.call.body, CallBody::Query(it) if it.is_for_events());
             (is_feed && pending.call.shard == shard).then_some(pending.age_ticks)
         })
     }
@@ -166,6 +166,12 @@ impl RemoteReplicas for Calls {
         self.attempt(&call);
         let (table, id) = (self.table.clone(), call.id);
         SentQuery::new(answer, CallRegistration { table, id })
+    }
+
+    fn unique_id(&self) -> u64 {
+        let mut table = self.table.lock();
+        table.last += 1;
+        table.last
     }
 
     /// That is so if it or the last query before it had to be repeated.

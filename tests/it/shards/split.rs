@@ -11,7 +11,9 @@ use std::{
 use serde_json::Value;
 use sisyphus::{env::task::spawn, rpc::proto::etcdserverpb::*};
 
-use super::{all_keys, assert_refused, await_shards, fill, key, revisions, sharded, sicli, watch};
+use super::{
+    all_keys, assert_refused, await_map, await_shards, fill, key, revisions, sharded, sicli, watch,
+};
 use crate::{robustness::run, support::Cluster};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,17 +41,22 @@ async fn a_split_keeps_the_history_the_watches_and_every_write() {
     assert_refused(&cluster, "shard split 5", "cannot be undone");
     let table = sicli(&cluster, "shard split 5 --confirm");
     assert!(table.contains("13108-16383"), "{table}");
+    let table = sicli(&cluster, "shard split 8 --confirm");
+    assert!(
+        table.contains("0-1638 ") && table.contains("1639-3276 "),
+        "{table}"
+    );
     has_split.store(true, Ordering::Relaxed);
     let written = writes.await.unwrap();
     assert_eq!(revisions(&mut running, written.len()).await, written);
     let after = all_keys(&mut client, 0).await;
 
-    sicli(&cluster, "shard split 5 --confirm");
-    assert_refused(&cluster, "shard split 8 --confirm", "restore a backup");
+    sicli(&cluster, "shard split 8 --confirm");
+    assert_refused(&cluster, "shard split 5 --confirm", "restore a backup");
     assert_refused(&cluster, "shard cancel", "cannot be cancelled");
     (0..3).for_each(|at| cluster.kill(at));
     (0..3).for_each(|at| cluster.restart(at));
-    await_shards(&cluster, 5, 3).await;
+    await_shards(&cluster, 8, 3).await;
     let mut client = cluster.client(1);
     assert_eq!(all_keys(&mut client, filled as u64).await, before);
     assert_eq!(all_keys(&mut client, 0).await, after);
@@ -73,6 +80,33 @@ async fn a_running_split_is_not_replaced_but_can_be_cancelled() {
     cluster.restart(2);
     sicli(&cluster, "shard split 5 --confirm");
     await_shards(&cluster, 5, 3).await;
+
+    cluster.kill(2);
+    cluster.client_of(0).split(6).await.unwrap();
+    assert_refused(
+        &cluster,
+        "shard split 7 --confirm",
+        "into 6 shards is running",
+    );
+    sicli(&cluster, "shard cancel");
+    cluster.restart(2);
+    sicli(&cluster, "shard split 7 --confirm");
+    await_shards(&cluster, 7, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_frees_the_space_of_the_keys_that_it_has_handed_over() {
+    let cluster = sharded("split-purge", 1).await;
+    fill(&mut cluster.client(0), 8_000).await;
+    sicli(&cluster, "shard split 32 --confirm");
+    let mut client = cluster.client(0);
+    let last = client.put(key(0), "new".into()).await.unwrap().revision;
+    sicli(&cluster, &format!("compact {last} --physical"));
+    await_map(&cluster, 0, |map| {
+        map.groups[1].bytes < 2 * map.groups[32].bytes
+    })
+    .await;
+    assert_eq!(all_keys(&mut client, 0).await.len(), 8_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]

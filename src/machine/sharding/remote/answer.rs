@@ -23,6 +23,7 @@ use crate::{
     lsm::{self, LsmError, Seq, VALUE_HEAD_BYTES, ValuePart},
     read::reader::View,
     types::{Revision, ShardId},
+    watch::filter::EventFilter,
 };
 
 /// The most reads that fill a page at a time.
@@ -38,11 +39,16 @@ const VERSION_BYTES: usize = 16;
 /// The most engines that are pinned for the backups of other nodes.
 const PINS_MAX: usize = 128;
 
+/// The most filters of feeds that are kept: a few for each node.
+const FILTERS_MAX: usize = 64;
+
 /// What the answers of a node share. They take no turns of scans: the asker has one, and might wait for itself in a circle.
 pub struct QueryResources {
     reads: Semaphore,
     /// The engines as backups have found them, so that a later compaction does not end those. The one used last is at the back.
     pins: Mutex<VecDeque<PinnedEngine>>,
+    /// The filters of other nodes by their ids, in the same order.
+    filters: Mutex<VecDeque<(u64, EventFilter)>>,
 }
 
 struct PinnedEngine {
@@ -70,6 +76,7 @@ impl Default for QueryResources {
         QueryResources {
             reads: Semaphore::new(rare::bound("reads for other nodes", READS_MAX, 1)),
             pins: Mutex::default(),
+            filters: Mutex::default(),
         }
     }
 }
@@ -95,21 +102,31 @@ impl QueryResources {
         query: ShardQuery,
         patience: Duration,
     ) -> Result<Option<ShardAnswer>, MachineError> {
-        let need = match query {
-            ShardQuery::Read { need, .. } => need,
-            ShardQuery::Events(after) => after.saturating_add(1),
+        let (need, bytes_max, read) = match query {
+            ShardQuery::Read {
+                need,
+                bytes_max,
+                read,
+                ..
+            } => (need, bytes_max, read),
+            ShardQuery::Events(after) => {
+                let span = [after, Revision::MAX];
+                return Ok(events(replica, span, &EventFilter::all(), patience).await);
+            }
+            ShardQuery::WatchedEvents {
+                span,
+                filter_id,
+                filter,
+            } => {
+                return Ok(match self.filter(filter_id, filter) {
+                    Some(filter) => events(replica, span, &filter, patience).await,
+                    None => Some(ShardAnswer::UnknownFilter),
+                });
+            }
             ShardQuery::Leader | ShardQuery::Trace { .. } => return Ok(None),
         };
         let Ok(Some(view)) = timeout(patience, replica.steady_at(need)).await else {
             return Ok(None);
-        };
-        let ShardQuery::Read {
-            bytes_max, read, ..
-        } = query
-        else {
-            let bytes_max = rare::bound("the size of remote events", PAGE_BYTES_MAX as usize, 1);
-            let (span, events) = replica.recent.after(need - 1, view.revision, bytes_max);
-            return Ok(Some(ShardAnswer::Events(span, events)));
         };
         let _reading = self.reads.acquire().await;
         let mut builder = PageBuilder {
@@ -120,15 +137,34 @@ impl QueryResources {
         let (filled, at) = match read {
             EngineRead::Keys(part, keys) => {
                 let at = keys.iter().map(|(_, at)| *at).min();
-                (builder.keys(&replica.db, keys, part).await, at)
+                (
+                    builder
+                        .keys(&replica.db, keys, part)
+                        .await
+                        .map_err(Into::into),
+                    at,
+                )
             }
             EngineRead::Range(bounds, part, keys_max) => {
                 let range = range_of(replica, &bounds).with_part(part);
-                (builder.range(range, part, keys_max).await, Some(bounds.at))
+                (
+                    builder
+                        .range(range, part, keys_max)
+                        .await
+                        .map_err(Into::into),
+                    Some(bounds.at),
+                )
             }
             EngineRead::Count(bounds) => {
                 let range = range_of(replica, &bounds).with_part(ValuePart::Head);
-                (builder.count(range).await, Some(bounds.at))
+                (
+                    builder.count(range).await.map_err(Into::into),
+                    Some(bounds.at),
+                )
+            }
+            EngineRead::Summary(keys, at, is_kept) => {
+                let found = replica.summarise(&keys, at.min(need), is_kept).await;
+                (found.map(|summary| builder.page = summary.into()), Some(at))
             }
             EngineRead::Versions(from, behind) => {
                 match self.entries((shard, replica), &view, [from, need], behind) {
@@ -155,6 +191,19 @@ impl QueryResources {
             filled?;
         }
         Ok(Some(ShardAnswer::Read(builder.page)))
+    }
+
+    /// Returns the filter with an id, and keeps one that was `sent`.
+    fn filter(&self, id: u64, sent: Option<EventFilter>) -> Option<EventFilter> {
+        let mut filters = self.filters.lock();
+        let place = filters.iter().rposition(|(known, _)| *known == id);
+        let kept = place.and_then(|place| filters.remove(place));
+        let filter = sent.or(kept.map(|(_, filter)| filter))?;
+        filters.push_back((id, filter.clone()));
+        if filters.len() > rare::bound("the filters of other nodes", FILTERS_MAX, 1) {
+            filters.pop_front();
+        }
+        Some(filter)
     }
 
     /// Returns the versions of an engine that has all these revisions; `None` if there is none.
@@ -195,6 +244,20 @@ impl QueryResources {
         }
         Some(entries)
     }
+}
+
+/// Returns the events between two revisions, as soon as the replica is beyond the first.
+async fn events(
+    replica: &Reader,
+    [after, through]: [Revision; 2],
+    filter: &EventFilter,
+    patience: Duration,
+) -> Option<ShardAnswer> {
+    let reached = replica.steady_at(after.saturating_add(1));
+    let through = through.clamp(after, timeout(patience, reached).await.ok()??.revision);
+    let bytes_max = rare::bound("the size of remote events", PAGE_BYTES_MAX as usize, 1);
+    let (span, events) = replica.recent.after([after, through], filter, bytes_max);
+    Some(ShardAnswer::Events(span, events))
 }
 
 /// Returns the number of shards in the map of a replica; 0 unless the cluster was split further.

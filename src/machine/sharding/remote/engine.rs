@@ -20,9 +20,10 @@ use super::{
     message::{EnginePage, EngineRead, StoredBounds, StoredVersion},
 };
 use crate::{
-    Reader,
+    KeyRange, Reader,
     env::{DiskError, rare, task::timeout},
     lsm::{LsmError, Seq, ValuePart, VersionedValue},
+    read::range_summaries::PartialSummary,
     sharding::local::LocalShards,
     since,
     types::{Revision, ShardId, key_after},
@@ -213,6 +214,17 @@ impl RemoteShard {
         range
     }
 
+    /// Asks for the summary of a range at once. The future receives it.
+    pub fn summarise(
+        &self,
+        keys: &KeyRange,
+        at: Revision,
+        is_kept: bool,
+    ) -> impl Future<Output = PartialSummary> + use<'_> {
+        let mut call = self.ask(EngineRead::Summary(keys.clone(), at, is_kept), 0);
+        async move { self.receive(&mut call).await.into() }
+    }
+
     /// Begins to read all versions that can be read from a revision on.
     pub fn versions(&self, from: Revision) -> RemoteVersions {
         RemoteVersions {
@@ -300,6 +312,27 @@ impl RemoteShard {
         (self.0.local.remote_compacted).fetch_max(page.compacted, Relaxed);
         (self.0.local.remote_shards).fetch_max(page.shards, Relaxed);
         page
+    }
+}
+
+impl From<PartialSummary> for EnginePage {
+    fn from(summary: PartialSummary) -> EnginePage {
+        EnginePage {
+            count: summary.count,
+            has_more: summary.is_long,
+            versions: Vec::from_iter(summary.first.map(|key| (key, 0, None))),
+            ..EnginePage::default()
+        }
+    }
+}
+
+impl From<EnginePage> for PartialSummary {
+    fn from(mut page: EnginePage) -> PartialSummary {
+        PartialSummary {
+            count: page.count,
+            first: page.versions.pop().map(|(key, ..)| key),
+            is_long: page.has_more,
+        }
     }
 }
 

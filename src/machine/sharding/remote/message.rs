@@ -9,13 +9,13 @@
 use bytes::Bytes;
 
 use crate::{
-    ChangeEvent, CommandTag,
+    ChangeEvent, CommandTag, KeyRange,
     codec::{DecodeError, Decoder, put_bytes, put_varint},
-    command::{kv, list, put_kv},
+    command::{keys, kv, list, put_keys, put_kv},
     lsm::{Seq, ValuePart},
     sharding::command::{flag, shard},
     types::{Index, LogPosition, Revision, ShardId, Term},
-    watch::events::RevisionEvents,
+    watch::{events::RevisionEvents, filter::EventFilter},
 };
 
 /// A stored key with the number and the value of a version; no value for a tombstone, or for a key that does not exist.
@@ -57,6 +57,15 @@ pub enum ShardQuery {
     },
     /// Asks for the events after a revision, as soon as the replica is beyond it.
     Events(Revision),
+    /// Does the same up to a second revision, for the events that pass a filter.
+    WatchedEvents {
+        /// The two revisions.
+        span: [Revision; 2],
+        /// The id of the filter.
+        filter_id: u64,
+        /// The filter; `None` if the replica is taken to know it.
+        filter: Option<EventFilter>,
+    },
     /// Asks the leader for its state.
     Leader,
     /// Asks whether a write is in the log for good.
@@ -79,6 +88,9 @@ pub enum EngineRead {
     Range(StoredBounds, ValuePart, u64),
     /// The number of the first keys of a range, and the last of them.
     Count(StoredBounds),
+    /// The number of the users' keys in a range at a revision, and the first of them. With true, the replica keeps that up to date
+    /// if the range is long, and says so as if there were more.
+    Summary(KeyRange, Revision, bool),
     /// All versions that can be read from this revision on, behind this one.
     Versions(Revision, Option<(Bytes, Seq)>),
 }
@@ -98,6 +110,8 @@ pub enum ShardAnswer {
     Read(EnginePage),
     /// All events after the first revision, up to the second. Earlier ones are no longer in memory.
     Events([Revision; 2], Vec<RevisionEvents>),
+    /// The replica does not know the filter of those events.
+    UnknownFilter,
     /// From the leader.
     Leader(ShardLeader),
     /// True if the write is not committed and never will be; false if it is, or if the log no longer tells.
@@ -131,6 +145,16 @@ pub struct ShardLeader {
     pub bytes: u64,
 }
 
+impl ShardQuery {
+    /// Returns true if it is that of a feed.
+    pub fn is_for_events(&self) -> bool {
+        matches!(
+            self,
+            ShardQuery::Events(_) | ShardQuery::WatchedEvents { .. }
+        )
+    }
+}
+
 impl ShardCall {
     /// Returns true if the call may be large, and nobody waits for it alone.
     pub fn is_bulky(&self) -> bool {
@@ -151,6 +175,15 @@ impl ShardCall {
                 read.encode(out);
             }
             CallBody::Query(ShardQuery::Events(after)) => put_numbers(out, [2, *after]),
+            CallBody::Query(ShardQuery::WatchedEvents {
+                span: [after, through],
+                filter_id,
+                filter,
+            }) => {
+                put_numbers(out, [11, *after, *through, *filter_id]);
+                put_optional(out, filter, |out, filter| filter.encode(out));
+            }
+            CallBody::Answer(ShardAnswer::UnknownFilter) => out.push(12),
             CallBody::Query(ShardQuery::Leader) => out.push(3),
             CallBody::Query(ShardQuery::Trace { after, term, tag }) => {
                 put_numbers(out, [4, after.term, after.index, *term]);
@@ -222,6 +255,12 @@ impl ShardCall {
                 bytes: number(input)?,
             })),
             8 => CallBody::Answer(ShardAnswer::IsLost(flag(input)?)),
+            11 => CallBody::Query(ShardQuery::WatchedEvents {
+                span: [number(input)?, number(input)?],
+                filter_id: number(input)?,
+                filter: optional(input, EventFilter::decode)?,
+            }),
+            12 => CallBody::Answer(ShardAnswer::UnknownFilter),
             _ => return Err(input.error("an unknown call")),
         };
         Ok(ShardCall { shard, id, body })
@@ -249,6 +288,10 @@ impl EngineRead {
                 out.push(3);
                 put_bounds(out, bounds);
             }
+            EngineRead::Summary(keys, at, is_kept) => {
+                put_numbers(out, [5, *at, (*is_kept).into()]);
+                put_keys(out, &keys.start, &keys.end);
+            }
             EngineRead::Versions(from, behind) => {
                 put_numbers(out, [4, *from]);
                 put_optional(out, behind, |out, (key, seq)| put_key(out, key, *seq));
@@ -270,6 +313,10 @@ impl EngineRead {
             2 => EngineRead::Range(bounds(input)?, part(input)?, number(input)?),
             3 => EngineRead::Count(bounds(input)?),
             4 => EngineRead::Versions(number(input)?, optional(input, key)?),
+            5 => {
+                let (at, is_kept) = (number(input)?, flag(input)?);
+                EngineRead::Summary(keys(input)?, at, is_kept)
+            }
             _ => return Err(input.error("an unknown read")),
         })
     }

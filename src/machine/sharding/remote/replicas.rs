@@ -11,6 +11,9 @@ pub trait RemoteReplicas: Send + Sync {
     /// Sends a query about a shard that exists to its replicas, until one answers.
     fn ask(&self, shard: ShardId, query: ShardQuery) -> SentQuery;
 
+    /// Returns a number above 0 that no node has used.
+    fn unique_id(&self) -> u64;
+
     /// Returns true if a read of a shard has waited for its answer for unusually long.
     fn is_overdue(&self, shard: ShardId) -> bool;
 }
