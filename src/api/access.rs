@@ -72,6 +72,7 @@ const TABLE: &[(&str, Need)] = &[
     ("Repair/KeepReplica", Need::Root),
     ("Repair/Reconcile", Need::Root),
     ("Repair/RebuildAfter", Need::Root),
+    ("Repair/SystemVoters", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
     ("Auth/AuthStatus", Need::Login),
     // Users read only themselves and their own roles.

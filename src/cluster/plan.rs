@@ -191,7 +191,7 @@ fn promote(
     leader: &LeaderView<'_>,
 ) -> Result<MembershipPlan, AdminError> {
     find(&members, id)?;
-    if !leader.roster.membership.learners.contains_key(&id) {
+    if !(leader.roster.membership.of_full_members().learners).contains_key(&id) {
         let text = "can only promote a learner member";
         return Err(AdminError::new(AdminErrorKind::NotLearner, text));
     }
@@ -221,7 +221,7 @@ fn replace(
     peer: Endpoint,
     leader: &LeaderView<'_>,
 ) -> Result<MembershipPlan, AdminError> {
-    let membership = &leader.roster.membership;
+    let membership = &leader.roster.membership.of_full_members();
     let before = find(&members, old)?.clone();
     if before.name == name && leader.active.contains(&old) {
         let text = format!(

@@ -12,7 +12,7 @@ pub struct Roster {
     /// The last entry that changed the membership, or the last entry in the snapshot that contained it.
     /// The default position stands for the founding membership.
     pub since: LogPosition,
-    /// Voters and learners.
+    /// Voters and learners. With shards, the voters include the full members that do not vote in shard 0 for now.
     pub membership: Membership,
     /// Names, addresses and state of the members.
     pub members: Members,

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
     machine::{
-        PlacementChange, REPLICA_COUNTS, ShardCommand, ShardLeader, ShardPlacement, SlotMap, since,
+        PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardCommand, ShardLeader,
+        ShardPlacement, SlotMap, since,
     },
     node::RequestError,
     types::{NodeId, ShardId},
@@ -25,6 +26,8 @@ pub enum PlacementCommand {
     Replicas(u32),
     /// Sets the time after which the replicas of a member that is down are rebuilt elsewhere, in seconds; 0 for never.
     RebuildAfter(u64),
+    /// Sets the number of voters of shard 0; 0 for all members.
+    SystemVoters(u32),
 }
 
 impl PlacementCommand {
@@ -43,6 +46,18 @@ impl PlacementCommand {
             PlacementCommand::RebuildAfter(seconds) => {
                 let is_due = seconds != placement.rebuild_after_s();
                 Ok(is_due.then_some(PlacementChange::RebuildAfter(seconds)))
+            }
+            PlacementCommand::SystemVoters(count) => {
+                let known = SYSTEM_VOTER_COUNTS
+                    .into_iter()
+                    .find(|it| u32::from(*it) == count);
+                if known.is_none() && count > 0 {
+                    return Err(format!(
+                        "shard 0 has 3, 5 or all members as voters, not {count}"
+                    ));
+                }
+                let is_due = known != placement.system_voters();
+                Ok(is_due.then_some(PlacementChange::SystemVoters(known)))
             }
             PlacementCommand::Move(shard, from, to) => placement.plan_move(shard, from, to),
             PlacementCommand::Unpin(shard) => placement.plan_unpin(shard),
@@ -92,6 +107,20 @@ impl Gateway {
         }
     }
 
+    /// Sets the number of voters of shard 0, if one is given. Returns the number in force. In both, 0 stands for all members.
+    pub async fn system_voters(
+        &self,
+        count: Option<u32>,
+        context: &RequestContext,
+    ) -> Result<u32, RequestError> {
+        if let Some(count) = count {
+            let placed = self.place(PlacementCommand::SystemVoters(count), context);
+            return placed.await.map(|()| count);
+        }
+        let placement = self.latest_placement(context).await?;
+        Ok(placement.system_voters().map_or(0, u32::from))
+    }
+
     /// Returns the present placement to an administrator. Errors: the cluster has one shard.
     async fn latest_placement(
         &self,
@@ -117,6 +146,7 @@ impl Gateway {
             };
             let version = match change {
                 PlacementChange::RebuildAfter(_) => since::REBUILDS,
+                PlacementChange::SystemVoters(_) => since::STANDBYS,
                 _ => since::SHARDS,
             };
             let tried = self.try_command(ShardCommand::Placement(change), version, context);

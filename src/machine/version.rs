@@ -68,6 +68,8 @@ pub mod since {
     pub const FILTERED_FEEDS: u32 = 5;
     /// A replica keeps the counts of ranges for other nodes.
     pub const REMOTE_SUMMARIES: u32 = 5;
+    /// Only some members vote in the system group.
+    pub const STANDBYS: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -56,7 +56,7 @@ impl Membership {
     pub(super) fn promotion(&self, learner: NodeId) -> Vec<MembershipChange> {
         match self.learners.get(&learner) {
             None | Some(Aim::Stay) => Vec::new(),
-            Some(Aim::Vote) => vec![MembershipChange::AddVoter(learner)],
+            Some(&(Aim::Vote | Aim::STANDBY)) => vec![MembershipChange::AddVoter(learner)],
             Some(Aim::Replace(old)) => vec![
                 MembershipChange::AddVoter(learner),
                 MembershipChange::Remove(*old),
@@ -66,13 +66,17 @@ impl Membership {
 
     fn change(&mut self, change: MembershipChange) -> Result<(), &'static str> {
         let done = match change {
+            MembershipChange::AddLearner(id, Aim::STANDBY) => {
+                self.learners.insert(id, Aim::STANDBY);
+                self.voters.remove(&id)
+            }
             MembershipChange::AddLearner(id, _) if self.voters.contains(&id) => {
                 return Err("a voter cannot be added as a learner");
             }
             MembershipChange::AddLearner(id, aim) => {
                 self.learners.insert(id, aim);
                 match aim {
-                    Aim::Replace(old) => self.voters.contains(&old),
+                    Aim::Replace(old) => self.voters.contains(&old) || self.is_standby(old),
                     Aim::Stay | Aim::Vote => true,
                 }
             }
@@ -99,8 +103,12 @@ impl Membership {
 
     /// Turns the aim to replace a voter that is gone by now into the aim to vote.
     fn correct_aims(&mut self) {
-        let voters = &self.voters;
-        for aim in self.learners.values_mut() {
+        let voters = &self.voters | &self.standbys();
+        for aim in self
+            .learners
+            .values_mut()
+            .filter(|aim| **aim != Aim::STANDBY)
+        {
             if matches!(aim, Aim::Replace(old) if !voters.contains(old)) {
                 *aim = Aim::Vote;
             }

@@ -23,6 +23,10 @@ pub(super) struct Follower {
     leader_commit: Index,
     /// The last index that was acknowledged to the leader, or need not be.
     acked: Index,
+    /// The highest commit index in a heartbeat.
+    heard_commit: Index,
+    /// It has acknowledged all that it was sent, at some time since it last rejected an append.
+    is_in_step: bool,
     /// The last index of an append whose acknowledgement waits until the entries are durable.
     pending_ack: Option<Index>,
     /// The last index of the leader's log when this replica asked for it after a loss of entries.
@@ -54,6 +58,8 @@ impl Follower {
             verified: commit,
             leader_commit: commit,
             acked: commit,
+            heard_commit: 0,
+            is_in_step: false,
             pending_ack: None,
             recovery_target: None,
             has_voted: false,
@@ -66,6 +72,11 @@ impl Follower {
     /// Returns the leader, or `None` if it is not known yet.
     pub fn leader(&self) -> Option<NodeId> {
         self.leader
+    }
+
+    /// Returns whether the leader seems to send entries without waiting for acknowledgements.
+    pub fn is_streamed_to(&self) -> bool {
+        self.is_in_step && self.leader_commit.max(self.heard_commit) <= self.verified
     }
 
     /// Returns whether it has voted in an election that has no result yet.
@@ -162,6 +173,7 @@ impl Follower {
         // better than this role's. It is even better than the disk's, if the disk lost a write that it had
         // reported as durable and now returns what was there before.
         let is_new = matched.index > shared.commit;
+        self.heard_commit = self.heard_commit.max(commit);
         if is_new && shared.log.has(matched) {
             self.verified = self.verified.max(matched.index);
             shared.commit_to(commit.min(matched.index));
@@ -224,6 +236,7 @@ impl Follower {
         if !shared.log.has(prev) {
             let hint = shared.log.newest_at_most(prev.index, prev.term);
             let prev = prev.index;
+            self.is_in_step = false;
             return shared.send(from, Body::AppendRejected { prev, hint });
         }
         let end = prev.index + entries.len() as u64;
@@ -305,7 +318,7 @@ impl Follower {
         let matched = self.verified.min(shared.disk.durable());
         let is_durable = matched >= index;
         if is_durable {
-            self.pending_ack = None;
+            (self.pending_ack, self.is_in_step) = (None, true);
         }
         if is_durable || matched > self.acked {
             self.acked = self.acked.max(matched);

@@ -203,6 +203,7 @@ impl fmt::Display for Membership {
         self.learners.iter().try_for_each(|(id, aim)| match aim {
             Aim::Stay => write!(f, " {id}"),
             Aim::Vote => write!(f, " {id}→vote"),
+            &Aim::STANDBY => write!(f, " {id}→standby"),
             Aim::Replace(voter) => write!(f, " {id}→{voter}"),
         })
     }

@@ -227,6 +227,7 @@ mod role;
 mod roll_call;
 mod sending;
 mod shared;
+mod standby;
 mod status;
 mod step;
 mod transfer;

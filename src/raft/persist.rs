@@ -30,6 +30,8 @@ pub(super) struct PersistedLog {
     damaged: Option<bool>,
     open: Option<OpenBatch>,
     tickets: u64,
+    /// The ticks since the last batch, or since there was nothing to write.
+    idle_ticks: u32,
 }
 
 /// A batch that was handed out and is not durable yet.
@@ -60,6 +62,7 @@ impl PersistedLog {
             damaged: None,
             open: None,
             tickets: 0,
+            idle_ticks: 0,
         }
     }
 
@@ -115,6 +118,7 @@ impl PersistedLog {
         if self.open.is_some() {
             return None;
         }
+        self.idle_ticks = 0;
         let last = log.last().index;
         assert!(self.written <= last, "written entries must be in the log");
         let hard_state = (wanted != self.hard_state).then_some(wanted);
@@ -142,8 +146,16 @@ impl PersistedLog {
         })
     }
 
+    /// Returns the ticks for which the entries up to `last` have waited; `None` unless they are all that is to be written.
+    pub fn waiting_ticks(&self, wanted: HardState, last: Index) -> Option<u32> {
+        let has_records =
+            wanted != self.hard_state || self.reset.is_some() || self.damaged.is_some();
+        (self.written < last && !has_records).then_some(self.idle_ticks)
+    }
+
     /// Counts a tick.
     pub fn tick(&mut self) {
+        self.idle_ticks = self.idle_ticks.saturating_add(1);
         if let Some(batch) = &mut self.open {
             batch.ticks = batch.ticks.saturating_add(1);
         }

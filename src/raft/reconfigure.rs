@@ -124,7 +124,8 @@ impl Leader {
         let hopeful = |id: &NodeId| {
             let is_held =
                 shared.held_learners.contains(id) || shared.unverified_learners.contains(id);
-            !membership.promotion(*id).is_empty() && !is_held
+            let is_wanted = !membership.is_standby(*id) || shared.called_standby == Some(*id);
+            !membership.promotion(*id).is_empty() && is_wanted && !is_held
         };
         self.rounds.retain(|id, _| hopeful(id));
         let last = shared.log.last().index;
@@ -138,7 +139,11 @@ impl Leader {
             round.ticks += 1;
             let peer = self.peers.get(id);
             if peer.is_some_and(|peer| peer.is_active() && peer.matched() >= round.end) {
-                if round.ticks <= shared.election_timeout.ticks() {
+                // A standby takes its time to write, but not to receive.
+                let is_sent = peer.is_some_and(|peer| peer.next() > last);
+                if round.ticks <= shared.election_timeout.ticks()
+                    || is_sent && membership.is_standby(*id)
+                {
                     found = found.or(Some(*id));
                 }
                 *round = begin;

@@ -36,9 +36,12 @@ pub(super) fn send_due(shared: &mut SharedState, id: NodeId, peer: &mut Progress
 
 /// Sends a peer a commit index that no append has carried, without waiting for the next heartbeat: reads may
 /// wait there for a revision. A peer that acknowledges nothing is sent nothing, since only acknowledged
-/// entries count.
+/// entries count. For a standby, which acknowledges late, all that were sent count.
 pub(super) fn send_commit(shared: &mut SharedState, id: NodeId, peer: &mut Progress) {
-    let matched = peer.matched();
+    let matched = match shared.membership().is_standby(id) {
+        true => peer.next() - 1,
+        false => peer.matched(),
+    };
     let news = peer.needs_commit(matched.min(shared.commit));
     if news && peer.is_streaming() && matched >= shared.log.base().index {
         send_append(shared, id, peer, matched, Vec::new());

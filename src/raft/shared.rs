@@ -61,6 +61,8 @@ pub(super) struct SharedState {
     pub held_learners: BTreeSet<NodeId>,
     /// The learners that are not promoted before their state is verified.
     pub unverified_learners: BTreeSet<NodeId>,
+    /// The standby that is promoted once it has caught up.
+    pub called_standby: Option<NodeId>,
     /// The output for the next `ready`.
     pub out: Ready,
 }
@@ -104,6 +106,7 @@ impl SharedState {
             is_needed: false,
             held_learners: BTreeSet::new(),
             unverified_learners: BTreeSet::new(),
+            called_standby: None,
             out: Ready::default(),
             config,
             rng,
@@ -305,7 +308,10 @@ impl SharedState {
     /// returned. Otherwise the state machine could become durable at an index that this replica's log has not
     /// reached.
     pub fn next_applicable(&mut self, bytes_max: usize) -> Vec<Entry> {
-        let end = self.commit.min(self.disk.durable());
+        let end = match self.is_standby() {
+            true => self.commit,
+            false => self.commit.min(self.disk.durable()),
+        };
         if bytes_max == 0 || self.applying >= end || self.is_outvoted() {
             return Vec::new();
         }

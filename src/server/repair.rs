@@ -7,7 +7,8 @@ use crate::{
     gateway::Gateway,
     proto::repair::{
         KeepReplicaRequest, KeepReplicaResponse, RebuildAfterRequest, RebuildAfterResponse,
-        ReconcileRequest, ReconcileResponse, repair_server::Repair,
+        ReconcileRequest, ReconcileResponse, SystemVotersRequest, SystemVotersResponse,
+        repair_server::Repair,
     },
     types::{NodeId, ShardId},
 };
@@ -51,5 +52,17 @@ impl Repair for RepairService {
             .rebuild_after(request.get_ref().seconds, &context);
         let seconds = seconds.await.map_err(errors::of_request)?;
         Ok(Response::new(RebuildAfterResponse { seconds }))
+    }
+
+    async fn system_voters(
+        &self,
+        request: Request<SystemVotersRequest>,
+    ) -> Result<Response<SystemVotersResponse>, Status> {
+        let context = self.frontend.admit("Repair/SystemVoters", &request).await?;
+        let count = self
+            .gateway
+            .system_voters(request.get_ref().count, &context);
+        let count = count.await.map_err(errors::of_request)?;
+        Ok(Response::new(SystemVotersResponse { count }))
     }
 }

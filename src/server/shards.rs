@@ -52,6 +52,9 @@ async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
         placement.shards().count() as u32,
         placement.replicas().into(),
     );
+    let is_standby = |id: &u64| placement.standbys().contains(&NodeId(*id));
+    let system_group = &mut map.groups[0];
+    (system_group.learners).extend(system_group.voters.extract_if(.., |id| is_standby(id)));
     let leaders = placement.shards().map(async |(id, _)| match is_local {
         true => None,
         false => gateway.remote_leader(id).await,

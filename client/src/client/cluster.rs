@@ -11,7 +11,8 @@ use crate::{
         maintenance_client::MaintenanceClient,
     },
     rpc::proto::repair::{
-        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, repair_client::RepairClient,
+        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, SystemVotersRequest,
+        repair_client::RepairClient,
     },
     rpc::proto::shards::{
         ListRequest, PlaceRequest, ShardMap, SplitRequest, place_request,
@@ -149,6 +150,16 @@ impl Client {
         };
         // It may be repeated like a read.
         Ok(self.read(send).await?.seconds)
+    }
+
+    /// Sets the number of members that vote in shard 0, if one is given. Returns the number in force. In both, 0 stands for all.
+    pub async fn system_voters(&mut self, count: Option<u32>) -> Result<u32, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let request = metadata.request(SystemVotersRequest { count });
+            async move { RepairClient::new(channel).system_voters(request).await }
+        };
+        // It may be repeated like a read.
+        Ok(self.read(send).await?.count)
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter if it is `None`. Waits until the new leader

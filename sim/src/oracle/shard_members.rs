@@ -23,12 +23,13 @@ impl ShardMembers {
     /// Checks an entry that no other replica has executed yet.
     pub fn executed(&mut self, execution: &Execution) -> OracleResult {
         let shard = execution.shard;
-        let voters = &execution.membership.voters;
+        let membership = execution.membership.of_full_members();
+        let voters = &membership.voters;
         let known = self.memberships.entry(shard).or_default();
         let count = known.voters.len();
-        let electors = BTreeSet::from_iter(execution.membership.electors());
+        let electors = BTreeSet::from_iter(membership.electors());
         let departed = Vec::from_iter(known.electors().filter(|node| !electors.contains(node)));
-        known.clone_from(&execution.membership);
+        known.clone_from(&membership);
         if shard == SHARD {
             return departed
                 .into_iter()

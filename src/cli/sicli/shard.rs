@@ -81,6 +81,12 @@ pub(super) enum ShardAction {
         #[arg(value_parser = rebuild_seconds)]
         time: Option<u64>,
     },
+    /// Show or set the number of members that vote in shard 0; the others take the place of one that is down
+    Voters {
+        /// 5, 3 or `all`
+        #[arg(value_parser = voter_count)]
+        count: Option<u32>,
+    },
     /// Continue after the disks of a majority have lost writes, so that shards disagree with shard 0; this compacts all history
     Reconcile {
         /// Accept that the lost writes stay lost
@@ -123,6 +129,7 @@ pub(super) async fn run(
         }
         ShardAction::Replicas { count } => client.place(Command::Replicas(count)).await?,
         ShardAction::RebuildAfter { time } => return rebuild_after(client, time, output).await,
+        ShardAction::Voters { count } => return voters(client, count, output).await,
         ShardAction::Reconcile { confirm } => return reconcile(client, confirm, output).await,
     };
     let mut text = table(&HEAD, &map.groups.iter().map(row).collect::<Vec<_>>());
@@ -163,6 +170,26 @@ async fn rebuild_after(mut client: Client, seconds: Option<u64>, output: &Output
         _ => format!("the replicas of a member that is down are rebuilt after {seconds} s"),
     };
     output.answer(&text, &json!({ "rebuild_after_seconds": seconds }))?;
+    Ok(0)
+}
+
+/// Parses the number of voters of shard 0, of which 0 stands for all members.
+fn voter_count(text: &str) -> Result<u32, String> {
+    match text {
+        "all" => Ok(0),
+        "3" => Ok(3),
+        "5" => Ok(5),
+        _ => Err("expected 5, 3 or `all`".to_owned()),
+    }
+}
+
+async fn voters(mut client: Client, count: Option<u32>, output: &Output) -> CommandResult {
+    let count = client.system_voters(count).await?;
+    let text = match count {
+        0 => "all members vote in shard 0".to_owned(),
+        _ => format!("at most {count} members vote in shard 0"),
+    };
+    output.answer(&text, &json!({ "voters": count }))?;
     Ok(0)
 }
 

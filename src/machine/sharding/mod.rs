@@ -86,8 +86,8 @@ pub(super) use gather::{GatheredShards, SomeShards};
 pub(super) use local::LocalShards;
 pub use order::ShardOrder;
 pub use placement::{
-    MemberHealth, PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement,
-    ShardReport, ZONE_BYTES_MAX,
+    MemberHealth, PlacedShard, PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardPlace,
+    ShardPlacement, ShardReport, ZONE_BYTES_MAX,
 };
 pub use remote::{
     CallBody, QueryResources, RemoteReplicas, SentQuery, ShardAnswer, ShardCall, ShardLeader,

@@ -15,7 +15,6 @@ use self::{
 };
 use super::{
     Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet, SlotMap,
-    placement::REBUILD_AFTER_S,
 };
 use crate::{
     raft::Membership,
@@ -170,15 +169,15 @@ impl ShardOrder {
             shards: vec![ShardMarks::at(split); shards],
             queue: DirectiveQueue::new(vec![Backlog::default(); shards]),
             has_backlogs: version >= since::BACKLOGS,
-            placement,
+            placement: match version >= since::REBUILDS {
+                true => placement.with_defaults(),
+                false => placement,
+            },
             map: SlotMap::new(shards as u32),
             split,
             seed,
             stage: SplitStage::Complete,
         };
-        if version >= since::REBUILDS {
-            order.placement.rebuild_after_s = REBUILD_AFTER_S;
-        }
         order.direct(Bytes::new());
         order
     }

@@ -4,7 +4,7 @@
 use super::group::RaftGroup;
 use crate::{
     node::status::StatusCell,
-    raft::{Message, ReplicaStatus},
+    raft::{Message, PeerState, ReplicaStatus},
     types::NodeId,
 };
 
@@ -29,7 +29,15 @@ pub(super) fn publish(group: &RaftGroup, board: &StatusCell) {
                 false => follower.silent_ticks.saturating_add(1),
             };
             follower.is_reachable = follower.silent_ticks <= silent_max;
-            follower.lag_entries = last.index.saturating_sub(peer.matched);
+            // A standby acknowledges its entries long after it has applied them.
+            let is_standby =
+                membership.is_standby(id) && peer.active && peer.state == PeerState::Replicate;
+            let received = if is_standby {
+                peer.next - 1
+            } else {
+                peer.matched
+            };
+            follower.lag_entries = last.index.saturating_sub(received);
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     cluster::Roster,
     env::task::{Sender, watch},
     node::log_store::writer::{JOBS_PER_REPLICA, PinReport, WriterJob},
-    raft::{Base, Persist},
+    raft::{Base, Persist, Raft},
     types::{Index, ShardId},
 };
 
@@ -44,9 +44,9 @@ impl LogQueue {
         self.pending_roster.subscribe()
     }
 
-    /// Returns true if the log writer can take a batch now.
-    pub fn accepts_batch(&self) -> bool {
-        !self.is_busy
+    /// Returns true if the log writer is to take a batch now.
+    pub fn accepts_batch(&self, raft: &Raft) -> bool {
+        !self.is_busy && !raft.defers_writing()
     }
 
     /// Passes on a batch.
@@ -55,7 +55,7 @@ impl LogQueue {
         if let Some((since, members)) = last_members(&persist.entries) {
             self.pending_roster.send_replace(Roster {
                 since,
-                membership: group.raft.membership().clone(),
+                membership: group.raft.membership().of_full_members(),
                 members,
             });
         }

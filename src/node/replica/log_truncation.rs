@@ -42,7 +42,8 @@ impl Retention {
         let by_entries = applied.saturating_sub(limits.log_entries_kept);
         let by_bytes = |bytes| raft.reach_back(applied, bytes);
         Retention {
-            durable,
+            // The state of a standby can be ahead of its stored log.
+            durable: durable.min(raft.brief().durable),
             kept: by_entries.max(by_bytes(limits.log_bytes_kept)),
             bound: by_bytes(HELD_PER_KEPT.saturating_mul(limits.log_bytes_kept)),
         }

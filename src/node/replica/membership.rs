@@ -29,7 +29,7 @@ pub(crate) fn last_members(entries: &[Entry]) -> Option<(LogPosition, Members)> 
 pub(crate) fn applied_roster(machine: &Machine, since: LogPosition) -> Roster {
     Roster {
         since,
-        membership: machine.membership().clone(),
+        membership: machine.membership().of_full_members(),
         members: machine.members().clone(),
     }
 }

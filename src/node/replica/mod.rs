@@ -386,7 +386,7 @@ impl Replica {
         Capacity {
             announce_commits: (self.commit_notice).is_due(is_idle, group.now_us(), &group.clock)
                 || is_idle && self.duties.is_sharded(),
-            persist: self.log.accepts_batch() && !self.space.spares_disk(group),
+            persist: self.log.accepts_batch(&group.raft) && !self.space.spares_disk(group),
             apply_bytes: match group.applier.accepts_batch() {
                 false => 0,
                 true if rare::buggify("apply a single entry") => 1,

@@ -225,7 +225,7 @@ fn assemble(
     };
     let pending_roster = Roster {
         since,
-        membership: group.raft.membership().clone(),
+        membership: group.raft.membership().of_full_members(),
         members,
     };
     let (now_us, state) = (group.now_us(), applier.state_hash());

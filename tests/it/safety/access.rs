@@ -19,7 +19,8 @@ use sisyphus::{
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
     rpc::proto::repair::{
-        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, repair_client::RepairClient,
+        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, SystemVotersRequest,
+        repair_client::RepairClient,
     },
     rpc::proto::shards::{
         ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
@@ -199,6 +200,8 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         let reconciled = repair.reconcile(reconcile).await.unwrap_err();
         let rebuild = as_caller(caller, RebuildAfterRequest::default());
         let rebuilt = repair.rebuild_after(rebuild).await.unwrap_err();
+        let voters = as_caller(caller, SystemVotersRequest::default());
+        let limited = repair.system_voters(voters).await.unwrap_err();
         let mut shards = ShardsClient::new(channel);
         let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
@@ -206,7 +209,14 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         let split = shards.split(split).await.unwrap_err();
         let command = Some(place_request::Command::Replicas(5));
         let placed = shards.place(as_caller(caller, PlaceRequest { command }));
-        for refused in [kept, reconciled, rebuilt, split, placed.await.unwrap_err()] {
+        for refused in [
+            kept,
+            reconciled,
+            rebuilt,
+            limited,
+            split,
+            placed.await.unwrap_err(),
+        ] {
             assert!(refused.message().contains(refusal), "{refused:?}");
         }
     }
@@ -240,6 +250,7 @@ fn every_method_and_route_is_tried() {
         "RebuildAfter",
         "Reconcile",
         "Split",
+        "SystemVoters",
     ]);
     assert_eq!(methods, tried.map(String::from).collect());
     // `tests/tidy` checks that the description has all routes.

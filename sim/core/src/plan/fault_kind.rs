@@ -272,6 +272,11 @@ pub enum FaultKind {
         /// The number.
         count: u32,
     },
+    /// An operator sets the number of voters of the system group.
+    SystemVoters {
+        /// The number; 0 for all members.
+        count: u32,
+    },
     /// An operator raises the alarm that there is no space, until the end of the fault.
     Alarm,
     /// The frames of the fault's shard to and from some nodes are lost, as in full queues. Those of other groups pass.
@@ -335,6 +340,7 @@ impl FaultKind {
             | FaultKind::RivalCluster
             | FaultKind::Kubectl { .. }
             | FaultKind::Move { .. }
+            | FaultKind::SystemVoters { .. }
             | FaultKind::Replicas { .. }
             | FaultKind::ObjectStore { .. }
             | FaultKind::Drill { .. }

@@ -202,6 +202,7 @@ impl World {
         };
         let what = "the time until a rebuild cannot be set";
         self.owe(nodes[0], what, rebuild_after(1)).await?;
+        let had_voted = self.group(SHARD, |group| group.membership.is_voter(dead));
         self.hold_down(dead);
         let outage = format!("{dead} is dead");
         self.begin_outage(&outage).await;
@@ -217,6 +218,15 @@ impl World {
             }
         }
         self.saw("the replicas of a dead node were rebuilt");
+        let deadline = self.deadline();
+        let system = || self.group(SHARD, |group| group.membership.clone());
+        while system().is_voter(dead) && !system().standbys().is_empty() {
+            let what = format!("while {outage}, no standby takes its place in shard 0");
+            self.pause_owed(deadline, what).await?;
+        }
+        if had_voted && system().is_standby(dead) {
+            self.saw("a standby replaced a dead voter of shard 0");
+        }
         self.release(dead);
         self.owe(nodes[0], what, rebuild_after(0)).await?;
         self.await_placement().await

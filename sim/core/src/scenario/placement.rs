@@ -57,6 +57,15 @@ impl World {
         let is_complete = || self.distribution().is_some_and(|it| it.is_complete());
         self.await_shards("the shards do not get their replicas", is_complete)
             .await?;
+        let has_voters = || {
+            let wanted = self.placement().and_then(|it| it.system_voters());
+            let wanted = wanted
+                .map_or(usize::MAX, usize::from)
+                .min(self.node_ids().len());
+            self.group(SHARD, |group| group.membership.voters.len()) == wanted
+        };
+        self.await_shards("shard 0 does not get its number of voters", has_voters)
+            .await?;
         let is_placed =
             |what: &FaultKind| matches!(what, FaultKind::Move { .. } | FaultKind::Drain { .. });
         if self.plan.faults.iter().any(|fault| is_placed(&fault.what))

@@ -205,7 +205,7 @@ impl World {
     /// Returns the membership after the last entry that any node has executed; an empty one before the first.
     pub(super) fn agreed_roster(&self) -> Roster {
         self.group(SHARD, |group| Roster {
-            membership: group.membership.clone(),
+            membership: group.membership.of_full_members(),
             members: group.members.clone(),
             ..Roster::default()
         })

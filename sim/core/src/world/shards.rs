@@ -64,6 +64,7 @@ impl World {
                     self.outlast(index).await;
                     self.set_alarm(false).await;
                 }
+                FaultKind::SystemVoters { count } => self.limit_voters(count).await,
                 FaultKind::Replicas { count } => {
                     self.place(PlacementCommand::Replicas(count)).await
                 }
@@ -130,6 +131,14 @@ impl World {
             self.outlast(index).await;
             self.place(PlacementCommand::Unpin(shard)).await;
         }
+    }
+
+    /// Sets the voters of the system group as soon as there are shards, unless the faults end first.
+    async fn limit_voters(&self, count: u32) {
+        while self.placement().is_none() && !self.is_healed() {
+            sleep(PAUSE).await;
+        }
+        self.place(PlacementCommand::SystemVoters(count)).await;
     }
 
     async fn drain(&self, index: usize, node: NodeId) {

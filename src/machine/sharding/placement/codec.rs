@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! placement  version varint | replicas u8 | membership | leaving node varint* | drained node varint*
-//!            | (node varint | zone bytes)* | (place | changed varint | report)* | [rebuild after varint]
+//!            | (node varint | zone bytes)* | (place | changed varint | report)*
+//!            | [rebuild after varint | system voters u8, or 0 | standby node varint*]
 //! place      node varint* | leader varint | pinned u8
 //! report     index varint | revision varint | membership
 //! change     1 u8 | version varint | (shard varint | place)*     place
@@ -11,11 +12,12 @@
 //!            4 u8 | node varint | drained u8                     drain
 //!            5 u8 | replicas u8                                  replicas
 //!            6 u8 | seconds varint                               rebuild after
+//!            7 u8 | voters u8, or 0                              system voters
 //! ```
 
 use super::{
-    PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement, ShardReport,
-    ZONE_BYTES_MAX,
+    PlacedShard, PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardPlace, ShardPlacement,
+    ShardReport, ZONE_BYTES_MAX,
 };
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
@@ -46,6 +48,8 @@ impl ShardPlacement {
         }
         if is_extended {
             put_varint(out, self.rebuild_after_s);
+            out.push(self.system_voters.unwrap_or(0));
+            put_members(out, &self.standbys);
         }
     }
 
@@ -57,6 +61,8 @@ impl ShardPlacement {
             version: input.varint("a version")?,
             replicas: replicas(input)?,
             rebuild_after_s: 0,
+            system_voters: None,
+            standbys: Default::default(),
             membership: Membership::decode(input)?,
             leaving: members(input)?,
             drained: members(input)?,
@@ -71,6 +77,8 @@ impl ShardPlacement {
         };
         if is_extended {
             placement.rebuild_after_s = input.varint("a number of seconds")?;
+            placement.system_voters = system_voters(input)?;
+            placement.standbys = members(input)?;
         }
         Ok(placement)
     }
@@ -106,6 +114,7 @@ impl PlacementChange {
                 out.push(6);
                 put_varint(out, *seconds);
             }
+            PlacementChange::SystemVoters(count) => out.extend([7, count.unwrap_or(0)]),
         }
     }
 
@@ -122,6 +131,7 @@ impl PlacementChange {
             4 => PlacementChange::Drain(NodeId(input.varint("a node")?), flag(input)?),
             5 => PlacementChange::Replicas(replicas(input)?),
             6 => PlacementChange::RebuildAfter(input.varint("a number of seconds")?),
+            7 => PlacementChange::SystemVoters(system_voters(input)?),
             _ => return Err(input.error("an unknown change of the placement")),
         })
     }
@@ -167,6 +177,14 @@ fn replicas(input: &mut Decoder) -> Result<u8, DecodeError> {
     let replicas = Some(input.u8("a number of replicas")?);
     (replicas.filter(|it| REPLICA_COUNTS.contains(it)))
         .ok_or_else(|| input.error("a number of replicas that cannot be"))
+}
+
+fn system_voters(input: &mut Decoder) -> Result<Option<u8>, DecodeError> {
+    match input.u8("a number of voters")? {
+        0 => Ok(None),
+        count if SYSTEM_VOTER_COUNTS.contains(&count) => Ok(Some(count)),
+        _ => Err(input.error("a number of voters that cannot be")),
+    }
 }
 
 fn put_zone(out: &mut Vec<u8>, node: NodeId, zone: &str) {

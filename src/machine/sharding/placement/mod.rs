@@ -27,8 +27,11 @@ use crate::{
 /// The numbers of replicas that a shard can have. The first is the default.
 pub const REPLICA_COUNTS: [u8; 2] = [3, 5];
 
+/// The numbers of voters to which the system group can be limited. The first is the default.
+pub const SYSTEM_VOTER_COUNTS: [u8; 2] = [5, 3];
+
 /// The time after which a new cluster rebuilds the replicas of a member that is down, in seconds. It outlasts the restart of a machine.
-pub(super) const REBUILD_AFTER_S: u64 = 600;
+const REBUILD_AFTER_S: u64 = 600;
 
 /// The longest name of a zone, in bytes.
 pub const ZONE_BYTES_MAX: usize = 63;
@@ -41,9 +44,12 @@ pub struct ShardPlacement {
     /// The number of replicas of a shard, if there are so many nodes.
     replicas: u8,
     /// The time after which the replicas of a member that is down are rebuilt elsewhere, in seconds; 0 for never.
-    pub(super) rebuild_after_s: u64,
-    /// The membership of the system group.
+    rebuild_after_s: u64,
+    /// The number of voters of the system group, if there are so many nodes; `None` for all.
+    system_voters: Option<u8>,
+    /// The membership of the system group, in which its standbys count as voters.
     membership: Membership,
+    standbys: BTreeSet<NodeId>,
     /// The members that leave the shards, before they leave the cluster.
     leaving: BTreeSet<NodeId>,
     /// The members that are to store nothing.
@@ -102,6 +108,8 @@ pub enum PlacementChange {
     Replicas(u8),
     /// Sets the time after which replicas are rebuilt, in seconds; 0 for never.
     RebuildAfter(u64),
+    /// Sets the number of voters of the system group; `None` for all members.
+    SystemVoters(Option<u8>),
 }
 
 impl PlacedShard {
@@ -161,6 +169,8 @@ impl ShardPlacement {
             version: 0,
             replicas: REPLICA_COUNTS[0],
             rebuild_after_s: 0,
+            system_voters: None,
+            standbys: BTreeSet::new(),
             shards: leaders.take(shards as usize).map(placed).collect(),
             membership,
             leaving: BTreeSet::new(),
@@ -170,11 +180,7 @@ impl ShardPlacement {
     }
 
     /// Returns the placement of a cluster that begins with shards: each has its number of replicas at once. The zones are not known.
-    pub(crate) fn founding(
-        shards: u32,
-        revision: Revision,
-        membership: Membership,
-    ) -> ShardPlacement {
+    pub fn founding(shards: u32, revision: Revision, membership: Membership) -> ShardPlacement {
         let voters = membership.voters.clone();
         let mut placement = ShardPlacement::new(shards, revision, membership);
         placement.zones = voters.iter().map(|id| (*id, String::new())).collect();
@@ -190,6 +196,15 @@ impl ShardPlacement {
         }
         placement.zones.clear();
         placement
+    }
+
+    /// Returns the placement with the settings of shards that begin at cluster version 5. Older ones keep their behaviour.
+    pub fn with_defaults(self) -> ShardPlacement {
+        ShardPlacement {
+            rebuild_after_s: REBUILD_AFTER_S,
+            system_voters: Some(SYSTEM_VOTER_COUNTS[0]),
+            ..self
+        }
     }
 
     /// Returns a shard, which must exist.
@@ -227,7 +242,24 @@ impl ShardPlacement {
         self.rebuild_after_s
     }
 
-    /// Returns the membership of the system group.
+    /// Returns the number of voters of the system group, if there are so many nodes; `None` for all.
+    pub fn system_voters(&self) -> Option<u8> {
+        self.system_voters
+    }
+
+    /// Returns the full members that do not vote in the system group.
+    pub fn standbys(&self) -> &BTreeSet<NodeId> {
+        &self.standbys
+    }
+
+    /// Returns the number of other nodes in a set that have the zone of a node.
+    pub fn neighbours(&self, nodes: &BTreeSet<NodeId>, node: NodeId) -> usize {
+        let zone = |id| self.zone(id).filter(|zone| !zone.is_empty());
+        let is_near = |other: &&NodeId| **other != node && zone(**other) == zone(node);
+        zone(node).map_or(0, |_| nodes.iter().filter(is_near).count())
+    }
+
+    /// Returns the membership of the system group, in which its standbys count as voters.
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
@@ -270,7 +302,8 @@ impl ShardPlacement {
 
     /// Follows the membership of the system group.
     pub(super) fn follow(&mut self, membership: &Membership) {
-        self.membership = membership.clone();
+        self.membership = membership.of_full_members();
+        self.standbys = membership.standbys();
         self.count_change();
     }
 
@@ -302,6 +335,7 @@ impl ShardPlacement {
             PlacementChange::Drain(node, false) => _ = self.drained.remove(node),
             PlacementChange::Replicas(replicas) => self.replicas = *replicas,
             PlacementChange::RebuildAfter(seconds) => self.rebuild_after_s = *seconds,
+            PlacementChange::SystemVoters(count) => self.system_voters = *count,
         }
         self.count_change();
         moved.into_iter().collect()

@@ -12,7 +12,7 @@ use std::{
 
 use super::{PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement};
 use crate::{
-    raft::Aim,
+    raft::{Aim, Membership},
     types::{NodeId, ShardId},
 };
 
@@ -205,13 +205,6 @@ impl<'a> Planner<'a> {
         self.places.iter().filter(|it| it.leader == node).count()
     }
 
-    /// Returns the number of other nodes in a set that have the zone of a node.
-    fn neighbours(&self, nodes: &BTreeSet<NodeId>, node: NodeId) -> usize {
-        let zone = |id| self.placement.zone(id).filter(|zone| !zone.is_empty());
-        let is_near = |other: &&NodeId| **other != node && zone(**other) == zone(node);
-        zone(node).map_or(0, |_| nodes.iter().filter(is_near).count())
-    }
-
     /// Gives a shard other nodes, of which there is at least one.
     fn set_nodes(&mut self, at: usize, nodes: BTreeSet<NodeId>) {
         let mut leader = self.places[at].leader;
@@ -277,7 +270,7 @@ impl<'a> Planner<'a> {
 
     /// Returns true if most of these nodes are up.
     fn has_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        2 * nodes.intersection(&self.health.active).count() > nodes.len()
+        Membership::of_voters(nodes.clone()).has_quorum(|id| self.health.active.contains(&id))
     }
 
     /// Returns the member that replaces a node, if it is up and may store shards.
@@ -298,7 +291,8 @@ impl<'a> Planner<'a> {
         let successor = successor.filter(|id| !nodes.contains(id));
         let candidates = self.available.difference(&nodes).copied();
         let candidates = candidates.filter(|id| successor.is_none_or(|it| it == *id));
-        let new = candidates.min_by_key(|id| (self.neighbours(kept, *id), self.load(*id)))?;
+        let new =
+            candidates.min_by_key(|id| (self.placement.neighbours(kept, *id), self.load(*id)))?;
         nodes.retain(|id| Some(*id) != old);
         nodes.insert(new);
         self.set_nodes(at, nodes);
@@ -316,7 +310,7 @@ impl<'a> Planner<'a> {
             let excess = |id: &&NodeId| {
                 let load = self.load(**id);
                 let is_down = !self.health.active.contains(id);
-                (is_down, self.neighbours(&kept, **id), load)
+                (is_down, self.placement.neighbours(&kept, **id), load)
             };
             let worst = *kept.iter().max_by_key(excess).expect("it has too many");
             kept.remove(&worst);
@@ -334,7 +328,12 @@ impl<'a> Planner<'a> {
         for (at, place) in self.places.iter().enumerate().filter(is_free) {
             for from in place.nodes.iter().copied() {
                 let others = &place.nodes - &BTreeSet::from([from]);
-                let cost = |id| (self.neighbours(&others, id) as i64, self.load(id) as i64);
+                let cost = |id| {
+                    (
+                        self.placement.neighbours(&others, id) as i64,
+                        self.load(id) as i64,
+                    )
+                };
                 for to in self.available.difference(&place.nodes).copied() {
                     let gain = (cost(from).0 - cost(to).0, cost(from).1 - cost(to).1);
                     if gain > (0, 1) {

@@ -20,6 +20,9 @@ const CHANGE_IN_PROGRESS: &str = "another change of members is in progress";
 /// The number of election timeouts for which the first new member waits for the cluster version.
 const VERSION_TIMEOUTS: u64 = 2;
 
+/// The same for which a standby that is to lead stays a voter.
+const SUCCESSOR_TIMEOUTS: u64 = 20;
+
 /// The state that the leader plans changes of members with.
 pub(super) struct Admin {
     /// Reads the applied users.
@@ -30,6 +33,8 @@ pub(super) struct Admin {
     listed: LogPosition,
     /// The time until which new members wait for the cluster version, in microseconds; `None` before the first one.
     version_deadline_us: Option<u64>,
+    /// The standby that was last asked to lead, and the time until which it is to vote for that, in microseconds.
+    successor: Option<(NodeId, u64)>,
     pub departures: Departures,
 }
 
@@ -42,7 +47,14 @@ impl Admin {
             roster,
             listed: LogPosition::default(),
             version_deadline_us: None,
+            successor: None,
         }
+    }
+
+    /// Returns the member that must vote in order to lead.
+    pub(super) fn successor(&self, now_us: u64) -> Option<NodeId> {
+        let (id, until_us) = self.successor?;
+        (now_us < until_us).then_some(id)
     }
 
     /// Executes the command of a caller, if this node leads, and logs it for auditors.
@@ -72,6 +84,12 @@ impl Admin {
             }
             AdminCommand::Add { .. } if self.awaits_version(group, proposer) => {
                 RequestStep::Busy("the cluster has just been bootstrapped")
+            }
+            AdminCommand::Lead(Some(to)) if group.raft.membership().is_standby(to) => {
+                let wait_us =
+                    SUCCESSOR_TIMEOUTS * group.limits.election_timeout().as_micros() as u64;
+                self.successor = Some((to, group.now_us() + wait_us));
+                RequestStep::Busy("the member has to become a voter of shard 0 first")
             }
             AdminCommand::Lead(to) => transfer_leadership(group, to),
             command => self.change_membership(group, proposer, command),
@@ -108,9 +126,14 @@ impl Admin {
         if !self.roster_is_latest(group, &status) {
             return RequestStep::Busy(CHANGE_IN_PROGRESS);
         }
+        // The rules need to know who votes.
+        let roster = Roster {
+            membership: group.raft.membership().clone(),
+            ..self.roster.borrow().clone()
+        };
         let planned = plan(
             command,
-            &leader_view(&status, &self.roster.borrow(), proposer.cluster_version()),
+            &leader_view(&status, &roster, proposer.cluster_version()),
         );
         let changes = planned.iter().flat_map(|plan| &plan.changes);
         let removed = changes.filter_map(|change| match change {
@@ -136,7 +159,9 @@ impl Admin {
     fn roster_is_latest(&self, group: &RaftGroup, status: &ReplicaStatus) -> bool {
         let of_this_term = group.has_applied_own_term();
         let listed = self.listed.term < status.term || self.listed.index <= status.applied;
-        of_this_term && listed && self.roster.borrow().membership == *group.raft.membership()
+        of_this_term
+            && listed
+            && self.roster.borrow().membership == group.raft.membership().of_full_members()
     }
 }
 

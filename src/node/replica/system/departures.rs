@@ -83,7 +83,12 @@ impl Departures {
 
     /// Holds back the learners that shards wait for, and ends a departure that nobody asks for any more.
     pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
-        let learners = group.raft.membership().learners.clone().into_iter();
+        let learners = group
+            .raft
+            .membership()
+            .of_full_members()
+            .learners
+            .into_iter();
         // After a restart, the log may have a split that the state does not show yet.
         let is_behind = !group.has_applied_own_term();
         let is_applied = self.is_applied(group);

@@ -1,5 +1,5 @@
 //! The duties that exist once in a cluster: changes of members (`admin`, `departures`), the times of leases (`leases`,
-//! `lease_requests`), transactions over several slots (`coordinator`), the places of shards (`placer`), and the cluster version,
+//! `lease_requests`), transactions over several slots (`coordinator`), the places of shards (`placer`) and of its own `voters`, and the cluster version,
 //! compactions and the first revision after a restore (`upkeep`).
 //!
 //! They belong to the system group, which is shard 0. Its leader performs them, by proposing commands.
@@ -11,6 +11,7 @@ mod lease_requests;
 mod leases;
 mod placer;
 mod upkeep;
+mod voters;
 
 use std::{sync::Arc, time::Duration};
 
@@ -107,7 +108,8 @@ impl SystemDuties {
         }
         self.admin.departures.tick(group, proposer);
         if self.is_sharded() {
-            self.placer.tick(group, proposer);
+            self.placer
+                .tick(group, proposer, self.admin.successor(group.now_us()));
             self.calls.tick(group.limits.election_ticks);
             self.reader.tick_watches(group.limits.election_ticks);
             if proposer.cluster_version() >= since::RELAYS {

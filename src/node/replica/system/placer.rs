@@ -1,7 +1,10 @@
-//! The leader of the system group changes the places of the data shards, as the plan says for the members that it hears from.
+//! The leader of the system group changes the places of the data shards and its own voters, as their plans say for the members that it hears from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
+
+use super::voters::{VoterChange, VoterChoice};
 use crate::{
     env::{rare, task::watch},
     machine::{MemberHealth, PlacementChange, Reader, ShardCommand},
@@ -9,6 +12,7 @@ use crate::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
+    raft::{Aim, MembershipChange},
     types::{Index, NodeId},
 };
 
@@ -40,13 +44,20 @@ impl Placer {
         }
     }
 
-    /// Proposes the next change of places, if one is due.
-    pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+    /// Proposes the next change of places, if one is due. A `successor` is to lead the system group.
+    pub fn tick(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        successor: Option<NodeId>,
+    ) {
         if !group.is_leader() || !group.has_applied_own_term() {
             self.proposed = 0;
+            group.raft.call_standby(None);
             return self.silent_ticks.clear();
         }
         let health = self.health(group);
+        self.choose_voters(group, &health, successor);
         if self.proposed > group.applied() {
             return;
         }
@@ -78,6 +89,45 @@ impl Placer {
         if let RequestStep::Proposed(at) = proposer.propose(group, command) {
             self.proposed = at.index;
         }
+    }
+
+    /// Takes the next step to the wanted voters of the system group.
+    fn choose_voters(
+        &self,
+        group: &mut RaftGroup,
+        health: &MemberHealth,
+        successor: Option<NodeId>,
+    ) {
+        let (own, peers) = (group.outbox.node, group.raft.status().progress.into_iter());
+        let answering = peers.filter(|(_, peer)| peer.active && peer.matched > 0);
+        let change = self.reader.with_order(|order| {
+            let choice = VoterChoice {
+                membership: group.raft.membership(),
+                placement: order.placement(),
+                health,
+                answering: answering.map(|(id, _)| id).chain([own]).collect(),
+                needed: successor.into_iter().chain([own]).collect(),
+            };
+            choice.next_change()
+        });
+        let mut called = None;
+        match change.flatten() {
+            Some(VoterChange::Call(id)) => called = Some(id),
+            Some(VoterChange::Dismiss(id)) => {
+                let change = MembershipChange::AddLearner(id, Aim::STANDBY);
+                // Refused while another change is in progress.
+                if group
+                    .raft
+                    .propose_membership(&[change], Bytes::new())
+                    .is_ok()
+                {
+                    rare::probe("a voter of shard 0 became a standby");
+                    tracing::info!("{id} stops voting in shard 0");
+                }
+            }
+            None => {}
+        }
+        group.raft.call_standby(called);
     }
 
     /// Counts a tick of silence, and returns the state of the members. A new leader counts from 0.

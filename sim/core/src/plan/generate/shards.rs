@@ -17,6 +17,9 @@ const EARLY_SPLIT: f64 = 0.6;
 /// The share of runs with more than two shards that reach them in two splits.
 const TWO_SPLITS: f64 = 0.6;
 
+/// The share of runs with more than three nodes in which only three vote in the system group.
+const THREE_VOTERS: f64 = 0.5;
+
 /// The share of the faults of such a run that aim at a data shard.
 const AT_DATA_SHARD: f64 = 0.6;
 
@@ -78,6 +81,7 @@ pub(super) fn add_operators(plan: &mut Plan, mut rng: Rng) {
     };
     generator.split();
     generator.placement();
+    generator.voters();
     if !is_calm {
         generator.shard_cuts();
         generator.long_lag();
@@ -150,6 +154,19 @@ impl OperatorGenerator<'_> {
             let when = self.time();
             let until = self.until();
             self.add(when, what, until);
+        }
+    }
+
+    /// Limits the voters of the system group from the split on, and sometimes lifts that limit again.
+    fn voters(&mut self) {
+        if self.plan.nodes <= 3 || !self.rng.chance(THREE_VOTERS) {
+            return;
+        }
+        let (ms, what) = (self.split_ms, FaultKind::SystemVoters { count: 3 });
+        self.plan.add_fault(Trigger::At { ms }, what, Until::Healed);
+        if self.rng.chance(0.2) {
+            let when = self.time();
+            (self.plan).add_fault(when, FaultKind::SystemVoters { count: 0 }, Until::Healed);
         }
     }
 

@@ -82,6 +82,7 @@ impl World {
             | FaultKind::Alarm
             | FaultKind::Move { .. }
             | FaultKind::Drain { .. }
+            | FaultKind::SystemVoters { .. }
             | FaultKind::Replicas { .. }
             | FaultKind::Shrink { .. }
             | FaultKind::Lead { .. }
@@ -156,6 +157,7 @@ impl World {
             | FaultKind::Alarm
             | FaultKind::Move { .. }
             | FaultKind::Drain { .. }
+            | FaultKind::SystemVoters { .. }
             | FaultKind::Replicas { .. } => world.operate(index, nodes),
             FaultKind::Burst {
                 clients,
@@ -213,6 +215,7 @@ impl World {
             | FaultKind::Split { .. }
             | FaultKind::FirstSplit { .. }
             | FaultKind::CancelSplit
+            | FaultKind::SystemVoters { .. }
             | FaultKind::Replicas { .. }
             | FaultKind::Drill { .. }
             | FaultKind::Disaster { .. }
