@@ -71,6 +71,7 @@ const TABLE: &[(&str, Need)] = &[
     ("Shards/Split", Need::Root),
     ("Repair/KeepReplica", Need::Root),
     ("Repair/Reconcile", Need::Root),
+    ("Repair/RecoverShard", Need::Root),
     ("Repair/RebuildAfter", Need::Root),
     ("Repair/SystemVoters", Need::Root),
     ("Auth/Authenticate", Need::Nothing),

@@ -1,4 +1,4 @@
-//! The backup of a node whose cluster has lost its majority.
+//! The backup of nodes whose cluster has lost its majority.
 //!
 //! No cluster can confirm it. It may lack the last acknowledged writes, and contain some that were never acknowledged. So it is
 //! labelled, and takes no part in pruning, the schedule or the archive of the log.
@@ -9,7 +9,7 @@ use super::{BackupError, BackupManifest, BackupStore, BackupWriter, piece_bytes}
 use crate::{
     config::Limits,
     env::{Clock, Disk},
-    node::read_survivor,
+    node::{SurvivingState, SurvivorsError, read_survivors},
 };
 
 /// Saves the state in a data directory with its whole log, and writes nothing there. Returns the name and the manifest.
@@ -20,14 +20,32 @@ pub async fn save_survivor(
     clock: &Clock,
     on_progress: impl Fn(u64),
 ) -> Result<(String, BackupManifest), BackupError> {
-    let (owner, machine) = Box::pin(read_survivor(disk, &Limits::default())).await?;
+    let state = Box::pin(read_survivors(vec![disk], &Limits::default())).await;
+    let state = state.map_err(|error| match error {
+        SurvivorsError::Unusable(_, error) => error.into(),
+        SurvivorsError::Incomplete(reason) => BackupError::Unavailable(reason),
+    })?;
+    save_survivors(store, state, clock, on_progress).await
+}
+
+/// Does the same for the state that was read from one or more data directories.
+#[doc(hidden)]
+pub async fn save_survivors(
+    store: &BackupStore,
+    mut state: SurvivingState,
+    clock: &Clock,
+    on_progress: impl Fn(u64),
+) -> Result<(String, BackupManifest), BackupError> {
     // In full: the earlier backups may be damaged, and this may be the last chance.
     let writer = BackupWriter::begin(store, clock, true).await?;
-    let mut writer = writer.of_survivor(owner.node);
-    let mut snapshot = machine.snapshot();
-    while let Some(piece) = snapshot.next_piece(piece_bytes()).await? {
+    let mut writer = writer.of_survivor(state.owner.node);
+    while let Some(piece) = state.snapshot.next_piece(piece_bytes()).await? {
         on_progress(piece.len() as u64);
         writer.add_piece(piece).await?;
     }
-    writer.finish().await?.commit(owner.cluster, None).await
+    writer
+        .finish()
+        .await?
+        .commit(state.owner.cluster, None)
+        .await
 }

@@ -13,7 +13,7 @@ use crate::{
 /// The time that the node has to provide its state or its log.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The last resort of an operator whose cluster has no data shards.
+/// The last resort of an operator.
 const SURVIVOR_REMEDY: &str = ", or save the data of a lone survivor with `sicli backup save DESTINATION --survivor DATA_DIR`";
 
 impl Gateway {
@@ -26,12 +26,8 @@ impl Gateway {
             if self.host.disputed_shard(ShardSet::default).is_some() {
                 return RequestError::Unavailable(reason);
             }
-            let alone = match self.host.data_shards() {
-                Some(_) => "",
-                None => SURVIVOR_REMEDY,
-            };
             RequestError::Unavailable(format!(
-                "{reason}, so this node may lack writes: ask another one{alone}"
+                "{reason}, so this node may lack writes: ask another one{SURVIVOR_REMEDY}"
             ))
         })
     }

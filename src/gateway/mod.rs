@@ -19,7 +19,7 @@
 //! * `backup`: the whole state of this node.
 //! * `leases`: leases, whose times only the leader knows.
 //! * `settings`: users, roles and alarms.
-//! * `repair`: the repairs that need an operator.
+//! * `repair`, `recovery`: the repairs that need an operator.
 //! * `queue`, `turn`: queues of clients, for locks and elections; a call that waits in one.
 //! * `whole_range`: ranges that are larger than a page.
 //! * `validate`: size limits.
@@ -41,6 +41,7 @@ mod placement;
 mod queue;
 mod read;
 mod readiness;
+mod recovery;
 mod repair;
 mod settings;
 mod shards;
@@ -68,8 +69,6 @@ use std::{
     time::Duration,
 };
 
-#[doc(hidden)]
-pub use self::placement::PlacementCommand;
 pub use self::{
     context::RequestContext,
     leases::LEASE_TTL_MAX,
@@ -82,6 +81,8 @@ use self::{
     large_writes::LargeWrites, log_time::LogTimeCheck, slow_requests::SlowRequests,
     whole_range::WholeRanges,
 };
+#[doc(hidden)]
+pub use self::{placement::PlacementCommand, recovery::ShardRecovery};
 use crate::{
     cluster::Members,
     config::Limits,

@@ -122,7 +122,7 @@ impl Gateway {
     }
 
     /// Returns the present placement to an administrator. Errors: the cluster has one shard.
-    async fn latest_placement(
+    pub(super) async fn latest_placement(
         &self,
         context: &RequestContext,
     ) -> Result<ShardPlacement, RequestError> {

@@ -100,10 +100,10 @@ pub use read::reader::Reader;
 pub use sharding::{
     CallBody, ClientTxn, Decision, DirectiveBody, EntryOutcome, Footprint, MemberHealth,
     OrderedBody, PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, RemoteReplicas,
-    ReservedBatch, SHARDS_MAX, SYSTEM_VOTER_COUNTS, SentQuery, ShardAnswer, ShardCall,
-    ShardCommand, ShardLeader, ShardOrder, ShardPhase, ShardPlace, ShardPlacement, ShardQuery,
-    ShardReport, ShardSeeds, ShardSet, SlotMap, TxnBatch, ZONE_BYTES_MAX, owner_of, session_index,
-    single_slot, slot_of, slots_of,
+    ReplicaState, ReservedBatch, SHARDS_MAX, SYSTEM_VOTER_COUNTS, SentQuery, ShardAnswer,
+    ShardCall, ShardCommand, ShardLeader, ShardOrder, ShardPhase, ShardPlace, ShardPlacement,
+    ShardQuery, ShardReport, ShardSeeds, ShardSet, SlotMap, TxnBatch, ZONE_BYTES_MAX, owner_of,
+    session_index, single_slot, slot_of, slots_of,
 };
 pub use snapshot::audit::{SnapshotAudit, SnapshotSummary};
 pub use snapshot::chunk::ChunkReader;

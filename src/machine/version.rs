@@ -70,6 +70,8 @@ pub mod since {
     pub const REMOTE_SUMMARIES: u32 = 5;
     /// Only some members vote in the system group.
     pub const STANDBYS: u32 = 5;
+    /// A data shard can be recovered from one replica.
+    pub const EPOCHS: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

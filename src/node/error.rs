@@ -137,7 +137,7 @@ fn why_not_alone(shard: ShardId) -> &'static str {
             "it does not vote, or has lost log entries; select another survivor, or accept the loss of the damaged entries with `sisyphus force-new-cluster --skip-damaged-entries`"
         }
         _ => {
-            "the shards of one node do not end at one revision; start a majority of the nodes, or restore a backup (docs/backup.md)"
+            "the shards of one node do not end at one revision; start a majority of the nodes, or save the survivors with `sicli backup save DESTINATION --survivor DATA_DIR` and restore a backup (docs/backup.md)"
         }
     }
 }

@@ -144,7 +144,7 @@ pub use data_dir::{
     identity::write_identity,
     is_own_name,
     salvage::salvage,
-    survivor::read_survivor,
+    survivor::{SurvivingState, SurvivorsError, read_survivor, read_survivors},
 };
 pub use disk_space::SpaceStatus;
 pub use error::{RequestError, StartError};

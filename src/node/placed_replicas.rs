@@ -13,7 +13,8 @@ use crate::{
         shard::SYSTEM,
         split::{Split, SplitStage},
     },
-    types::{NodeId, ShardId},
+    raft::Raft,
+    types::ShardId,
 };
 
 /// The number of election timeouts for which a replica outlasts its membership. Other nodes may still take it for the leader, and
@@ -37,7 +38,7 @@ impl Node {
         let roster = self.inner.system.roster.borrow();
         let is_learner = roster.membership.learners.contains_key(&self.id());
         drop(roster);
-        let placed = self.shards_where(|it, node| it.nodes().contains(&node));
+        let placed = self.shards_where(|_, it| it.nodes().contains(&self.id()));
         let is_due = |shard: &ShardId| match (split.stage, split.map.parent(*shard)) {
             (SplitStage::Copying, SYSTEM) => !is_learner,
             (SplitStage::Copying, parent) => placed.contains(&parent),
@@ -47,18 +48,21 @@ impl Node {
         due.filter(|shard| self.replica(*shard).is_none()).collect()
     }
 
-    fn shards_where(&self, holds: impl Fn(&PlacedShard, NodeId) -> bool) -> Vec<ShardId> {
-        let shards = self.inner.system.reader.with_order(|order| {
-            let all = order.placement().shards();
-            let chosen = all.filter(|(_, placed)| holds(placed, self.id()));
-            chosen.map(|(shard, _)| shard).collect()
-        });
-        shards.unwrap_or_default()
+    fn shards_where(&self, holds: impl Fn(ShardId, &PlacedShard) -> bool) -> Vec<ShardId> {
+        let placement = (self.inner.system.reader).with_order(|order| order.placement().clone());
+        let all = placement.iter().flat_map(|it| it.shards());
+        all.filter(|(shard, placed)| holds(*shard, placed))
+            .map(|(shard, _)| shard)
+            .collect()
     }
 
     /// Returns the replicas of this node that no shard counts on.
     fn surplus_shards(&self) -> Vec<ShardId> {
-        let mut shards = self.shards_where(PlacedShard::is_without);
+        let mut shards = self.shards_where(|shard, placed| {
+            // A former replica makes room for a new one.
+            let is_former = Raft::precedes_epoch(self.term(shard), placed.epoch_number());
+            placed.is_without(self.id()) || is_former && placed.beginning_epoch().is_none()
+        });
         let has_files = |shard| self.inner.half_removed.lock().contains(&shard);
         shards.retain(|shard| self.replica(*shard).is_some() || has_files(*shard));
         shards

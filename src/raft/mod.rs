@@ -207,6 +207,7 @@ mod config;
 mod conflict;
 mod election;
 mod election_timeout;
+mod epoch;
 mod follower;
 mod former;
 mod inflight;

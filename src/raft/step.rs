@@ -16,7 +16,7 @@ const TERM_MAX: Term = 1 << 62;
 /// The largest plausible distance between the term of a message and this replica's. Terms rise by at most a few
 /// per second, and by one leap per start (`leap.rs`), so it takes millions of starts to get that far. One message of a
 /// defective peer could otherwise use up all terms, durably and on all replicas.
-const TERM_STEP_MAX: Term = 1 << 39;
+pub(super) const TERM_STEP_MAX: Term = 1 << 39;
 
 impl Raft {
     /// Handles a message. `now_us` is this replica's clock in microseconds, read after the message arrived.

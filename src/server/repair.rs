@@ -7,8 +7,8 @@ use crate::{
     gateway::Gateway,
     proto::repair::{
         KeepReplicaRequest, KeepReplicaResponse, RebuildAfterRequest, RebuildAfterResponse,
-        ReconcileRequest, ReconcileResponse, SystemVotersRequest, SystemVotersResponse,
-        repair_server::Repair,
+        ReconcileRequest, ReconcileResponse, RecoverShardRequest, RecoverShardResponse,
+        SystemVotersRequest, SystemVotersResponse, repair_server::Repair,
     },
     types::{NodeId, ShardId},
 };
@@ -40,6 +40,29 @@ impl Repair for RepairService {
         let reconciled = self.gateway.reconcile(&context).await;
         let revision = reconciled.map_err(errors::of_request)?;
         Ok(Response::new(ReconcileResponse { revision }))
+    }
+
+    async fn recover_shard(
+        &self,
+        request: Request<RecoverShardRequest>,
+    ) -> Result<Response<RecoverShardResponse>, Status> {
+        let context = self.frontend.admit("Repair/RecoverShard", &request).await?;
+        let asked = request.get_ref();
+        let chosen = Some(NodeId(asked.member_id)).filter(|id| id.0 != 0);
+        let recovery = (self.gateway).recover_shard(
+            ShardId(asked.shard),
+            chosen,
+            asked.is_confirmed,
+            &context,
+        );
+        let recovery = recovery.await.map_err(errors::of_request)?;
+        Ok(Response::new(RecoverShardResponse {
+            member_id: recovery.survivor.0,
+            kept_revision: recovery.kept,
+            assigned_revision: recovery.assigned,
+            abandoned: recovery.abandoned.iter().map(|id| id.0).collect(),
+            revision: recovery.continues_at.unwrap_or(0),
+        }))
     }
 
     async fn rebuild_after(

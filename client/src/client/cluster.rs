@@ -11,8 +11,8 @@ use crate::{
         maintenance_client::MaintenanceClient,
     },
     rpc::proto::repair::{
-        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, SystemVotersRequest,
-        repair_client::RepairClient,
+        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, RecoverShardRequest,
+        RecoverShardResponse, SystemVotersRequest, repair_client::RepairClient,
     },
     rpc::proto::shards::{
         ListRequest, PlaceRequest, ShardMap, SplitRequest, place_request,
@@ -139,6 +139,26 @@ impl Client {
         };
         // It may be repeated like a read.
         Ok(self.read(send).await?.revision)
+    }
+
+    /// Has a shard that has lost its majority for good continue from the replica of a member; with 0, from the most recent one. Unless
+    /// that `is_confirmed`, it only returns what may be lost.
+    pub async fn recover_shard(
+        &mut self,
+        shard: u32,
+        member_id: u64,
+        is_confirmed: bool,
+    ) -> Result<RecoverShardResponse, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let request = metadata.request(RecoverShardRequest {
+                shard,
+                member_id,
+                is_confirmed,
+            });
+            async move { RepairClient::new(channel).recover_shard(request).await }
+        };
+        // A repetition is refused once the shard has its one replica.
+        self.read(send).await
     }
 
     /// Sets the time after which the replicas of a member that is down are rebuilt on others, if one is given. Returns the time in

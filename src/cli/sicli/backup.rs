@@ -1,16 +1,12 @@
 //! `sicli backup`: saves, lists, verifies and restores backups.
 
+mod survivors;
 mod verify;
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
-use sisyphus_env::{ReadOnlyDisk, resolve_path};
 use tonic::{Streaming, metadata::MetadataValue};
 
 use super::{
@@ -24,7 +20,7 @@ use crate::{
     backups::{
         BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter,
         CompleteBackup, DefaultBackup, OWN_FORMAT, RestorePoint, SentSnapshot, UnconfirmedBackup,
-        save_survivor, time_text,
+        time_text,
     },
     cli::progress::ForegroundBar,
     client::Connections,
@@ -80,9 +76,9 @@ pub(super) struct SaveArgs {
     /// Verify the backup, then delete this cluster's oldest backups until this many remain
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
-    /// Back up the data directory of a stopped node, including its uncommitted log, after the loss of the majority
+    /// Back up the data directory of a stopped node, including its uncommitted log, after the loss of the majority; with shards, repeat it until the nodes have all of them
     #[arg(long, value_name = "DATA_DIR", conflicts_with = "keep")]
-    pub survivor: Option<PathBuf>,
+    pub survivor: Vec<PathBuf>,
 }
 
 #[derive(Debug, ClapArgs)]
@@ -134,9 +130,9 @@ pub(super) async fn run(
     output: &Output,
 ) -> CommandResult {
     match command {
-        BackupCommand::Save(args) => match &args.survivor {
-            Some(dir) => Box::pin(save_data_dir(&args.place.place, dir, output)).await,
-            None => Box::pin(save(connections, within, &args, output)).await,
+        BackupCommand::Save(args) => match &args.survivor[..] {
+            [] => Box::pin(save(connections, within, &args, output)).await,
+            dirs => Box::pin(survivors::save(&args.place.place, dirs, output)).await,
         },
         BackupCommand::List(args) => list(&args, output).await,
         BackupCommand::Verify(args) => verify::run(&args, output).await,
@@ -244,41 +240,6 @@ async fn request_snapshot(
         }
         endpoints.advance().await;
     }
-}
-
-/// Saves and verifies the data directory of a survivor.
-async fn save_data_dir(place: &str, dir: &Path, output: &Output) -> CommandResult {
-    let store = BackupStore::open(place)?;
-    let unusable = |error: &dyn ToString| {
-        CommandError::usage(format!("{}: {}", dir.display(), error.to_string()))
-    };
-    let root = resolve_path(dir).map_err(|error| unusable(&error))?;
-    if !root.is_dir() {
-        return Err(unusable(
-            &"no such directory: name the `data_dir` of a node",
-        ));
-    }
-    let is_inside = resolve_path(Path::new(place)).is_ok_and(|place| place.starts_with(&root));
-    if is_inside && !place.contains("://") {
-        return Err(unusable(
-            &"it must not change: save to a destination outside of it",
-        ));
-    }
-    let (disk, bar) = (Arc::new(ReadOnlyDisk::unlocked(&root)), progress(None));
-    let saved = save_survivor(&store, disk, &Clock::system(), |bytes| bar.advance(bytes)).await;
-    bar.finish();
-    let (name, manifest) = saved.map_err(|error| match error {
-        BackupError::Node(_) | BackupError::Snapshot(_) => unusable(&error),
-        other => other.into(),
-    })?;
-    check(&store, &name, &manifest).await?;
-    let text = format!(
-        "saved {name}: {}; verified{}",
-        describe(&manifest),
-        caveat(&manifest)
-    );
-    output.answer(&text, &json!({ "name": name, "manifest": manifest }))?;
-    Ok(0)
 }
 
 /// Returns the checksum of all keys at a revision, if possible of another node than the one that has sent its state.

@@ -53,6 +53,7 @@ mod restore;
 mod roles;
 mod rollout;
 mod shard;
+mod shard_recovery;
 mod timestamp;
 mod txn;
 mod users;
@@ -284,7 +285,7 @@ fn execute_locally(
 /// backups.
 fn uses_endpoints(command: &ClientCommand) -> bool {
     let is_offline = match command {
-        ClientCommand::Backup(BackupCommand::Save(args)) => args.survivor.is_some(),
+        ClientCommand::Backup(BackupCommand::Save(args)) => !args.survivor.is_empty(),
         other => matches!(other, ClientCommand::Backup(_)),
     };
     !is_offline && !is_local(command)

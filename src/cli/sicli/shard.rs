@@ -10,6 +10,7 @@ use super::{
     cluster::format_id,
     members,
     output::{Output, table},
+    shard_recovery::{reconcile, recover},
 };
 use crate::{
     cli::progress::ForegroundBar,
@@ -87,6 +88,17 @@ pub(super) enum ShardAction {
         #[arg(value_parser = voter_count)]
         count: Option<u32>,
     },
+    /// Continue a shard that has lost its majority for good from one replica; without --confirm, show what may be lost
+    Recover {
+        /// Number of the shard
+        shard: u32,
+        /// Member whose replica continues, by id or name [default: the one with the most recent log]
+        #[arg(long, value_name = "MEMBER")]
+        from: Option<String>,
+        /// Accept the loss
+        #[arg(long)]
+        confirm: bool,
+    },
     /// Continue after the disks of a majority have lost writes, so that shards disagree with shard 0; this compacts all history
     Reconcile {
         /// Accept that the lost writes stay lost
@@ -131,6 +143,11 @@ pub(super) async fn run(
         ShardAction::RebuildAfter { time } => return rebuild_after(client, time, output).await,
         ShardAction::Voters { count } => return voters(client, count, output).await,
         ShardAction::Reconcile { confirm } => return reconcile(client, confirm, output).await,
+        ShardAction::Recover {
+            shard,
+            from,
+            confirm,
+        } => return recover(client, shard, from, confirm, output).await,
     };
     let mut text = table(&HEAD, &map.groups.iter().map(row).collect::<Vec<_>>());
     if !map.nodes.is_empty() {
@@ -190,22 +207,6 @@ async fn voters(mut client: Client, count: Option<u32>, output: &Output) -> Comm
         _ => format!("at most {count} members vote in shard 0"),
     };
     output.answer(&text, &json!({ "voters": count }))?;
-    Ok(0)
-}
-
-async fn reconcile(mut client: Client, is_confirmed: bool, output: &Output) -> CommandResult {
-    if !is_confirmed {
-        return Err(CommandError::usage(
-            "lost writes stay lost, and a transaction over several slots may remain partial; all shards take the leases and \
-             users of shard 0, and delete the keys of other leases; all history is compacted, and all watches end. To accept \
-             that instead of restoring a backup, run `sicli shard reconcile --confirm`",
-        ));
-    }
-    let revision = client.reconcile_shards().await?;
-    let text = format!(
-        "the shards continue at revision {revision}; check the data, then run `etcdctl alarm disarm`"
-    );
-    output.answer(&text, &json!({ "revision": revision }))?;
     Ok(0)
 }
 
@@ -286,7 +287,7 @@ async fn follow(
         leaderless_polls = stuck.map_or(0, |_| leaderless_polls + 1);
         if let Some(shard) = stuck.filter(|_| leaderless_polls > LEADERLESS_POLLS_MAX) {
             return Err(CommandError::unknown(format!(
-                "shard {} has no leader, so its replicas cannot move: start a majority of the members {}; the move then continues",
+                "shard {} has no leader, so its replicas cannot move: start a majority of the members {}, and the move continues; if they are lost, see `sicli shard recover`",
                 shard.id,
                 id_list(&shard.voters)
             )));

@@ -228,7 +228,7 @@ impl Machine {
     }
 
     /// Raises or ends the alarm that the state of a member was wrong. The reply tells whether the alarm has changed.
-    fn set_corruption_alarm(&mut self, member: NodeId, is_active: bool) -> Reply {
+    pub(crate) fn set_corruption_alarm(&mut self, member: NodeId, is_active: bool) -> Reply {
         let succeeded = self.change_corruption_alarms(|corrupt| match is_active {
             true => corrupt.insert(member),
             false => corrupt.remove(&member),

@@ -11,6 +11,7 @@
 //!                 | 8 u8 | revision varint | after varint | body                          ordered
 //!                 | 10 u8                                                                 reconcile
 //!                 | 11 u8 | revision varint | parts | deletions | outcome bytes | header  decide
+//!                 | 12 u8 | shard varint | survivor varint | epoch varint                 recover
 //! body      0 u8: close   1 u8 | used varint | command   2 u8 | [command]   3 u8 | [writes]   4 u8 | common state
 //!           5 u8 | deletions and writes   6 u8 | slot map
 //! ```
@@ -77,6 +78,15 @@ pub enum ShardCommand {
     Placement(PlacementChange),
     /// Has all shards take the leases and users of the system group, and continue above every earlier revision.
     Reconcile,
+    /// Does the same, and has a shard continue from one replica.
+    Recover {
+        /// The shard.
+        shard: ShardId,
+        /// The node of that replica.
+        survivor: NodeId,
+        /// The number of the shard's next epoch. With another one the command has no effect.
+        epoch: u32,
+    },
     /// Brings a data shard to a revision.
     Ordered {
         /// The revision.
@@ -200,6 +210,11 @@ impl ShardCommand {
                 change.encode(&mut out);
             }
             ShardCommand::Reconcile => begin(10, &[]),
+            ShardCommand::Recover {
+                shard,
+                survivor,
+                epoch,
+            } => begin(12, &[shard.0.into(), survivor.0, (*epoch).into()]),
             ShardCommand::Ordered {
                 revision,
                 after,
@@ -265,6 +280,11 @@ impl ShardCommand {
                 body: body(input)?,
             },
             10 => ShardCommand::Reconcile,
+            12 => ShardCommand::Recover {
+                shard: shard(input)?,
+                survivor: NodeId(input.varint("a node")?),
+                epoch: epoch(input)?,
+            },
             _ => return Err(input.error("an unknown command about shards")),
         };
         decoder.finish()?;
@@ -294,6 +314,14 @@ pub(super) fn flag(input: &mut Decoder) -> Result<bool, DecodeError> {
         flag @ (0 | 1) => Ok(flag == 1),
         _ => Err(input.error("unknown flags")),
     }
+}
+
+/// Decodes the number of an epoch. Its terms must not overflow.
+pub(super) fn epoch(input: &mut Decoder) -> Result<u32, DecodeError> {
+    let number = u16::try_from(input.varint("an epoch")?);
+    number
+        .map(u32::from)
+        .map_err(|_| input.error("too many epochs"))
 }
 
 /// Takes all remaining bytes.

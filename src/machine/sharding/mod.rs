@@ -18,7 +18,9 @@
 //!
 //! Each shard has three or five replicas (`placement`). A node reads the other shards through any of theirs (`remote`).
 //!
-//! If a group loses committed entries, the shards may refuse all later ones, until an operator asks for a `reconciliation`.
+//! If a group loses committed entries, the shards may refuse all later ones, until an operator asks for a `reconciliation`. A shard
+//! that has lost its majority continues from one replica in a new epoch (`raft/epoch`), which begins with a reconciliation too. So does
+//! the backup of the `survivors` of a whole cluster.
 //!
 //! # The split
 //!
@@ -73,6 +75,7 @@ mod resolve;
 mod role;
 mod seeds;
 mod slots;
+mod survivors;
 mod system;
 #[cfg(test)]
 mod tests;
@@ -90,8 +93,8 @@ pub use placement::{
     ShardPlacement, ShardReport, ZONE_BYTES_MAX,
 };
 pub use remote::{
-    CallBody, QueryResources, RemoteReplicas, SentQuery, ShardAnswer, ShardCall, ShardLeader,
-    ShardQuery,
+    CallBody, QueryResources, RemoteReplicas, ReplicaState, SentQuery, ShardAnswer, ShardCall,
+    ShardLeader, ShardQuery,
 };
 pub(super) use remote::{RemoteRange, RemoteShard, RemoteVersions};
 pub use reservation::{ClientTxn, ReservedBatch};

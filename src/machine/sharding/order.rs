@@ -19,7 +19,7 @@ use super::{
 use crate::{
     raft::Membership,
     since,
-    types::{Revision, ShardId},
+    types::{NodeId, Revision, ShardId},
 };
 
 /// The number of revisions that a reconciliation leaves out. Clients, and shards that have not reported yet, may know lost ones.
@@ -296,6 +296,11 @@ impl ShardOrder {
         self.queue.end_holds();
         let all = self.map.all();
         self.push(all, DirectiveContent::Reconcile(common));
+    }
+
+    /// Has a shard continue from one replica, with the reconciliation at the present revision.
+    pub(super) fn begin_epoch(&mut self, shard: ShardId, survivor: NodeId) {
+        self.placement.begin_epoch(shard, survivor, self.revision);
     }
 
     /// Has these shards wait for a decision at the next revision.

@@ -15,17 +15,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{
-    ShardRole, SlotMap,
-    command::flag,
-    system::{IS_BEING_SPLIT, QUEUE_IS_FULL},
-};
+use super::{ShardRole, SlotMap, command::flag, system::IS_BEING_SPLIT};
 use crate::{
     ClusterSettings, Machine, MachineError,
     codec::{DecodeError, Decoder, put_varint},
     kv::cursor::TxnOverlay,
     lease::leases::{Leases, deletions},
     state::State,
+    types::{NodeId, ShardId},
 };
 
 /// The part of the system group's state that directives copy to the shards.
@@ -75,13 +72,34 @@ impl Machine {
         if !order.has_founded_shards() {
             return Err(IS_BEING_SPLIT);
         }
-        // A shard that refuses its directives fills the queue, so the first reconciliation must pass.
-        if order.is_full() && order.is_reconciling() {
-            return Err(QUEUE_IS_FULL);
-        }
         let common = CommonState::encode(&self.state, order.map());
         self.change_directives(|order| order.reconcile(common.clone()));
         self.compact_all();
+        Ok(())
+    }
+
+    /// Does the same, and has a shard that exists continue from the replica of one member. Raises the alarm for the whole cluster.
+    pub(super) fn begin_recovery(
+        &mut self,
+        shard: ShardId,
+        survivor: NodeId,
+        epoch: u32,
+    ) -> Result<(), &'static str> {
+        let placement = self
+            .state
+            .role
+            .order()
+            .expect("the shard exists")
+            .placement();
+        if epoch != placement.shard(shard).epoch_number() + 1
+            || !placement.membership().contains(survivor)
+        {
+            return Err("the placement has changed meanwhile");
+        }
+        self.begin_reconciliation()?;
+        self.change_directives(|order| order.begin_epoch(shard, survivor));
+        self.shards.announce_placement();
+        self.set_corruption_alarm(NodeId(0), true);
         Ok(())
     }
 

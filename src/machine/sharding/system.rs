@@ -129,7 +129,23 @@ impl Machine {
             (ShardCommand::Placement(change), ShardPhase::Sharded(_)) => {
                 self.change_placement(&change)?
             }
-            (ShardCommand::Reconcile, _) => self.begin_reconciliation()?,
+            (ShardCommand::Reconcile, _) => {
+                // A shard that refuses its directives fills the queue, so the first reconciliation must pass.
+                if (self.state.role.order()).is_some_and(|it| it.is_full() && it.is_reconciling()) {
+                    return Err(QUEUE_IS_FULL);
+                }
+                self.begin_reconciliation()?;
+            }
+            (
+                ShardCommand::Recover {
+                    shard,
+                    survivor,
+                    epoch,
+                },
+                ShardPhase::Sharded(shards),
+            ) if exists(shard, shards) => {
+                self.begin_recovery(shard, survivor, epoch)?;
+            }
             _ => return Err("there is no such shard"),
         }
         Ok(self.nothing_done())
@@ -190,7 +206,7 @@ impl Machine {
     }
 
     /// Changes the order in the state and in the copy that other tasks read, and shows its revision to readers.
-    fn change_order(&mut self, change: impl Fn(&mut ShardOrder)) {
+    pub(super) fn change_order(&mut self, change: impl Fn(&mut ShardOrder)) {
         let ShardRole::System(order) = &mut self.state.role else {
             return;
         };

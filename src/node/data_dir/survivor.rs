@@ -1,40 +1,171 @@
-//! Reading the data of a node whose cluster has lost its majority, without changing it.
+//! Reading the data of nodes whose cluster has lost its majority, without changing it.
 //!
-//! The files of the state machine end at its last flush. All later writes are in the log alone, and no leader can say which
+//! The files of a state machine end at its last flush. All later writes are in the log alone, and no leader can say which
 //! of them were committed. So the whole log is applied, in memory. The result is the state that
 //! [forcing a new cluster](super::force_new_cluster) on this node would lead to.
+//!
+//! One node may lack some shards. So several can be read, and the most recent replica of each group counts.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use super::{LOG_DIR, look, removal, shard_dir};
+use super::{LOG_DIR, look, removal, replicas, shard_dir};
 use crate::{
     cluster::Members,
     config::Limits,
-    env::{Disk, Overlay},
-    machine::Machine,
+    env::{Disk, DiskResult, Overlay},
+    machine::{Machine, MachineResources, Snapshot},
     node::{
-        Identity, LogStore, StartError, repair::marks, replica::recovery::reconcile, shard::SYSTEM,
+        Identity, LogStore, StartError,
+        repair::marks::{self, RepairMarks},
+        replica::recovery::reconcile,
+        shard::SYSTEM,
     },
+    raft::Restored,
+    types::ShardId,
 };
+
+/// The data of the survivors of a cluster.
+pub struct SurvivingState {
+    /// The node with the most recent replica of the system group.
+    pub owner: Identity,
+    /// The state with all keys.
+    pub snapshot: Snapshot,
+    /// The machines that it reads.
+    _machines: (Machine, BTreeMap<ShardId, Machine>),
+}
+
+/// The reason why survivors yield no state.
+#[derive(Debug, thiserror::Error)]
+pub enum SurvivorsError {
+    /// The data directory at this place among those given cannot be used.
+    #[error("{1}")]
+    Unusable(usize, StartError),
+    /// Together they do not have one whole cluster.
+    #[error("{0}")]
+    Incomplete(String),
+}
 
 /// Returns the owner of a data directory, and its state after the last entry of its log. Nothing is written to `disk`.
 ///
-/// Errors: the directory is empty, damaged or wrong, or the node was removed.
+/// Errors: the directory is empty, damaged or wrong, the node was removed, or the cluster has shards.
 pub async fn read_survivor(
     disk: Arc<dyn Disk>,
     limits: &Limits,
 ) -> Result<(Identity, Machine), StartError> {
+    let (owner, system, _) = read_replicas(disk, limits, &MachineResources::default()).await?;
+    super::check_whole(&system, &[], owner.node)?;
+    Ok((owner, system))
+}
+
+/// Does the same for one or more nodes of any cluster. Errors: as above, or some shard is on none of them.
+pub async fn read_survivors(
+    disks: Vec<Arc<dyn Disk>>,
+    limits: &Limits,
+) -> Result<SurvivingState, SurvivorsError> {
+    let refuse = |reason: String| Err(SurvivorsError::Incomplete(reason));
+    let resources = MachineResources::default();
+    let (mut latest, mut shards) = (
+        None::<(Identity, Machine)>,
+        BTreeMap::<ShardId, Machine>::new(),
+    );
+    for (place, disk) in disks.into_iter().enumerate() {
+        let read = Box::pin(read_replicas(disk, limits, &resources)).await;
+        let (owner, system, replicas) =
+            read.map_err(|error| SurvivorsError::Unusable(place, error))?;
+        match &latest {
+            Some((known, _)) if known.cluster != owner.cluster => {
+                return refuse(format!(
+                    "nodes {} and {} belong to different clusters",
+                    known.node.0, owner.node.0
+                ));
+            }
+            Some((_, known)) if known.applied() >= system.applied() => {}
+            _ => latest = Some((owner, system)),
+        }
+        for (shard, machine) in replicas {
+            if shards
+                .get(&shard)
+                .is_none_or(|known| known.applied() < machine.applied())
+            {
+                shards.insert(shard, machine);
+            }
+        }
+    }
+    let Some((owner, mut system)) = latest else {
+        return refuse("there is no survivor".to_owned());
+    };
+    let all = system
+        .reader()
+        .slot_map()
+        .map(|map| map.all())
+        .unwrap_or_default();
+    if let Some(ShardId(shard)) = all.iter().find(|shard| !shards.contains_key(shard)) {
+        return refuse(format!(
+            "shard {shard} has no intact replica here: add the directory of a node that has one, with a further --survivor"
+        ));
+    }
+    let snapshot = if shards.keys().any(|shard| !all.contains(*shard)) {
+        None
+    } else if all.is_empty() {
+        Some(system.snapshot())
+    } else {
+        let merged = Box::pin(system.merge_survivors(&mut shards)).await;
+        merged.map_err(|error| SurvivorsError::Incomplete(error.to_string()))?
+    };
+    match snapshot {
+        Some(snapshot) => Ok(SurvivingState {
+            owner,
+            snapshot,
+            _machines: (system, shards),
+        }),
+        None => refuse("the cluster was lost during a split: add the directory of another node, with a further --survivor".to_owned()),
+    }
+}
+
+/// Returns the owner of a data directory, its system group, and its intact replicas of data shards.
+async fn read_replicas(
+    disk: Arc<dyn Disk>,
+    limits: &Limits,
+    resources: &MachineResources,
+) -> Result<(Identity, Machine, BTreeMap<ShardId, Machine>), StartError> {
     let disk: Arc<dyn Disk> = Arc::new(Overlay::new(disk));
     let owner = usable_owner(&disk).await?;
-    let shard = SYSTEM;
-    let failed = |error| StartError::Machine { shard, error };
     // The log first: a running node only cuts it behind a state that is durable.
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
-    super::check_unsharded(&logs, owner.node)?;
-    let opened = Machine::open(disk, &shard_dir(shard), limits).await;
-    let mut machine = opened.map_err(failed)?;
-    let log = logs.remove(&shard).unwrap_or_default();
-    let log = reconcile(shard, log, &machine, &mut store)?;
+    logs.entry(SYSTEM).or_default();
+    let mut machines = BTreeMap::new();
+    for (shard, log) in logs {
+        if shard != SYSTEM && !is_usable(&disk, shard).await? {
+            continue;
+        }
+        let read = async {
+            let dir = shard_dir(shard);
+            let opened = Machine::open_sharing(disk.clone(), &dir, limits, resources.clone()).await;
+            let mut machine = opened.map_err(|error| StartError::Machine { shard, error })?;
+            let log = reconcile(shard, log, &machine, &mut store)?;
+            replay(shard, &log, &mut machine).await.map(|()| machine)
+        };
+        match read.await {
+            Ok(machine) if machine.applied().index > 0 => _ = machines.insert(shard, machine),
+            Err(error) if shard == SYSTEM => return Err(error),
+            // Another node may have an intact replica.
+            Err(error) => tracing::warn!("{}: left out its replica: {error}", owner.node),
+            Ok(_) => {}
+        }
+    }
+    let system = machines.remove(&SYSTEM);
+    Ok((owner, system.ok_or(StartError::NothingToRecover)?, machines))
+}
+
+/// Returns true unless the replica of a data shard was removed, or awaits a repair.
+async fn is_usable(disk: &Arc<dyn Disk>, shard: ShardId) -> DiskResult<bool> {
+    let awaits_repair = RepairMarks::new(disk, shard).pending().await?.is_some();
+    Ok(!awaits_repair && !replicas::has_left(disk, shard).await?)
+}
+
+/// Applies all entries of a log that its machine lacks.
+async fn replay(shard: ShardId, log: &Restored, machine: &mut Machine) -> Result<(), StartError> {
+    let failed = |error| StartError::Machine { shard, error };
     if log.damaged {
         let reason = "the log has lost entries".to_owned();
         return Err(StartError::WrongSurvivor(reason));
@@ -44,17 +175,11 @@ pub async fn read_survivor(
         let founders = Members::nameless(log.base.membership.electors());
         machine.found(&log.base.membership, &founders);
     }
-    for entry in &log.entries {
-        if entry.at.index > log.applied {
-            drop(machine.apply_entry(entry).await.map_err(failed)?);
-            machine.settle().await.map_err(failed)?;
-        }
+    for entry in log.entries.iter().filter(|it| it.at.index > log.applied) {
+        drop(machine.apply_entry(entry).await.map_err(failed)?);
+        machine.settle().await.map_err(failed)?;
     }
-    super::check_whole(&machine, &[], owner.node)?;
-    match machine.applied().index {
-        0 => Err(StartError::NothingToRecover),
-        _ => Ok((owner, machine)),
-    }
+    Ok(())
 }
 
 /// Returns the owner of a data directory that carries no mark against its use.

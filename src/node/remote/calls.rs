@@ -146,8 +146,12 @@ impl Calls {
         })
     }
 
-    /// Sends a query to the next replica; one for the leader goes to all.
+    /// Sends a query to the next replica; one for the leader goes to all, and one for a node to that.
     fn attempt(&self, call: &ShardCall) -> Option<()> {
+        if let CallBody::Query(ShardQuery::Replica(node)) = call.body {
+            self.send(node, call);
+            return Some(());
+        }
         let holders = (self.system.get()?).with_order(|order| {
             Holders::of(order.placement().shard(call.shard), self.node, call)
         })?;

@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use crate::{
     env::{
         rare,
-        task::{Semaphore, Sender, Tasks, channel, select},
+        task::{Semaphore, Sender, Tasks, channel, select, timeout},
     },
     machine::{
-        CallBody, CommandTag, QueryResources, ShardAnswer, ShardCall, ShardLeader, ShardQuery,
-        tag_of_command,
+        CallBody, CommandTag, QueryResources, ReplicaState, ShardAnswer, ShardCall, ShardLeader,
+        ShardQuery, tag_of_command,
     },
     node::{Node, resources::NodeLink, shard::Shard},
     raft::{Entry, Payload, RoleName},
@@ -95,6 +95,7 @@ async fn answer(
     let patience = limits.election_timeout() * WAIT_TIMEOUTS;
     match query {
         ShardQuery::Leader => return replica.as_leader().map(ShardAnswer::Leader),
+        ShardQuery::Replica(_) => return node.replica_state(shard).map(ShardAnswer::Replica),
         ShardQuery::Trace { after, term, tag } => {
             let is_lost = node.is_lost(shard, after, term, tag).await;
             return is_lost.map(ShardAnswer::IsLost);
@@ -128,6 +129,35 @@ impl Shard {
 }
 
 impl Node {
+    /// Returns the state of a member's replica of a data shard; `None` if it has no intact one, or does not answer soon.
+    #[doc(hidden)]
+    pub async fn replica_on(&self, member: NodeId, shard: ShardId) -> Option<ReplicaState> {
+        if member == self.id() {
+            return self.replica_state(shard);
+        }
+        let asked = (self.inner.system.reader).ask_shard(shard, ShardQuery::Replica(member));
+        match timeout(self.election_timeout() * WAIT_TIMEOUTS, asked)
+            .await
+            .ok()??
+        {
+            (_, ShardAnswer::Replica(state)) => Some(state),
+            _ => None,
+        }
+    }
+
+    fn replica_state(&self, shard: ShardId) -> Option<ReplicaState> {
+        let replica = self.replica(shard)?;
+        let raft = replica.board.read();
+        let is_damaged = raft.lacks_state || replica.damage.borrow().is_some();
+        let is_intact = raft.applied > 0 && !is_damaged && !self.inner.findings.disputed.has(shard);
+        is_intact.then(|| ReplicaState {
+            last: raft.last,
+            revision: replica.reader.revision(),
+            has_leader: raft.leader.is_some(),
+            may_vote: !raft.recovering,
+        })
+    }
+
     /// Returns true if the applied log goes from a position to a later term than that of a write, without the write. `None` if it
     /// has not come so far.
     async fn is_lost(

@@ -72,7 +72,7 @@ pub(crate) fn report_if_implausible(group: &RaftGroup, message: &Message) {
         let (shard, own) = (group.outbox.shard, group.raft.term());
         tracing::error!(
             "{shard}: ignored a message from {from} of term {term}, which cannot follow {own}: the peer is \
-                 defective or no member; further ones are ignored silently"
+                 defective or no member, or the shard was recovered without this replica; further ones are ignored silently"
         );
     }
 }

@@ -47,7 +47,13 @@ impl Duties {
     ) {
         match self {
             Duties::System(system) => system.before_ready(group, proposer, reads),
-            Duties::Data(data) => data.sequencer.advance(group, proposer),
+            Duties::Data(data) => {
+                // Before the first message, which a new replica would find implausible.
+                if group.raft.commit() == 0 {
+                    data.follow_epoch(group);
+                }
+                data.sequencer.advance(group, proposer);
+            }
         }
     }
 

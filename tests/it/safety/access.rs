@@ -19,8 +19,8 @@ use sisyphus::{
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
     rpc::proto::repair::{
-        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, SystemVotersRequest,
-        repair_client::RepairClient,
+        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, RecoverShardRequest,
+        SystemVotersRequest, repair_client::RepairClient,
     },
     rpc::proto::shards::{
         ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
@@ -202,6 +202,8 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         let rebuilt = repair.rebuild_after(rebuild).await.unwrap_err();
         let voters = as_caller(caller, SystemVotersRequest::default());
         let limited = repair.system_voters(voters).await.unwrap_err();
+        let recover = as_caller(caller, RecoverShardRequest::default());
+        let recovered = repair.recover_shard(recover).await.unwrap_err();
         let mut shards = ShardsClient::new(channel);
         let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
@@ -211,6 +213,7 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         let placed = shards.place(as_caller(caller, PlaceRequest { command }));
         for refused in [
             kept,
+            recovered,
             reconciled,
             rebuilt,
             limited,
@@ -249,6 +252,7 @@ fn every_method_and_route_is_tried() {
         "Place",
         "RebuildAfter",
         "Reconcile",
+        "RecoverShard",
         "Split",
         "SystemVoters",
     ]);

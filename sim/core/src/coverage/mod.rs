@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 115] = [
+pub const PROBES: [&str; 117] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -125,6 +125,8 @@ pub const PROBES: [&str; 115] = [
     "a write to another node's shard was found to be lost",
     "places were planned for an earlier state",
     "a frame was relayed around a link",
+    "an operator recovered a shard from a survivor",
+    "the survivors of a cluster with shards were saved",
     "a voter of shard 0 became a standby",
     "a standby replaced a dead voter of shard 0",
     "the replicas of shards counted a range for another node",

@@ -177,7 +177,7 @@ impl Plan {
             Some(Finale::Divergence | Finale::Rot(_)) if self.shards > 1 => {
                 "`finale` changes the data of the system group: `shards` must be 1".to_owned()
             }
-            Some(Finale::Disagreement) if self.shards == 1 => {
+            Some(Finale::Disagreement | Finale::LostShard) if self.shards == 1 => {
                 "`finale` needs data shards: `shards` must be above 1".to_owned()
             }
             _ => return Ok(()),

@@ -18,6 +18,8 @@ pub enum Finale {
     /// All nodes but one are rolled back, and that one has missed the entries of one group. So the shards disagree with the
     /// system group. The cluster must raise an alarm, and serve again after an operator's command.
     Disagreement,
+    /// Two of the three replicas of a data shard die. It must continue from the third after an operator's command.
+    LostShard,
 }
 
 /// The damage of an acknowledged entry.

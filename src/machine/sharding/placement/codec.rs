@@ -3,7 +3,8 @@
 //! ```text
 //! placement  version varint | replicas u8 | membership | leaving node varint* | drained node varint*
 //!            | (node varint | zone bytes)* | (place | changed varint | report)*
-//!            | [rebuild after varint | system voters u8, or 0 | standby node varint*]
+//!            | [rebuild after varint | system voters u8, or 0 | standby node varint* | epoch of each shard]
+//! epoch      0 varint: none   number varint | survivor varint | revision varint
 //! place      node varint* | leader varint | pinned u8
 //! report     index varint | revision varint | membership
 //! change     1 u8 | version varint | (shard varint | place)*     place
@@ -16,14 +17,14 @@
 //! ```
 
 use super::{
-    PlacedShard, PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardPlace, ShardPlacement,
-    ShardReport, ZONE_BYTES_MAX,
+    PlacedShard, PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardEpoch, ShardPlace,
+    ShardPlacement, ShardReport, ZONE_BYTES_MAX,
 };
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::list,
     raft::Membership,
-    sharding::command::{flag, shard},
+    sharding::command::{epoch, flag, shard},
     state::settings::{members, put_members},
     types::NodeId,
 };
@@ -50,6 +51,13 @@ impl ShardPlacement {
             put_varint(out, self.rebuild_after_s);
             out.push(self.system_voters.unwrap_or(0));
             put_members(out, &self.standbys);
+            for placed in &self.shards {
+                put_varint(out, placed.epoch_number().into());
+                if let Some(epoch) = placed.epoch {
+                    put_varint(out, epoch.survivor.0);
+                    put_varint(out, epoch.revision);
+                }
+            }
         }
     }
 
@@ -72,6 +80,7 @@ impl ShardPlacement {
                     place: ShardPlace::decode(input)?,
                     changed: input.varint("a revision")?,
                     report: ShardReport::decode(input)?,
+                    epoch: None,
                 })
             })?,
         };
@@ -79,6 +88,15 @@ impl ShardPlacement {
             placement.rebuild_after_s = input.varint("a number of seconds")?;
             placement.system_voters = system_voters(input)?;
             placement.standbys = members(input)?;
+            for placed in &mut placement.shards {
+                if let number @ 1.. = epoch(input)? {
+                    placed.epoch = Some(ShardEpoch {
+                        number,
+                        survivor: NodeId(input.varint("a node")?),
+                        revision: input.varint("a revision")?,
+                    });
+                }
+            }
         }
         Ok(placement)
     }

@@ -80,6 +80,19 @@ pub struct PlacedShard {
     pub changed: Revision,
     /// Its last report.
     pub report: ShardReport,
+    /// Its last recovery from one replica, if there was one.
+    pub epoch: Option<ShardEpoch>,
+}
+
+/// The life of a shard after a recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShardEpoch {
+    /// The number of recoveries so far.
+    pub number: u32,
+    /// The node whose replica has continued.
+    pub survivor: NodeId,
+    /// The revision with which it begins. No former replica gets there.
+    pub revision: Revision,
 }
 
 /// The applied state of a shard, as its leader has reported it.
@@ -113,6 +126,16 @@ pub enum PlacementChange {
 }
 
 impl PlacedShard {
+    /// Returns the number of its epoch; 0 before its first recovery.
+    pub fn epoch_number(&self) -> u32 {
+        self.epoch.map_or(0, |epoch| epoch.number)
+    }
+
+    /// Returns the epoch if the shard has not reported its first revision. Until then the former replicas keep their data.
+    pub fn beginning_epoch(&self) -> Option<ShardEpoch> {
+        self.epoch.filter(|it| self.report.revision < it.revision)
+    }
+
     /// Returns true if the shard has the nodes of its place, and no others.
     pub fn is_settled(&self) -> bool {
         let members = &self.report.membership;
@@ -163,6 +186,7 @@ impl ShardPlacement {
                 revision: split,
                 membership: Membership::of_voters(membership.voters.iter().copied()),
             },
+            epoch: None,
         };
         let leaders = membership.voters.iter().cycle().skip(1);
         ShardPlacement {
@@ -282,17 +306,36 @@ impl ShardPlacement {
     /// Adds a shard on the nodes of its parent, which must be settled.
     pub(super) fn add_child(&mut self, parent: ShardId) {
         let mut child = self.shard(parent).clone();
-        child.report.index = 0;
+        (child.report.index, child.epoch) = (0, None);
         self.shards.push(child);
         self.count_change();
     }
 
     /// Records the report of a shard, unless there is a newer one.
     pub(super) fn report(&mut self, shard: ShardId, report: &ShardReport) {
-        let known = &mut self.shards[shard.0 as usize - 1].report;
-        if report.index >= known.index {
-            *known = report.clone();
+        let placed = &mut self.shards[shard.0 as usize - 1];
+        let is_of_epoch = placed.epoch.is_none_or(|it| report.revision >= it.revision);
+        if report.index >= placed.report.index && is_of_epoch {
+            placed.report = report.clone();
         }
+    }
+
+    /// Gives a shard one of its replicas as the only one, from a revision on.
+    pub(super) fn begin_epoch(&mut self, shard: ShardId, survivor: NodeId, revision: Revision) {
+        let placed = &mut self.shards[shard.0 as usize - 1];
+        placed.place = ShardPlace {
+            nodes: [survivor].into(),
+            leader: survivor,
+            is_pinned: false,
+        };
+        placed.changed = revision;
+        placed.report.membership = Membership::of_voters([survivor]);
+        placed.epoch = Some(ShardEpoch {
+            number: placed.epoch_number() + 1,
+            survivor,
+            revision,
+        });
+        self.count_change();
     }
 
     /// Lets the next report of each shard count as newer, because its log may have become shorter.

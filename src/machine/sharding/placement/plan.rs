@@ -103,7 +103,7 @@ impl ShardPlacement {
         from: NodeId,
         to: NodeId,
     ) -> Result<Option<PlacementChange>, String> {
-        let (mut place, id) = (self.place_of(shard)?.clone(), shard.0);
+        let (mut place, id) = (self.find(shard)?.place.clone(), shard.0);
         match (place.nodes.remove(&from), place.nodes.insert(to)) {
             (false, false) if place.is_pinned => return Ok(None),
             (false, _) => return Err(format!("member {} has no replica of shard {id}", from.0)),
@@ -129,7 +129,7 @@ impl ShardPlacement {
 
     /// Returns the change that leaves a shard to the balancing again; `None` if it is. Errors: there is no such shard.
     pub fn plan_unpin(&self, shard: ShardId) -> Result<Option<PlacementChange>, String> {
-        let mut place = self.place_of(shard)?.clone();
+        let mut place = self.find(shard)?.place.clone();
         Ok(std::mem::take(&mut place.is_pinned).then(|| self.with_place(shard, place)))
     }
 
@@ -158,9 +158,10 @@ impl ShardPlacement {
         voters.filter(|id| !self.leaving.contains(id))
     }
 
-    fn place_of(&self, shard: ShardId) -> Result<&ShardPlace, String> {
+    /// Returns a shard that an operator names. Errors: there is none.
+    pub fn find(&self, shard: ShardId) -> Result<&PlacedShard, String> {
         let found = self.shards().find(|(id, _)| *id == shard);
-        found.map(|(_, placed)| &placed.place).ok_or_else(|| {
+        found.map(|(_, placed)| placed).ok_or_else(|| {
             let count = self.shards.len();
             format!("the shards with keys are 1 to {count}, not {}", shard.0)
         })
@@ -239,7 +240,7 @@ impl<'a> Planner<'a> {
             if shard.joining().any(|node| !self.available.contains(node)) {
                 self.set_nodes(at, shard.report.membership.voters.clone());
             }
-            if shard.joining().count() > 0 {
+            if shard.joining().count() > 0 || shard.beginning_epoch().is_some() {
                 continue;
             }
             let kept = &shard.place.nodes & &self.eligible;

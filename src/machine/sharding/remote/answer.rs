@@ -123,7 +123,9 @@ impl QueryResources {
                     None => Some(ShardAnswer::UnknownFilter),
                 });
             }
-            ShardQuery::Leader | ShardQuery::Trace { .. } => return Ok(None),
+            ShardQuery::Leader | ShardQuery::Replica(_) | ShardQuery::Trace { .. } => {
+                return Ok(None);
+            }
         };
         let Ok(Some(view)) = timeout(patience, replica.steady_at(need)).await else {
             return Ok(None);

@@ -13,13 +13,14 @@
 //! The events of these shards are fetched by their `feed`. Writes go straight to the leader (`node/remote`).
 
 mod answer;
+mod codec;
 mod engine;
 mod message;
 mod replicas;
 
 pub use answer::QueryResources;
 pub(crate) use engine::{RemoteRange, RemoteShard, RemoteVersions};
-pub use message::{CallBody, ShardAnswer, ShardCall, ShardLeader, ShardQuery};
+pub use message::{CallBody, ReplicaState, ShardAnswer, ShardCall, ShardLeader, ShardQuery};
 #[cfg(test)]
 pub(super) use message::{EnginePage, EngineRead};
 pub use replicas::{RemoteReplicas, SentQuery};

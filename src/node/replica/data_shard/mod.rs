@@ -20,9 +20,9 @@ use crate::{
         rare,
         task::{Sender, oneshot, watch},
     },
-    machine::{Reader, ShardCommand, ShardPlace, ShardReport},
+    machine::{Reader, ShardCommand, ShardOrder, ShardPlace, ShardReport},
     node::{relay::Relay, status::StatusCell},
-    raft::{Membership, PeerState, ReplicaStatus},
+    raft::{Membership, PeerState, Raft, ReplicaStatus},
     rpc::{LeaderRequest, LeaderResult},
     types::{NodeId, Term},
 };
@@ -94,8 +94,23 @@ impl DataDuties {
         }
     }
 
+    /// Takes this replica into the epoch of its shard, if it is the survivor or has no entries. A former replica stays behind.
+    pub fn follow_epoch(&self, group: &mut RaftGroup) {
+        let (shard, own) = (group.outbox.shard, group.outbox.node);
+        let epochs = self.system.reader.with_order_of(shard, |order| {
+            let placed = order.placement().shard(shard);
+            (placed.epoch_number(), placed.beginning_epoch())
+        });
+        match epochs {
+            Some((number, Some(epoch))) if epoch.survivor == own => group.raft.begin_epoch(number),
+            Some((number, _)) => group.raft.join_epoch(number),
+            None => {}
+        }
+    }
+
     /// Performs the duties that are due, if this replica leads a part of the keyspace.
     pub fn tick(&mut self, group: &mut RaftGroup) {
+        self.follow_epoch(group);
         let Some(proposed) = self.sequencer.proposed() else {
             (self.report, self.led_ticks) = (None, 0);
             return;
@@ -170,8 +185,9 @@ impl DataDuties {
             revision,
             membership: self.roster.borrow().membership.clone(),
         };
-        if (self.system.reader).with_order_of(shard, |order| order.lacks(shard, &report))
-            == Some(true)
+        if (self.system.reader).with_order_of(shard, |order| {
+            is_of_epoch(group, order) && order.lacks(shard, &report)
+        }) == Some(true)
         {
             let command = ShardCommand::Report(shard, report);
             let (request, result) = SystemLink::request(group, &command);
@@ -197,6 +213,12 @@ impl DataDuties {
             let _ = group.raft.transfer_leadership(Some(place.leader));
         }
     }
+}
+
+/// Returns true unless a shard has been recovered without this replica.
+fn is_of_epoch(group: &RaftGroup, order: &ShardOrder) -> bool {
+    let placed = order.placement().shard(group.outbox.shard);
+    !Raft::precedes_epoch(group.raft.term(), placed.epoch_number())
 }
 
 /// Returns true if a group has the nodes of a place as voters, and no other members.

@@ -40,12 +40,17 @@ impl OrderCheck {
         proposed: Revision,
     ) {
         let (shard, applied) = (group.outbox.shard, group.applied());
-        let compare =
-            |order: &ShardOrder| (order.applied(shard) > proposed, order.is_behind(shard));
-        let (lacks_reported, is_ahead) = system
-            .reader
-            .with_order_of(shard, compare)
-            .unwrap_or_default();
+        let compare = |order: &ShardOrder| {
+            // The operator has accepted what an epoch lacks before its first revision.
+            let epoch = order.placement().shard(shard).epoch;
+            let is_begun = epoch.is_none_or(|it| state.revision() >= it.revision);
+            is_begun.then(|| (order.applied(shard) > proposed, order.is_behind(shard)))
+        };
+        let Some((lacks_reported, is_ahead)) =
+            system.reader.with_order_of(shard, compare).flatten()
+        else {
+            return;
+        };
         if self.suspected.take_if(|last| applied > *last).is_some() {
             self.report(group, "has lost writes that shard 0 saw applied");
         } else if lacks_reported {

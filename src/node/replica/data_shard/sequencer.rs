@@ -7,12 +7,13 @@
 //! * A revision is allocated after its request has arrived, and used only once the allocation is committed.
 //! * A request is proposed in the term in which it arrived, or refused.
 //! * Nothing is proposed from an undecided reservation on.
+//! * A replica of an earlier epoch proposes nothing once its node knows of the later one.
 
 use std::{collections::VecDeque, future::pending, pin::Pin, time::Duration};
 
 use bytes::Bytes;
 
-use super::{SYSTEM_TIMEOUTS, SystemLink, order_check::OrderCheck};
+use super::{SYSTEM_TIMEOUTS, SystemLink, is_of_epoch, order_check::OrderCheck};
 use crate::{
     env::{
         rare,
@@ -237,7 +238,8 @@ impl Sequencer {
     fn propose_next(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) -> Option<()> {
         let (shard, proposed) = (group.outbox.shard, self.proposed?);
         let (revision, after, body) = self.system.reader.with_order_of(shard, |order| {
-            let (revision, body) = self.next_entry(order, shard, proposed)?;
+            let (revision, body) =
+                is_of_epoch(group, order).then(|| self.next_entry(order, shard, proposed))??;
             Some((revision, order.directive_before(shard, revision), body))
         })??;
         let is_request = matches!(body, OrderedBody::Request { .. });

@@ -24,6 +24,9 @@ const DIVERGENCE: f64 = 0.04;
 /// The share of sharded clusters whose groups come to disagree in the end.
 const DISAGREEMENT: f64 = 0.15;
 
+/// The share of the other runs with shards that end with the loss of one.
+const LOST_SHARD: f64 = 0.15;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
 
@@ -55,7 +58,10 @@ fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {
     }
     // The other finales need a disk that has all keys.
     if plan.shards > 1 {
-        return (plan.nodes >= 3 && rng.chance(DISAGREEMENT)).then_some(Finale::Disagreement);
+        return match plan.nodes >= 3 && rng.chance(DISAGREEMENT) {
+            true => Some(Finale::Disagreement),
+            false => rng.chance(LOST_SHARD).then_some(Finale::LostShard),
+        };
     }
     match rng.chance(ROT) {
         true => Some(Finale::Rot(log_rot(rng))),

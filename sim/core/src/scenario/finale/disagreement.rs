@@ -150,7 +150,11 @@ impl World {
     }
 
     /// Checks all nodes after a reconciliation at `revision`.
-    async fn check_reconciled(&self, nodes: &[NodeId], revision: Revision) -> OracleResult {
+    pub(super) async fn check_reconciled(
+        &self,
+        nodes: &[NodeId],
+        revision: Revision,
+    ) -> OracleResult {
         let deadline = self.deadline();
         for node in nodes {
             while let Some(what) = self.find_inconsistency(*node).await {
@@ -229,7 +233,7 @@ impl World {
     }
 
     /// Returns the number of keys that a linearizable read finds.
-    async fn read_keys(&self, node: NodeId, query: Query) -> NodeResponse<usize> {
+    pub(super) async fn read_keys(&self, node: NodeId, query: Query) -> NodeResponse<usize> {
         self.ask(node, |gateway, context| async move {
             let reply = gateway.read(query, Consistency::Linearizable, &context);
             Ok(reply.await?.page.kvs.len())
@@ -237,7 +241,7 @@ impl World {
         .await
     }
 
-    async fn ask<T, F>(
+    pub(super) async fn ask<T, F>(
         &self,
         node: NodeId,
         request: impl FnOnce(Gateway, RequestContext) -> F,

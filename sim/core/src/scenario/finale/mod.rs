@@ -2,11 +2,13 @@
 //!
 //! * [`divergence`]: replicas that differ without a majority (QUAR).
 //! * [`disagreement`]: shards that disagree with the system group (QUAR).
+//! * [`lost_shard`]: a shard without a majority, and the survivors of a cluster with shards (QUAR, REST).
 //! * [`rot`]: a damaged log whose entries are known (ROT).
 //! * This file: the loss of most volumes of a StatefulSet (BOOT).
 
 mod disagreement;
 mod divergence;
+mod lost_shard;
 mod rot;
 
 use std::{sync::Arc, time::Duration};
@@ -49,6 +51,7 @@ impl World {
             Finale::Divergence => Ok(()),
             Finale::Rot(rot) => Box::pin(self.check_rot(&nodes, rot)).await,
             Finale::Disagreement => Box::pin(self.check_disagreement(&nodes)).await,
+            Finale::LostShard => Box::pin(self.check_lost_shard_for_good(&nodes)).await,
             Finale::LostVolumes => self.check_lost_volumes(&nodes).await,
         }
     }

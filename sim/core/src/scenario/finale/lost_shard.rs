@@ -1,0 +1,234 @@
+//! A data shard that loses its majority for good, and the survivors of a whole cluster.
+//!
+//! One replica, the *survivor*, misses a write. Then the two others die. After the operator's command the shard has all earlier keys,
+//! lacks that write, and agrees with the system group. That stays so when the dead nodes return with their former replicas.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use bytes::Bytes;
+use sisyphus::{
+    gateway::{Gateway, PlacementCommand, SHARD},
+    machine::{KeyRange, Query, SnapshotAudit, slot_of},
+    node::{RequestError, read_survivors},
+    types::{NodeId, Revision, ShardId},
+};
+
+use crate::{
+    draw::{Stream, draw},
+    oracle::{OracleResult, Violation},
+    world::{NO_FAULT, World},
+};
+
+/// The shard, its survivor, and the crash during the recovery.
+const CHOICES: Stream = Stream::new("lost shard");
+
+/// The number of replicas of the shard, and of voters of the system group, which has to outlast two deaths.
+const VOTERS: usize = 3;
+
+impl World {
+    /// Checks the backup of these stopped nodes as survivors, and then the recovery of one of their shards.
+    pub(super) async fn check_lost_shard_for_good(
+        self: &Arc<Self>,
+        nodes: &[NodeId],
+    ) -> OracleResult {
+        if self.data_shards().is_empty() {
+            return Ok(());
+        }
+        self.check_survivors(nodes).await?;
+        self.restart(nodes);
+        self.await_writes(nodes).await?;
+        let mut rng = draw(self.plan.seed, CHOICES, 0);
+        let shard = *rng.pick(&self.data_shards());
+        let placed = self.placement().filter(|it| it.is_settled());
+        let mut holders = Vec::from_iter(placed.iter().flat_map(|it| it.shard(shard).nodes()));
+        if holders.len() != VOTERS || nodes.len() <= VOTERS {
+            return Ok(());
+        }
+        let survivor = holders.swap_remove(rng.below(VOTERS as u64) as usize);
+        let (kept, lost) = self.keys_of_shard(shard);
+        self.insist_on_put(survivor, &kept).await?;
+        self.await_voters(survivor, |voters| voters.len() == VOTERS)
+            .await?;
+        self.cut_shard(NO_FAULT, shard, &[survivor]);
+        self.insist_on_put(holders[0], &lost).await?;
+        self.switch_off(&holders[..1]);
+        let is_replaced =
+            |voters: &BTreeSet<NodeId>| voters.len() == VOTERS && !voters.contains(&holders[0]);
+        self.await_voters(survivor, is_replaced).await?;
+        self.switch_off(&holders[1..]);
+        self.mend_shard(NO_FAULT);
+
+        let living = Vec::from_iter(nodes.iter().copied().filter(|it| !holders.contains(it)));
+        let revision = self.recover_shard(*rng.pick(&living), shard).await?;
+        if rng.chance(0.3) {
+            self.restart(&[survivor]);
+        }
+        if rng.chance(0.5) {
+            self.check_keys(&living, &kept, &lost).await?;
+        }
+        holders.iter().for_each(|node| self.release(*node));
+        self.check_keys(nodes, &kept, &lost).await?;
+        if !self.has_corruption_alarm(survivor) {
+            return Err(Violation::new(
+                "QUAR",
+                format!("the recovery of {shard} raises no alarm"),
+            ));
+        }
+        self.await_replicas_of(shard).await?;
+        self.check_keys(nodes, &kept, &lost).await?;
+        self.check_reconciled(nodes, revision).await
+    }
+
+    /// Checks that the disks of all nodes together yield a valid backup.
+    async fn check_survivors(&self, nodes: &[NodeId]) -> OracleResult {
+        let disks = nodes.iter().map(|node| self.drive(*node).image(0).boot());
+        let wrong =
+            |what: String| Violation::new("REST", format!("the backup of all survivors: {what}"));
+        let mut state = match Box::pin(read_survivors(disks.collect(), &self.plan.limits)).await {
+            Ok(state) => state,
+            Err(error) => return Err(wrong(error.to_string())),
+        };
+        let mut audit = SnapshotAudit::default();
+        let audited = async {
+            while let Some(piece) = state.snapshot.next_piece(1 << 16).await? {
+                audit.add_piece(&piece).await?;
+            }
+            audit.finish()
+        };
+        let summary = Box::pin(audited)
+            .await
+            .map_err(|error| wrong(error.to_string()))?;
+        let expected = self.ask_oracles(|oracles| oracles.revision_applied());
+        if summary.revision <= expected || summary.keys == 0 {
+            return Err(wrong(format!(
+                "it has {} keys at revision {}",
+                summary.keys, summary.revision
+            )));
+        }
+        self.saw("the survivors of a cluster with shards were saved");
+        Ok(())
+    }
+
+    /// Returns two keys of a shard that no other check uses.
+    fn keys_of_shard(&self, shard: ShardId) -> (Bytes, Bytes) {
+        let (map, keys) = (
+            self.final_map(),
+            (0..).map(|number| Bytes::from(format!("%lost{number}"))),
+        );
+        let mut keys = keys.filter(|key| map.owner(slot_of(key)) == shard);
+        keys.next().zip(keys.next()).expect("every shard has slots")
+    }
+
+    async fn insist_on_put(&self, node: NodeId, key: &Bytes) -> OracleResult {
+        let deadline = self.deadline();
+        while !self.put_own_name(node, key.clone()).await {
+            self.pause_owed(deadline, format!("{node} takes no write"))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Limits the voters of the system group through `node`, until they are as wanted there.
+    async fn await_voters(
+        &self,
+        node: NodeId,
+        are_wanted: impl Fn(&BTreeSet<NodeId>) -> bool,
+    ) -> OracleResult {
+        let deadline = self.deadline();
+        loop {
+            let limit = |gateway: Gateway, context| async move {
+                gateway
+                    .place(PlacementCommand::SystemVoters(VOTERS as u32), &context)
+                    .await?;
+                let placement = gateway.placement().ok_or(RequestError::NoSpace)?;
+                Ok(&placement.membership().voters - placement.standbys())
+            };
+            if self
+                .ask(node, limit)
+                .await
+                .is_some_and(|it| it.is_ok_and(|it| are_wanted(&it)))
+            {
+                return Ok(());
+            }
+            self.pause_owed(deadline, format!("{SHARD} does not change its voters"))
+                .await?;
+        }
+    }
+
+    /// Repeats the operator's command until `node` accepts it, and returns the new revision.
+    async fn recover_shard(&self, node: NodeId, shard: ShardId) -> Result<Revision, Violation> {
+        let deadline = self.deadline();
+        loop {
+            let recover = move |gateway: Gateway, context| async move {
+                let result = gateway.recover_shard(shard, None, true, &context).await;
+                // The reply to an earlier attempt may have been lost.
+                let epoch = gateway.placement().and_then(|it| it.shard(shard).epoch);
+                result
+                    .map(|it| it.continues_at)
+                    .or_else(|error| epoch.map(|it| Some(it.revision)).ok_or(error))
+            };
+            let error = match self.ask(node, recover).await {
+                Some(Ok(Some(revision))) => {
+                    self.saw("an operator recovered a shard from a survivor");
+                    return Ok(revision);
+                }
+                Some(Err(error)) => error.to_string(),
+                _ => "no response".to_owned(),
+            };
+            self.pause_owed(deadline, format!("{shard} cannot be recovered: {error}"))
+                .await?;
+        }
+    }
+
+    /// Checks that each of these nodes shows the key that the survivor has, and not the one that it has missed.
+    async fn check_keys(&self, nodes: &[NodeId], kept: &Bytes, lost: &Bytes) -> OracleResult {
+        let deadline = self.deadline();
+        for node in nodes {
+            for (key, expected) in [(kept, 1), (lost, 0)] {
+                let query = Query::of(KeyRange::single(key.clone()));
+                let found = loop {
+                    if let Some(Ok(found)) = self.read_keys(*node, query.clone()).await {
+                        break found;
+                    }
+                    self.pause_owed(
+                        deadline,
+                        format!("{node} does not read the recovered shard"),
+                    )
+                    .await?;
+                };
+                if found != expected {
+                    let what = format!(
+                        "after a recovery {node} finds {found} of the key {}",
+                        key.escape_ascii()
+                    );
+                    return Err(Violation::new("QUAR", what));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until a shard has its replicas again, and no node has another one.
+    async fn await_replicas_of(&self, shard: ShardId) -> OracleResult {
+        let deadline = self.deadline();
+        let is_complete = || {
+            let terms = self
+                .servers()
+                .map(|it| it.term(shard))
+                .filter(|term| *term > 0);
+            let terms = Vec::from_iter(terms);
+            let is_placed = self.placement().is_some_and(|it| {
+                it.shard(shard).is_settled() && it.shard(shard).nodes().len() == terms.len()
+            });
+            is_placed && terms.len() >= VOTERS && terms.iter().all(|term| *term == terms[0])
+        };
+        while !is_complete() {
+            self.pause_owed(
+                deadline,
+                format!("after its recovery {shard} does not get its replicas"),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+}

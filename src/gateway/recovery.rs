@@ -1,0 +1,102 @@
+//! The recovery of a data shard that has lost its majority for good, from one surviving replica (`raft/epoch`).
+
+use futures_util::future::join_all;
+
+use super::{Gateway, RequestContext};
+use crate::{
+    machine::{PlacedShard, ReplicaState, ShardCommand, since},
+    node::RequestError,
+    types::{NodeId, Revision, ShardId},
+};
+
+/// What the recovery of a shard keeps, and what it may lose.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardRecovery {
+    /// The member whose replica continues.
+    pub survivor: NodeId,
+    /// The revision that this replica has applied. Later writes to the shard may be lost.
+    pub kept: Revision,
+    /// The last revision that was assigned to the shard.
+    pub assigned: Revision,
+    /// The members whose replicas are given up.
+    pub abandoned: Vec<NodeId>,
+    /// The revision at which all shards continue; `None` if the recovery was only planned.
+    pub continues_at: Option<Revision>,
+}
+
+/// Returns the replica from which a shard is to continue: that of a `chosen` member, or else the one with the most recent log.
+/// Errors: the reason why the shard must not be recovered, or cannot.
+fn choose_survivor(
+    (ShardId(shard), placed): (ShardId, &PlacedShard),
+    replicas: &[(NodeId, ReplicaState)],
+    chosen: Option<NodeId>,
+) -> Result<(NodeId, ReplicaState), String> {
+    let votes = |id| replicas.iter().any(|(node, it)| *node == id && it.may_vote);
+    let has_leader = replicas.iter().any(|(_, it)| it.has_leader);
+    if has_leader || placed.report.membership.has_quorum(votes) {
+        return Err(format!(
+            "shard {shard} has a leader or a majority of its replicas, so it needs no recovery: see `sicli shard list`"
+        ));
+    }
+    let candidates = replicas
+        .iter()
+        .filter(|(id, _)| chosen.is_none_or(|it| it == *id));
+    let best = candidates.max_by_key(|(_, it)| it.last).copied();
+    best.ok_or_else(|| match chosen {
+        Some(NodeId(id)) => format!("member {id} is down, or has no intact replica of shard {shard}: choose another one"),
+        None => format!("no running member has an intact replica of shard {shard}: start one that has, or restore a backup"),
+    })
+}
+
+#[doc(hidden)]
+impl Gateway {
+    /// Plans the recovery of a shard, and begins it if it `is_confirmed`. Without a `chosen` member, the most recent replica continues.
+    pub async fn recover_shard(
+        &self,
+        shard: ShardId,
+        chosen: Option<NodeId>,
+        is_confirmed: bool,
+        context: &RequestContext,
+    ) -> Result<ShardRecovery, RequestError> {
+        loop {
+            let placement = self.latest_placement(context).await?;
+            let placed = placement.find(shard).map_err(RequestError::Invalid)?;
+            if self.host.cluster_version(super::SHARD) < since::EPOCHS {
+                let reason = "not all members support this: save the survivors with `sicli backup save --survivor`, and restore that";
+                return Err(RequestError::Invalid(reason.to_owned()));
+            }
+            let members = placement.membership().members().into_iter();
+            let asked = members.map(async |id| Some((id, self.host.replica_on(id, shard).await?)));
+            let replicas = Vec::from_iter(join_all(asked).await.into_iter().flatten());
+            let (survivor, state) = choose_survivor((shard, placed), &replicas, chosen)
+                .map_err(RequestError::Invalid)?;
+            let assigned = (self.host.stale(super::SHARD)?).with_order(|order| order.last(shard));
+            let mut recovery = ShardRecovery {
+                survivor,
+                kept: state.revision,
+                assigned: assigned.unwrap_or(0),
+                abandoned: placed
+                    .nodes()
+                    .into_iter()
+                    .filter(|id| *id != survivor)
+                    .collect(),
+                continues_at: None,
+            };
+            if !is_confirmed {
+                return Ok(recovery);
+            }
+            let command = ShardCommand::Recover {
+                shard,
+                survivor,
+                epoch: placed.epoch_number() + 1,
+            };
+            if let Some(reply) = self.try_command(command, since::EPOCHS, context).await? {
+                let (user, kept) = (context.caller.name(), recovery.kept);
+                tracing::warn!(target: "audit", user, "recovered shard {} from {survivor}, at revision {kept}", shard.0);
+                recovery.continues_at = Some(reply.revision);
+                return Ok(recovery);
+            }
+        }
+    }
+}
