@@ -4,7 +4,7 @@
 //! A read can always be retried. A write can be retried if the node reports that it had no effect. A write
 //! of unknown outcome can be retried only if it carries a [`WriteIdentity`](crate::types::WriteIdentity): the
 //! state machine then recognises the retry and returns the original reply. A change of leader seldom leaves an outcome
-//! unknown, because every command has a tag by which this node recognises it in its log (`node/replica/forwards`).
+//! unknown, because every command has a tag by which this node recognises it in its log (`node/forwarder`).
 //!
 //! The gateway does not locate the leader. The replica loop (`node/replica/dispatch`) does, because it always has
 //! the latest state: it proposes a request, forwards it, or queues it until there is a leader.

@@ -182,7 +182,7 @@ pub(super) fn stopping() -> RequestError {
     RequestError::Unavailable("this node is stopping".into())
 }
 
-fn interrupted() -> RequestError {
+pub(super) fn interrupted() -> RequestError {
     RequestError::Unknown("this node is stopping".into())
 }
 

@@ -104,7 +104,7 @@ pub(super) struct NodeShared {
     /// The queries to the other shards, until the node stops.
     pub(super) calls: Weak<Calls>,
     /// The writes to them.
-    pub(super) remote_writes: RemoteWrites,
+    pub(super) remote_writes: Weak<RemoteWrites>,
     /// The slots that writers on any node have claimed.
     pub(super) claims: ClaimBoard,
     /// The zone; empty if it is unknown.

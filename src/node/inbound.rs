@@ -6,7 +6,7 @@ use crate::{
     env::Inbound,
     machine::{CallBody, ShardCall},
     node::{Node, replica::inbox::InboxMessage},
-    rpc::{ConvertError, PeerBody, PeerFrame},
+    rpc::{ConvertError, PeerBody, PeerFrame, RelayedFrame},
     types::NodeId,
 };
 
@@ -19,8 +19,9 @@ impl Node {
     fn receive(&self, from: NodeId, frame: Bytes) -> Result<(), ConvertError> {
         let (frame_bytes, inner) = (frame.len(), &self.inner);
         // The transport has verified the sender.
-        let (mut from, mut content) = (from, self.decode(from, frame.clone())?);
-        if let PeerFrame::Relayed(relayed) = &content {
+        let passed_on = RelayedFrame::is_one(&frame).then(|| frame.clone());
+        let (mut from, mut content) = (from, self.decode(from, frame)?);
+        if let (PeerFrame::Relayed(relayed), Some(frame)) = (&content, passed_on) {
             let relay = inner.relay.upgrade();
             if !relay.is_some_and(|relay| relay.receive(from, relayed, frame)) {
                 return Ok(());
@@ -49,12 +50,14 @@ impl Node {
                 }
             },
             PeerFrame::Claim(claim) => self.take_claim(from, claim),
-            PeerFrame::Replica(_, PeerBody::ForwardReply(reply), _)
-                if inner.remote_writes.owns(&reply) =>
-            {
-                inner.remote_writes.replied(reply);
-            }
-            PeerFrame::Replica(shard, body, report) => {
+            PeerFrame::Replica(shard, mut body, report) => {
+                if let PeerBody::ForwardReply(reply) = body {
+                    let (writes, now_us) = (inner.remote_writes.upgrade(), inner.clock.now_us());
+                    match writes.and_then(|it| it.replied(shard, reply, now_us)) {
+                        Some(reply) => body = PeerBody::ForwardReply(reply),
+                        None => return Ok(()),
+                    }
+                }
                 if let Some(replica) = self.replica(shard) {
                     (replica.peers).put(InboxMessage { from, body, report }, frame_bytes);
                 }

@@ -25,6 +25,7 @@
 //! |---|---|
 //! | `host`, `start`, `inbound` | the handle of a node; its start; the frames of its peers |
 //! | `split`, `placed_replicas` | the copy of the keys into data shards; the replicas that the placement gives the node |
+//! | `forwarder` | the requests that are sent to the leader of a shard |
 //! | `remote` | writes to the shards that the node lacks, and the queries of other nodes |
 //! | `shard`, `data_replicas`, `resources` | the handle of a replica; its start and removal; the resources of all replicas |
 //! | `replica` | the replica loop, the applier, and the state of requests in progress |
@@ -91,6 +92,7 @@ mod error;
 mod expiry;
 mod failure;
 mod former;
+mod forwarder;
 mod host;
 mod inbound;
 mod internals;

@@ -11,7 +11,7 @@ use crate::{
         log_store::writer::WriterJob,
         pace::ScanPace,
         relay::Relay,
-        remote::Calls,
+        remote::{Calls, RemoteWrites},
         repair::findings::Findings,
         replica::{
             data_shard::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers,
@@ -42,6 +42,8 @@ pub(super) struct NodeResources {
     pub relay: Arc<Relay>,
     /// The sender of queries about shards, and of their answers.
     pub calls: Arc<Calls>,
+    /// The sender of writes to the shards that the node lacks.
+    pub remote_writes: Arc<RemoteWrites>,
     /// The pace of all snapshots that are sent.
     pub snapshot_pace: ScanPace,
     /// The pace of all verifications.
@@ -82,7 +84,10 @@ impl NodeResources {
         let bytes_per_second = config.limits.snapshot_bytes_per_second;
         let relay = Arc::new(Relay::new(config.node, environment.transport.clone()));
         let seed = environment.rng.fork("calls").next_u64();
+        let origin = environment.rng.fork("remote writes").next_u64();
+        let remote_writes = RemoteWrites::new(config.cluster, config.node, relay.clone(), origin);
         NodeResources {
+            remote_writes: Arc::new(remote_writes),
             snapshot_pace: ScanPace::new(&environment.clock, bytes_per_second),
             verification_pace: ScanPace::new(&environment.clock, bytes_per_second),
             calls: Arc::new(Calls::new(config.cluster, config.node, relay.clone(), seed)),

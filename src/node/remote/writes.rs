@@ -1,6 +1,6 @@
 //! Writes to shards of which this node has no replica.
 //!
-//! They are forwarded like those of a follower (`replica/forwards`): to the leader of a term, which proposes each in that term or
+//! They are forwarded like those of a follower (`node/forwarder`): to the leader of a term, which proposes each in that term or
 //! not at all, and at most once. This node has no log that tells it the leader or the fate of a write, so it asks the replicas. A
 //! leader is trusted only shortly after its last sign of life.
 
@@ -15,32 +15,35 @@ use crate::{
         task::{Semaphore, oneshot, select, sleep, timeout},
     },
     machine::{CommandTag, ShardAnswer, ShardLeader, ShardQuery, tag_of_command},
-    node::{Node, RequestError},
+    node::{
+        Node, RequestError,
+        data_replicas::{interrupted, stopping},
+        forwarder::Forwarder,
+    },
     rpc::{self, Envelope, Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
-    types::{LogPosition, NodeId, ShardId},
+    types::{Index, LogPosition, NodeId, ShardId},
 };
 
-/// The most writes without a reply.
-const WRITES_MAX: usize = 16_384;
-
-/// The number of election timeouts after which a write is repeated. It doubles each time.
-const REPEAT_TIMEOUTS: u32 = 3;
+/// The number of election timeouts for which a former leader may still answer.
+const ANSWER_TIMEOUTS: u32 = 3;
 
 /// The writes of a node to other nodes' shards.
 pub(crate) struct RemoteWrites {
-    /// Distinguishes them from those of the node's replicas, and of its earlier processes.
-    origin: u64,
-    table: Mutex<WriteTable>,
+    cluster: u64,
+    node: NodeId,
+    transport: Arc<dyn Transport>,
+    /// The random number from which those of the forwarders follow.
+    seed: u64,
+    shards: Mutex<BTreeMap<ShardId, RemoteLeader>>,
 }
 
-#[derive(Default)]
-struct WriteTable {
-    /// The number of the last write.
-    last: u64,
-    waiting: BTreeMap<u64, oneshot::Sender<LeaderResult>>,
-    routes: BTreeMap<ShardId, Route>,
-    /// The right to ask for the leader of a shard.
-    lookups: BTreeMap<ShardId, Arc<Semaphore>>,
+/// The way to the leader of one shard.
+struct RemoteLeader {
+    forwarder: Forwarder,
+    /// The latest one that is known.
+    route: Option<Route>,
+    /// The right to ask for it.
+    lookup: Arc<Semaphore>,
 }
 
 /// The leader of a shard.
@@ -53,45 +56,108 @@ struct Route {
     until_us: u64,
 }
 
-/// The place of a write in the table, which it leaves when this is dropped.
-struct Registration<'a>(&'a RemoteWrites, u64);
-
-impl Drop for Registration<'_> {
-    fn drop(&mut self) {
-        self.0.table.lock().waiting.remove(&self.1);
+impl RemoteLeader {
+    fn trusted_route(&self, now_us: u64) -> Option<Route> {
+        self.route.filter(|route| route.until_us > now_us)
     }
 }
 
 impl RemoteWrites {
-    /// Creates the state of a process with a random number.
-    pub fn new(origin: u64) -> Self {
-        let table = Mutex::default();
-        RemoteWrites { origin, table }
-    }
-
-    /// Returns true if a reply belongs here.
-    pub fn owns(&self, reply: &ForwardReply) -> bool {
-        reply.origin == self.origin
-    }
-
-    /// Completes a write, unless that has been done.
-    pub fn replied(&self, reply: ForwardReply) {
-        let waiter = self.table.lock().waiting.remove(&reply.number);
-        if let Some(waiter) = waiter {
-            // The caller may be giving up.
-            let _ = waiter.send(reply.result);
+    /// Creates the state of a process. `seed` must differ between two starts of a node.
+    pub fn new(cluster: u64, node: NodeId, transport: Arc<dyn Transport>, seed: u64) -> Self {
+        let shards = Mutex::default();
+        RemoteWrites {
+            cluster,
+            node,
+            transport,
+            seed,
+            shards,
         }
     }
 
-    fn register(&self) -> Option<(Registration<'_>, oneshot::Receiver<LeaderResult>)> {
-        let (mut table, (waiter, result)) = (self.table.lock(), oneshot::channel());
-        if table.waiting.len() >= rare::bound("writes to other nodes' shards", WRITES_MAX, 2) {
-            return None;
+    /// Completes a write. Returns the reply if it is not to one of these.
+    pub fn replied(
+        &self,
+        shard: ShardId,
+        reply: ForwardReply,
+        now_us: u64,
+    ) -> Option<ForwardReply> {
+        let mut shards = self.shards.lock();
+        let Some(remote) = shards
+            .get_mut(&shard)
+            .filter(|it| it.forwarder.owns(&reply))
+        else {
+            return Some(reply);
+        };
+        let leader = remote.trusted_route(now_us).map(|it| it.leader);
+        // This node applies nothing of the shard, so a result need not wait.
+        remote.forwarder.replied(reply, leader, Index::MAX, now_us);
+        None
+    }
+
+    /// Repeats the writes that have no answer.
+    pub fn tick(&self, now_us: u64) {
+        let mut due = Vec::new();
+        for (
+            shard,
+            RemoteLeader {
+                forwarder, route, ..
+            },
+        ) in &mut *self.shards.lock()
+        {
+            forwarder.sweep(now_us);
+            let term = route.map_or(0, |it| it.committed.term);
+            due.extend(
+                forwarder
+                    .repeat(term, now_us)
+                    .into_iter()
+                    .map(|it| (*shard, it)),
+            );
         }
-        table.last += 1;
-        let number = table.last;
-        table.waiting.insert(number, waiter);
-        Some((Registration(self, number), result))
+        for (shard, (leader, forward)) in due {
+            self.send(shard, leader, forward);
+        }
+    }
+
+    /// Sends a command to a leader, and returns the receiver of its result; `None` if too many are on their way.
+    fn forward(
+        &self,
+        shard: ShardId,
+        route: Route,
+        command: Bytes,
+        now_us: u64,
+    ) -> Option<oneshot::Receiver<LeaderResult>> {
+        let (request, (waiter, result)) = (LeaderRequest::Write(command), oneshot::channel());
+        let forward = self.with_shard(shard, |RemoteLeader { forwarder, .. }| {
+            let has_room = forwarder.has_room_for(&request);
+            has_room.then(|| {
+                forwarder.register(route.leader, route.committed.term, request, waiter, now_us)
+            })
+        })?;
+        self.send(shard, route.leader, forward);
+        Some(result)
+    }
+
+    fn send(&self, shard: ShardId, to: NodeId, forward: Forward) {
+        let body = PeerBody::Forward(forward);
+        let (lane, cluster, from) = (body.lane(), self.cluster, self.node);
+        let frame = rpc::encode(&Envelope {
+            cluster,
+            shard,
+            from,
+            to,
+            body,
+        });
+        self.transport.send(to, lane, frame);
+    }
+
+    fn with_shard<T>(&self, shard: ShardId, change: impl FnOnce(&mut RemoteLeader) -> T) -> T {
+        let new = || RemoteLeader {
+            forwarder: Forwarder::new(self.seed ^ u64::from(shard.0)),
+            route: None,
+            lookup: Arc::new(Semaphore::new(1)),
+        };
+        change(self.shards.lock().entry(shard).or_insert_with(new))
     }
 }
 
@@ -104,7 +170,8 @@ impl Node {
         expires_us: u64,
     ) -> Result<LeaderResult, RequestError> {
         self.check_serving()?;
-        let patience = expires_us.saturating_sub(self.inner.clock.now_us());
+        let clock = &self.inner.clock;
+        let patience = expires_us.saturating_sub(clock.now_us());
         let patience = Duration::from_micros(patience.min(u32::MAX.into()));
         let route = match self.trusted_route(shard) {
             Some(route) => Ok(Some(route)),
@@ -113,31 +180,15 @@ impl Node {
         let Ok(Some(route)) = route else {
             return Ok(LeaderResult::NotDone("there is no leader".into()));
         };
-        let writes = &self.inner.remote_writes;
-        let Some((registration, reply)) = writes.register() else {
+        let tag = tag_of_command(&command);
+        let writes = self.inner.remote_writes.upgrade().ok_or_else(stopping)?;
+        let Some(reply) = writes.forward(shard, route, command, clock.now_us()) else {
             return Ok(LeaderResult::NotDone("too many requests".into()));
         };
-        let tag = tag_of_command(&command);
-        let forward = Forward {
-            number: registration.1,
-            origin: writes.origin,
-            term: route.committed.term,
-            request: LeaderRequest::Write(command),
-        };
-        let replied = async {
-            // The log will tell more than a leader that does not know.
-            match reply.await {
-                Ok(LeaderResult::Unknown(why)) => {
-                    sleep(self.election_timeout() * REPEAT_TIMEOUTS).await;
-                    LeaderResult::Unknown(why)
-                }
-                result => result.expect("the table has the sender until the reply"),
-            }
-        };
+        drop(writes);
         let result = select! {
             biased;
-            result = replied => result,
-            error = self.repeat(shard, route.leader, forward) => return Err(error),
+            result = reply => result.map_err(|_| interrupted())?,
             result = self.outlive(shard, route, tag) => result,
         };
         match &result {
@@ -147,27 +198,6 @@ impl Node {
             _ => self.distrust(shard, route),
         }
         Ok(result)
-    }
-
-    /// Sends a write again and again, until the node stops.
-    async fn repeat(&self, shard: ShardId, to: NodeId, forward: Forward) -> RequestError {
-        let body = PeerBody::Forward(forward);
-        let (lane, config) = (body.lane(), &self.inner.config);
-        let frame = rpc::encode(&Envelope {
-            cluster: config.cluster,
-            shard,
-            from: config.node,
-            to,
-            body,
-        });
-        let mut interval = self.election_timeout() * REPEAT_TIMEOUTS;
-        while let Ok(node) = self.resources() {
-            node.relay.send(to, lane, frame.clone());
-            drop(node);
-            sleep(interval).await;
-            interval = interval.saturating_mul(2);
-        }
-        RequestError::Unknown("this node is stopping".into())
     }
 
     /// Waits until a later leader has been elected, and returns what its log says of a write that has had no reply.
@@ -191,17 +221,13 @@ impl Node {
             }
         }
         // A former leader that is alive still answers.
-        sleep(self.election_timeout() * REPEAT_TIMEOUTS).await;
+        sleep(self.election_timeout() * ANSWER_TIMEOUTS).await;
         LeaderResult::Unknown("the leader was succeeded while it had the request".into())
     }
 
     /// Waits until the leader of a shard is known. `None` if this node has got a replica meanwhile.
     async fn route(&self, shard: ShardId) -> Option<Route> {
-        let lookup = {
-            let mut table = self.inner.remote_writes.table.lock();
-            let new = || Arc::new(Semaphore::new(1));
-            table.lookups.entry(shard).or_insert_with(new).clone()
-        };
+        let lookup = self.with_remote(shard, |it| it.lookup.clone())?;
         let _turn = lookup.acquire().await;
         if let Some(route) = self.trusted_route(shard) {
             return Some(route);
@@ -228,10 +254,22 @@ impl Node {
         asked.await.ok()?
     }
 
+    /// Uses the way to the leader of a shard; `None` once the node has stopped.
+    fn with_remote<T>(
+        &self,
+        shard: ShardId,
+        change: impl FnOnce(&mut RemoteLeader) -> T,
+    ) -> Option<T> {
+        Some(
+            self.inner
+                .remote_writes
+                .upgrade()?
+                .with_shard(shard, change),
+        )
+    }
+
     fn trusted_route(&self, shard: ShardId) -> Option<Route> {
-        let table = self.inner.remote_writes.table.lock();
-        let route = table.routes.get(&shard).copied();
-        route.filter(|route| route.until_us > self.inner.clock.now_us())
+        self.with_remote(shard, |it| it.trusted_route(self.inner.clock.now_us()))?
     }
 
     fn trust(&self, shard: ShardId, leader: NodeId, committed: LogPosition) -> Route {
@@ -241,19 +279,20 @@ impl Node {
             committed,
             until_us,
         };
-        let mut table = self.inner.remote_writes.table.lock();
-        let known = table.routes.entry(shard).or_insert(route);
-        if known.committed.term <= committed.term {
-            *known = route;
-        }
+        self.with_remote(shard, |remote| {
+            if (remote.route).is_none_or(|known| known.committed.term <= committed.term) {
+                remote.route = Some(route);
+            }
+        });
         route
     }
 
     fn distrust(&self, shard: ShardId, route: Route) {
-        let mut table = self.inner.remote_writes.table.lock();
-        let known = table.routes.get_mut(&shard);
-        if let Some(known) = known.filter(|it| it.committed.term == route.committed.term) {
-            known.until_us = 0;
-        }
+        self.with_remote(shard, |remote| {
+            let known = remote.route.as_mut();
+            if let Some(known) = known.filter(|it| it.committed.term == route.committed.term) {
+                known.until_us = 0;
+            }
+        });
     }
 }

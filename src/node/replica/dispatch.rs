@@ -155,7 +155,7 @@ impl Dispatch<'_> {
         waiter: oneshot::Sender<LeaderResult>,
     ) {
         // First, because below a client's request may take the form of the node's own commands.
-        if !self.forwards.has_room_for(&request) {
+        if !self.forwards.sent.has_room_for(&request) {
             return (self.group).refuse(Waiter::Local(waiter), "too many requests");
         }
         let (term, now_us) = (self.group.raft.term(), self.group.now_us());
@@ -168,7 +168,10 @@ impl Dispatch<'_> {
             }
             request => request,
         };
-        let forward = (self.forwards).register(leader, term, request, waiter, now_us);
+        let forward = self
+            .forwards
+            .sent
+            .register(leader, term, request, waiter, now_us);
         self.group.outbox.send(leader, PeerBody::Forward(forward));
     }
 
@@ -220,7 +223,9 @@ impl Dispatch<'_> {
             self.group.raft.learn_commit(at);
         }
         let (applied, now_us) = (self.group.applied(), self.group.now_us());
-        (self.forwards).replied(reply, self.group.raft.leader(), applied, now_us);
+        self.forwards
+            .sent
+            .replied(reply, self.group.raft.leader(), applied, now_us);
     }
 
     /// Ends the requests that have waited too long for a leader, and repeats those that it has not answered. A replica that
@@ -234,7 +239,7 @@ impl Dispatch<'_> {
         for waiter in self.forwards.sweep(group.now_us()) {
             group.refuse(Waiter::Local(waiter), "there is no leader");
         }
-        for (leader, forward) in self.forwards.repeat(group.raft.term(), group.now_us()) {
+        for (leader, forward) in self.forwards.sent.repeat(group.raft.term(), group.now_us()) {
             rare::probe("a forwarded request was repeated");
             group.outbox.send(leader, PeerBody::Forward(forward));
         }
@@ -246,11 +251,11 @@ impl Dispatch<'_> {
         let term = entries.last().map_or(0, |entry| entry.at.term);
         let batch = entries.into_iter().map(|entry| {
             let waiter = self.proposer.pending.take(&self.group.outbox, entry.at);
-            let waiter = waiter.or_else(|| self.forwards.take(&entry));
+            let waiter = waiter.or_else(|| self.forwards.sent.take(&entry));
             (entry, waiter)
         });
         let batch = batch.collect();
-        for waiter in self.forwards.overtaken(term) {
+        for waiter in self.forwards.sent.overtaken(term) {
             rare::probe("a forwarded write was found to be lost with its leader");
             let why = "the leader was succeeded before it committed the request";
             self.group.refuse(waiter, why);
@@ -260,7 +265,7 @@ impl Dispatch<'_> {
 
     /// Answers the requests whose entries may be in a snapshot that ends at `index`. Their outcome is unknown.
     pub fn installed(&mut self, index: Index) {
-        self.forwards.applied(index);
+        self.forwards.sent.applied(index);
         self.stop_tracing();
         for waiter in self.proposer.pending.up_to(index) {
             rare::probe("a pending request was covered by a snapshot");
@@ -278,13 +283,13 @@ impl Dispatch<'_> {
 
     /// Stops to look for forwarded writes in the log.
     fn stop_tracing(&mut self) {
-        self.forwards.stop_tracing();
+        self.forwards.sent.stop_tracing();
         self.release_orphans();
     }
 
     /// Informs the callers of requests to former leaders whose outcome this node cannot find out.
     pub fn release_orphans(&mut self) {
-        for waiter in self.forwards.orphans(self.group.raft.term()) {
+        for waiter in self.forwards.sent.orphans(self.group.raft.term()) {
             rare::probe("the leader of a forwarded request was deposed");
             let why = "the leader was succeeded while it had the request";
             self.group.abandon(waiter, why);

@@ -237,7 +237,7 @@ impl Replica {
                 group.raft.applied(applied);
                 (self.proposer.write_times).record_applied(group, applied, stalled_us);
                 self.reads.applied(applied);
-                self.forwards.applied(applied);
+                self.forwards.sent.applied(applied);
                 self.consistency.applied(group, states);
                 self.truncate(durable.index);
             }

@@ -33,7 +33,7 @@ use crate::{
     node::{
         expiry::expire_keys,
         relay::Relay,
-        remote::{Calls, answer_queries},
+        remote::{Calls, RemoteWrites, answer_queries},
         resources::{NodeLink, NodeResources},
         split::keep_shards,
     },
@@ -56,6 +56,7 @@ pub(super) struct SystemDuties {
     node: NodeLink,
     relay: Arc<Relay>,
     calls: Arc<Calls>,
+    remote_writes: Arc<RemoteWrites>,
     /// The tasks that give the node its data shards, and serve those to others; `None` until the cluster begins to split.
     split: Option<Tasks>,
     /// The task that deletes overdue keys; `None` until keys can have deadlines.
@@ -82,6 +83,7 @@ impl SystemDuties {
             node: node.link.clone(),
             relay: node.relay.clone(),
             calls: node.calls.clone(),
+            remote_writes: node.remote_writes.clone(),
             split: None,
             expiry: None,
         }
@@ -111,6 +113,7 @@ impl SystemDuties {
             self.placer
                 .tick(group, proposer, self.admin.successor(group.now_us()));
             self.calls.tick(group.limits.election_ticks);
+            self.remote_writes.tick(group.now_us());
             self.reader.tick_watches(group.limits.election_ticks);
             if proposer.cluster_version() >= since::RELAYS {
                 let (leader, others) = (group.raft.leader(), group.others().collect());

@@ -1,4 +1,4 @@
-//! Tests of both sides of forwarding.
+//! Tests of the forwarder.
 
 use super::*;
 use crate::{
@@ -7,14 +7,18 @@ use crate::{
     types::LogPosition,
 };
 
-fn register(forwards: &mut Forwards, term: Term, waiter: oneshot::Sender<LeaderResult>) -> Forward {
+fn register(
+    forwards: &mut Forwarder,
+    term: Term,
+    waiter: oneshot::Sender<LeaderResult>,
+) -> Forward {
     let request = LeaderRequest::Write("command".into());
     forwards.register(NodeId(2), term, request, waiter, 0)
 }
 
 #[test]
 fn a_request_without_an_answer_is_repeated_less_and_less_often() {
-    let mut forwards = Forwards::new(9, 0);
+    let mut forwards = Forwarder::new(9);
     let (waiter, _result) = oneshot::channel();
     let sent = register(&mut forwards, 1, waiter);
     assert_eq!(forwards.repeat(1, REPEAT_US - 1), []);
@@ -27,7 +31,7 @@ fn a_request_without_an_answer_is_repeated_less_and_less_often() {
 
 #[test]
 fn clients_leave_room_for_the_commands_of_the_node() {
-    let mut forwards = Forwards::new(9, 0);
+    let mut forwards = Forwarder::new(9);
     let mut accepted = |request: LeaderRequest| {
         let register = || {
             let waiter = oneshot::channel().0;
@@ -44,28 +48,9 @@ fn clients_leave_room_for_the_commands_of_the_node() {
 }
 
 #[test]
-fn a_request_is_taken_once_in_any_order() {
-    let mut window = Window::default();
-    assert!([3, 1, 2].into_iter().all(|number| window.insert(number)));
-    assert!([1, 2, 3].into_iter().all(|number| !window.insert(number)));
-}
-
-#[test]
-fn what_fell_out_of_the_window_counts_as_taken() {
-    let mut window = Window::default();
-    for number in 1..=WINDOW as u64 + 1 {
-        assert!(window.insert(number));
-    }
-    assert!(
-        !window.insert(1),
-        "it was forgotten, so it must not be taken again"
-    );
-}
-
-#[test]
 fn a_result_waits_until_its_entry_is_applied_but_not_for_long() {
-    let mut forwards = Forwards::new(9, 0);
-    let ask = |forwards: &mut Forwards, index| {
+    let mut forwards = Forwarder::new(9);
+    let ask = |forwards: &mut Forwarder, index| {
         let (waiter, result) = oneshot::channel();
         let Forward { number, origin, .. } = register(forwards, 1, waiter);
         let at = LogPosition { term: 1, index };
@@ -89,7 +74,7 @@ fn a_result_waits_until_its_entry_is_applied_but_not_for_long() {
 
 #[test]
 fn the_orphans_of_a_leader_are_those_that_asked_it() {
-    let mut forwards = Forwards::new(9, 0);
+    let mut forwards = Forwarder::new(9);
     let (old, _old) = oneshot::channel();
     let (new, _new) = oneshot::channel();
     register(&mut forwards, 1, old);
@@ -100,7 +85,7 @@ fn the_orphans_of_a_leader_are_those_that_asked_it() {
 
 /// Forwards a write with a tag in term 1. Returns its entry as a leader of `term` would append it, and its result.
 fn forward_tagged(
-    forwards: &mut Forwards,
+    forwards: &mut Forwarder,
     number: u64,
     term: Term,
 ) -> (Entry, oneshot::Receiver<LeaderResult>) {
@@ -124,7 +109,7 @@ fn forward_tagged(
 
 #[test]
 fn the_log_decides_about_a_write_whose_leader_was_deposed() {
-    let mut forwards = Forwards::new(9, 0);
+    let mut forwards = Forwarder::new(9);
     let (committed, _first) = forward_tagged(&mut forwards, 1, 1);
     let (_lost, _second) = forward_tagged(&mut forwards, 2, 1);
     let unknown = LeaderResult::Unknown("restarted".into());
@@ -146,7 +131,7 @@ fn the_log_decides_about_a_write_whose_leader_was_deposed() {
 
 #[test]
 fn a_write_whose_entry_may_be_in_a_snapshot_stays_unknown() {
-    let mut forwards = Forwards::new(9, 0);
+    let mut forwards = Forwarder::new(9);
     let _sent = forward_tagged(&mut forwards, 1, 1);
     forwards.stop_tracing();
     assert!(forwards.overtaken(2).is_empty());
@@ -155,7 +140,7 @@ fn a_write_whose_entry_may_be_in_a_snapshot_stays_unknown() {
 
 #[test]
 fn a_write_that_the_present_leader_repeatedly_does_not_know_is_unknown() {
-    let mut forwards = Forwards::new(9, 0);
+    let mut forwards = Forwarder::new(9);
     let (_entry, mut result) = forward_tagged(&mut forwards, 1, 1);
     let present = Some(NodeId(2));
     for (leader, is_settled) in [(present, false), (None, false), (present, true)] {
