@@ -11,7 +11,7 @@ use crate::{
     env::{rare, task::timeout},
     machine::{
         Caller, Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request,
-        Txn, expiry_of, slot_of,
+        Txn, expiry_of,
     },
     node::{Contender, RequestError},
     types::{Revision, ShardId},
@@ -27,8 +27,7 @@ const EVENT_BYTES: usize = 4 << 10;
 impl Gateway {
     /// Returns the group that has a key, as far as this node knows.
     pub fn shard_of_key(&self, key: &[u8]) -> ShardId {
-        let has_shards = self.host.data_shards().is_some();
-        self.shard_of(has_shards.then(|| slot_of(key)))
+        self.host.shard_in_map(|map| map.shard_of(key))
     }
 
     /// Returns this node's estimate of the log time, in milliseconds.
@@ -265,9 +264,7 @@ impl Gateway {
         let reader = self.linearizable_reader(context).await?;
         let (keys, last) = (KeyRange::single(key.clone()), reader.revision());
         let search = async {
-            if reader.data_shards().is_some() {
-                reader.resolves(last).await;
-            }
+            reader.resolves(last).await;
             let mut from = since + 1;
             while from <= last {
                 let page = reader.events(&keys, from, EVENT_BYTES).await?;

@@ -25,6 +25,12 @@ impl Gateway {
         self.is_leader_absent_for(|_| true)
     }
 
+    /// Does the same for the system group alone.
+    #[doc(hidden)]
+    pub fn is_system_leader_absent(&self) -> bool {
+        self.is_leader_absent_for(|_| false)
+    }
+
     /// Does the same for the system group, and for the data shards that a call `needs`.
     #[doc(hidden)]
     pub fn is_leader_absent_for(&self, needs: impl Fn(ShardId) -> bool) -> bool {
@@ -44,7 +50,7 @@ impl Gateway {
     /// Waits for the end of an election. False if there is no leader after it, or at the deadline.
     pub async fn await_leader(&self, context: &RequestContext) -> bool {
         while !self.has_leader() {
-            if self.is_leader_absent_for(|_| false) || !self.pause(context).await {
+            if self.is_system_leader_absent() || !self.pause(context).await {
                 return false;
             }
         }

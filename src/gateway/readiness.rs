@@ -1,4 +1,4 @@
-//! The one rule by which probes, the health service and systemd learn that a node is ready.
+//! The readiness of a node. Probes check a read and the replicas; the health service and systemd wait for the replicas alone.
 
 use bytes::Bytes;
 

@@ -25,7 +25,7 @@ const SIZE_INTERVAL: Duration = Duration::from_secs(1);
 impl Gateway {
     /// Returns the group that executes a write to this single slot, or to several.
     pub(super) fn shard_of(&self, slot: Option<u16>) -> ShardId {
-        slot.map_or(SHARD, |slot| self.host.owner_of(slot))
+        slot.map_or(SHARD, |slot| self.host.shard_in_map(|map| map.owner(slot)))
     }
 
     /// Returns true if a request that is sent now may meet data shards.
@@ -148,10 +148,8 @@ impl Gateway {
     /// Waits until watches can have all events up to [that revision](Self::watch_revision), unless a shard is unavailable.
     #[doc(hidden)]
     pub async fn await_resolved(&self, reader: &Reader) {
-        if reader.data_shards().is_some() {
-            let resolved = reader.resolves(self.watch_revision(reader));
-            let _ = timeout(self.election_timeout(), resolved).await;
-        }
+        let resolved = reader.resolves(self.watch_revision(reader));
+        let _ = timeout(self.election_timeout(), resolved).await;
     }
 
     /// Returns the role of the system group as far as this node knows, and the size of what a split has copied here in bytes.

@@ -8,7 +8,7 @@ use std::{
 use crate::{
     cluster::{ClusterOrigin, Members},
     env::{Disk, DiskResult, task::oneshot},
-    machine::{CommandTag, MachineResources, ShardPhase, ShardSet},
+    machine::{CommandTag, MachineResources, ShardPhase, ShardSet, SlotMap},
     node::{
         Node, RequestError,
         data_dir::removal,
@@ -41,10 +41,9 @@ impl Node {
         self.inner.system.reader.data_shards()
     }
 
-    /// Returns the group that has a slot, as far as this node knows.
-    pub fn owner_of(&self, slot: u16) -> ShardId {
-        let owner = self.inner.system.reader.with_map(|map| map.owner(slot));
-        owner.unwrap_or(SYSTEM)
+    /// Looks a data shard up in the map that this node knows. Without one, the system group has all keys.
+    pub fn shard_in_map(&self, find: impl FnOnce(&SlotMap) -> ShardId) -> ShardId {
+        self.inner.system.reader.with_map(find).unwrap_or(SYSTEM)
     }
 
     /// Returns the memory of the replicas, in bytes. The logs and the caches of events count as full.

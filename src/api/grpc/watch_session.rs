@@ -75,7 +75,7 @@ impl WatchSession {
         streams: WatchStreams,
         stopping: watch::Receiver<bool>,
     ) -> Result<WatchSession, Status> {
-        if requires_leader && frontend.gateway.is_leader_absent_for(|_| false) {
+        if requires_leader && frontend.gateway.is_system_leader_absent() {
             return Err(errors::no_leader());
         }
         let reader = frontend.gateway.event_reader(&caller);

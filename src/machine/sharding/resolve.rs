@@ -175,8 +175,11 @@ impl Reader {
         }
     }
 
-    /// Waits until a revision of a sharded cluster is [resolved](Self::resolved).
+    /// Waits until a revision is [resolved](Self::resolved). Without shards each one is that the machine has reached.
     pub async fn resolves(&self, revision: Revision) {
+        if self.resolved() >= revision {
+            return;
+        }
         let mut resolved = self.shards.resolved.subscribe();
         let _ = resolved.wait_for(|resolved| *resolved >= revision).await;
     }

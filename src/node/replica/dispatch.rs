@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     env::{rare, task::oneshot},
-    machine::{Caller, ClientTxn, is_corruption_alarm, since},
+    machine::{Caller, is_corruption_alarm, since},
     node::describe_dispute,
     raft::Entry,
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
@@ -103,21 +103,9 @@ impl Dispatch<'_> {
         if !self.group.is_leader() || self.group.raft.is_transferring_leadership() {
             return self.proposer.propose(self.group, command);
         }
-        let (system, txn) = match &*self.duties {
-            Duties::Data(data) if data.sequencer.is_ordered() => {
-                return RequestStep::Unordered(command);
-            }
-            Duties::System(system) if system.is_sharded() => (system, ClientTxn::decode(&command)),
-            _ => return self.proposer.propose(self.group, command),
-        };
-        match txn {
-            // Its retries have to meet the session in its shard.
-            Some(txn) if txn.has_one_slot() => RequestStep::Busy("the cluster has just been split"),
-            Some(txn) => match system.coordinator.refusal(self.group, self.space, &txn) {
-                Some(refusal) => RequestStep::Settled(refusal),
-                None => RequestStep::Unreserved(Box::new(txn)),
-            },
-            None => self.proposer.propose(self.group, command),
+        match &*self.duties {
+            Duties::Data(data) => data.order(self.group, self.proposer, command),
+            Duties::System(system) => system.order(self.group, self.proposer, self.space, command),
         }
     }
 

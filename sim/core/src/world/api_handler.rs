@@ -97,7 +97,7 @@ impl CallHandler {
             timeout_ms: operation.timeout_ms,
             requires_leader: operation.requires_leader,
             has_leader: gateway.has_leader(),
-            is_leader_absent: gateway.is_leader_absent_for(|_| false),
+            is_leader_absent: gateway.is_system_leader_absent(),
             has_whole_ranges: gateway.has_whole_ranges(),
             may_have_shards: self.world.plan.shards > 1,
         })));

@@ -13,7 +13,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::sequencer::Sequencer;
-use super::{group::RaftGroup, inputs::LocalRequest};
+use super::{
+    group::RaftGroup,
+    inputs::LocalRequest,
+    proposer::{Proposer, RequestStep},
+};
 use crate::{
     cluster::Roster,
     env::{
@@ -91,6 +95,19 @@ impl DataDuties {
             led_ticks: 0,
             handovers: (NodeId(0), 0),
             yielded: 0,
+        }
+    }
+
+    /// Has a command wait for its revision, on the leader. A group that is no part of the keyspace proposes it at once.
+    pub fn order(
+        &self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        command: Bytes,
+    ) -> RequestStep {
+        match self.sequencer.is_ordered() {
+            true => RequestStep::Unordered(command),
+            false => proposer.propose(group, command),
         }
     }
 

@@ -114,9 +114,9 @@ impl Coordinator {
         &self,
         group: &RaftGroup,
         space: &ClusterSpace,
+        map: &SlotMap,
         txn: &ClientTxn,
     ) -> Option<LeaderResult> {
-        let map = &self.reader.slot_map()?;
         if let Some(shard) = (group.findings.disputed).among(|| txn.footprint.touched(map)) {
             return Some(LeaderResult::NotDone(describe_dispute(shard)));
         }

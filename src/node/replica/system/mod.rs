@@ -15,6 +15,8 @@ mod voters;
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
+
 use self::{
     admin::Admin, coordinator::Coordinator, lease_requests::LeaseRequests, leases::LeaseTimers,
     placer::Placer, upkeep::Upkeep,
@@ -29,7 +31,7 @@ use super::{
 use crate::{
     cluster::{AdminCommand, Roster},
     env::task::{Tasks, watch},
-    machine::{Caller, LeaseChange, Machine, Reader, ShardPhase, SlotMap, since},
+    machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, ShardPhase, SlotMap, since},
     node::{
         expiry::expire_keys,
         relay::Relay,
@@ -126,6 +128,31 @@ impl SystemDuties {
     /// Returns true if the applied state has data shards.
     pub fn is_sharded(&self) -> bool {
         self.map.is_some()
+    }
+
+    /// Proposes a command on the leader, unless it is a transaction for the data shards.
+    pub fn order(
+        &self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        space: &ClusterSpace,
+        command: Bytes,
+    ) -> RequestStep {
+        let for_shards = self
+            .map
+            .as_ref()
+            .and_then(|map| Some((map, ClientTxn::decode(&command)?)));
+        let Some((map, txn)) = for_shards else {
+            return proposer.propose(group, command);
+        };
+        // Its retries have to meet the session in its shard.
+        if txn.has_one_slot() {
+            return RequestStep::Busy("the cluster has just been split");
+        }
+        match self.coordinator.refusal(group, space, map, &txn) {
+            Some(refusal) => RequestStep::Settled(refusal),
+            None => RequestStep::Unreserved(Box::new(txn)),
+        }
     }
 
     /// Executes an administrative command of a caller, if this replica leads.
