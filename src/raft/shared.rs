@@ -306,7 +306,7 @@ impl SharedState {
 
     /// Returns the next committed entries for the state machine. Only entries that are durable here are
     /// returned. Otherwise the state machine could become durable at an index that this replica's log has not
-    /// reached.
+    /// reached, which only a standby may risk.
     pub fn next_applicable(&mut self, bytes_max: usize) -> Vec<Entry> {
         let end = match self.is_standby() {
             true => self.commit,

@@ -3,7 +3,7 @@
 //! * the commit index of a process;
 //! * the durable log across restarts, except where a newer leader replaces entries (§5.3, rule 3 of
 //!   AppendEntries) or a snapshot covers them (§7). A log that is known to have lost entries stays marked
-//!   as incomplete until it has all that the replica had applied.
+//!   as incomplete until it has all that the replica had applied. Only a standby may apply what it has not stored.
 //!
 //! Three sources are compared: the promises of a node to others, the state that it reports as durable, and the
 //! state that it finds on its disk at the next start. A vote that was sent binds the node, whatever the disk
@@ -33,6 +33,8 @@ pub struct Monotonicity {
     emptied: BTreeSet<NodeId>,
     /// The replicas that are being removed, until they start without their entries.
     removed: BTreeSet<(ShardId, NodeId)>,
+    /// The replicas that a leader has ever named as standbys.
+    standbys: BTreeSet<(ShardId, NodeId)>,
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +58,13 @@ struct ReplicaHistory {
 
 impl EventOracle for Monotonicity {
     fn event(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) -> OracleResult {
+        if let Event::Sent { message } = event
+            && let Body::Append { entries, .. } = &message.body
+        {
+            let memberships = entries.iter().filter_map(|it| it.payload.membership());
+            let standbys = memberships.flat_map(|it| it.standbys());
+            self.standbys.extend(standbys.map(|id| (shard, id)));
+        }
         if self.emptied.contains(&node) {
             return Ok(());
         }
@@ -82,7 +91,11 @@ impl EventOracle for Monotonicity {
             }
             Event::Committed { index } => replica.committed(index),
             Event::Applied { at, .. } => {
-                replica.applied = replica.applied.max(at.index);
+                let owed = match self.standbys.contains(&(shard, node)) {
+                    true => at.index.min(replica.log.last()),
+                    false => at.index,
+                };
+                replica.applied = replica.applied.max(owed);
                 Ok(())
             }
             Event::Restored {
