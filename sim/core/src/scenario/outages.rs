@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Consistency, Gateway, PlacementCommand, RequestContext, SHARD},
-    machine::{Caller, KeyRange, Op, Query, Refusal, ShardPlacement, SlotMap, Txn, WatchSet},
+    machine::{
+        Caller, KeyRange, Op, Query, Refusal, ShardPlacement, SlotMap, Txn, VERSION, WatchSet,
+    },
     node::RequestError,
     rng::Rng,
     rpc::proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest},
@@ -69,6 +71,12 @@ impl World {
     ) -> OracleResult {
         let ends = [(); 2].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
         let links = [(ends[0], ends[1]), (ends[1], ends[0])];
+        // Earlier versions relay nothing, and the version rises only once all members have heard each other.
+        let deadline = self.deadline();
+        while self.servers().any(|it| it.cluster_version(SHARD) < VERSION) {
+            let what = "the cluster version does not rise".to_owned();
+            self.pause_owed(deadline, what).await?;
+        }
         let (cut, outage) = match rng.chance(0.5) {
             true => (
                 &links[..],
