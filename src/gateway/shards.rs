@@ -195,10 +195,12 @@ impl Gateway {
             let reason = "there is no leader: start a majority of the nodes";
             return Err(RequestError::Unavailable(reason.to_owned()));
         }
+        let mut before = None;
         loop {
             let reader = self.linearizable_reader(context).await?;
             self.check_root(context)?;
             let present = reader.data_shards().unwrap_or(1);
+            let is_as_before = before.replace(present) == Some(present);
             let refusal = match self.host.splitting_into() {
                 Some(running) if running == shards => return Ok(()),
                 Some(_) if shards == 1 => None,
@@ -207,6 +209,7 @@ impl Gateway {
                 Some(other) => Some(format!(
                     "a split into {other} shards is running: end it first, with `sicli shard cancel`"
                 )),
+                None if shards == 1 && is_as_before => return Ok(()),
                 None if shards == 1 => Some(format!(
                     "the split into {present} shards is complete, and cannot be cancelled"
                 )),

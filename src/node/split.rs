@@ -188,7 +188,7 @@ impl SplitProgress {
             node.check_room_to_split()?;
             node.inner.copied_bytes.store(0, Ordering::Relaxed);
         }
-        tracing::info!("{parent}: copying the keys into {} shards", shards.len());
+        tracing::info!("{parent}: copying the keys for {} shards", map.shards());
         let seeds = ShardSeeds::of_map(map.clone());
         let seeds = self.copies.entry(parent).or_insert(seeds);
         let (disk, limits) = (&resources.environment.disk, &resources.config.limits);
