@@ -6,26 +6,31 @@
 #   split       the slowest request while three nodes split the same amount of data into eight shards
 #   slots       transactions over several slots, and single writes beside them, on four shards and on one
 #   idle        CPU time and memory of a node with 64 shards and with one
+#   watches     nine nodes with 16 shards beside three with one, each with an idle watch: the bytes between the nodes for a put,
+#               and the CPU time of the busiest node
+#   delay       large transactions beside small ones, and the rate of those over several slots, with DELAY_MS between the nodes
 #
 #   benches/shards.sh                           builds what it needs, takes about ten minutes and 6 GB of disk
 #   MB=100 BIN=target/dist benches/shards.sh join idle
 #
-# `SHARDS=4 benches/against-etcd.sh` has the latency and the CPU time of single requests. Needs jq. Stops all processes and removes
+# `SHARDS=4 benches/against-etcd.sh` has the latency and the CPU time of single requests. Needs jq and Python. Stops all processes and removes
 # all data at the end, even after an error.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 MB=${MB:-1000}                   # size of the values together
 SECONDS_EACH=${SECONDS_EACH:-10} # duration of each load
-BASE_PORT=${BASE_PORT:-24600}    # 12 ports from here on
+DELAY_MS=${DELAY_MS:-20}         # time of a round trip between two nodes in the measurement `delay`
+BASE_PORT=${BASE_PORT:-24600}    # 27 ports from here on
 DIR=${DIR:-target}               # data directories are created here
 BIN=${BIN:-}                     # folder of sisyphus and sicli; empty: build them
 
 . benches/three-nodes.sh
 stop_at_end
-need_ports 12
+need_ports 27
 
-addresses() { echo "127.0.0.1:$(port $(($1 - 1))),127.0.0.1:$(port $(($1 + 5)))"; } # node
+addresses() { echo "127.0.0.1:$(port $(($1 - 1))),127.0.0.1:$(port $(($1 + 8)))"; } # node
+endpoint() { addresses "$1" | cut -d, -f2; }                                       # node
 sicli() { "$BIN/sicli" --endpoints "$endpoints" --timeout 10s --output json "$@"; }
 
 serve() { # node flag...
@@ -48,17 +53,25 @@ await_balance() { # nodes
         | all(length == $1 and max - min <= 1))"
 }
 
-# Replaces the running cluster by a new one.
-found() { # nodes shards
-    local n
+# Replaces the running cluster by a new one. With a delay, its peers connect through a relay.
+found() { # nodes shards [delay]
+    local n routes=() flags=()
     { kill -9 "${pids[@]}" && wait "${pids[@]}"; } 2>/dev/null || true
     rm -rf "$work/data"
     pids=() members="" endpoints=""
     for n in $(seq "$1"); do
         members+="${members:+;}$n=$(addresses "$n")"
-        endpoints+="${endpoints:+,}$(addresses "$n" | cut -d, -f2)"
+        endpoints+="${endpoints:+,}$(endpoint "$n")"
     done
-    for n in $(seq "$1"); do serve "$n" --node "$n" --member "$members" --shards "$2"; done
+    for n in $(seq "$1"); do
+        routes+=("$(port $((n - 1))):$(port $((n + 17)))")
+        [ -z "${3:-}" ] || flags=(--listen-peer "127.0.0.1:$(port $((n + 17)))")
+        serve "$n" --node "$n" --member "$members" --shards "$2" "${flags[@]}"
+    done
+    [ -z "${3:-}" ] || {
+        benches/relay.py "$(jq -n "$3 / 2")" "${routes[@]}" &
+        pids+=($!)
+    }
     await ".shards == $2 and all(.groups[]; .leader != 0)"
     [ "$2" = 1 ] || await_balance "$1"
 }
@@ -85,7 +98,7 @@ measure_placement() {
     local all n stored
     all=$(sicli shard list | jq '[.groups[1:][].bytes] | add')
     for n in 1 2 3 4 5; do
-        stored=$("$BIN/sicli" --endpoints "$(addresses "$n" | cut -d, -f2)" metrics sisyphus_shard_size_bytes | awk '{ sum += $NF } END { printf "%.0f", sum }')
+        stored=$("$BIN/sicli" --endpoints "$(endpoint "$n")" metrics sisyphus_shard_size_bytes | awk '{ sum += $NF } END { printf "%.0f", sum }')
         echo "placement: node $n stores $((100 * stored / all)) % of $((all / 1000000)) MB, and leads" \
             "$(sicli shard list | jq "[.groups[1:][] | select(.leader == $n)] | length * 10") % of the shards"
     done
@@ -127,8 +140,9 @@ measure_slots() {
     done
 }
 
-# Prints the CPU time of all nodes so far, in clock ticks.
-cpu_ticks() { for pid in "${pids[@]}"; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ sum += $12 + $13 } END { print sum }'; }
+# Prints the CPU time of each process so far, and that of all, in clock ticks.
+each_cpu_ticks() { for pid in "${pids[@]}"; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ print $12 + $13 }'; }
+cpu_ticks() { each_cpu_ticks | jq -s add; }
 
 measure_idle() {
     local shards before
@@ -142,10 +156,54 @@ measure_idle() {
     done
 }
 
+# Prints the bytes that so many nodes have sent to each other.
+peer_bytes() { # nodes
+    local n
+    for n in $(seq "$1"); do "$BIN/sicli" --endpoints "$(endpoint "$n")" metrics etcd_network_peer_sent_bytes; done |
+        awk '{ sum += $NF } END { printf "%.0f", sum }'
+}
+
+measure_watches() {
+    local cluster nodes n before puts us first
+    for cluster in "3 1" "9 16"; do
+        nodes=${cluster% *}
+        found "$nodes" "${cluster#* }"
+        for n in $(seq "$nodes"); do
+            "$BIN/sicli" --endpoints "$(endpoint "$n")" watch --prefix idle/ >/dev/null &
+            pids+=($!)
+        done
+        before=$(peer_bytes "$nodes")
+        puts=$(sicli workload --reads 0 --clients 64 --keys 100000 --value-bytes 4096 --duration "${SECONDS_EACH}s" | jq .writes.count)
+        echo -n "watches: $nodes nodes: $((($(peer_bytes "$nodes") - before) / puts)) bytes between them for a put of 4 KiB; "
+        before=$(each_cpu_ticks)
+        puts=$(sicli workload --reads 0 --clients 1024 --keys 100000 --duration "${SECONDS_EACH}s" | jq .writes.count)
+        us=$(paste <(echo "$before") <(each_cpu_ticks) | awk '{ print $2 - $1 }' | jq -s "max * 1e6 / $(getconf CLK_TCK) / $puts")
+        printf '%.1f us of the busiest for a small one, %.2f times less\n' "$us" "$(jq -n "${first:=$us} / $us")"
+    done
+}
+
+# Prints the least time of five transactions that put so many keys, in milliseconds.
+txn_ms() { # keys
+    local began
+    for _ in 1 2 3 4 5; do
+        began=$(date +%s%3N)
+        { echo && seq -f 'put key%.0f value' "$1"; } | sicli txn >/dev/null
+        echo $(($(date +%s%3N) - began))
+    done | jq -s min
+}
+
+measure_delay() {
+    local few many
+    found 5 5 "$DELAY_MS"
+    few=$(txn_ms 4) many=$(txn_ms 120)
+    printf 'delay: 120 keys take %d ms, %.2f times as long as 4; ' "$many" "$(jq -n "$many / $few")"
+    echo "$(sicli workload --workload list-append --clients 256 --keys 10000 --duration "${SECONDS_EACH}s" | jq '.ops_per_s | round') transactions/s"
+}
+
 echo "machine: $(nproc) cores, $(uname -sr), one synced 4 KiB write takes $(sync_ms) ms"
-[ $# -gt 0 ] || set -- placement join split slots idle
+[ $# -gt 0 ] || set -- placement join split slots idle watches delay
 for name; do
-    declare -F "measure_$name" >/dev/null || fail "there is no measurement $name: choose placement, join, split, slots or idle"
+    declare -F "measure_$name" >/dev/null || fail "there is no measurement $name: choose placement, join, split, slots, idle, watches or delay"
     "measure_$name"
     previous=$name
 done

@@ -1,8 +1,11 @@
 //! `cargo sim scaling`: prints the simulated write rate of clusters of several sizes.
 
-use std::{process::ExitCode, thread};
+use std::{process::ExitCode, thread, time::Duration};
 
-use sisyphus_sim_core::scaling::{BYTES_PER_SECOND, CLIENTS_PER_NODE, VALUE_BYTES, write_rate};
+use sisyphus_sim_core::scaling::{
+    API_SERVERS, BYTES_PER_SECOND, CLIENTS_PER_NODE, Conditions, Load, VALUE_BYTES,
+    write_rate_under,
+};
 
 use crate::output::out;
 
@@ -15,16 +18,35 @@ pub(super) struct ScalingArgs {
     /// Number of shards.
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(2..=64))]
     shards: u32,
+    /// Send the requests of Kubernetes, with the watches of three API servers, instead of puts.
+    #[arg(long)]
+    kubernetes: bool,
+    /// Time that a packet takes from one node to another, in milliseconds.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(0..=50))]
+    delay_ms: u64,
 }
 
 /// Measures each cluster, and prints its rate beside that of the first one with shards.
 #[expect(clippy::disallowed_methods, reason = "each run needs a fresh thread")]
-pub(super) fn execute(ScalingArgs { nodes, shards }: ScalingArgs) -> Result<ExitCode, String> {
+pub(super) fn execute(args: ScalingArgs) -> Result<ExitCode, String> {
+    let ScalingArgs {
+        nodes,
+        shards,
+        kubernetes,
+        delay_ms,
+    } = args;
+    let (load, requests) = match kubernetes {
+        true => (
+            Load::Kubernetes,
+            format!("update objects of 2 to 8 KiB, which {API_SERVERS} API servers watch"),
+        ),
+        false => (Load::Puts, format!("write {} KiB", VALUE_BYTES >> 10)),
+    };
+    let delay = Duration::from_millis(delay_ms);
     out!(
         "Simulated: each node has {} MB/s for its disk and for each direction of its link, and {CLIENTS_PER_NODE} clients that \
-         write {} KiB. CPU time is free.\n\n",
+         {requests}. A packet takes {delay_ms} ms. CPU time is free.\n\n",
         BYTES_PER_SECOND / 1_000_000,
-        VALUE_BYTES >> 10
     );
     out!(
         "| nodes | shards | writes per simulated second | ratio | failed |\n|---|---|---|---|---|\n"
@@ -32,7 +54,9 @@ pub(super) fn execute(ScalingArgs { nodes, shards }: ScalingArgs) -> Result<Exit
     let clusters = nodes.iter().map(|nodes| (*nodes, shards));
     let mut first = None;
     for (nodes, shards) in clusters.chain(nodes.first().map(|nodes| (*nodes, 1))) {
-        let measured = thread::spawn(move || write_rate(nodes, shards)).join();
+        let measured =
+            thread::spawn(move || write_rate_under(nodes, shards, Conditions { load, delay }))
+                .join();
         let (rate, errors) = measured.map_err(|_| "the run has panicked")??;
         let example = errors.first().map(|error| format!(", such as: {error}"));
         let failed = format!("{}{}", errors.len(), example.unwrap_or_default());

@@ -22,7 +22,7 @@ use tokio::{
 /// The bandwidth of a node's disk for writes, and that of its link in each direction. It is low to keep a run short.
 pub const BYTES_PER_SECOND: u64 = 5_000_000;
 
-/// The time that a sync or a packet takes beyond its bytes.
+/// The time that a sync takes beyond its bytes.
 const LATENCY: Duration = Duration::from_millis(1);
 
 /// The most frames that wait on a lane, and the size from which on a packet takes no further ones, in bytes.
@@ -71,14 +71,16 @@ impl NodeHardware {
 struct LimitedTransport {
     from: NodeId,
     hardware: Hardware,
+    delay: Duration,
     lanes: Mutex<BTreeMap<(NodeId, u8), Sender<Bytes>>>,
 }
 
-/// Returns the transport of a node.
-pub(super) fn transport(from: NodeId, hardware: &Hardware) -> Arc<dyn Transport> {
+/// Returns the transport of a node, whose packets take a `delay` beyond their bytes.
+pub(super) fn transport(from: NodeId, hardware: &Hardware, delay: Duration) -> Arc<dyn Transport> {
     Arc::new(LimitedTransport {
         from,
         hardware: hardware.clone(),
+        delay,
         lanes: Mutex::default(),
     })
 }
@@ -88,14 +90,24 @@ impl Transport for LimitedTransport {
         let mut lanes = self.lanes.lock();
         let frames = lanes.entry((to, lane as u8)).or_insert_with(|| {
             let (frames, queued) = channel(FRAMES_MAX);
-            tokio::spawn(carry(self.hardware.clone(), [self.from, to], queued));
+            tokio::spawn(carry(
+                self.hardware.clone(),
+                [self.from, to],
+                self.delay,
+                queued,
+            ));
             frames
         });
         let _ = frames.try_send(frame);
     }
 }
 
-async fn carry(hardware: Hardware, ends: [NodeId; 2], mut queued: Receiver<Bytes>) {
+async fn carry(
+    hardware: Hardware,
+    ends: [NodeId; 2],
+    delay: Duration,
+    mut queued: Receiver<Bytes>,
+) {
     let [from, to] = ends.map(|id| &hardware[id.0 as usize - 1]);
     while let Some(first) = queued.recv().await {
         let (mut bytes, mut packet) = (first.len(), vec![first]);
@@ -105,17 +117,18 @@ async fn carry(hardware: Hardware, ends: [NodeId; 2], mut queued: Receiver<Bytes
             bytes += frame.len();
             packet.push(frame);
         }
-        sleep_until(
-            from.sending
-                .transfer(bytes)
-                .max(to.receiving.transfer(bytes))
-                + LATENCY,
-        )
-        .await;
-        if let Some(node) = to.node.get() {
-            packet
-                .into_iter()
-                .for_each(|frame| node.deliver(ends[0], frame));
+        let sent = from
+            .sending
+            .transfer(bytes)
+            .max(to.receiving.transfer(bytes));
+        sleep_until(sent).await;
+        if let Some(node) = to.node.get().cloned() {
+            tokio::spawn(async move {
+                sleep_until(sent + delay).await;
+                packet
+                    .into_iter()
+                    .for_each(|frame| node.deliver(ends[0], frame));
+            });
         }
     }
 }

@@ -3,6 +3,7 @@
 //! CPU time is free here. So this shows how the bytes of a write spread over the nodes, and not what a machine achieves.
 
 mod hardware;
+mod kubernetes;
 
 use std::{
     sync::{
@@ -22,12 +23,15 @@ use sisyphus::{
     machine::{Op, Txn, VERSION},
     node::{Environment, Node, NodeConfig},
     rng::Rng,
-    types::NodeId,
+    types::{NodeId, ShardId},
 };
 use tokio::time::sleep;
 
-pub use self::hardware::BYTES_PER_SECOND;
-use self::hardware::{Hardware, NodeHardware};
+pub use self::{hardware::BYTES_PER_SECOND, kubernetes::API_SERVERS};
+use self::{
+    hardware::{Hardware, NodeHardware},
+    kubernetes::{Failure, RESOURCES},
+};
 use crate::{rare, runtime};
 
 /// The size of a value in bytes.
@@ -43,39 +47,104 @@ const MEASURED: Duration = Duration::from_secs(6);
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What the clients do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Load {
+    /// They put random keys, and nobody watches.
+    Puts,
+    /// They are API servers (`kubernetes`).
+    Kubernetes,
+}
+
+/// The conditions of a measurement.
+#[derive(Clone, Copy, Debug)]
+pub struct Conditions {
+    /// What the clients do.
+    pub load: Load,
+    /// The time that a packet takes from one node to another, beyond its bytes.
+    pub delay: Duration,
+}
+
 /// The writes so far.
 #[derive(Default)]
 struct WriteCounts {
     acknowledged: AtomicU64,
-    /// The errors of the others.
+    /// The events that watches have received.
+    events: AtomicU64,
+    /// The errors of the other requests.
     errors: Mutex<Vec<String>>,
+}
+
+impl WriteCounts {
+    fn count_write(&self) {
+        self.acknowledged.fetch_add(1, Relaxed);
+    }
+
+    fn count_event(&self) {
+        self.events.fetch_add(1, Relaxed);
+    }
+
+    fn record(&self, Err(error): Failure) {
+        self.errors.lock().push(error.to_string());
+    }
+
+    /// Returns the number of writes whose clients and watches know of them.
+    fn completed(&self, load: Load) -> u64 {
+        match load {
+            Load::Puts => self.acknowledged.load(Relaxed),
+            Load::Kubernetes => self.events.load(Relaxed) / API_SERVERS,
+        }
+    }
 }
 
 /// Returns the acknowledged writes per simulated second of a cluster, and the errors of failed ones. The thread must be fresh.
 pub fn write_rate(nodes: u64, shards: u32) -> Result<(f64, Vec<String>), String> {
+    let (load, delay) = (Load::Puts, Duration::from_millis(1));
+    write_rate_under(nodes, shards, Conditions { load, delay })
+}
+
+/// Does the same under other conditions. A write that is watched counts when its watches have it.
+pub fn write_rate_under(
+    nodes: u64,
+    shards: u32,
+    Conditions { load, delay }: Conditions,
+) -> Result<(f64, Vec<String>), String> {
     let runtime = runtime::new(0, madsim::Config::default());
     rare::begin(None, None);
     runtime.block_on(async {
-        let gateways = found(nodes).await?;
-        let split = gateways[0]
-            .split(shards, &gateways[0].context(TIMEOUT))
-            .await;
+        let (hosts, gateways) = found(nodes, delay).await?;
+        let context = gateways[0].context(TIMEOUT);
+        let split = gateways[0].split(shards, &context).await;
         split.map_err(|error| error.to_string())?;
         sleep(PLACING).await;
         let counts = Arc::<WriteCounts>::default();
         for (client, gateway) in (0..nodes * CLIENTS_PER_NODE).zip(gateways.iter().cycle()) {
-            tokio::spawn(write_on(gateway.clone(), Rng::new(client), counts.clone()));
+            tokio::spawn(work(gateway.clone(), client, load, counts.clone()));
+        }
+        let watches = if load == Load::Kubernetes {
+            API_SERVERS * RESOURCES
+        } else {
+            0
+        };
+        for (watch, host) in (0..watches).zip(hosts.iter().cycle()) {
+            let reader = host.stale(ShardId(0)).map_err(|error| error.to_string())?;
+            let (counts, watching) = (
+                counts.clone(),
+                kubernetes::watch(reader, watch / API_SERVERS, counts.clone()),
+            );
+            tokio::spawn(async move { counts.record(watching.await) });
         }
         sleep(WARM_UP).await;
-        let before = counts.acknowledged.load(Relaxed);
+        let before = counts.completed(load);
         sleep(MEASURED).await;
-        let written = counts.acknowledged.load(Relaxed) - before;
+        let written = counts.completed(load) - before;
         let errors = counts.errors.lock().clone();
         Ok((written as f64 / MEASURED.as_secs_f64(), errors))
     })
 }
 
-async fn found(nodes: u64) -> Result<Vec<Gateway>, String> {
+async fn found(nodes: u64, delay: Duration) -> Result<(Vec<Node>, Vec<Gateway>), String> {
     let founders = Members::founding((1..=nodes).map(|id| Member {
         started: true,
         supported_version: VERSION,
@@ -88,7 +157,7 @@ async fn found(nodes: u64) -> Result<Vec<Gateway>, String> {
         ..Limits::default()
     };
     let hardware: Hardware = (0..nodes).map(|_| NodeHardware::default()).collect();
-    let mut gateways = Vec::new();
+    let (mut hosts, mut gateways) = (Vec::new(), Vec::new());
     for (node, own) in (1..).map(NodeId).zip(hardware.iter()) {
         let config = NodeConfig {
             cluster: 1,
@@ -103,7 +172,7 @@ async fn found(nodes: u64) -> Result<Vec<Gateway>, String> {
         };
         let environment = Environment {
             disk: hardware::disk(),
-            transport: hardware::transport(node, &hardware),
+            transport: hardware::transport(node, &hardware, delay),
             clock: Clock::system(),
             rng: Rng::new(node.0),
             observer: None,
@@ -111,23 +180,37 @@ async fn found(nodes: u64) -> Result<Vec<Gateway>, String> {
         let host = Node::start(config, environment).await;
         let host = host.map_err(|error| error.to_string())?;
         own.connect(host.clone());
+        hosts.push(host.clone());
         gateways.push(Gateway::new(host, Clock::system(), limits.clone()));
     }
-    Ok(gateways)
+    Ok((hosts, gateways))
 }
 
-async fn write_on(gateway: Gateway, mut rng: Rng, counts: Arc<WriteCounts>) {
+/// Runs a client, and starts it again after each failure.
+async fn work(gateway: Gateway, client: u64, load: Load, counts: Arc<WriteCounts>) {
+    let mut rng = Rng::new(client);
+    loop {
+        counts.record(match (load, client) {
+            (Load::Puts, _) => put(&gateway, &mut rng, &counts).await,
+            (Load::Kubernetes, 0) => kubernetes::list(&gateway, &mut rng).await,
+            (Load::Kubernetes, _) => kubernetes::update(&gateway, &mut rng, &counts).await,
+        });
+        sleep(WARM_UP).await;
+    }
+}
+
+async fn put(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> Failure {
     loop {
         let key = Bytes::from(format!("key-{:x}", rng.next_u64()));
-        // Random, so that it cannot be compressed.
-        let words = (0..VALUE_BYTES / 8).flat_map(|_| rng.next_u64().to_le_bytes());
-        let put = Txn::of(Op::put(key, words.collect()));
-        match gateway.write(put, &gateway.context(TIMEOUT)).await {
-            Ok(_) => _ = counts.acknowledged.fetch_add(1, Relaxed),
-            Err(error) => {
-                counts.errors.lock().push(error.to_string());
-                sleep(WARM_UP).await;
-            }
-        }
+        let put = Txn::of(Op::put(key, random_value(rng, VALUE_BYTES)));
+        gateway.write(put, &gateway.context(TIMEOUT)).await?;
+        counts.count_write();
     }
+}
+
+/// Returns a value that cannot be compressed.
+fn random_value(rng: &mut Rng, bytes: usize) -> Bytes {
+    (0..bytes / 8)
+        .flat_map(|_| rng.next_u64().to_le_bytes())
+        .collect()
 }
