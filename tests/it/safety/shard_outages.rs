@@ -8,7 +8,7 @@ use sisyphus::{
 use tokio::io::AsyncReadExt;
 
 use super::{Caller, b64, below, eventually, sicli, soon};
-use crate::support::Cluster;
+use crate::{robustness::run, support::Cluster};
 
 const SHARDS: u32 = 4;
 
@@ -38,6 +38,18 @@ fn key_in(shard: u32) -> String {
     key.unwrap()
 }
 
+/// Returns a shard, and two nodes that are the majority of that shard alone.
+fn shard_lost_alone(map: &ShardMap) -> (u32, [u64; 2]) {
+    let lost_with = |pair: [u64; 2]| {
+        let shards = map.groups[1..].iter();
+        let lost = shards.filter(|it| pair.iter().all(|id| it.voters.contains(id)));
+        Vec::from_iter(lost.map(|it| it.id))
+    };
+    let mut pairs = (1..=5).flat_map(|one| (1..one).map(move |other| [one, other]));
+    let pair = pairs.find(|pair| lost_with(*pair).len() == 1).unwrap();
+    (lost_with(pair)[0], pair)
+}
+
 fn puts(keys: &[String], value: &str) -> Value {
     let put = |key: &String| json!({ "request_put": { "key": b64(key), "value": b64(value) } });
     json!({ "success": Vec::from_iter(keys.iter().map(put)) })
@@ -46,14 +58,7 @@ fn puts(keys: &[String], value: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shard_without_a_majority_stops_no_other() {
     let (mut cluster, map) = placed("shard-down", &[]).await;
-    let lost_with = |pair: [u64; 2]| {
-        let shards = map.groups[1..].iter();
-        let lost = shards.filter(|it| pair.iter().all(|id| it.voters.contains(id)));
-        Vec::from_iter(lost.map(|it| it.id))
-    };
-    let mut pairs = (1..=5).flat_map(|one| (1..one).map(move |other| [one, other]));
-    let pair = pairs.find(|pair| lost_with(*pair).len() == 1).unwrap();
-    let lost = lost_with(pair)[0];
+    let (lost, pair) = shard_lost_alone(&map);
     let keys = Vec::from_iter((1..=SHARDS).filter(|it| *it != lost).map(key_in));
     pair.iter().for_each(|id| cluster.kill(*id as usize - 1));
 
@@ -131,5 +136,74 @@ async fn the_replicas_of_a_dead_node_are_rebuilt() {
         await_map(&cluster, 0, |voters| !voters.contains(&dead)).await;
     }
     node.must("kv/txn", puts(&keys, "again")).await;
+    assert_eq!(node.count("data").await, 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_continues_from_its_last_replica() {
+    let (mut cluster, map) = placed("shard-recovered", &[]).await;
+    let (lost, pair) = shard_lost_alone(&map);
+    let mut voters = map.groups[lost as usize].voters.iter();
+    let at = *voters.find(|id| !pair.contains(id)).unwrap() as usize - 1;
+    let node = Caller::of(&cluster, at).await.ready().await;
+    let keys = Vec::from_iter((1..=SHARDS).map(key_in));
+    node.must("kv/txn", puts(&keys, "kept")).await;
+    assert_eq!(node.count("data").await, 4);
+    let recover = format!("shard recover {lost}");
+    let (is_done, text) = sicli(&cluster, at, &format!("{recover} --confirm"));
+    assert!(!is_done && text.contains("needs no recovery"), "{text}");
+
+    pair.iter().for_each(|id| cluster.kill(*id as usize - 1));
+    eventually("the plan names the survivor", async || {
+        let (is_done, text) = sicli(&cluster, at, &recover);
+        !is_done && text.contains(&format!("--from {} --confirm", at + 1))
+    })
+    .await;
+    let (is_done, text) = sicli(&cluster, at, &format!("{recover} --confirm"));
+    assert!(is_done && text.contains("continue at revision"), "{text}");
+    assert_eq!(node.count("data").await, 4);
+    node.put(&key_in(lost), "new").await;
+
+    // The former replicas are a majority of their group, and must not serve.
+    pair.iter().for_each(|id| cluster.restart(*id as usize - 1));
+    await_map(&cluster, at, |_| true).await;
+    for id in pair {
+        let former = Caller::of(&cluster, id as usize - 1).await.ready().await;
+        let read = former.must("kv/range", json!({ "key": b64(&key_in(lost)) }));
+        assert_eq!(read.await["kvs"][0]["value"], b64("new"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_survivors_that_have_all_shards_yield_a_backup() {
+    let (mut cluster, map) = placed("shard-survivors", &[]).await;
+    let keys = Vec::from_iter((1..=SHARDS).map(key_in));
+    let node = Caller::of(&cluster, 0).await.ready().await;
+    node.must("kv/txn", puts(&keys, "kept")).await;
+    for at in 0..5 {
+        assert_eq!(Caller::of(&cluster, at).await.count("data").await, 4);
+    }
+    (0..5).for_each(|at| cluster.kill(at));
+    let place = cluster.dir().join("backups").display().to_string();
+    let survivor = |at| format!(" --survivor {}", cluster.data_dir(at).display());
+    let without = (1..=5).find(|id| !map.groups[1].voters.contains(id));
+    let save = format!(
+        "backup save {place}{}",
+        survivor(without.unwrap() as usize - 1)
+    );
+    let (is_done, text) = sicli(&cluster, 0, &save);
+    assert!(!is_done && text.contains("shard 1 has no intact"), "{text}");
+    let save = format!(
+        "backup save {place}{}",
+        String::from_iter((0..3).map(survivor))
+    );
+    let (is_done, text) = sicli(&cluster, 0, &save);
+    assert!(is_done, "{text}");
+
+    let mut restored = Cluster::reserve("shard-survivors-restored", 1);
+    let restore = ["backup", "restore", &place, "--shards=2"];
+    run(restored.sicli().args(restore).args(restored.arguments(0)));
+    restored.restart(0);
+    let node = Caller::of(&restored, 0).await.ready().await;
     assert_eq!(node.count("data").await, 4);
 }

@@ -6,6 +6,7 @@ mod large;
 mod operations;
 mod placement;
 mod split;
+mod traffic;
 
 use std::{
     process::Output,

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::{all_keys, assert_refused, await_shards, fill, key, sharded, sicli};
+use super::{all_keys, await_shards, fill, key, sharded, sicli};
 use crate::{robustness::run, support::Cluster};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,11 +31,6 @@ async fn a_backup_of_four_shards_is_restored_into_two() {
     sicli(&lost, &format!("backup save {place}"));
     sicli(&lost, &format!("backup verify {place}"));
     lost.kill(0);
-    let survivor = format!(
-        "backup save {place} --survivor {}",
-        lost.data_dir(0).display()
-    );
-    assert_refused(&lost, &survivor, "restore a backup");
 
     let mut restored = Cluster::reserve("shard-restored", 1);
     let restore = ["backup", "restore", &place];
