@@ -119,8 +119,8 @@ pub(super) async fn run(
             shards,
         } => {
             return Err(CommandError::usage(format!(
-                "a split cannot be undone: shards never merge, writes take longer than with one shard, and only a backup \
-                 restores a cluster that has lost its majority; save a backup, then run `sicli shard split {shards} --confirm`"
+                "a split cannot be undone: shards never merge, writes take longer than with one shard, and a recovery \
+                 needs a surviving replica of each; save a backup, then run `sicli shard split {shards} --confirm`"
             )));
         }
         ShardAction::Split { shards, .. } => split(&mut client, shards).await?,

@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 117] = [
+pub const PROBES: [&str; 118] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -127,6 +127,7 @@ pub const PROBES: [&str; 117] = [
     "a frame was relayed around a link",
     "an operator recovered a shard from a survivor",
     "the survivors of a cluster with shards were saved",
+    "a shard without space refused puts",
     "a voter of shard 0 became a standby",
     "a standby replaced a dead voter of shard 0",
     "the replicas of shards counted a range for another node",

@@ -173,6 +173,11 @@ impl Drive {
         self.inner.platter.lock().faults = faults;
     }
 
+    /// Has the drive report so many free bytes, as if other programs filled a large one; `None` ends that. No write fails.
+    pub fn crowd(&self, free_bytes: Option<u64>) {
+        self.inner.platter.lock().crowded = free_bytes;
+    }
+
     /// Stops all operations from returning, or syncs alone. Calls are counted.
     pub fn stick(&self, syncs_only: bool) {
         let mut platter = self.inner.platter.lock();

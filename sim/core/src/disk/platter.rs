@@ -21,6 +21,8 @@ pub(super) struct Platter {
     pub faults: DiskFaults,
     /// The number of faults that block all operations, and of those that block syncs alone.
     pub stuck: (u32, u32),
+    /// The free bytes that it reports whatever it stores.
+    pub crowded: Option<u64>,
     /// The process that may use the drive; the handles of others are dead.
     pub generation: u64,
     next_inode: u64,
@@ -60,6 +62,7 @@ impl Platter {
             model,
             faults: DiskFaults::default(),
             stuck: (0, 0),
+            crowded: None,
             generation: 0,
             next_inode: 0,
             operations: 0,
@@ -104,8 +107,11 @@ impl Platter {
 
     /// Returns the capacity and its free part; `None` if there is no limit.
     pub fn space(&self) -> Option<DiskSpace> {
-        self.faults.capacity_bytes.map(|total_bytes| DiskSpace {
-            free_bytes: self.room(),
+        let crowded = self.crowded.map(|free_bytes| (free_bytes, u64::MAX));
+        let limited = || Some((self.room(), self.faults.capacity_bytes?));
+        let (free_bytes, total_bytes) = crowded.or_else(limited)?;
+        Some(DiskSpace {
+            free_bytes,
             total_bytes,
         })
     }

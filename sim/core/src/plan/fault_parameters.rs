@@ -107,6 +107,8 @@ pub enum PartialOutage {
     Shard,
     /// A node. The others owe its replicas.
     Node,
+    /// The space of the majority of a data shard. It must refuse puts, and those nodes must get no replica.
+    Space,
 }
 
 /// The shape of a partition.

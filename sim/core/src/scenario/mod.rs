@@ -19,6 +19,7 @@ mod liveness;
 mod outages;
 mod partial_heal;
 mod placement;
+mod scarce_space;
 mod skew;
 mod waiting;
 

@@ -27,7 +27,7 @@ use crate::{
 const OUTAGE: Stream = Stream::new("outage");
 
 /// The time that a node has for one request.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time for which an outage lasts before the first request, in election timeouts.
 const SETTLING_TIMEOUTS: u64 = 4;
@@ -59,7 +59,10 @@ impl World {
             PartialOutage::Node if !self.data_shards().is_empty() => {
                 self.check_dead_node(nodes, rng).await
             }
-            PartialOutage::Link | PartialOutage::Shard | PartialOutage::Node => Ok(()),
+            PartialOutage::Space if !self.data_shards().is_empty() => {
+                self.check_scarce_space(&nodes, rng).await
+            }
+            _ => Ok(()),
         }
     }
 
@@ -250,7 +253,7 @@ impl World {
     }
 
     /// Checks that `node` takes a transaction with a key of each of these shards.
-    async fn owe_write(
+    pub(super) async fn owe_write(
         self: &Arc<Self>,
         node: NodeId,
         shards: &[ShardId],
@@ -281,7 +284,7 @@ impl World {
     }
 
     /// Repeats a request at `node` until it is executed.
-    async fn owe<F>(
+    pub(super) async fn owe<F>(
         self: &Arc<Self>,
         node: NodeId,
         what: &str,

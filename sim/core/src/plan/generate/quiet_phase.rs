@@ -27,6 +27,9 @@ const DISAGREEMENT: f64 = 0.15;
 /// The share of the other runs with shards that end with the loss of one.
 const LOST_SHARD: f64 = 0.15;
 
+/// The share of the remaining runs with four nodes and shards in which one shard lacks space.
+const SCARCE_SPACE: f64 = 0.4;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
 
@@ -38,8 +41,11 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
         (true, _) => Some(PartialOutage::Link),
         (_, true) => Some(PartialOutage::Shard),
         // A rebuild needs a node without the shard.
-        _ => (plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE))
-            .then_some(PartialOutage::Node),
+        _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE) => {
+            Some(PartialOutage::Node)
+        }
+        _ => (plan.nodes >= 4 && plan.shards > 1 && rng.chance(SCARCE_SPACE))
+            .then_some(PartialOutage::Space),
     };
     plan.outage = outage.filter(|_| Feature::Outages.is_enabled());
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {

@@ -140,8 +140,8 @@ impl World {
                 gateway
                     .place(PlacementCommand::SystemVoters(VOTERS as u32), &context)
                     .await?;
-                let placement = gateway.placement().ok_or(RequestError::NoSpace)?;
-                Ok(&placement.membership().voters - placement.standbys())
+                let placement = gateway.placement().expect("it has accepted the command");
+                Ok::<_, RequestError>(&placement.membership().voters - placement.standbys())
             };
             if self
                 .ask(node, limit)

@@ -1,0 +1,121 @@
+//! The outage of space: the disks of most replicas of a shard are nearly full.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use sisyphus::{
+    gateway::{Gateway, PlacementCommand, RequestContext},
+    machine::{Op, Txn},
+    node::RequestError,
+    rng::Rng,
+    types::{NodeId, ShardId},
+};
+use tokio::time::sleep;
+
+use super::outages::REQUEST_TIMEOUT;
+use crate::{
+    oracle::{OracleResult, Violation},
+    world::World,
+};
+
+/// The time in which all nodes learn of a full disk, and that in which a drain has begun its moves.
+const NOTICE: Duration = Duration::from_secs(3);
+
+impl World {
+    /// Checks that such a shard takes no put of any kind, and that the nodes without space get no replica.
+    pub(super) async fn check_scarce_space(
+        self: &Arc<Self>,
+        nodes: &[NodeId],
+        rng: &mut Rng,
+    ) -> OracleResult {
+        let shards = self.data_shards();
+        let (shard, other) = (*rng.pick(&shards), *rng.pick(&shards));
+        let voters = self.group(shard, |group| group.membership.voters.clone());
+        let full = BTreeSet::from_iter(voters.iter().copied().take(voters.len() / 2 + 1));
+        let free_bytes = self.plan.limits.disk_reserve_bytes / 2;
+        self.tell("outage", || {
+            format!("most disks of {shard} are nearly full")
+        });
+        full.iter()
+            .for_each(|node| self.drive(*node).crowd(Some(free_bytes)));
+        sleep(NOTICE).await;
+
+        let before = self.replicas_on(&full);
+        for written in BTreeSet::from([BTreeSet::from([shard]), [shard, other].into()]) {
+            let is_taken = self.takes_puts(*rng.pick(nodes), written).await?;
+            // A move that began earlier may have brought a replica with space.
+            if is_taken && self.group(shard, |group| group.membership.voters == voters) {
+                return Err(Violation::new(
+                    "SHRD",
+                    format!("{shard} takes a put without the space for it"),
+                ));
+            }
+        }
+        let drained = self
+            .placement()
+            .map(|it| it.drained().clone())
+            .unwrap_or_default();
+        if let Some(node) = nodes
+            .iter()
+            .find(|id| !full.contains(id) && !drained.contains(id))
+        {
+            let drain = |is_drained| {
+                let command = PlacementCommand::Drain(*node, is_drained);
+                move |gateway: Gateway, context: RequestContext| async move {
+                    gateway.place(command, &context).await
+                }
+            };
+            // It is refused if too few nodes would remain.
+            self.ask_gateway(*node, REQUEST_TIMEOUT, drain(true)).await;
+            sleep(NOTICE).await;
+            if let Some((shard, node)) = self.replicas_on(&full).difference(&before).next() {
+                return Err(Violation::new(
+                    "SHRD",
+                    format!("{node} gets a replica of {shard} without the space for it"),
+                ));
+            }
+            self.owe(*node, "a drain cannot be ended", drain(false))
+                .await?;
+        }
+        full.iter().for_each(|node| self.drive(*node).crowd(None));
+        self.saw("a shard without space refused puts");
+        self.owe_write(nodes[0], &[shard], "the disks have space again")
+            .await?;
+        self.await_placement().await
+    }
+
+    /// Returns the replicas that are placed on these nodes.
+    fn replicas_on(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<(ShardId, NodeId)> {
+        let placement = self.placement();
+        let shards = placement.iter().flat_map(|it| it.shards());
+        let replicas =
+            shards.flat_map(|(shard, it)| it.nodes().into_iter().map(move |node| (shard, node)));
+        replicas.filter(|(_, node)| nodes.contains(node)).collect()
+    }
+
+    /// Returns true if `node` takes a transaction with a key of each shard, and false if it refuses that for lack of space.
+    async fn takes_puts(
+        self: &Arc<Self>,
+        node: NodeId,
+        shards: BTreeSet<ShardId>,
+    ) -> Result<bool, Violation> {
+        let deadline = self.deadline();
+        loop {
+            let put = |shard: &ShardId| Op::put(self.key_in(*shard), "without space".into());
+            let txn = Txn {
+                success: shards.iter().map(put).collect(),
+                ..Txn::default()
+            };
+            let write = |gateway: Gateway, context: RequestContext| async move {
+                gateway.write(txn, &context).await
+            };
+            match self.ask_gateway(node, REQUEST_TIMEOUT, write).await {
+                Some(Ok(_)) => return Ok(true),
+                Some(Err(RequestError::NoSpace | RequestError::Refused(_))) => return Ok(false),
+                _ => {
+                    let what = format!("while disks are nearly full, {node} does not answer a put");
+                    self.pause_owed(deadline, what).await?;
+                }
+            }
+        }
+    }
+}
