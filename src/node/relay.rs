@@ -7,8 +7,9 @@
 //! A node is heard by its reports about space (`replica/space`), which are never relayed. The direct frame is sent in any case, so a
 //! wrong suspicion only causes duplicates.
 //!
-//! Nothing is relayed around the links of the leader itself. If it does not hear a node, it says so by an empty frame. That node may still
-//! get heartbeats, but no more entries, and has to give up the shards that it leads.
+//! A node that does not hear another one says so by an empty frame, since it may have nothing else to send. Nothing is relayed around
+//! the links of the leader itself. A node that it does not hear may still get heartbeats, but no more entries, and has to give up the
+//! shards that it leads.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -47,7 +48,7 @@ struct LinkTable {
 struct PeerLink {
     /// The time of the peer's last report.
     heard: Duration,
-    /// The time at which it was last told that this leader does not hear it.
+    /// The time at which it was last told that this node does not hear it.
     told: Duration,
     /// The time until which it is taken not to hear this node.
     deaf_until: Duration,
@@ -67,14 +68,16 @@ impl Relay {
     pub fn tick(&self, length: Duration, leader: Option<NodeId>, others: Vec<NodeId>) {
         let (mut links, mut unheard) = (self.links.write(), Vec::new());
         let (now, leads) = (links.now + length, leader == Some(self.node));
-        (links.now, links.hub) = (now, leader.filter(|_| !leads));
+        let hub = leader.filter(|_| !leads);
+        (links.now, links.hub) = (now, hub);
         links.peers.retain(|id, _| others.contains(id));
         for id in others {
             let link = links.peers.entry(id).or_insert(PeerLink {
                 heard: now,
                 ..PeerLink::default()
             });
-            if leads && link.heard + SILENCE <= now && link.told + SILENCE / 3 <= now {
+            let can_tell = leader.is_some_and(|leader| leader != id);
+            if can_tell && link.heard + SILENCE <= now && link.told + SILENCE / 3 <= now {
                 link.told = now;
                 unheard.push(id);
             }
@@ -82,7 +85,7 @@ impl Relay {
         drop(links);
         for id in unheard {
             let notice = self.wrap(id, Lane::Urgent, true, Bytes::new());
-            self.direct.send(id, Lane::Urgent, notice);
+            self.direct.send(hub.unwrap_or(id), Lane::Urgent, notice);
         }
     }
 
@@ -110,7 +113,7 @@ impl Relay {
             return false;
         }
         let links = &mut *self.links.write();
-        if relayed.frame.is_empty() {
+        if relayed.origin == from {
             if links.hub == Some(from) {
                 links.cut_off_until = links.now + SILENCE;
             }
@@ -120,9 +123,9 @@ impl Relay {
         if let Some(link) = links.peers.get_mut(&relayed.origin)
             && relayed.is_origin_deaf
         {
-            link.deaf_until = links.now + silence();
+            link.deaf_until = links.now + SILENCE;
         }
-        true
+        !relayed.frame.is_empty()
     }
 
     /// Returns the relay for the frames to a peer, and true if that peer is unheard; `None` if they need none.
