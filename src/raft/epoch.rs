@@ -17,6 +17,11 @@ fn first_term(epoch: u32) -> Term {
 
 #[doc(hidden)]
 impl Raft {
+    /// Returns the number of the epoch that this replica is in.
+    pub fn epoch(&self) -> u64 {
+        self.shared.term / first_term(1)
+    }
+
     /// Returns whether a term is of an earlier epoch than this one.
     pub fn precedes_epoch(term: Term, epoch: u32) -> bool {
         term < first_term(epoch)

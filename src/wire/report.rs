@@ -37,6 +37,8 @@ pub struct StateReport {
     pub is_verifying: bool,
     /// The newest cluster version that its process supports.
     pub supported_version: u32,
+    /// The epoch of its term. Replicas of different ones have different entries at one index.
+    pub epoch: u64,
 }
 
 /// The further fields of an envelope.
@@ -60,6 +62,8 @@ struct EncodedReport {
     source: Option<u64>,
     #[prost(uint32, tag = "6")]
     supported_version: u32,
+    #[prost(uint64, tag = "7")]
+    epoch: u64,
 }
 
 /// Encodes an envelope and a report as one frame.
@@ -71,6 +75,7 @@ pub fn encode_report(envelope: &Envelope, report: StateReport) -> Bytes {
         is_verifying: report.is_verifying,
         source: report.source.map(|member| member.0),
         supported_version: report.supported_version,
+        epoch: report.epoch,
     });
     encode_with(envelope, &EnvelopeExtension { report })
 }
@@ -86,6 +91,7 @@ pub(super) fn decode_report(frame: Bytes) -> Result<Option<StateReport>, Convert
         source: report.source.map(NodeId),
         is_verifying: report.is_verifying,
         supported_version: report.supported_version,
+        epoch: report.epoch,
     }))
 }
 
@@ -112,6 +118,7 @@ mod tests {
                 source: digest.map(|_| NodeId(2)),
                 is_verifying: index > 0,
                 supported_version: 5,
+                epoch: index,
             };
             let frame = encode_report(&envelope, report);
             assert_eq!(decode(frame.clone()).as_ref(), Ok(&envelope));

@@ -174,7 +174,8 @@ impl ConsistencyCheck {
         state: StateHash,
         report: Option<StateReport>,
     ) {
-        if !group.raft.membership().contains(from) {
+        let is_of_other_epoch = report.is_some_and(|it| it.epoch != group.raft.epoch());
+        if is_of_other_epoch || !group.raft.membership().contains(from) {
             return;
         }
         (self.verification).heard(from, state.index, report, group.now_us());

@@ -175,6 +175,7 @@ impl Verification {
     /// Returns the report of this replica, whose state has this trust and source.
     pub fn report(&self, group: &RaftGroup, trust: Trust, source: Option<NodeId>) -> StateReport {
         StateReport {
+            epoch: group.raft.epoch(),
             index: match self.state {
                 ScanState::Missed => 0,
                 _ => self.index,
