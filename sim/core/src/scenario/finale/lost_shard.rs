@@ -63,11 +63,14 @@ impl World {
         if rng.chance(0.3) {
             self.restart(&[survivor]);
         }
+        // A survivor that has not begun its epoch can still get the missed key from a replica that returns.
+        let mut counts = [(kept, Some(1)), (lost, None)];
         if rng.chance(0.5) {
-            self.check_keys(&living, &kept, &lost).await?;
+            counts[1].1 = Some(0);
+            self.check_keys(&living, &mut counts).await?;
         }
         holders.iter().for_each(|node| self.release(*node));
-        self.check_keys(nodes, &kept, &lost).await?;
+        self.check_keys(nodes, &mut counts).await?;
         if !self.has_corruption_alarm(survivor) {
             return Err(Violation::new(
                 "QUAR",
@@ -75,7 +78,7 @@ impl World {
             ));
         }
         self.await_replicas_of(shard).await?;
-        self.check_keys(nodes, &kept, &lost).await?;
+        self.check_keys(nodes, &mut counts).await?;
         self.check_reconciled(nodes, revision).await
     }
 
@@ -180,11 +183,15 @@ impl World {
         }
     }
 
-    /// Checks that each of these nodes shows the key that the survivor has, and not the one that it has missed.
-    async fn check_keys(&self, nodes: &[NodeId], kept: &Bytes, lost: &Bytes) -> OracleResult {
+    /// Checks that each of these nodes finds a key as often as expected, or else as the first of them.
+    async fn check_keys(
+        &self,
+        nodes: &[NodeId],
+        counts: &mut [(Bytes, Option<usize>)],
+    ) -> OracleResult {
         let deadline = self.deadline();
         for node in nodes {
-            for (key, expected) in [(kept, 1), (lost, 0)] {
+            for (key, expected) in &mut *counts {
                 let query = Query::of(KeyRange::single(key.clone()));
                 let found = loop {
                     if let Some(Ok(found)) = self.read_keys(*node, query.clone()).await {
@@ -196,7 +203,7 @@ impl World {
                     )
                     .await?;
                 };
-                if found != expected {
+                if found != *expected.get_or_insert(found) {
                     let what = format!(
                         "after a recovery {node} finds {found} of the key {}",
                         key.escape_ascii()
