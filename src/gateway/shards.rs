@@ -164,16 +164,16 @@ impl Gateway {
         self.host.splitting_into()
     }
 
-    /// Has the cluster split into so many shards as soon as it can be, once this node stores `from_bytes`.
+    /// Has a cluster with one shard split into so many as soon as it can be, once this node stores `from_bytes`.
     #[doc(hidden)]
     pub async fn split_from_size(self, shards: u32, from_bytes: u64) {
         let stored = || (self.status().shards.iter().map(|it| it.lsm.bytes())).sum::<u64>();
-        while self.host.data_shards() < Some(shards) && stored() < from_bytes {
+        while self.host.data_shards().is_none() && stored() < from_bytes {
             self.clock.sleep(SIZE_INTERVAL).await;
         }
         loop {
             let context = self.context(ATTEMPT_TIMEOUT).for_caller(Caller::Cluster);
-            match self.split(shards, &context).await {
+            match self.split_from(1, shards, &context).await {
                 Ok(()) | Err(RequestError::Failed(_)) => return,
                 Err(RequestError::Invalid(reason)) => {
                     return tracing::error!("`--shards {shards}` has no effect: {reason}");
@@ -187,6 +187,16 @@ impl Gateway {
     /// being prepared. Errors: the cluster has more shards, or prepares others.
     #[doc(hidden)]
     pub async fn split(&self, shards: u32, context: &RequestContext) -> Result<(), RequestError> {
+        self.split_from(SHARDS_MAX, shards, context).await
+    }
+
+    /// Does the same if the cluster has at most `present_max` shards.
+    async fn split_from(
+        &self,
+        present_max: u32,
+        shards: u32,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
         if !(1..=SHARDS_MAX).contains(&shards) {
             let reason = format!("a cluster has 1 to {SHARDS_MAX} shards, not {shards}");
             return Err(RequestError::Invalid(reason));
@@ -216,6 +226,9 @@ impl Gateway {
                 None if shards < present => Some(format!(
                     "the cluster has {present} shards, which cannot be merged: restore a backup into a new cluster with \
                      `--shards {shards}`"
+                )),
+                None if present > present_max => Some(format!(
+                    "the cluster has {present} shards: raise their number with `sicli shard split {shards}`"
                 )),
                 None => self.host.check_room_to_split().map(|()| None)?,
             };
