@@ -19,12 +19,10 @@ impl Machine {
             snapshot: self.db().pin(),
             slots: self.state.role.data().and_then(DataShard::stored_slots),
         };
-        Snapshot::new(
-            &self.state,
-            self.storage.collected(),
-            vec![pinned],
-            Vec::new(),
-        )
+        let collected = self.storage.collected();
+        let mut snapshot = Snapshot::new(&self.state, collected, vec![pinned], Vec::new());
+        snapshot.history = self.storage.history();
+        snapshot
     }
 
     /// Returns the revision up to which the engine holds all changes; 0 if nothing was applied.

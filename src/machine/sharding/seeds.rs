@@ -35,6 +35,8 @@ pub struct ShardSeeds {
     engines: BTreeMap<ShardId, Db>,
     /// The revision up to which they have all versions; 0 before the first round is complete.
     copied: Revision,
+    /// Has the parent keep its history, so that the next round is no whole copy.
+    _history: Option<Arc<()>>,
 }
 
 /// A round of copying.
@@ -67,6 +69,7 @@ impl ShardSeeds {
             map,
             engines: BTreeMap::new(),
             copied: 0,
+            _history: None,
         }
     }
 
@@ -101,6 +104,7 @@ impl ShardSeeds {
         on_progress: impl Fn(usize),
     ) -> Result<(), MachineError> {
         let (revision, version) = (snapshot.revision(), snapshot.version());
+        self._history = snapshot.history.upgrade();
         let is_whole = self.copied == 0 || !snapshot.skip_known(self.copied);
         let mut round = self.begin_round(is_whole, version).await;
         while let Some(piece) = snapshot.next_piece(PIECE_BYTES).await? {

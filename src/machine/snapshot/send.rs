@@ -1,6 +1,10 @@
 //! Sending the state as it stood at one entry.
 
-use std::{fmt, ops::Bound, sync::Arc};
+use std::{
+    fmt,
+    ops::Bound,
+    sync::{Arc, Weak},
+};
 
 use bytes::Bytes;
 
@@ -31,6 +35,8 @@ pub struct Snapshot {
     compacted: Revision,
     /// The engine may have removed older versions up to this revision.
     collected: Revision,
+    /// Keeps the engine from removing more, once it is upgraded.
+    pub(crate) history: Weak<()>,
     leases: Leases,
     log_time_ms: u64,
     settings: Arc<ClusterSettings>,
@@ -82,6 +88,7 @@ impl Snapshot {
             revision: state.revision,
             compacted: state.compacted,
             collected,
+            history: Weak::new(),
             leases: state.leases.clone(),
             log_time_ms: state.log_time_ms,
             settings: state.settings.clone(),

@@ -1,6 +1,10 @@
 //! The storage engine of a machine: its flushes, and the reclaiming of the space of deleted keys and compacted revisions.
 
-use std::{ops::Range, time::Duration};
+use std::{
+    ops::Range,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
 
@@ -31,6 +35,8 @@ pub(crate) struct MachineStorage {
     awaits_flush: u32,
     /// The revision up to which the engine may remove versions.
     collected: Revision,
+    /// While others hold this too, no further versions are removed.
+    history: Arc<()>,
     /// False once the engine is known to hold no keys from before a split.
     may_have_keys: bool,
     /// The slots whose keys the engine is to keep, and the entry that must be durable first; `None` once it has been told.
@@ -58,6 +64,7 @@ impl MachineStorage {
             frozen_compacted: state.compacted,
             awaits_flush: 0,
             collected: state.compacted,
+            history: Arc::default(),
             may_have_keys: true,
             purge: Default::default(),
             db,
@@ -82,6 +89,11 @@ impl MachineStorage {
     /// Returns the revision up to which the engine may remove versions.
     pub fn collected(&self) -> Revision {
         self.collected
+    }
+
+    /// Returns the means to keep the engine from removing more.
+    pub fn history(&self) -> Weak<()> {
+        Arc::downgrade(&self.history)
     }
 
     /// Pretends that the engine may have removed versions up to this revision.
@@ -168,7 +180,8 @@ impl MachineStorage {
     /// the compaction is on disk: after a crash the log is applied again from there, and transactions that
     /// read at a revision that is compacted later must find what they found the first time.
     pub fn collect_garbage(&mut self, state: &State) {
-        if self.collected == self.frozen_compacted || state.role.is_being_copied() {
+        let is_held = state.role.is_being_copied() || Arc::strong_count(&self.history) > 1;
+        if self.collected == self.frozen_compacted || is_held {
             return;
         }
         let durable = metadata::compacted(&self.durable.borrow());
