@@ -114,7 +114,12 @@ impl Machine {
                 if (self.state.role.order()).is_some_and(|order| order.is_held(shard)) {
                     return Err(QUEUE_IS_FULL);
                 }
+                let may_hand_over =
+                    (self.state.role.order()).is_some_and(|it| it.is_handing_over());
                 self.change_order(|order| order.allocate(shard, count, applied));
+                if may_hand_over {
+                    self.shards.announce_directives();
+                }
             }
             (ShardCommand::Report(shard, report), ShardPhase::Sharded(shards))
                 if exists(shard, shards) =>
