@@ -72,13 +72,7 @@ impl Reader {
         is_kept: bool,
     ) -> Result<PartialSummary, MachineError> {
         let (view, summaries) = (self.steady().await, &self.caches.summaries);
-        let find = || summaries.get(keys, [at, view.revision], &self.recent);
-        let (mut known, mut _scanning) = (find(), None);
-        if known.is_none() {
-            // A query is repeated while its scan lasts, and then finds the result.
-            _scanning = Some(self.caches.summarising.acquire().await);
-            known = find();
-        }
+        let known = summaries.get(keys, [at, view.revision], &self.recent);
         let mut rest = keys.clone();
         if let Some(first) = known.as_ref().and_then(|it| it.first.clone()) {
             rest.start = first;

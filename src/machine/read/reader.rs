@@ -6,10 +6,7 @@ use super::{count_cache::CountCache, hot_ranges::HotRanges, range_summaries::Ran
 use crate::{
     Bounds, Caller, ClusterSettings, Page, Query, QueryError, Reply, Txn,
     auth::check_txn,
-    env::{
-        rare,
-        task::{Semaphore, watch},
-    },
+    env::{rare, task::watch},
     kv::{
         keyspace::Keyspace,
         scan_turns::{ScanTurn, ScanTurns, Slices},
@@ -42,8 +39,6 @@ pub struct Reader {
 pub(crate) struct ReadCaches {
     pub(super) counts: CountCache,
     pub(super) summaries: RangeSummaries,
-    /// The right to scan a range for a summary that was asked for.
-    pub(super) summarising: Semaphore,
     pub(super) hot: HotRanges,
     pub history: HistoryCache,
     pub deadlines: DeadlineBoard,
@@ -55,7 +50,6 @@ impl ReadCaches {
         ReadCaches {
             counts: CountCache::default(),
             summaries: RangeSummaries::default(),
-            summarising: Semaphore::new(1),
             hot: HotRanges::new(history_bytes),
             history: HistoryCache::new(history_bytes),
             deadlines: DeadlineBoard::default(),

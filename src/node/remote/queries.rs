@@ -1,6 +1,12 @@
 //! The answers of a node to the queries of others. A query that finds no room or no replica is dropped: its sender asks elsewhere.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
 
 use crate::{
     env::{
@@ -57,6 +63,7 @@ pub(crate) async fn answer_queries(link: NodeLink) {
     };
     let (resources, mut tasks) = (Arc::<QueryResources>::default(), Tasks::default());
     let (all, mut of_shard) = (Arc::new(Semaphore::new(QUERIES_MAX)), BTreeMap::new());
+    let in_progress = Arc::<Mutex<BTreeSet<(NodeId, u64)>>>::default();
     let mut sweep = clock.timer(PIN_TIME);
     loop {
         let (from, shard, id, query) = select! {
@@ -73,12 +80,18 @@ pub(crate) async fn answer_queries(link: NodeLink) {
         let [Ok(own), Ok(any)] = [own, &all].map(|room| room.clone().try_acquire_owned()) else {
             continue;
         };
+        // A query is repeated while a long scan for it lasts.
+        if !in_progress.lock().insert((from, id)) {
+            continue;
+        }
+        let in_progress = in_progress.clone();
         let (link, calls, resources) = (link.clone(), calls.clone(), resources.clone());
         tasks.spawn(async move {
             if let Some(answer) = answer(&link, &resources, shard, query).await {
                 let body = CallBody::Answer(answer);
                 calls.send(from, &ShardCall { shard, id, body });
             }
+            in_progress.lock().remove(&(from, id));
             drop((own, any));
         });
     }

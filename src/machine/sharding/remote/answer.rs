@@ -29,6 +29,9 @@ use crate::{
 /// The most reads that fill a page at a time.
 const READS_MAX: usize = 16;
 
+/// The most summaries at a time. Each may scan a whole shard, so they do not count among the reads.
+const SUMMARIES_MAX: usize = 8;
+
 /// The keys that are counted for one answer, in slices of so many.
 const COUNTED_SLICES: usize = 16;
 const COUNTED_KEYS: usize = 2_048;
@@ -45,6 +48,7 @@ const FILTERS_MAX: usize = 64;
 /// What the answers of a node share. They take no turns of scans: the asker has one, and might wait for itself in a circle.
 pub struct QueryResources {
     reads: Semaphore,
+    summaries: Semaphore,
     /// The engines as backups have found them, so that a later compaction does not end those. The one used last is at the back.
     pins: Mutex<VecDeque<PinnedEngine>>,
     /// The filters of other nodes by their ids, in the same order.
@@ -75,6 +79,7 @@ impl Default for QueryResources {
     fn default() -> Self {
         QueryResources {
             reads: Semaphore::new(rare::bound("reads for other nodes", READS_MAX, 1)),
+            summaries: Semaphore::new(rare::bound("summaries for other nodes", SUMMARIES_MAX, 1)),
             pins: Mutex::default(),
             filters: Mutex::default(),
         }
@@ -130,7 +135,10 @@ impl QueryResources {
         let Ok(Some(view)) = timeout(patience, replica.steady_at(need)).await else {
             return Ok(None);
         };
-        let _reading = self.reads.acquire().await;
+        let _turn = match read {
+            EngineRead::Summary(..) => self.summaries.acquire().await,
+            _ => self.reads.acquire().await,
+        };
         let mut builder = PageBuilder {
             page: EnginePage::default(),
             bytes_left: bytes_max.min(PAGE_BYTES_MAX) as usize,
