@@ -4,8 +4,10 @@ use futures_util::future::join_all;
 
 use super::{Gateway, RequestContext};
 use crate::{
-    machine::{PlacedShard, ReplicaState, ShardCommand, since},
+    env::task::timeout,
+    machine::{PlacedShard, ReplicaState, ShardCommand, ShardOrder, since},
     node::RequestError,
+    raft::Raft,
     types::{NodeId, Revision, ShardId},
 };
 
@@ -33,7 +35,11 @@ fn choose_survivor(
     chosen: Option<NodeId>,
 ) -> Result<(NodeId, ReplicaState), String> {
     let votes = |id| replicas.iter().any(|(node, it)| *node == id && it.may_vote);
-    let has_leader = replicas.iter().any(|(_, it)| it.has_leader);
+    // The leader of a former group serves nothing.
+    let is_former = |it: &ReplicaState| Raft::precedes_epoch(it.last.term, placed.epoch_number());
+    let has_leader = replicas
+        .iter()
+        .any(|(_, it)| it.has_leader && !is_former(it));
     if has_leader || placed.report.membership.has_quorum(votes) {
         return Err(format!(
             "shard {shard} has a leader or a majority of its replicas, so it needs no recovery: see `sicli shard list`"
@@ -66,12 +72,24 @@ impl Gateway {
                 let reason = "not all members support this: save the survivors with `sicli backup save --survivor`, and restore that";
                 return Err(RequestError::Invalid(reason.to_owned()));
             }
-            let members = placement.membership().members().into_iter();
-            let asked = members.map(async |id| Some((id, self.host.replica_on(id, shard).await?)));
+            let system = self.host.stale(super::SHARD)?;
+            if system.with_order(ShardOrder::has_founded_shards) == Some(false) {
+                let reason = "a split is not complete: if it stays so, save the survivors with `sicli backup save --survivor`, and restore that";
+                return Err(RequestError::Invalid(reason.to_owned()));
+            }
+            // Lost members never answer, and the command needs time too.
+            let (members, patience) = (
+                placement.membership().members(),
+                self.remaining(context) / 2,
+            );
+            let asked = members.into_iter().map(async |id| {
+                let state = timeout(patience, self.host.replica_on(id, shard)).await;
+                Some((id, state.ok()??))
+            });
             let replicas = Vec::from_iter(join_all(asked).await.into_iter().flatten());
             let (survivor, state) = choose_survivor((shard, placed), &replicas, chosen)
                 .map_err(RequestError::Invalid)?;
-            let assigned = (self.host.stale(super::SHARD)?).with_order(|order| order.last(shard));
+            let assigned = system.with_order(|order| order.last(shard));
             let mut recovery = ShardRecovery {
                 survivor,
                 kept: state.revision,

@@ -59,9 +59,13 @@ impl Node {
     /// Returns the replicas of this node that no shard counts on.
     fn surplus_shards(&self) -> Vec<ShardId> {
         let mut shards = self.shards_where(|shard, placed| {
-            // A former replica makes room for a new one.
-            let is_former = Raft::precedes_epoch(self.term(shard), placed.epoch_number());
-            placed.is_without(self.id()) || is_former && placed.beginning_epoch().is_none()
+            if !Raft::precedes_epoch(self.term(shard), placed.epoch_number()) {
+                return placed.is_without(self.id());
+            }
+            // A former replica is the last resort while the survivor is alone, unless it has to make room for a new one.
+            let is_spare = placed.report.membership.voters.len() > 1;
+            placed.beginning_epoch().is_none()
+                && (is_spare || placed.place.nodes.contains(&self.id()))
         });
         let has_files = |shard| self.inner.half_removed.lock().contains(&shard);
         shards.retain(|shard| self.replica(*shard).is_some() || has_files(*shard));

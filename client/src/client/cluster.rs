@@ -157,8 +157,10 @@ impl Client {
             });
             async move { RepairClient::new(channel).recover_shard(request).await }
         };
-        // A repetition is refused once the shard has its one replica.
-        self.read(send).await
+        match is_confirmed {
+            true => self.admin(send).await,
+            false => self.read(send).await,
+        }
     }
 
     /// Sets the time after which the replicas of a member that is down are rebuilt on others, if one is given. Returns the time in

@@ -13,14 +13,14 @@ use crate::{
     cluster::Members,
     config::Limits,
     env::{Disk, DiskResult, Overlay},
-    machine::{Machine, MachineResources, Snapshot},
+    machine::{Machine, MachineResources, ShardOrder, Snapshot},
     node::{
         Identity, LogStore, StartError,
         repair::marks::{self, RepairMarks},
         replica::recovery::reconcile,
         shard::SYSTEM,
     },
-    raft::Restored,
+    raft::{Raft, Restored},
     types::ShardId,
 };
 
@@ -94,6 +94,15 @@ pub async fn read_survivors(
     let Some((owner, mut system)) = latest else {
         return refuse("there is no survivor".to_owned());
     };
+    // A former replica lacks all writes since the recovery of its shard.
+    shards.retain(|shard, machine| {
+        let is_former = |order: &ShardOrder| {
+            let placed = order.placement().shard(*shard);
+            placed.beginning_epoch().is_none()
+                && Raft::precedes_epoch(machine.applied().term, placed.epoch_number())
+        };
+        system.reader().with_order_of(*shard, is_former) != Some(true)
+    });
     let all = system
         .reader()
         .slot_map()
