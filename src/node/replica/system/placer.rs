@@ -30,6 +30,10 @@ pub(super) struct Placer {
     proposed: Index,
     /// The version of a settled placement and the health of the members, if these need no change.
     at_rest: Option<(u64, MemberHealth)>,
+    /// The standby that is called to vote, and the number of ticks since.
+    called: Option<(NodeId, usize)>,
+    /// The standbys that did not catch up when they were called, until none is called.
+    passed_over: BTreeSet<NodeId>,
 }
 
 impl Placer {
@@ -41,6 +45,8 @@ impl Placer {
             silent_ticks: BTreeMap::new(),
             proposed: 0,
             at_rest: None,
+            called: None,
+            passed_over: BTreeSet::new(),
         }
     }
 
@@ -93,13 +99,16 @@ impl Placer {
 
     /// Takes the next step to the wanted voters of the system group.
     fn choose_voters(
-        &self,
+        &mut self,
         group: &mut RaftGroup,
         health: &MemberHealth,
         successor: Option<NodeId>,
     ) {
         let (own, peers) = (group.outbox.node, group.raft.status().progress.into_iter());
-        let answering = peers.filter(|(_, peer)| peer.active && peer.matched > 0);
+        self.passed_over
+            .retain(|id| group.raft.membership().is_standby(*id));
+        let answering = peers
+            .filter(|(id, peer)| peer.active && peer.matched > 0 && !self.passed_over.contains(id));
         let change = self.reader.with_order(|order| {
             let choice = VoterChoice {
                 membership: group.raft.membership(),
@@ -128,6 +137,15 @@ impl Placer {
             None => {}
         }
         group.raft.call_standby(called);
+        let before = self.called.filter(|(id, _)| Some(*id) == called);
+        self.called = called.map(|id| (id, before.map_or(0, |(_, ticks)| ticks + 1)));
+        match self.called {
+            Some((id, ticks)) if ticks > DOWN_TIMEOUTS * group.limits.election_ticks as usize => {
+                self.passed_over.insert(id);
+            }
+            Some(_) => {}
+            None => self.passed_over.clear(),
+        }
     }
 
     /// Counts a tick of silence, and returns the state of the members. A new leader counts from 0.
