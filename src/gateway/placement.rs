@@ -80,6 +80,11 @@ impl Gateway {
         reader.with_order(|order| order.placement().clone())
     }
 
+    /// Returns [`Node::status_of_quorums`](crate::node::Node::status_of_quorums).
+    pub fn status_of_quorums(&self) -> crate::node::Status {
+        self.host.status_of_quorums()
+    }
+
     /// Returns the slots of the shards as this node knows them, with their placement; `None` if the cluster has one shard.
     pub fn placed_slots(&self) -> Option<(SlotMap, ShardPlacement)> {
         let reader = self.host.stale(SHARD).ok()?;

@@ -9,11 +9,11 @@ use crate::{
     },
     machine::{PlacedShard, PlacementChange, ShardCommand},
     node::{
-        Node, RequestError, WriteResult,
+        Node, RequestError, Status, WriteResult,
         shard::SYSTEM,
         split::{Split, SplitStage},
     },
-    raft::Raft,
+    raft::{Aim, Raft},
     types::ShardId,
 };
 
@@ -29,6 +29,22 @@ impl Node {
     /// Sets the zone of this node, so that the replicas of a shard get different ones. To be called right after the start.
     pub fn set_zone(&self, zone: &str) {
         zone.clone_into(&mut self.inner.zone.lock());
+    }
+
+    /// Returns the status, in which the standbys of the system group are the learners that they are for its quorum.
+    pub fn status_of_quorums(&self) -> Status {
+        let mut status = self.status();
+        let standbys =
+            (self.inner.system.reader).with_order(|order| order.placement().standbys().clone());
+        if let Some(system) = status.shards.first_mut() {
+            let membership = &mut system.roster.membership;
+            for id in standbys.unwrap_or_default() {
+                if membership.voters.remove(&id) {
+                    membership.learners.insert(id, Aim::STANDBY);
+                }
+            }
+        }
+        status
     }
 }
 

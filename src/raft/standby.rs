@@ -4,7 +4,7 @@
 //! applies committed entries before they are on its disk. After a crash its state machine may be ahead of its log, as after a
 //! snapshot. It still acknowledges only what is durable, so it can become a voter at any time.
 //!
-//! [`Aim`] is released and cannot grow. So a standby has the aim to replace node 0, which no membership contains. Programs see
+//! [`Aim`] is released and cannot grow. So a standby has the aim to replace node 0, which no membership contains. Member lists show
 //! [`Membership::of_full_members`] instead.
 
 use std::collections::BTreeSet;

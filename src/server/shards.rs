@@ -32,7 +32,7 @@ async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
     let (_, copied_bytes) = gateway.split_progress();
     // First: a split that ends meanwhile must show as running or as complete.
     let splitting_into = gateway.splitting_into().unwrap_or(0);
-    let status = gateway.status();
+    let status = gateway.status_of_quorums();
     let replica = |shard| status.shards.iter().find(|it| it.shard == shard);
     let mut map = ShardMap {
         groups: replica(SHARD).map(describe).into_iter().collect(),
@@ -52,9 +52,6 @@ async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
         placement.shards().count() as u32,
         placement.replicas().into(),
     );
-    let is_standby = |id: &u64| placement.standbys().contains(&NodeId(*id));
-    let system_group = &mut map.groups[0];
-    (system_group.learners).extend(system_group.voters.extract_if(.., |id| is_standby(id)));
     let leaders = placement.shards().map(async |(id, _)| match is_local {
         true => None,
         false => gateway.remote_leader(id).await,

@@ -79,7 +79,7 @@ impl Reliance {
         }
     }
 
-    /// Adds the importance of the node to its data shards. They have fewer voters than the cluster, and may have none that is ready.
+    /// Adds the importance of the node to its shards. They may have fewer voters than the cluster, and may have none that is ready.
     pub fn with_shards(self, mut shards: impl Iterator<Item = Reliance>) -> Reliance {
         match self == Reliance::Spare && shards.any(|it| it != Reliance::Spare) {
             true => Reliance::Needed,

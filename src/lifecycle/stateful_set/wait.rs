@@ -120,12 +120,8 @@ impl StatefulSet {
         let unready = self.unready(&others, stops_later).await;
         let names = unready.iter().map(|member| member.name.clone()).collect();
         let is_ready = |id: &&NodeId| **id != host.id() && unready.iter().all(|it| it.id != **id);
-        let memberships = host
-            .status()
-            .shards
-            .into_iter()
-            .skip(1)
-            .map(|it| it.roster.membership);
+        let groups = host.status_of_quorums().shards.into_iter();
+        let memberships = groups.map(|it| it.roster.membership);
         let shards = memberships.filter(|it| it.is_voter(host.id()));
         let shards =
             shards.map(|it| judge(it.voters.len(), it.voters.iter().filter(is_ready).count()));

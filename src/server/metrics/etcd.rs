@@ -74,7 +74,11 @@ fn server(
         (
             "etcd_server_is_learner",
             "1 if this node does not vote",
-            membership.learners.contains_key(&status.node).into(),
+            membership
+                .of_full_members()
+                .learners
+                .contains_key(&status.node)
+                .into(),
         ),
         (
             "etcd_server_proposals_pending",

@@ -39,7 +39,7 @@ impl fmt::Debug for StateCollector {
 
 impl Collector for StateCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let status = self.gateway.status();
+        let status = self.gateway.status_of_quorums();
         node(&status, &mut encoder)?;
         build_info(&self.cluster, &mut encoder)?;
         shards::encode(&status, &mut encoder)?;
