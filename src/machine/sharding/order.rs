@@ -11,7 +11,7 @@ use bytes::Bytes;
 pub(super) use self::split::is_prepared;
 use self::{
     queue::{Backlog, DirectiveContent, DirectiveQueue},
-    split::SplitStage,
+    split::FurtherSplit,
 };
 use super::{
     Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet, SlotMap,
@@ -42,7 +42,7 @@ pub struct ShardOrder {
     split: Revision,
     /// The encoded state at the first split. Empty once every shard has committed an entry.
     seed: Bytes,
-    stage: SplitStage,
+    stage: FurtherSplit,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -176,7 +176,7 @@ impl ShardOrder {
             map: SlotMap::new(shards as u32),
             split,
             seed,
-            stage: SplitStage::Complete,
+            stage: FurtherSplit::Complete,
         };
         order.direct(Bytes::new());
         order

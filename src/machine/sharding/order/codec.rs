@@ -12,7 +12,7 @@
 use super::{
     ShardMarks, ShardOrder,
     queue::{Backlog, DirectiveContent, DirectiveQueue},
-    split::SplitStage,
+    split::FurtherSplit,
 };
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
@@ -84,10 +84,10 @@ impl ShardOrder {
         let placement = ShardPlacement::decode(input, has_backlogs)?;
         let split = number(input)?;
         let seed = input.bytes("the state at a split")?;
-        let (mut map, mut stage) = (SlotMap::new(shards.len() as u32), SplitStage::Complete);
+        let (mut map, mut stage) = (SlotMap::new(shards.len() as u32), FurtherSplit::Complete);
         if has_backlogs {
             map = SlotMap::decode(input)?;
-            stage = SplitStage::decode(input, &map)?;
+            stage = FurtherSplit::decode(input, &map)?;
         }
         if placement.shards().count() != shards.len() || map.all() != all {
             return Err(input.error("the places or the slots of other shards"));
@@ -106,24 +106,24 @@ impl ShardOrder {
     }
 }
 
-impl SplitStage {
+impl FurtherSplit {
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            SplitStage::Complete => out.push(0),
-            SplitStage::Copying(map, prepared) => {
+            FurtherSplit::Complete => out.push(0),
+            FurtherSplit::Copying(map, prepared) => {
                 out.push(1);
                 put_varint(out, map.shards().into());
                 put_members(out, prepared);
             }
-            SplitStage::HandingOver => out.push(2),
+            FurtherSplit::HandingOver => out.push(2),
         }
     }
 
-    fn decode(input: &mut Decoder, present: &SlotMap) -> Result<SplitStage, DecodeError> {
+    fn decode(input: &mut Decoder, present: &SlotMap) -> Result<FurtherSplit, DecodeError> {
         Ok(match input.u8("the stage of a split")? {
-            0 => SplitStage::Complete,
-            1 => SplitStage::Copying(present.split(shard(input)?.0), members(input)?),
-            2 => SplitStage::HandingOver,
+            0 => FurtherSplit::Complete,
+            1 => FurtherSplit::Copying(present.split(shard(input)?.0), members(input)?),
+            2 => FurtherSplit::HandingOver,
             _ => return Err(input.error("an unknown stage of a split")),
         })
     }

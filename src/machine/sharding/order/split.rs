@@ -13,7 +13,7 @@ use crate::{
 
 /// The progress of a split.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum SplitStage {
+pub(super) enum FurtherSplit {
     /// There is none, apart from the first one, which has its seed.
     #[default]
     Complete,
@@ -37,7 +37,7 @@ impl ShardOrder {
     /// Returns the map for which the nodes are copying keys; `None` if they are not.
     pub fn next_map(&self) -> Option<&SlotMap> {
         match &self.stage {
-            SplitStage::Copying(map, _) => Some(map),
+            FurtherSplit::Copying(map, _) => Some(map),
             _ => None,
         }
     }
@@ -45,7 +45,7 @@ impl ShardOrder {
     /// Returns true while the parents of a further split keep their former keys. No replica moves meanwhile, because only those of
     /// the parents can found the new shards.
     pub fn is_handing_over(&self) -> bool {
-        self.stage == SplitStage::HandingOver
+        self.stage == FurtherSplit::HandingOver
     }
 
     /// Returns true once the shards of the last split no longer depend on their parents.
@@ -56,9 +56,9 @@ impl ShardOrder {
     /// Begins to prepare a split into so many shards; with 1 it cancels that. The first split stands, until it is cancelled.
     pub(in crate::sharding) fn begin_split(&mut self, shards: u32) {
         match self.stage {
-            SplitStage::Copying(..) if shards == 1 => self.stage = SplitStage::Complete,
-            SplitStage::Complete if shards > self.shards() && self.has_handed_over() => {
-                self.stage = SplitStage::Copying(self.map.split(shards), BTreeSet::new());
+            FurtherSplit::Copying(..) if shards == 1 => self.stage = FurtherSplit::Complete,
+            FurtherSplit::Complete if shards > self.shards() && self.has_handed_over() => {
+                self.stage = FurtherSplit::Copying(self.map.split(shards), BTreeSet::new());
             }
             _ => {}
         }
@@ -72,7 +72,7 @@ impl ShardOrder {
         is_impatient: bool,
     ) {
         let is_full = self.is_full();
-        let SplitStage::Copying(map, prepared) = &mut self.stage else {
+        let FurtherSplit::Copying(map, prepared) = &mut self.stage else {
             return;
         };
         if map.shards() != copied {
@@ -98,7 +98,7 @@ impl ShardOrder {
             self.queue.add_backlog(self.split);
             self.placement.add_child(map.parent(child));
         }
-        (self.map, self.stage) = (map, SplitStage::HandingOver);
+        (self.map, self.stage) = (map, FurtherSplit::HandingOver);
         self.direct(Bytes::new());
     }
 
@@ -109,7 +109,7 @@ impl ShardOrder {
         }
         self.seed = Bytes::new();
         if self.is_handing_over() {
-            self.stage = SplitStage::Complete;
+            self.stage = FurtherSplit::Complete;
             self.direct_map(&self.map.clone());
         }
     }
