@@ -3,7 +3,7 @@
 use std::{process::ExitCode, thread, time::Duration};
 
 use sisyphus_sim_core::scaling::{
-    API_SERVERS, BYTES_PER_SECOND, CLIENTS_PER_NODE, Conditions, Load, VALUE_BYTES,
+    API_SERVERS, BYTES_PER_SECOND, CLIENTS_PER_NODE, Conditions, ScalingLoad, VALUE_BYTES,
     write_rate_under,
 };
 
@@ -37,10 +37,13 @@ pub(super) fn execute(args: ScalingArgs) -> Result<ExitCode, String> {
     } = args;
     let (load, requests) = match kubernetes {
         true => (
-            Load::Kubernetes,
+            ScalingLoad::Kubernetes,
             format!("update objects of 2 to 8 KiB, which {API_SERVERS} API servers watch"),
         ),
-        false => (Load::Puts, format!("write {} KiB", VALUE_BYTES >> 10)),
+        false => (
+            ScalingLoad::Puts,
+            format!("write {} KiB", VALUE_BYTES >> 10),
+        ),
     };
     let delay = Duration::from_millis(delay_ms);
     out!(

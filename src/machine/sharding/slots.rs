@@ -30,10 +30,10 @@ pub struct ShardSet(pub(super) u64);
 
 /// The slots of all data shards. Clones are cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SlotMap(Arc<SlotTable>);
+pub struct SlotMap(Arc<SlotRanges>);
 
 #[derive(Debug, PartialEq, Eq)]
-struct SlotTable {
+struct SlotRanges {
     /// The map before the last split; `None` after the first one.
     previous: Option<SlotMap>,
     /// The slots of each shard, by id from 1.
@@ -85,7 +85,7 @@ impl SlotMap {
         let firsts = ranges.iter().map(|slots| slots.start);
         let mut owners = Vec::from_iter(firsts.zip((1..).map(ShardId)));
         owners.sort_unstable();
-        SlotMap(Arc::new(SlotTable {
+        SlotMap(Arc::new(SlotRanges {
             previous,
             ranges,
             owners,

@@ -24,7 +24,7 @@ use rb_interval_map::{Interval, IntervalMap};
 use super::{
     ahead::RevisionsAhead,
     events::RevisionEvents,
-    filter::{Coverage, EventFilter, KeySpan, spans_max},
+    filter::{EventFilter, FilterCoverage, FilterSpan, spans_max},
 };
 use crate::{
     KeyRange, RangeEnd, SlotMap,
@@ -149,7 +149,7 @@ impl Dispatcher {
             ..UncoveredGroups::default()
         });
         (std::mem::take(&mut uncovered.has_changed) || before.is_none()).then_some(())?;
-        let span = |bounds: &[KeyBound; 2]| KeySpan::around(&keys_between(bounds));
+        let span = |bounds: &[KeyBound; 2]| FilterSpan::around(&keys_between(bounds));
         let spans = match before.filter(|_| index.groups.len() > spans_max()) {
             // Many watches cost no more than a few, but their filter does not shrink.
             Some(before) => (before.spans().iter().cloned())
@@ -166,7 +166,7 @@ impl Dispatcher {
     }
 
     /// Wakes the watches whose changes between two revisions may be missing.
-    pub fn skip_uncovered(&self, coverage: &Coverage, [before, through]: [Revision; 2]) {
+    pub fn skip_uncovered(&self, coverage: &FilterCoverage, [before, through]: [Revision; 2]) {
         let index = &mut *self.0.lock();
         if let Some(uncovered) = &mut index.uncovered {
             uncovered.through = through;

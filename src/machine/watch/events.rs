@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 
 use super::{
     dispatcher::Dispatcher,
-    filter::{Coverage, EventFilter},
+    filter::{EventFilter, FilterCoverage},
 };
 use crate::{
     COMMAND_BYTES_MAX, KeyRange, KeyValue,
@@ -53,7 +53,7 @@ pub(crate) struct RecentEvents {
     /// The watches, which learn of each revision before readers see it.
     pub dispatcher: Dispatcher,
     /// The ranges for which the changes of shards on other nodes are among them.
-    pub coverage: Arc<RwLock<Coverage>>,
+    pub coverage: Arc<RwLock<FilterCoverage>>,
 }
 
 #[derive(Default)]

@@ -25,18 +25,18 @@ const BOUND_BYTES_MAX: usize = 128;
 
 /// The keys from `start` up to, but without, `end`. An empty end stands for none.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct KeySpan {
+pub(crate) struct FilterSpan {
     start: Bytes,
     end: Bytes,
 }
 
 /// Ranges of keys, ascending and without overlaps. Clones are cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EventFilter(Arc<[KeySpan]>);
+pub struct EventFilter(Arc<[FilterSpan]>);
 
 /// The ranges for which events are complete.
 #[derive(Default)]
-pub(crate) struct Coverage {
+pub(crate) struct FilterCoverage {
     filter: EventFilter,
     /// The revision after which each of its ranges has all events.
     since: Vec<Revision>,
@@ -49,9 +49,9 @@ pub(super) fn spans_max() -> usize {
     rare::bound("the ranges of a feed", SPANS_MAX, 1)
 }
 
-impl KeySpan {
+impl FilterSpan {
     /// Returns a span with short bounds that has all keys of a range. An empty range stands for its start.
-    pub fn around(keys: &KeyRange) -> KeySpan {
+    pub fn around(keys: &KeyRange) -> FilterSpan {
         let bytes_max = rare::bound("the bounds of a feed's range", BOUND_BYTES_MAX, 1);
         let mut end = match &keys.end {
             RangeEnd::Before(end) if *end > keys.start => {
@@ -66,7 +66,7 @@ impl KeySpan {
             while end.pop_if(|last| *last == u8::MAX).is_some() {}
             end.last_mut().into_iter().for_each(|last| *last += 1);
         }
-        KeySpan {
+        FilterSpan {
             start: Bytes::copy_from_slice(&keys.start[..keys.start.len().min(bytes_max)]),
             end: end.into(),
         }
@@ -84,11 +84,11 @@ impl KeySpan {
 impl EventFilter {
     /// Returns the filter that accepts every key.
     pub(crate) fn all() -> EventFilter {
-        EventFilter::of(vec![KeySpan::around(&KeyRange::all())])
+        EventFilter::of(vec![FilterSpan::around(&KeyRange::all())])
     }
 
     /// Returns a filter that accepts at least these keys.
-    pub(crate) fn of(mut spans: Vec<KeySpan>) -> EventFilter {
+    pub(crate) fn of(mut spans: Vec<FilterSpan>) -> EventFilter {
         spans.sort_unstable();
         spans.dedup_by(|next, kept| {
             let overlaps = kept.ends_behind(&next.start);
@@ -98,7 +98,7 @@ impl EventFilter {
             overlaps
         });
         let joined = spans.chunks(spans.len().div_ceil(spans_max()).max(1));
-        let joined = joined.map(|neighbours| KeySpan {
+        let joined = joined.map(|neighbours| FilterSpan {
             start: neighbours[0].start.clone(),
             end: neighbours[neighbours.len() - 1].end.clone(),
         });
@@ -106,7 +106,7 @@ impl EventFilter {
     }
 
     /// Returns its ranges.
-    pub(crate) fn spans(&self) -> &[KeySpan] {
+    pub(crate) fn spans(&self) -> &[FilterSpan] {
         &self.0
     }
 
@@ -117,7 +117,7 @@ impl EventFilter {
     }
 
     /// Returns the place of the range that has all these keys.
-    fn place_around(&self, span: &KeySpan) -> Option<usize> {
+    fn place_around(&self, span: &FilterSpan) -> Option<usize> {
         (self.place_of(&span.start)).filter(|at| self.0[*at].reaches(&span.end))
     }
 
@@ -137,7 +137,7 @@ impl EventFilter {
     pub(crate) fn decode(input: &mut Decoder) -> Result<EventFilter, DecodeError> {
         let spans = list(input, |input| {
             let (start, end) = (input.bytes("a key")?, input.bytes("a key")?);
-            Ok(KeySpan { start, end })
+            Ok(FilterSpan { start, end })
         })?;
         match spans.len() <= SPANS_MAX && spans.is_sorted_by(|a, b| !a.ends_behind(&b.start)) {
             true => Ok(EventFilter(spans.into())),
@@ -146,7 +146,7 @@ impl EventFilter {
     }
 }
 
-impl Coverage {
+impl FilterCoverage {
     /// Returns the filter of further queries.
     pub fn filter(&self) -> &EventFilter {
         &self.filter
@@ -171,10 +171,10 @@ impl Coverage {
 
     /// Returns true if none will be either, while the filter accepts the range.
     pub fn stays_complete(&self, keys: &KeyRange, after: Revision) -> bool {
-        (self.since(&KeySpan::around(keys))).is_some_and(|since| since <= after)
+        (self.since(&FilterSpan::around(keys))).is_some_and(|since| since <= after)
     }
 
-    fn since(&self, span: &KeySpan) -> Option<Revision> {
+    fn since(&self, span: &FilterSpan) -> Option<Revision> {
         Some(self.since[self.filter.place_around(span)?])
     }
 }
@@ -193,13 +193,13 @@ mod tests {
     }
 
     fn filter_of(ranges: &[KeyRange]) -> EventFilter {
-        EventFilter::of(ranges.iter().map(KeySpan::around).collect())
+        EventFilter::of(ranges.iter().map(FilterSpan::around).collect())
     }
 
     #[test]
     fn a_range_is_complete_from_the_first_query_that_has_it() {
         let (pods, nodes) = (prefix("pods/", "pods0"), prefix("nodes/", "nodes0"));
-        let mut coverage = Coverage::default();
+        let mut coverage = FilterCoverage::default();
         coverage.set_filter(filter_of(std::slice::from_ref(&pods)));
         coverage.record_query(10);
         assert!(!coverage.filter().accepts(b"nodes/1"));
@@ -234,7 +234,7 @@ mod tests {
         fn a_filter_accepts_all_keys_of_its_ranges(ranges in vec(any_range(), 0..6), keys in vec(any_key(), 20)) {
             let filter = filter_of(&ranges);
             for range in &ranges {
-                prop_assert!(filter.place_around(&KeySpan::around(range)).is_some());
+                prop_assert!(filter.place_around(&FilterSpan::around(range)).is_some());
                 let mut within = keys.iter().filter(|key| range.contains(key));
                 prop_assert!(within.all(|key| filter.accepts(key)));
             }

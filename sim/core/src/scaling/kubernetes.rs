@@ -32,7 +32,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(1);
 const EVENT_BYTES: usize = 1 << 20;
 
 /// The end of a client, which works until it fails.
-pub(super) type Failure = Result<Infallible, Box<dyn Error + Send + Sync>>;
+pub(super) type ClientEnd = Result<Infallible, Box<dyn Error + Send + Sync>>;
 
 fn resource(number: u64) -> KeyRange {
     KeyRange {
@@ -42,7 +42,7 @@ fn resource(number: u64) -> KeyRange {
 }
 
 /// Creates objects, and updates them.
-pub(super) async fn update(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> Failure {
+pub(super) async fn update(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> ClientEnd {
     let mut objects: [(Bytes, u64); OBJECTS_PER_CLIENT] = std::array::from_fn(|_| {
         let (resource, name) = (rng.below(RESOURCES), rng.next_u64());
         (
@@ -79,7 +79,7 @@ pub(super) async fn update(gateway: &Gateway, rng: &mut Rng, counts: &WriteCount
 }
 
 /// Lists one resource after the other.
-pub(super) async fn list(gateway: &Gateway, rng: &mut Rng) -> Failure {
+pub(super) async fn list(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
     loop {
         let page = Query {
             limit: PAGE_OBJECTS,
@@ -93,7 +93,7 @@ pub(super) async fn list(gateway: &Gateway, rng: &mut Rng) -> Failure {
 }
 
 /// Watches a resource.
-pub(super) async fn watch(reader: Reader, number: u64, counts: Arc<WriteCounts>) -> Failure {
+pub(super) async fn watch(reader: Reader, number: u64, counts: Arc<WriteCounts>) -> ClientEnd {
     let mut watches = WatchSet::new(reader.clone(), EVENT_BYTES);
     watches.add(0, resource(number), reader.revision() + 1);
     while watches.ready().await {

@@ -30,7 +30,7 @@ use tokio::time::sleep;
 pub use self::{hardware::BYTES_PER_SECOND, kubernetes::API_SERVERS};
 use self::{
     hardware::{Hardware, NodeHardware},
-    kubernetes::{Failure, RESOURCES},
+    kubernetes::{ClientEnd, RESOURCES},
 };
 use crate::{rare, runtime};
 
@@ -50,7 +50,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// What the clients do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Load {
+pub enum ScalingLoad {
     /// They put random keys, and nobody watches.
     Puts,
     /// They are API servers (`kubernetes`).
@@ -61,7 +61,7 @@ pub enum Load {
 #[derive(Clone, Copy, Debug)]
 pub struct Conditions {
     /// What the clients do.
-    pub load: Load,
+    pub load: ScalingLoad,
     /// The time that a packet takes from one node to another, beyond its bytes.
     pub delay: Duration,
 }
@@ -85,22 +85,22 @@ impl WriteCounts {
         self.events.fetch_add(1, Relaxed);
     }
 
-    fn record(&self, Err(error): Failure) {
+    fn record(&self, Err(error): ClientEnd) {
         self.errors.lock().push(error.to_string());
     }
 
     /// Returns the number of writes whose clients and watches know of them.
-    fn completed(&self, load: Load) -> u64 {
+    fn completed(&self, load: ScalingLoad) -> u64 {
         match load {
-            Load::Puts => self.acknowledged.load(Relaxed),
-            Load::Kubernetes => self.events.load(Relaxed) / API_SERVERS,
+            ScalingLoad::Puts => self.acknowledged.load(Relaxed),
+            ScalingLoad::Kubernetes => self.events.load(Relaxed) / API_SERVERS,
         }
     }
 }
 
 /// Returns the acknowledged writes per simulated second of a cluster, and the errors of failed ones. The thread must be fresh.
 pub fn write_rate(nodes: u64, shards: u32) -> Result<(f64, Vec<String>), String> {
-    let (load, delay) = (Load::Puts, Duration::from_millis(1));
+    let (load, delay) = (ScalingLoad::Puts, Duration::from_millis(1));
     write_rate_under(nodes, shards, Conditions { load, delay })
 }
 
@@ -122,7 +122,7 @@ pub fn write_rate_under(
         for (client, gateway) in (0..nodes * CLIENTS_PER_NODE).zip(gateways.iter().cycle()) {
             tokio::spawn(work(gateway.clone(), client, load, counts.clone()));
         }
-        let watches = if load == Load::Kubernetes {
+        let watches = if load == ScalingLoad::Kubernetes {
             API_SERVERS * RESOURCES
         } else {
             0
@@ -187,19 +187,19 @@ async fn found(nodes: u64, delay: Duration) -> Result<(Vec<Node>, Vec<Gateway>),
 }
 
 /// Runs a client, and starts it again after each failure.
-async fn work(gateway: Gateway, client: u64, load: Load, counts: Arc<WriteCounts>) {
+async fn work(gateway: Gateway, client: u64, load: ScalingLoad, counts: Arc<WriteCounts>) {
     let mut rng = Rng::new(client);
     loop {
         counts.record(match (load, client) {
-            (Load::Puts, _) => put(&gateway, &mut rng, &counts).await,
-            (Load::Kubernetes, 0) => kubernetes::list(&gateway, &mut rng).await,
-            (Load::Kubernetes, _) => kubernetes::update(&gateway, &mut rng, &counts).await,
+            (ScalingLoad::Puts, _) => put(&gateway, &mut rng, &counts).await,
+            (ScalingLoad::Kubernetes, 0) => kubernetes::list(&gateway, &mut rng).await,
+            (ScalingLoad::Kubernetes, _) => kubernetes::update(&gateway, &mut rng, &counts).await,
         });
         sleep(WARM_UP).await;
     }
 }
 
-async fn put(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> Failure {
+async fn put(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> ClientEnd {
     loop {
         let key = Bytes::from(format!("key-{:x}", rng.next_u64()));
         let put = Txn::of(Op::put(key, random_value(rng, VALUE_BYTES)));
