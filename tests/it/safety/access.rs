@@ -18,10 +18,6 @@ use sisyphus::{
         LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest, kv_client::KvClient,
         lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
     },
-    rpc::proto::repair::{
-        KeepReplicaRequest, RebuildAfterRequest, ReconcileRequest, RecoverShardRequest,
-        SystemVotersRequest, repair_client::RepairClient,
-    },
     rpc::proto::shards::{
         ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
     },
@@ -193,17 +189,7 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
             Err(status) => status,
         };
         assert!(refused.message().contains(refusal), "{refused:?}");
-        let mut repair = RepairClient::new(channel.clone());
-        let keep = as_caller(caller, KeepReplicaRequest::default());
-        let kept = repair.keep_replica(keep).await.unwrap_err();
-        let reconcile = as_caller(caller, ReconcileRequest {});
-        let reconciled = repair.reconcile(reconcile).await.unwrap_err();
-        let rebuild = as_caller(caller, RebuildAfterRequest::default());
-        let rebuilt = repair.rebuild_after(rebuild).await.unwrap_err();
-        let voters = as_caller(caller, SystemVotersRequest::default());
-        let limited = repair.system_voters(voters).await.unwrap_err();
-        let recover = as_caller(caller, RecoverShardRequest::default());
-        let recovered = repair.recover_shard(recover).await.unwrap_err();
+        let mut refusals = super::repair_calls::refusals(channel.clone(), caller).await;
         let mut shards = ShardsClient::new(channel);
         let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
@@ -211,21 +197,14 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         let split = shards.split(split).await.unwrap_err();
         let command = Some(place_request::Command::Replicas(5));
         let placed = shards.place(as_caller(caller, PlaceRequest { command }));
-        for refused in [
-            kept,
-            recovered,
-            reconciled,
-            rebuilt,
-            limited,
-            split,
-            placed.await.unwrap_err(),
-        ] {
+        refusals.extend([split, placed.await.unwrap_err()]);
+        for refused in refusals {
             assert!(refused.message().contains(refusal), "{refused:?}");
         }
     }
 }
 
-fn as_caller<T>(caller: &Caller, message: T) -> Request<T> {
+pub(super) fn as_caller<T>(caller: &Caller, message: T) -> Request<T> {
     let mut request = Request::new(message);
     for (_, token) in caller
         .headers

@@ -18,6 +18,7 @@ mod identity;
 mod old_state;
 mod rebuild;
 mod reconciliation;
+mod repair_calls;
 mod restores;
 mod reused_term;
 mod shard_outages;
