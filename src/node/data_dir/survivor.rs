@@ -21,7 +21,7 @@ use crate::{
         shard::SYSTEM,
     },
     raft::{Raft, Restored},
-    types::ShardId,
+    types::{NodeId, ShardId},
 };
 
 /// The data of the survivors of a cluster.
@@ -52,7 +52,11 @@ pub async fn read_survivor(
     disk: Arc<dyn Disk>,
     limits: &Limits,
 ) -> Result<(Identity, Machine), StartError> {
-    let (owner, system, _) = read_replicas(disk, limits, &MachineResources::default()).await?;
+    let (owner, system, shards) = read_replicas(disk, limits, &MachineResources::default()).await?;
+    if let Some(&shard) = shards.keys().next() {
+        let node = owner.node.0;
+        return Err(StartError::CannotRecover { shard, node });
+    }
     super::check_whole(&system, &[], owner.node)?;
     Ok((owner, system))
 }
@@ -64,14 +68,16 @@ pub async fn read_survivors(
 ) -> Result<SurvivingState, SurvivorsError> {
     let refuse = |reason: String| Err(SurvivorsError::Incomplete(reason));
     let resources = MachineResources::default();
-    let (mut latest, mut shards) = (
-        None::<(Identity, Machine)>,
-        BTreeMap::<ShardId, Machine>::new(),
-    );
+    let (mut latest, mut found) = (None::<(Identity, Machine)>, Vec::new());
     for (place, disk) in disks.into_iter().enumerate() {
         let read = Box::pin(read_replicas(disk, limits, &resources)).await;
         let (owner, system, replicas) =
             read.map_err(|error| SurvivorsError::Unusable(place, error))?;
+        found.extend(
+            replicas
+                .into_iter()
+                .map(|(shard, machine)| (owner.node, shard, machine)),
+        );
         match &latest {
             Some((known, _)) if known.cluster != owner.cluster => {
                 return refuse(format!(
@@ -82,27 +88,11 @@ pub async fn read_survivors(
             Some((_, known)) if known.applied() >= system.applied() => {}
             _ => latest = Some((owner, system)),
         }
-        for (shard, machine) in replicas {
-            if shards
-                .get(&shard)
-                .is_none_or(|known| known.applied() < machine.applied())
-            {
-                shards.insert(shard, machine);
-            }
-        }
     }
     let Some((owner, mut system)) = latest else {
         return refuse("there is no survivor".to_owned());
     };
-    // A former replica lacks all writes since the recovery of its shard.
-    shards.retain(|shard, machine| {
-        let is_former = |order: &ShardOrder| {
-            let placed = order.placement().shard(*shard);
-            placed.beginning_epoch().is_none()
-                && Raft::precedes_epoch(machine.applied().term, placed.epoch_number())
-        };
-        system.reader().with_order_of(*shard, is_former) != Some(true)
-    });
+    let mut shards = most_recent(&system, found);
     let all = system
         .reader()
         .slot_map()
@@ -131,6 +121,27 @@ pub async fn read_survivors(
     }
 }
 
+/// Returns the most recent replica of each shard, of those that the system group counts on. Any other may be of any age.
+fn most_recent(
+    system: &Machine,
+    mut replicas: Vec<(NodeId, ShardId, Machine)>,
+) -> BTreeMap<ShardId, Machine> {
+    replicas.retain(|(node, shard, machine)| {
+        let is_former = |order: &ShardOrder| {
+            let placed = order.placement().shard(*shard);
+            let is_of_earlier_epoch =
+                Raft::precedes_epoch(machine.applied().term, placed.epoch_number());
+            placed.is_without(*node) || is_of_earlier_epoch && placed.beginning_epoch().is_none()
+        };
+        system.reader().with_order_of(*shard, is_former) != Some(true)
+    });
+    replicas.sort_by_key(|(.., machine)| machine.applied());
+    let replicas = replicas.into_iter();
+    replicas
+        .map(|(_, shard, machine)| (shard, machine))
+        .collect()
+}
+
 /// Returns the owner of a data directory, its system group, and its intact replicas of data shards.
 async fn read_replicas(
     disk: Arc<dyn Disk>,
@@ -155,7 +166,9 @@ async fn read_replicas(
             replay(shard, &log, &mut machine).await.map(|()| machine)
         };
         match read.await {
-            Ok(machine) if machine.applied().index > 0 => _ = machines.insert(shard, machine),
+            Ok(machine) if shard == SYSTEM || machine.applied().index > 0 => {
+                _ = machines.insert(shard, machine)
+            }
             Err(error) if shard == SYSTEM => return Err(error),
             // Another node may have an intact replica.
             Err(error) => tracing::warn!("{}: left out its replica: {error}", owner.node),
@@ -163,6 +176,7 @@ async fn read_replicas(
         }
     }
     let system = machines.remove(&SYSTEM);
+    let system = system.filter(|it| it.applied().index > 0 || !machines.is_empty());
     Ok((owner, system.ok_or(StartError::NothingToRecover)?, machines))
 }
 
