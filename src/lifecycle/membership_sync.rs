@@ -177,8 +177,10 @@ impl MembershipSync {
             match members.get(own.id) {
                 // An older state may lack a later change of the entry.
                 Some(listed) if *listed == source.entry(&due, &members) => {
+                    // Until then an earlier attempt, with a lower version, can still be committed and hold the cluster back.
+                    let is_reached = self.host.cluster_version(SHARD) >= own.supported_version;
                     match self.gateway.has_caught_up() {
-                        true if due == own => return,
+                        true if due == own && is_reached => return,
                         // Only the version is left, which must not undo a `member update`.
                         true => source = PeerUrlSource::List,
                         false => {}
