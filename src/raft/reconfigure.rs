@@ -23,7 +23,7 @@ use super::leader::Leader;
 use super::progress::Progress;
 use super::role::Transition;
 use super::shared::SharedState;
-use super::{Membership, MembershipChange, MembershipError, Payload};
+use super::{Aim, Membership, MembershipChange, MembershipError, Payload};
 use crate::types::{Index, LogPosition, NodeId};
 
 /// A catch-up round of a learner.
@@ -118,14 +118,17 @@ impl Leader {
         }
     }
 
-    /// Returns a learner with an aim that has caught up.
+    /// Returns a learner with an aim that has caught up, and may be promoted.
     fn caught_up(&mut self, shared: &SharedState) -> Option<NodeId> {
         let membership = shared.membership();
         let hopeful = |id: &NodeId| {
             let is_held =
                 shared.held_learners.contains(id) || shared.unverified_learners.contains(id);
             let is_wanted = !membership.is_standby(*id) || shared.called_standby == Some(*id);
-            !membership.promotion(*id).is_empty() && is_wanted && !is_held
+            let replaces = |old: NodeId| old != shared.id() && membership.is_voter(old);
+            let is_barred = shared.keeps_voters
+                && matches!(membership.learners.get(id), Some(Aim::Replace(old)) if replaces(*old));
+            !membership.promotion(*id).is_empty() && is_wanted && !is_held && !is_barred
         };
         self.rounds.retain(|id, _| hopeful(id));
         let last = shared.log.last().index;

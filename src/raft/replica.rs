@@ -182,6 +182,12 @@ impl Raft {
         self.shared.unverified_learners = held;
     }
 
+    /// Has a leader replace no other voter while it `is_damaged`, since that voter may have the only intact state.
+    #[doc(hidden)]
+    pub fn keep_voters(&mut self, is_damaged: bool) {
+        self.shared.keeps_voters = is_damaged;
+    }
+
     /// Begins a leadership transfer (thesis §3.10) to this voter, or to the most suitable one, and returns
     /// its id. Meanwhile commands are refused. They are accepted again if the successor has not started an
     /// election within an election timeout.

@@ -63,6 +63,8 @@ pub(super) struct SharedState {
     pub unverified_learners: BTreeSet<NodeId>,
     /// The standby that is promoted once it has caught up.
     pub called_standby: Option<NodeId>,
+    /// True while no other voter may be replaced by a learner.
+    pub keeps_voters: bool,
     /// The output for the next `ready`.
     pub out: Ready,
 }
@@ -107,6 +109,7 @@ impl SharedState {
             held_learners: BTreeSet::new(),
             unverified_learners: BTreeSet::new(),
             called_standby: None,
+            keeps_voters: false,
             out: Ready::default(),
             config,
             rng,

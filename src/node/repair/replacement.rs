@@ -97,6 +97,7 @@ impl StateDamage {
 
     /// Takes the next step towards a new state, if this one is damaged.
     pub fn tick(&mut self, group: &mut RaftGroup) {
+        group.raft.keep_voters(self.reason.borrow().is_some());
         let Some(reason) = self.reason.borrow().clone() else {
             if let Some(found) = self.reader.damage() {
                 self.found(group, found);
