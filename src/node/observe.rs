@@ -41,6 +41,10 @@ pub trait Observer: Send + Sync + 'static {
     /// [`Event::Persisted`] that changes the mark.
     #[doc(hidden)]
     fn marks_log(&self, _: ShardId, _is_incomplete: bool) {}
+
+    /// Records that a replica disputes the snapshot of its next [`Event::Installed`], and keeps values of its own.
+    #[doc(hidden)]
+    fn disputes_snapshot(&self, _: ShardId) {}
 }
 
 /// An event of a replica.

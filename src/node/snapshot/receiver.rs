@@ -178,6 +178,9 @@ impl Applier {
             "{shard}: {from} has another value than this node at revision {revision} of the key \"{key}\"; each keeps its own"
         );
         self.marks.set(Doubt::Disputed, true).await?;
+        if let Some(observer) = &self.outbox.observer {
+            observer.disputes_snapshot(shard);
+        }
         Ok(true)
     }
 

@@ -137,6 +137,12 @@ impl Observer for ProcessObserver {
         }
     }
 
+    fn disputes_snapshot(&self, shard: ShardId) {
+        if let Some(world) = self.world() {
+            world.check(|oracles| oracles.snapshot_disputed(self.node, shard));
+        }
+    }
+
     fn marks_log(&self, shard: ShardId, is_incomplete: bool) {
         if let Some(world) = self.world() {
             world.check(|oracles| oracles.log_marked(self.node, shard, is_incomplete));
