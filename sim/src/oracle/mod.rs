@@ -287,11 +287,6 @@ impl Oracles for OracleSet {
         self.shard_members.check_removal(node, shard)
     }
 
-    fn snapshot_disputed(&mut self, node: NodeId, shard: ShardId) -> OracleResult {
-        self.lineage.snapshot_disputed(node, shard);
-        Ok(())
-    }
-
     fn log_marked(&mut self, node: NodeId, shard: ShardId, is_incomplete: bool) -> OracleResult {
         counted(self.monotonicity.log_marked(node, shard, is_incomplete))
     }

@@ -76,9 +76,6 @@ pub trait Oracles: backups::DisasterOracles + Send {
     /// Checks an event in a run that may lose acknowledged entries, and continue with another history.
     fn check_lineage(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) -> OracleResult;
 
-    /// Records that a replica has marked itself as disputed, because the snapshot that it installs next contradicts it.
-    fn snapshot_disputed(&mut self, node: NodeId, shard: ShardId) -> OracleResult;
-
     /// Checks an entry that no other replica has executed yet.
     fn executed(&mut self, now_us: u64, execution: Execution) -> OracleResult;
 

@@ -64,6 +64,9 @@ pub(crate) struct Monitor {
     beyond: bool,
     /// One of those faults is a rollback, after which a second history may begin.
     may_fork: bool,
+    /// The replicas that dispute a snapshot, and true once they have installed it. They have told two histories apart, and keep
+    /// values of both until their next snapshot.
+    pub disputing: BTreeMap<(ShardId, NodeId), bool>,
 }
 
 impl Monitor {
@@ -84,6 +87,7 @@ impl Monitor {
             passed: BTreeSet::new(),
             beyond: plan.beyond,
             may_fork: plan.beyond && plan.faults.iter().any(is_rollback),
+            disputing: BTreeMap::new(),
         }
     }
 
@@ -115,7 +119,13 @@ impl Monitor {
             _ => {}
         }
         self.check(now_us, |oracles| oracles.event(now_us, node, shard, event));
+        if let Event::Installed { .. } = event
+            && self.disputing.remove(&(shard, node)) == Some(false)
+        {
+            self.disputing.insert((shard, node), true);
+        }
         if self.may_fork
+            && self.disputing.get(&(shard, node)) != Some(&true)
             && let Err(violation) = self.oracles.check_lineage(node, shard, event)
         {
             self.report(now_us, violation);

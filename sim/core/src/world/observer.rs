@@ -139,7 +139,8 @@ impl Observer for ProcessObserver {
 
     fn disputes_snapshot(&self, shard: ShardId) {
         if let Some(world) = self.world() {
-            world.check(|oracles| oracles.snapshot_disputed(self.node, shard));
+            let disputing = &mut world.monitor.lock().disputing;
+            disputing.insert((shard, self.node), false);
         }
     }
 
