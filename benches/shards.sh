@@ -164,7 +164,7 @@ peer_bytes() { # nodes
 }
 
 measure_watches() {
-    local cluster nodes n before puts us first
+    local cluster nodes n before puts us first=""
     for cluster in "3 1" "9 16"; do
         nodes=${cluster% *}
         found "$nodes" "${cluster#* }"
@@ -178,7 +178,8 @@ measure_watches() {
         before=$(each_cpu_ticks)
         puts=$(sicli workload --reads 0 --clients 1024 --keys 100000 --duration "${SECONDS_EACH}s" | jq .writes.count)
         us=$(paste <(echo "$before") <(each_cpu_ticks) | awk '{ print $2 - $1 }' | jq -s "max * 1e6 / $(getconf CLK_TCK) / $puts")
-        printf '%.1f us of the busiest for a small one, %.2f times less\n' "$us" "$(jq -n "${first:=$us} / $us")"
+        first=${first:-$us}
+        printf '%.1f us of the busiest for a small one, %.2f times less\n' "$us" "$(jq -n "$first / $us")"
     done
 }
 

@@ -52,7 +52,7 @@ pub(super) fn execute(args: ScalingArgs) -> Result<ExitCode, String> {
         BYTES_PER_SECOND / 1_000_000,
     );
     out!(
-        "| nodes | shards | writes per simulated second | ratio | failed |\n|---|---|---|---|---|\n"
+        "| nodes | shards | writes per simulated second | ratio | busiest disk, sender, receiver | failed |\n|---|---|---|---|---|---|\n"
     );
     let clusters = nodes.iter().map(|nodes| (*nodes, shards));
     let mut first = None;
@@ -60,11 +60,15 @@ pub(super) fn execute(args: ScalingArgs) -> Result<ExitCode, String> {
         let measured =
             thread::spawn(move || write_rate_under(nodes, shards, Conditions { load, delay }))
                 .join();
-        let (rate, errors) = measured.map_err(|_| "the run has panicked")??;
+        let measured = measured.map_err(|_| "the run has panicked")??;
+        let (rate, errors, [disk, sender, receiver]) =
+            (measured.rate, measured.errors, measured.busiest);
         let example = errors.first().map(|error| format!(", such as: {error}"));
         let failed = format!("{}{}", errors.len(), example.unwrap_or_default());
         let ratio = rate / *first.get_or_insert(rate);
-        out!("| {nodes} | {shards} | {rate:.0} | {ratio:.2} | {failed} |\n");
+        out!(
+            "| {nodes} | {shards} | {rate:.0} | {ratio:.2} | {disk}, {sender}, {receiver} % | {failed} |\n"
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

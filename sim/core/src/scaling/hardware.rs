@@ -2,7 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -34,6 +37,8 @@ const PACKET_BYTES: usize = 32 << 10;
 struct Bandwidth {
     /// The end of the last transfer.
     free_at: Mutex<Option<Instant>>,
+    /// The size of all transfers so far.
+    bytes: AtomicU64,
 }
 
 impl Bandwidth {
@@ -43,6 +48,7 @@ impl Bandwidth {
         reason = "madsim makes this the simulated time"
     )]
     fn transfer(&self, bytes: usize) -> Instant {
+        self.bytes.fetch_add(bytes as u64, Relaxed);
         let mut free_at = self.free_at.lock();
         let start = free_at.map_or(Instant::now(), |at| at.max(Instant::now()));
         *free_at.insert(start + Duration::from_micros(bytes as u64 * 1_000_000 / BYTES_PER_SECOND))
@@ -52,10 +58,11 @@ impl Bandwidth {
 /// All nodes, by id from 1.
 pub(super) type Hardware = Arc<[NodeHardware]>;
 
-/// A node with its link.
+/// A node with its disk and its link.
 #[derive(Default)]
 pub(super) struct NodeHardware {
     node: OnceLock<Node>,
+    writing: Arc<Bandwidth>,
     sending: Bandwidth,
     receiving: Bandwidth,
 }
@@ -64,6 +71,16 @@ impl NodeHardware {
     /// Has a node receive the frames.
     pub fn connect(&self, node: Node) {
         let _ = self.node.set(node);
+    }
+
+    /// Returns its disk, which is empty.
+    pub fn disk(&self) -> Arc<dyn Disk> {
+        Arc::new(Limited(MemDisk::new(), self.writing.clone()))
+    }
+
+    /// Returns the bytes that it has written, sent and received since the last call.
+    pub fn take_bytes(&self) -> [u64; 3] {
+        [&*self.writing, &self.sending, &self.receiving].map(|it| it.bytes.swap(0, Relaxed))
     }
 }
 
@@ -135,11 +152,6 @@ async fn carry(
 
 /// A disk or one of its files. Reads are free, and a sync waits for all earlier writes of the disk.
 struct Limited<T>(T, Arc<Bandwidth>);
-
-/// Returns an empty disk.
-pub(super) fn disk() -> Arc<dyn Disk> {
-    Arc::new(Limited(MemDisk::new(), Arc::default()))
-}
 
 #[async_trait]
 impl Disk for Limited<MemDisk> {

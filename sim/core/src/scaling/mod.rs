@@ -66,6 +66,18 @@ pub struct Conditions {
     pub delay: Duration,
 }
 
+/// The result of a measurement.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ScalingResult {
+    /// The writes per simulated second.
+    pub rate: f64,
+    /// The errors of the requests that failed.
+    pub errors: Vec<String>,
+    /// The used share of the busiest disk, and of the busiest links for sending and for receiving, in percent.
+    pub busiest: [u64; 3],
+}
+
 /// The writes so far.
 #[derive(Default)]
 struct WriteCounts {
@@ -101,7 +113,7 @@ impl WriteCounts {
 /// Returns the acknowledged writes per simulated second of a cluster, and the errors of failed ones. The thread must be fresh.
 pub fn write_rate(nodes: u64, shards: u32) -> Result<(f64, Vec<String>), String> {
     let (load, delay) = (ScalingLoad::Puts, Duration::from_millis(1));
-    write_rate_under(nodes, shards, Conditions { load, delay })
+    write_rate_under(nodes, shards, Conditions { load, delay }).map(|it| (it.rate, it.errors))
 }
 
 /// Does the same under other conditions. A write that is watched counts when its watches have it.
@@ -109,11 +121,12 @@ pub fn write_rate_under(
     nodes: u64,
     shards: u32,
     Conditions { load, delay }: Conditions,
-) -> Result<(f64, Vec<String>), String> {
+) -> Result<ScalingResult, String> {
     let runtime = runtime::new(0, madsim::Config::default());
     rare::begin(None, None);
     runtime.block_on(async {
-        let (hosts, gateways) = found(nodes, delay).await?;
+        let hardware: Hardware = (0..nodes).map(|_| NodeHardware::default()).collect();
+        let (hosts, gateways) = found(&hardware, delay).await?;
         let context = gateways[0].context(TIMEOUT);
         let split = gateways[0].split(shards, &context).await;
         split.map_err(|error| error.to_string())?;
@@ -137,15 +150,24 @@ pub fn write_rate_under(
         }
         sleep(WARM_UP).await;
         let before = counts.completed(load);
+        hardware.iter().for_each(|it| _ = it.take_bytes());
         sleep(MEASURED).await;
         let written = counts.completed(load) - before;
+        let bytes = Vec::from_iter(hardware.iter().map(NodeHardware::take_bytes));
+        let most = |device: usize| bytes.iter().map(|it| it[device]).max().unwrap_or(0);
         let errors = counts.errors.lock().clone();
-        Ok((written as f64 / MEASURED.as_secs_f64(), errors))
+        Ok(ScalingResult {
+            rate: written as f64 / MEASURED.as_secs_f64(),
+            errors,
+            busiest: std::array::from_fn(|device| {
+                100 * most(device) / (BYTES_PER_SECOND * MEASURED.as_secs())
+            }),
+        })
     })
 }
 
-async fn found(nodes: u64, delay: Duration) -> Result<(Vec<Node>, Vec<Gateway>), String> {
-    let founders = Members::founding((1..=nodes).map(|id| Member {
+async fn found(hardware: &Hardware, delay: Duration) -> Result<(Vec<Node>, Vec<Gateway>), String> {
+    let founders = Members::founding((1..=hardware.len() as u64).map(|id| Member {
         started: true,
         supported_version: VERSION,
         ..Member::new(NodeId(id))
@@ -156,7 +178,6 @@ async fn found(nodes: u64, delay: Duration) -> Result<(Vec<Node>, Vec<Gateway>),
         segment_bytes: 1 << 20,
         ..Limits::default()
     };
-    let hardware: Hardware = (0..nodes).map(|_| NodeHardware::default()).collect();
     let (mut hosts, mut gateways) = (Vec::new(), Vec::new());
     for (node, own) in (1..).map(NodeId).zip(hardware.iter()) {
         let config = NodeConfig {
@@ -171,8 +192,8 @@ async fn found(nodes: u64, delay: Duration) -> Result<(Vec<Node>, Vec<Gateway>),
             limits: limits.clone(),
         };
         let environment = Environment {
-            disk: hardware::disk(),
-            transport: hardware::transport(node, &hardware, delay),
+            disk: own.disk(),
+            transport: hardware::transport(node, hardware, delay),
             clock: Clock::system(),
             rng: Rng::new(node.0),
             observer: None,
