@@ -175,9 +175,8 @@ impl MembershipSync {
                 ..own.clone()
             };
             match members.get(own.id) {
-                // An older state may lack a later change of the entry.
+                // An older state may lack a later change of the entry, and an earlier attempt may still lower its version.
                 Some(listed) if *listed == source.entry(&due, &members) => {
-                    // Until then an earlier attempt, with a lower version, can still be committed and hold the cluster back.
                     let is_reached = self.host.cluster_version(SHARD) >= own.supported_version;
                     match self.gateway.has_caught_up() {
                         true if due == own && is_reached => return,
