@@ -69,6 +69,13 @@ impl Gateway {
         context.deadline_us.saturating_sub(margin_us)
     }
 
+    /// The time for which a read waits for a shard before it names that in an error. It leaves time for the error to arrive,
+    /// but a short deadline still gives the shard most of it.
+    pub(super) fn patience(&self, context: &RequestContext) -> Duration {
+        let remaining = self.remaining(context);
+        remaining - self.margin().min(remaining / 4)
+    }
+
     pub(super) fn election_timeout(&self) -> Duration {
         self.limits.election_timeout()
     }

@@ -116,7 +116,7 @@ impl Gateway {
         if reader.phase() == ShardPhase::Whole {
             return Ok(read.await);
         }
-        let mut patience = self.remaining(context).saturating_sub(self.margin());
+        let mut patience = self.patience(context);
         loop {
             if let Ok(result) = timeout(patience, &mut read).await {
                 return Ok(result);

@@ -45,7 +45,7 @@ impl Node {
                 }
                 CallBody::Answer(answer) => {
                     if let Some(calls) = inner.calls.upgrade() {
-                        calls.answered(from, id, answer);
+                        calls.answered(from, shard, id, answer);
                     }
                 }
             },

@@ -125,10 +125,10 @@ impl Calls {
         }
     }
 
-    /// Completes a query, unless it has been answered or given up.
-    pub fn answered(&self, from: NodeId, id: u64, answer: ShardAnswer) {
+    /// Completes a query about a shard, unless it has been answered or given up.
+    pub fn answered(&self, from: NodeId, shard: ShardId, id: u64, answer: ShardAnswer) {
         let is_for_feed = matches!(answer, ShardAnswer::Events(..) | ShardAnswer::UnknownFilter);
-        let Some(pending) = self.table.lock().complete(from, id) else {
+        let Some(pending) = self.table.lock().complete(from, shard, id) else {
             return;
         };
         // The caller may be giving up.
@@ -251,13 +251,13 @@ impl CallTable {
         due
     }
 
-    /// Removes a query that a node has answered.
-    fn complete(&mut self, from: NodeId, id: u64) -> Option<PendingCall> {
+    /// Removes a query that a node has answered. The answer to one that was given up still ends the silence of its shard.
+    fn complete(&mut self, from: NodeId, shard: ShardId, id: u64) -> Option<PendingCall> {
+        self.silent.remove(&shard);
         let pending = self.pending.remove(&id)?;
         if !is_for_leader(&pending.call) {
             self.preferred.insert(pending.call.shard, from);
         }
-        self.silent.remove(&pending.call.shard);
         Some(pending)
     }
 
@@ -328,6 +328,18 @@ mod tests {
         table.give_up(first.id);
         let second = table.register(shard, query, oneshot::channel().0);
         table.choose(second.id, &holders())
+    }
+
+    #[test]
+    fn a_late_answer_ends_the_silence_of_a_shard() {
+        let mut table = CallTable::default();
+        let call = table.register(ShardId(1), ShardQuery::Events(0), oneshot::channel().0);
+        table.choose(call.id, &holders());
+        table.choose(call.id, &holders());
+        table.give_up(call.id);
+        assert!(table.silent.contains(&call.shard));
+        assert!(table.complete(NodeId(2), call.shard, call.id).is_none());
+        assert!(table.silent.is_empty());
     }
 
     #[test]

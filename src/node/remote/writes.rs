@@ -162,7 +162,8 @@ impl RemoteWrites {
 }
 
 impl Node {
-    /// Has the leader of a shard on other nodes commit a command. Waits for a leader until `expires_us`.
+    /// Has the leader of a shard on other nodes commit a command. Waits for a leader until `expires_us`, and at least for a tick:
+    /// a leader that exists has to be asked for too.
     pub(crate) async fn write_remote(
         &self,
         shard: ShardId,
@@ -172,7 +173,8 @@ impl Node {
         self.check_serving()?;
         let clock = &self.inner.clock;
         let patience = expires_us.saturating_sub(clock.now_us());
-        let patience = Duration::from_micros(patience.min(u32::MAX.into()));
+        let tick = Duration::from_millis(self.inner.config.limits.tick_ms);
+        let patience = Duration::from_micros(patience.min(u32::MAX.into())).max(tick);
         let route = match self.trusted_route(shard) {
             Some(route) => Ok(Some(route)),
             None => timeout(patience, self.route(shard)).await,

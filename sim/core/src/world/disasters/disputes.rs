@@ -116,7 +116,7 @@ impl World {
         match self.originals(shard) {
             originals if !originals.is_empty() => originals.contains(&node),
             _ if self.diverged().is_some() => true,
-            _ => self.has_right_value(node).await == Some(true),
+            _ => self.has_right_value(node).await == Ok(true),
         }
     }
 }

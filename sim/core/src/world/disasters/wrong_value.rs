@@ -61,7 +61,7 @@ impl World {
             for node in self.node_ids() {
                 found.insert(node, self.has_right_value(node).await);
             }
-            let is_all = |is_right| found.values().all(|it| *it == Some(is_right));
+            let is_all = |is_right| found.values().all(|it| *it == Ok(is_right));
             let what = match self.silent_loser(victim) {
                 _ if is_all(true) => return Ok(true),
                 _ if !is_all(false) => format!(
@@ -94,23 +94,27 @@ impl World {
     }
 
     /// Returns whether stale reads at `node` find the right value in every version that is not compacted. A write of unknown
-    /// outcome is repeated, so there may be several. `None` after an error, or if the node has none yet.
-    pub(super) async fn has_right_value(&self, node: NodeId) -> Option<bool> {
+    /// outcome is repeated, so there may be several. Errors: the reason why the node shows none.
+    pub(super) async fn has_right_value(&self, node: NodeId) -> Result<bool, String> {
         let read = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
             let mut query = Query::of(KeyRange::single(KEY.into()));
             loop {
                 let read = gateway.read(query.clone(), Consistency::Stale(0), &context);
                 let kv = match read.await {
-                    Ok(mut reply) => reply.page.kvs.pop()?,
-                    Err(RequestError::Refused(Refusal::BadRevision { .. })) => return Some(true),
-                    Err(_) => return None,
+                    Ok(mut reply) => reply
+                        .page
+                        .kvs
+                        .pop()
+                        .ok_or_else(|| format!("no key at revision {}", reply.revision))?,
+                    Err(RequestError::Refused(Refusal::BadRevision { .. })) => return Ok(true),
+                    Err(error) => return Err(error.to_string()),
                 };
                 if kv.value != VALUE || kv.version == 1 {
-                    return Some(kv.value == VALUE);
+                    return Ok(kv.value == VALUE);
                 }
                 query.revision = kv.mod_revision - 1;
             }
         });
-        read.await?
+        read.await.ok_or("no answer")?
     }
 }
