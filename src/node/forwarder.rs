@@ -93,12 +93,17 @@ impl Forwarder {
 
     /// Returns false if too many requests are without an answer to register this one.
     pub(crate) fn has_room_for(&self, request: &LeaderRequest) -> bool {
+        Forwarder::has_room_beside(self.sent.len() + self.held.len(), request)
+    }
+
+    /// Does the same for forwarders that share the bound, and have so many requests together.
+    pub(crate) fn has_room_beside(waiting: usize, request: &LeaderRequest) -> bool {
         let reserve = match request {
             LeaderRequest::Admin(_) => ADMIN_RESERVE,
             _ => 0,
         };
         let room = rare::bound("forwarded requests", SENT_MAX, 2) + reserve;
-        self.sent.len() + self.held.len() < room && !rare::buggify("forward nothing")
+        waiting < room && !rare::buggify("forward nothing")
     }
 
     /// Registers a request for the leader of `term`, and returns the message to it. There must be room for it.

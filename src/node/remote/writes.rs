@@ -119,7 +119,7 @@ impl RemoteWrites {
         }
     }
 
-    /// Sends a command to a leader, and returns the receiver of its result; `None` if too many are on their way.
+    /// Sends a command to a leader, and returns the receiver of its result; `None` if too many are on their way to all shards.
     fn forward(
         &self,
         shard: ShardId,
@@ -128,8 +128,11 @@ impl RemoteWrites {
         now_us: u64,
     ) -> Option<oneshot::Receiver<LeaderResult>> {
         let (request, (waiter, result)) = (LeaderRequest::Write(command), oneshot::channel());
+        let shards = self.shards.lock();
+        let waiting = shards.values().map(|it| it.forwarder.waiting()).sum();
+        drop(shards);
         let forward = self.with_shard(shard, |RemoteLeader { forwarder, .. }| {
-            let has_room = forwarder.has_room_for(&request);
+            let has_room = Forwarder::has_room_beside(waiting, &request);
             has_room.then(|| {
                 forwarder.register(route.leader, route.committed.term, request, waiter, now_us)
             })
