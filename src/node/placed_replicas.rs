@@ -65,11 +65,12 @@ impl Node {
     }
 
     fn shards_where(&self, holds: impl Fn(ShardId, &PlacedShard) -> bool) -> Vec<ShardId> {
-        let placement = (self.inner.system.reader).with_order(|order| order.placement().clone());
-        let all = placement.iter().flat_map(|it| it.shards());
-        all.filter(|(shard, placed)| holds(*shard, placed))
-            .map(|(shard, _)| shard)
-            .collect()
+        let found = self.inner.system.reader.with_order(|order| {
+            let all = order.placement().shards();
+            let found = all.filter(|(shard, placed)| holds(*shard, placed));
+            found.map(|(shard, _)| shard).collect()
+        });
+        found.unwrap_or_default()
     }
 
     /// Returns the replicas of this node that no shard counts on.

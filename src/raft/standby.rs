@@ -39,6 +39,12 @@ impl Membership {
         learners.filter(|id| self.is_standby(*id)).collect()
     }
 
+    /// Returns the learners that are no standbys, with their aims.
+    pub fn true_learners(&self) -> impl Iterator<Item = (NodeId, Aim)> {
+        let learners = self.learners.iter().map(|(id, aim)| (*id, *aim));
+        learners.filter(|(_, aim)| *aim != Aim::STANDBY)
+    }
+
     /// Returns the membership in which the standbys count as voters.
     pub fn of_full_members(&self) -> Membership {
         let (mut full, standbys) = (self.clone(), self.standbys());

@@ -75,9 +75,8 @@ fn server(
             "etcd_server_is_learner",
             "1 if this node does not vote",
             membership
-                .of_full_members()
-                .learners
-                .contains_key(&status.node)
+                .true_learners()
+                .any(|(id, _)| id == status.node)
                 .into(),
         ),
         (

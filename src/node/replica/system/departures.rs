@@ -83,12 +83,6 @@ impl Departures {
 
     /// Holds back the learners that shards wait for, and ends a departure that nobody asks for any more.
     pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
-        let learners = group
-            .raft
-            .membership()
-            .of_full_members()
-            .learners
-            .into_iter();
         // After a restart, the log may have a split that the state does not show yet.
         let is_behind = !group.has_applied_own_term();
         let is_applied = self.is_applied(group);
@@ -100,7 +94,9 @@ impl Departures {
                 .with_order(|order| is_applied && is_ready(order));
             is_behind || is_splitting || is_ready == Some(false)
         };
-        (group.raft).hold_learners(learners.filter(is_held).map(|(id, _)| id));
+        let learners = group.raft.membership().true_learners();
+        let held = Vec::from_iter(learners.filter(is_held).map(|(id, _)| id));
+        group.raft.hold_learners(held.into_iter());
         let is_settled = self.reader.with_order(|order| {
             let placement = order.placement();
             (!placement.leaving().is_empty()).then(|| placement.is_settled())

@@ -12,7 +12,7 @@ use crate::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
-    raft::{Aim, MembershipChange},
+    raft::{Aim, MembershipChange, ReplicaStatus},
     types::{Index, NodeId},
 };
 
@@ -62,8 +62,9 @@ impl Placer {
             group.raft.call_standby(None);
             return self.silent_ticks.clear();
         }
-        let health = self.health(group);
-        self.choose_voters(group, &health, successor);
+        let status = group.raft.status();
+        let health = self.health(group, &status);
+        self.choose_voters(group, &status, &health, successor);
         if self.proposed > group.applied() {
             return;
         }
@@ -101,20 +102,23 @@ impl Placer {
     fn choose_voters(
         &mut self,
         group: &mut RaftGroup,
+        status: &ReplicaStatus,
         health: &MemberHealth,
         successor: Option<NodeId>,
     ) {
-        let (own, peers) = (group.outbox.node, group.raft.status().progress.into_iter());
+        let own = group.outbox.node;
         self.passed_over
             .retain(|id| group.raft.membership().is_standby(*id));
-        let answering = peers
+        let answering = status
+            .progress
+            .iter()
             .filter(|(id, peer)| peer.active && peer.matched > 0 && !self.passed_over.contains(id));
         let change = self.reader.with_order(|order| {
             let choice = VoterChoice {
                 membership: group.raft.membership(),
                 placement: order.placement(),
                 health,
-                answering: answering.map(|(id, _)| id).chain([own]).collect(),
+                answering: answering.map(|(id, _)| *id).chain([own]).collect(),
                 needed: successor.into_iter().chain([own]).collect(),
             };
             choice.next_change()
@@ -149,13 +153,13 @@ impl Placer {
     }
 
     /// Counts a tick of silence, and returns the state of the members. A new leader counts from 0.
-    fn health(&mut self, group: &RaftGroup) -> MemberHealth {
+    fn health(&mut self, group: &RaftGroup, status: &ReplicaStatus) -> MemberHealth {
         let timeouts = rare::bound("the silence of a member that is down", DOWN_TIMEOUTS, 2);
         let ticks_max = timeouts * group.limits.election_ticks as usize;
-        let followers = group.raft.status().progress;
+        let followers = &status.progress;
         self.silent_ticks.retain(|id, _| followers.contains_key(id));
         for (id, follower) in followers {
-            let ticks = self.silent_ticks.entry(id).or_default();
+            let ticks = self.silent_ticks.entry(*id).or_default();
             *ticks = if follower.active { 0 } else { *ticks + 1 };
         }
         let rebuild_after_s = (self.reader).with_order(|order| order.placement().rebuild_after_s());
