@@ -7,7 +7,6 @@ use crate::{
     env::task::timeout,
     machine::{PlacedShard, ReplicaState, ShardCommand, ShardOrder, since},
     node::RequestError,
-    raft::Raft,
     types::{NodeId, Revision, ShardId},
 };
 
@@ -36,7 +35,7 @@ fn choose_survivor(
 ) -> Result<(NodeId, ReplicaState), String> {
     let votes = |id| replicas.iter().any(|(node, it)| *node == id && it.may_vote);
     // The leader of a former group serves nothing.
-    let is_former = |it: &ReplicaState| Raft::precedes_epoch(it.last.term, placed.epoch_number());
+    let is_former = |it: &ReplicaState| placed.has_left_behind(it.last.term);
     let has_leader = replicas
         .iter()
         .any(|(_, it)| it.has_leader && !is_former(it));

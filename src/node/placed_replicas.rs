@@ -13,7 +13,7 @@ use crate::{
         shard::SYSTEM,
         split::{Split, SplitStage},
     },
-    raft::{Aim, Raft},
+    raft::Aim,
     types::ShardId,
 };
 
@@ -76,7 +76,7 @@ impl Node {
     /// Returns the replicas of this node that no shard counts on.
     fn surplus_shards(&self) -> Vec<ShardId> {
         let mut shards = self.shards_where(|shard, placed| {
-            if !Raft::precedes_epoch(self.term(shard), placed.epoch_number()) {
+            if !placed.has_left_behind(self.term(shard)) {
                 return placed.is_without(self.id());
             }
             // A former replica is the last resort while the survivor is alone, unless it has to make room for a new one.

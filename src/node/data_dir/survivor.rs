@@ -20,7 +20,7 @@ use crate::{
         replica::recovery::reconcile,
         shard::SYSTEM,
     },
-    raft::{Raft, Restored},
+    raft::Restored,
     types::{NodeId, ShardId},
 };
 
@@ -129,8 +129,7 @@ fn most_recent(
     replicas.retain(|(node, shard, machine)| {
         let is_former = |order: &ShardOrder| {
             let placed = order.placement().shard(*shard);
-            let is_of_earlier_epoch =
-                Raft::precedes_epoch(machine.applied().term, placed.epoch_number());
+            let is_of_earlier_epoch = placed.has_left_behind(machine.applied().term);
             placed.is_without(*node) || is_of_earlier_epoch && placed.beginning_epoch().is_none()
         };
         system.reader().with_order_of(*shard, is_former) != Some(true)

@@ -20,8 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use self::plan::MemberHealth;
 use super::ShardSet;
 use crate::{
-    raft::Membership,
-    types::{Index, NodeId, Revision, ShardId},
+    raft::{Membership, Raft},
+    types::{Index, NodeId, Revision, ShardId, Term},
 };
 
 /// The numbers of replicas that a shard can have. The first is the default.
@@ -129,6 +129,11 @@ impl PlacedShard {
     /// Returns the number of its epoch; 0 before its first recovery.
     pub fn epoch_number(&self) -> u32 {
         self.epoch.map_or(0, |epoch| epoch.number)
+    }
+
+    /// Returns true if a replica in this term is one that a recovery has left behind.
+    pub fn has_left_behind(&self, term: Term) -> bool {
+        Raft::precedes_epoch(term, self.epoch_number())
     }
 
     /// Returns the epoch if the shard has not reported its first revision. Until then the former replicas keep their data.

@@ -26,7 +26,7 @@ use crate::{
     },
     machine::{Reader, ShardCommand, ShardOrder, ShardPlace, ShardReport},
     node::{relay::Relay, status::StatusCell},
-    raft::{Membership, PeerState, Raft, ReplicaStatus},
+    raft::{Membership, PeerState, ReplicaStatus},
     rpc::{LeaderRequest, LeaderResult},
     types::{NodeId, Term},
 };
@@ -235,7 +235,7 @@ impl DataDuties {
 /// Returns true unless a shard has been recovered without this replica.
 fn is_of_epoch(group: &RaftGroup, order: &ShardOrder) -> bool {
     let placed = order.placement().shard(group.outbox.shard);
-    !Raft::precedes_epoch(group.raft.term(), placed.epoch_number())
+    !placed.has_left_behind(group.raft.term())
 }
 
 /// Returns true if a group has the nodes of a place as voters, and no other members.

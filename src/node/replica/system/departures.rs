@@ -96,7 +96,7 @@ impl Departures {
         };
         let learners = group.raft.membership().true_learners();
         let held = Vec::from_iter(learners.filter(is_held).map(|(id, _)| id));
-        group.raft.hold_learners(held.into_iter());
+        group.raft.hold_learners(held);
         let is_settled = self.reader.with_order(|order| {
             let placement = order.placement();
             (!placement.leaving().is_empty()).then(|| placement.is_settled())
