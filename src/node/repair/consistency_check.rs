@@ -214,7 +214,7 @@ impl ConsistencyCheck {
         self.hashes.retain(is_member);
         self.digests.retain(is_member);
         self.verification.retain(is_member);
-        if group.is_system() {
+        if group.speaks_for_node() {
             *group.findings.versions.lock() = self.verification.versions();
         }
 

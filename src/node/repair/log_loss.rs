@@ -28,7 +28,7 @@ impl ReportedLosses {
             has_returned: brief.recovering
                 && match self.recovering {
                     true => self.has_returned,
-                    false => !group.is_system() && brief.last.index == 0,
+                    false => group.can_move() && brief.last.index == 0,
                 },
             conflict: brief.conflict,
         };

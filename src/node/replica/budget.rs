@@ -34,9 +34,7 @@ impl Budget {
             return;
         }
         let node = &self.node;
-        // The entries of the system group are small, and its archive needs those of all shards.
-        let shares = if group.is_system() { 1 } else { replicas };
-        group.limits.log_entries_kept = node.log_entries_kept.div_ceil(shares as u64);
+        group.limits.log_entries_kept = group.share_of_entries(node.log_entries_kept, replicas);
         group.limits.log_bytes_kept = node.log_bytes_kept.div_ceil(replicas as u64);
         group.raft.limit_memory(
             node.uncommitted_bytes_max.div_ceil(replicas),

@@ -39,13 +39,6 @@ impl Dispatch<'_> {
         arrived_us: u64,
         expires_us: u64,
     ) {
-        if let LeaderRequest::Lease(request) = request
-            && let Duties::System(system) = self.duties
-            && self.group.is_leader()
-        {
-            let waiter = Waiter::Local(waiter);
-            return system.take_lease_request(self.group, request, waiter);
-        }
         match self.take(request.clone()) {
             RequestStep::NotLeader(Some(leader)) => self.forward(leader, request, waiter),
             RequestStep::NotLeader(None) => self.park(LocalRequest::Leader {
@@ -61,17 +54,14 @@ impl Dispatch<'_> {
     /// Executes a request, if this node leads.
     fn take(&mut self, request: LeaderRequest) -> RequestStep {
         let (group, proposer) = (&mut *self.group, &mut *self.proposer);
-        let mut is_sealed = || match self.duties {
-            Duties::System(system) => system.is_sealed(),
-            Duties::Data(_) => false,
-        };
         let is_disputed = group.is_leader() && group.findings.disputed.has(group.outbox.shard);
         let (command, caller) = match request {
+            LeaderRequest::Lease(request) => return self.duties.lease(group, request),
             _ if group.is_leader() && group.applier.cannot_apply() => {
                 let why = "the state of the leader is damaged, and another node will lead";
                 return RequestStep::Busy(why);
             }
-            LeaderRequest::Write(_) if group.is_leader() && is_sealed() => {
+            LeaderRequest::Write(_) if group.is_leader() && self.duties.is_sealed() => {
                 return RequestStep::Busy("the restored cluster has not chosen its revision yet");
             }
             LeaderRequest::Write(command) if is_disputed && !is_corruption_alarm(&command) => {
@@ -82,20 +72,12 @@ impl Dispatch<'_> {
                 return RequestStep::Settled(LeaderResult::NoSpace);
             }
             LeaderRequest::Write(command) => return self.write(command),
-            // Leaders answer them later.
-            LeaderRequest::Lease(_) if group.is_system() => {
-                return RequestStep::NotLeader(group.raft.leader());
-            }
-            LeaderRequest::Lease(_) => return RequestStep::Busy("shard 0 has the leases"),
             LeaderRequest::Admin(command) => (command, Caller::Cluster),
             LeaderRequest::ClientAdmin(user, command) => {
                 (command, user.map_or(Caller::Anonymous, Caller::User))
             }
         };
-        match self.duties {
-            Duties::System(system) => system.admin(group, proposer, command, &caller),
-            Duties::Data(_) => RequestStep::Busy("shard 0 has the members"),
-        }
+        self.duties.admin(group, proposer, command, &caller)
     }
 
     /// Proposes a command, unless it needs a revision first.
@@ -103,29 +85,20 @@ impl Dispatch<'_> {
         if !self.group.is_leader() || self.group.raft.is_transferring_leadership() {
             return self.proposer.propose(self.group, command);
         }
-        match &*self.duties {
-            Duties::Data(data) => data.order(self.group, self.proposer, command),
-            Duties::System(system) => system.order(self.group, self.proposer, self.space, command),
-        }
+        (self.duties).write(self.group, self.proposer, self.space, command)
     }
 
     /// Answers a request that this node has taken as the leader, or registers its waiter for the entry.
     fn conclude(&mut self, step: RequestStep, waiter: Waiter, arrived_us: u64) {
-        match (step, &mut *self.duties) {
-            (RequestStep::Proposed(at), _) => {
+        match step {
+            RequestStep::Proposed(at) => {
                 self.proposer.write_times.arrived(arrived_us);
                 self.proposer.pending.insert(at, waiter);
             }
-            (RequestStep::Unordered(command), Duties::Data(data)) => {
-                data.sequencer.take(self.group, command, waiter, arrived_us);
-            }
-            (RequestStep::Unreserved(txn), Duties::System(system)) => {
-                system.coordinator.take(self.group, *txn, waiter);
-            }
-            (RequestStep::Settled(result), _) => self.group.outbox.answer(waiter, result),
-            (RequestStep::Busy(reason), _) => self.group.refuse(waiter, reason),
-            (RequestStep::TooLarge, _) => self.group.refuse(waiter, TOO_LARGE),
-            _ => self.group.refuse(waiter, "the leader changed"),
+            RequestStep::Settled(result) => self.group.outbox.answer(waiter, result),
+            RequestStep::Busy(reason) => self.group.refuse(waiter, reason),
+            RequestStep::TooLarge => self.group.refuse(waiter, TOO_LARGE),
+            step => self.duties.queue(self.group, step, waiter, arrived_us),
         }
     }
 
@@ -190,12 +163,6 @@ impl Dispatch<'_> {
         // twice, once from this leader and once from the next.
         if term != now {
             return self.group.refuse(waiter, "the leader changed");
-        }
-        if let LeaderRequest::Lease(request) = request
-            && let Duties::System(system) = self.duties
-            && self.group.is_leader()
-        {
-            return system.take_lease_request(self.group, request, waiter);
         }
         let step = self.take(request);
         self.conclude(step, waiter, self.group.now_us());

@@ -1,10 +1,23 @@
-//! The duties of a replica beside Raft, which depend on its group.
+//! The duties of a replica beside Raft, which depend on its group. No other component tells the two kinds apart.
+
+use bytes::Bytes;
 
 use super::{
-    data_shard::DataDuties, group::RaftGroup, proposer::Proposer, reads::Reads,
+    data_shard::DataDuties,
+    group::RaftGroup,
+    proposer::{Proposer, RequestStep},
+    reads::Reads,
+    space::ClusterSpace,
     system::SystemDuties,
+    waiter::Waiter,
 };
-use crate::machine::LeaseChange;
+use crate::{
+    cluster::{AdminCommand, Roster},
+    env::task::watch,
+    machine::{Caller, LeaseChange, Machine},
+    node::resources::NodeResources,
+    rpc::LeaseRequest,
+};
 
 /// The duties of one replica.
 pub(super) enum Duties {
@@ -15,6 +28,83 @@ pub(super) enum Duties {
 }
 
 impl Duties {
+    /// Creates the duties of a replica that starts with this state machine, whose applied membership `roster` follows. The first
+    /// replica of a node is that of the system group.
+    pub fn new(
+        machine: &mut Machine,
+        roster: watch::Receiver<Roster>,
+        space: &ClusterSpace,
+        node: &NodeResources,
+    ) -> Duties {
+        match node.system.get() {
+            Some(system) => {
+                Duties::Data(DataDuties::new(system.clone(), machine.reader(), roster).into())
+            }
+            None => Duties::System(SystemDuties::new(machine, roster, space, node).into()),
+        }
+    }
+
+    /// Returns true while the state is a restored one whose revision no leader has chosen.
+    pub fn is_sealed(&mut self) -> bool {
+        match self {
+            Duties::System(system) => system.is_sealed(),
+            Duties::Data(_) => false,
+        }
+    }
+
+    /// Proposes a command on the leader, unless it needs a revision first.
+    pub fn write(
+        &self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        space: &ClusterSpace,
+        command: Bytes,
+    ) -> RequestStep {
+        match self {
+            Duties::System(system) => system.order(group, proposer, space, command),
+            Duties::Data(data) => data.order(group, proposer, command),
+        }
+    }
+
+    /// Returns the first step of a request about leases.
+    pub fn lease(&self, group: &RaftGroup, request: LeaseRequest) -> RequestStep {
+        match self {
+            Duties::System(_) if group.is_leader() => RequestStep::Unconfirmed(request),
+            Duties::System(_) => RequestStep::NotLeader(group.raft.leader()),
+            Duties::Data(_) => RequestStep::Busy("shard 0 has the leases"),
+        }
+    }
+
+    /// Executes an administrative command of a caller, if this replica leads.
+    pub fn admin(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        command: AdminCommand,
+        caller: &Caller,
+    ) -> RequestStep {
+        match self {
+            Duties::System(system) => system.admin(group, proposer, command, caller),
+            Duties::Data(_) => RequestStep::Busy("shard 0 has the members"),
+        }
+    }
+
+    /// Keeps a request that has to wait for these duties. Refuses any other one.
+    pub fn queue(&mut self, group: &RaftGroup, step: RequestStep, waiter: Waiter, arrived_us: u64) {
+        match (step, self) {
+            (RequestStep::Unordered(command), Duties::Data(data)) => {
+                data.sequencer.take(group, command, waiter, arrived_us);
+            }
+            (RequestStep::Unreserved(txn), Duties::System(system)) => {
+                system.coordinator.take(group, *txn, waiter);
+            }
+            (RequestStep::Unconfirmed(request), Duties::System(system)) => {
+                system.take_lease_request(group, request, waiter);
+            }
+            _ => group.refuse(waiter, "the leader changed"),
+        }
+    }
+
     /// Performs the duties that are due.
     pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
         match self {
@@ -47,13 +137,7 @@ impl Duties {
     ) {
         match self {
             Duties::System(system) => system.before_ready(group, proposer, reads),
-            Duties::Data(data) => {
-                // Before the first message, which a new replica would find implausible.
-                if group.raft.commit() == 0 {
-                    data.follow_epoch(group);
-                }
-                data.sequencer.advance(group, proposer);
-            }
+            Duties::Data(data) => data.before_ready(group, proposer),
         }
     }
 

@@ -49,8 +49,31 @@ impl RaftGroup {
         })
     }
 
-    /// Returns true for the system group.
-    pub fn is_system(&self) -> bool {
+    /// Returns true if this replica exchanges the reports about its whole node: its space and its version. One does that for all.
+    pub fn speaks_for_node(&self) -> bool {
+        self.is_system()
+    }
+
+    /// Returns true if the group counts the log time. Data shards take that of the system group.
+    pub fn keeps_log_time(&self) -> bool {
+        self.is_system()
+    }
+
+    /// Returns true if a node can give this replica up, and get it again later.
+    pub fn can_move(&self) -> bool {
+        !self.is_system()
+    }
+
+    /// Returns the number of entries that this replica keeps, if so many share the node's limit. The entries of the system group are
+    /// small, and its archive needs those of all shards.
+    pub fn share_of_entries(&self, entries: u64, replicas: usize) -> u64 {
+        match self.is_system() {
+            true => entries,
+            false => entries.div_ceil(replicas as u64),
+        }
+    }
+
+    fn is_system(&self) -> bool {
         self.outbox.shard == SYSTEM
     }
 

@@ -232,12 +232,7 @@ fn assemble(
     let (machine, roster) = (&mut applier.machine, applier.roster.subscribe());
     let reports = node.space_reports.clone();
     let space = ClusterSpace::new(config.node, node.space.clone(), reports, now_us);
-    let duties = match node.system.get() {
-        Some(system) => {
-            Duties::Data(DataDuties::new(system.clone(), machine.reader(), roster).into())
-        }
-        None => Duties::System(SystemDuties::new(machine, roster, &space, node).into()),
-    };
+    let duties = Duties::new(machine, roster, &space, node);
     let replica = Replica {
         state: machine.reader(),
         budget: Budget::new(config.limits.clone(), node.machines.clone()),

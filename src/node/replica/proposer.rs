@@ -6,7 +6,7 @@ use super::{group::RaftGroup, log_clock::LogClock, pending::Pending, slow_writes
 use crate::{
     machine::{COMMAND_BYTES_MAX, ClientTxn, Machine, version_of_command},
     raft::ProposeError,
-    rpc::{FRAME_BYTES_MAX, LeaderResult},
+    rpc::{FRAME_BYTES_MAX, LeaderResult, LeaseRequest},
     types::{LogPosition, NodeId},
     wal::PAYLOAD_BYTES_MAX,
 };
@@ -28,6 +28,8 @@ pub(super) enum RequestStep {
     Unordered(Bytes),
     /// The transaction waits for a batch of those over several slots.
     Unreserved(Box<ClientTxn>),
+    /// The request about leases waits until a quorum has confirmed the leader.
+    Unconfirmed(LeaseRequest),
     /// Another node leads, if any.
     NotLeader(Option<NodeId>),
     /// The request cannot be executed now, for this reason.
@@ -85,7 +87,7 @@ impl Proposer {
         let log_time_ms = log_time_ms.unwrap_or_else(|| self.log_time_ms(group));
         let at = group.raft.propose(log_time_ms, command);
         if let (Ok(at), Some(observer)) = (&at, &group.outbox.observer)
-            && group.is_system()
+            && group.keeps_log_time()
         {
             observer.stamped(group.outbox.node, *at, log_time_ms);
         }

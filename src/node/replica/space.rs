@@ -168,7 +168,7 @@ impl ClusterSpace {
     /// Processes the report of a member.
     pub(super) fn receive(&mut self, group: &RaftGroup, from: NodeId, is_low: bool) {
         let at_us = group.now_us();
-        if group.is_system() {
+        if group.speaks_for_node() {
             self.others.insert(from, SpaceReport { is_low, at_us });
             self.others.retain(group.raft.membership());
         }
@@ -190,7 +190,7 @@ impl ClusterSpace {
         self.next_report_us = now_us + REPORT_INTERVAL_US;
         self.reported_low = is_low;
         self.update(group.raft.membership(), now_us);
-        if group.is_system() {
+        if group.speaks_for_node() {
             self.others.retain(group.raft.membership());
             group.broadcast(&PeerBody::SpaceReport(is_low));
         }

@@ -111,8 +111,17 @@ impl DataDuties {
         }
     }
 
+    /// Proposes the requests and directives whose turn has come.
+    pub fn before_ready(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+        // A new replica does not wait for a tick: it would find the first message of a later epoch implausible.
+        if group.raft.commit() == 0 {
+            self.follow_epoch(group);
+        }
+        self.sequencer.advance(group, proposer);
+    }
+
     /// Takes this replica into the epoch of its shard, if it is the survivor or has no entries. A former replica stays behind.
-    pub fn follow_epoch(&self, group: &mut RaftGroup) {
+    fn follow_epoch(&self, group: &mut RaftGroup) {
         let (shard, own) = (group.outbox.shard, group.outbox.node);
         let epochs = self.system.reader.with_order_of(shard, |order| {
             let placed = order.placement().shard(shard);
