@@ -69,10 +69,8 @@ impl Gateway {
             if fresh.is_sealed() {
                 return false;
             }
-            if fresh.data_shards().is_some() {
-                // The shards may still be behind what this node served before its start.
-                self.has_replied(fresh.revision());
-            }
+            // Data shards may still be behind what this node served before its start.
+            self.has_replied(fresh.revision());
             self.has_caught_up.store(true, Ordering::Release);
         }
         true

@@ -1,16 +1,11 @@
 //! The readiness of a node. Probes check a read and the replicas; the health service and systemd wait for the replicas alone.
 
-use bytes::Bytes;
-
 use super::{Consistency, Gateway, RequestContext};
-use crate::{
-    machine::{KeyRange, Query, Txn},
-    node::RequestError,
-};
+use crate::{machine::Txn, node::RequestError};
 
 #[doc(hidden)]
 impl Gateway {
-    /// Errors: this node serves no read of this consistency. With shards it reads no key, so that a shard without a majority
+    /// Errors: this node serves no read of this consistency. It reads no key, so that a shard without a majority
     /// does not take all nodes out of service; a linearizable read then also [awaits the node's replicas](Self::await_replicas).
     pub async fn check_ready(
         &self,
@@ -18,17 +13,12 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<(), RequestError> {
         match consistency {
-            _ if self.host.data_shards().is_none() => {
-                let query = Query::of(KeyRange::single(Bytes::from_static(b"readyz")));
-                self.read(query, consistency, context).await?;
+            Consistency::Linearizable => {
+                self.read_txn(Txn::default(), context).await?;
+                // A new member may have learned of the shards during the read.
+                self.await_replicas(context).await
             }
-            Consistency::Linearizable => drop(self.read_txn(Txn::default(), context).await?),
-            Consistency::Stale(least) => drop(self.stale_reader(least, context).await?),
-        }
-        match consistency {
-            // A new member may have learned of the shards during the read.
-            Consistency::Linearizable => self.await_replicas(context).await,
-            Consistency::Stale(_) => Ok(()),
+            Consistency::Stale(least) => self.stale_reader(least, context).await.map(drop),
         }
     }
 

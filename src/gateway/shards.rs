@@ -28,11 +28,6 @@ impl Gateway {
         slot.map_or(SHARD, |slot| self.host.shard_in_map(|map| map.owner(slot)))
     }
 
-    /// Returns true if a request that is sent now may meet data shards.
-    pub(super) fn may_have_shards(&self) -> bool {
-        self.host.phase() != ShardPhase::Whole
-    }
-
     /// Has the leader of a group commit a command.
     pub(super) async fn write_to(
         &self,
@@ -75,7 +70,7 @@ impl Gateway {
         // them the state machine checks.
         if leases.is_empty()
             || (self.latest_settings(context).await?.auth).is_unrestricted(&context.caller)
-            || !self.may_have_shards()
+            || !self.host.phase().may_have_shards()
         {
             return Ok(());
         }
@@ -113,9 +108,6 @@ impl Gateway {
                 return Err(RequestError::Unavailable(describe_dispute(shard)));
             }
         }
-        if reader.phase() == ShardPhase::Whole {
-            return Ok(read.await);
-        }
         let mut patience = self.patience(context);
         loop {
             if let Ok(result) = timeout(patience, &mut read).await {
@@ -139,10 +131,7 @@ impl Gateway {
     /// Returns the revision after which a watch of the present begins. It is not below any that this node has shown.
     #[doc(hidden)]
     pub fn watch_revision(&self, reader: &Reader) -> Revision {
-        match reader.data_shards() {
-            Some(_) => self.last_replied().max(reader.revision()),
-            None => reader.revision(),
-        }
+        self.last_replied().max(reader.revision())
     }
 
     /// Waits until watches can have all events up to [that revision](Self::watch_revision), unless a shard is unavailable.

@@ -9,7 +9,7 @@ use crate::{
         rare,
         task::{Tasks, sleep, timeout},
     },
-    machine::{Command, Request, ShardPhase, expiry_of},
+    machine::{Command, Request, expiry_of},
     node::{
         Node,
         resources::NodeLink,
@@ -78,8 +78,7 @@ fn commit(node: &Node, shard: ShardId, request: Request) -> impl Future<Output =
 impl Shard {
     /// Returns true if the replica leads a group that has keys.
     fn leads_keys(&self) -> bool {
-        let is_system = matches!(self.reader.phase(), ShardPhase::Sharded(_));
-        self.board.read().role == RoleName::Leader && !is_system
+        self.reader.phase().has_keys() && self.board.read().role == RoleName::Leader
     }
 }
 

@@ -138,6 +138,30 @@ fn files_have_few_lines() {
 }
 
 #[test]
+fn each_role_is_named_in_one_place() {
+    let homes = [
+        ("ShardRole::", vec!["src/machine/sharding/"]),
+        // The task that takes a node from one phase to the next.
+        (
+            "ShardPhase::",
+            vec!["src/machine/sharding/", "src/node/split.rs"],
+        ),
+        ("Duties::", vec!["src/node/replica/duties.rs"]),
+    ];
+    let mut breaches = Vec::new();
+    for (file, text) in sources(&["src"]) {
+        for (name, homes) in &homes {
+            let is_at_home = homes.iter().any(|home| file.starts_with(home));
+            let is_variant = |rest: &str| rest.starts_with(char::is_uppercase);
+            if !is_at_home && code(&text).split(name).skip(1).any(is_variant) {
+                breaches.push(format!("{file}: {name}"));
+            }
+        }
+    }
+    none(&breaches, "other code asks for what follows from a role");
+}
+
+#[test]
 fn only_the_replica_loop_has_all_components_of_a_replica() {
     let extending = sources(&["src"])
         .into_iter()

@@ -11,7 +11,7 @@ use crate::{
     lease::leases::Lessor,
     lsm::{Db, LsmError},
     read::publisher::ViewPublisher,
-    sharding::{LocalShards, ShardRole},
+    sharding::LocalShards,
     snapshot::install::SnapshotReceiver,
     state::{FIRST_REVISION, State, metadata},
     storage::{
@@ -49,12 +49,7 @@ impl Machine {
     /// manifest in the place of another under a valid checksum. Errors: the manifest is corrupt; the machine is closed then.
     #[doc(hidden)]
     pub async fn unless_foreign(self, shard: ShardId, dir: &str) -> Result<Machine, MachineError> {
-        let owner = match &self.state.role {
-            ShardRole::Data(own) => own.shard,
-            ShardRole::Splitting { .. } | ShardRole::System(_) => ShardId(0),
-            // Every replica begins with this role.
-            ShardRole::Whole => shard,
-        };
+        let owner = self.state.role.group().unwrap_or(shard);
         if owner == shard {
             return Ok(self);
         }

@@ -12,7 +12,6 @@ use crate::{
     lease::leases::deletions,
     permitted_version,
     raft::Membership,
-    sharding::ShardPhase,
     since,
     storage::engine_options::use_formats,
     types::{NodeId, Revision},
@@ -153,10 +152,9 @@ impl Machine {
         self.leave_partial_snapshot().await?;
         let db = self.db().into();
         let first = self.state.role.first_place();
-        let changes = match self.state.role.order() {
-            // The data shards have the keys.
-            Some(_) => TxnOverlay::new(),
-            None => deletions(db, id, self.state.revision, first).await?,
+        let changes = match self.state.role.has_keys() {
+            true => deletions(db, id, self.state.revision, first).await?,
+            false => TxnOverlay::new(),
         };
         let mut reply = self.nothing_done();
         reply.revision += u64::from(!changes.is_empty());
@@ -194,7 +192,7 @@ impl Machine {
         // Entries about earlier versions keep the outcome that they had.
         let is_supported = version <= members.supported_version()
             || version == since::MAJORITY_SUFFICES && version <= permitted_version(members)
-            || self.state.role.phase() == ShardPhase::Part;
+            || self.state.role.phase().is_ordered();
         if version > self.state.version && is_supported {
             self.rules.check_version(version)?;
             self.state.version = version;

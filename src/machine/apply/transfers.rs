@@ -92,7 +92,7 @@ impl Machine {
         self.rules.switch_to(state.version);
         self.storage.reset(&state);
         (self.shards).replace(&state.role, state.applied.index, self.state.revision);
-        if state.role.order().is_none() {
+        if state.role.has_keys() {
             self.publisher.recent().reset(state.revision);
         }
         self.writer.forget_keys();

@@ -56,7 +56,7 @@ impl<'a> Authoriser<'a> {
                 check_txn(self.db.into(), &View::of(self.state), caller, txn).await?;
             }
             // The data shards have its keys, which the gateway has checked.
-            Request::LeaseRevoke(_) if self.state.role.order().is_some() => {
+            Request::LeaseRevoke(_) if !self.state.role.has_keys() => {
                 auth.check_user(caller)?;
             }
             Request::LeaseRevoke(id) => {

@@ -258,7 +258,7 @@ impl Reader {
         // in a refusal because the revision was compacted.
         loop {
             let mut view = self.steady().await;
-            if let (Some(floor), ShardPhase::Sharded(_)) = (self.floor, view.phase) {
+            if let Some(floor) = self.floor {
                 let least = floor.max(view.compacted).max(query.revision);
                 view.revision = view.revision.min(self.resolved().max(least));
             }

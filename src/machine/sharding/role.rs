@@ -1,4 +1,4 @@
-//! The part that a machine has in its cluster.
+//! The part that a machine has in its cluster. Code outside this folder does not name the roles: it asks for what follows from them.
 //!
 //! ```text
 //! role   1 u8 | shards varint | prepared node varint*      splitting
@@ -14,7 +14,7 @@ use std::{collections::BTreeSet, ops::Range};
 
 use bytes::Bytes;
 
-use super::{ShardOrder, SlotMap, command::shard};
+use super::{ShardOrder, ShardPlacement, SlotMap, command::shard};
 use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     state::settings::{members, put_members},
@@ -67,7 +67,49 @@ pub enum ShardPhase {
     Part,
 }
 
+#[doc(hidden)]
+impl ShardPhase {
+    /// Returns true if the machine stores keys. Otherwise its data shards do.
+    pub fn has_keys(self) -> bool {
+        !matches!(self, ShardPhase::Sharded(_))
+    }
+
+    /// Returns true if the cluster has data shards, or prepares them.
+    pub fn may_have_shards(self) -> bool {
+        self != ShardPhase::Whole
+    }
+
+    /// Returns true while the nodes prepare the first split.
+    pub fn is_splitting(self) -> bool {
+        matches!(self, ShardPhase::Splitting(_))
+    }
+
+    /// Returns true if the revisions, the cluster version and the indexes of sessions come from the system group.
+    pub fn is_ordered(self) -> bool {
+        self == ShardPhase::Part
+    }
+}
+
 impl ShardRole {
+    /// Returns true if the machine stores keys.
+    pub fn has_keys(&self) -> bool {
+        self.phase().has_keys()
+    }
+
+    /// Returns the group that the state belongs to; `None` in the role with which every replica begins.
+    pub fn group(&self) -> Option<ShardId> {
+        match self {
+            ShardRole::Whole => None,
+            ShardRole::Splitting { .. } | ShardRole::System(_) => Some(ShardId(0)),
+            ShardRole::Data(own) => Some(own.shard),
+        }
+    }
+
+    /// Returns the role of a system group that begins with these shards at a revision.
+    pub fn founding(placement: ShardPlacement, revision: Revision, version: u32) -> ShardRole {
+        ShardRole::System(ShardOrder::new(placement, revision, version, Bytes::new()).into())
+    }
+
     /// Returns the role without its state.
     pub fn phase(&self) -> ShardPhase {
         match self {

@@ -59,7 +59,7 @@ impl SnapshotAudit {
     /// Returns true if the snapshot is that of a cluster with several shards; `None` until the beginning of the stream has arrived.
     #[doc(hidden)]
     pub fn has_shards(&self) -> Option<bool> {
-        Some(self.0.announced()?.role.order().is_some())
+        Some(!self.0.announced()?.role.has_keys())
     }
 
     /// Returns the contents. Errors: the snapshot is incomplete.

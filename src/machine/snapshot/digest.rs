@@ -40,7 +40,7 @@ impl Machine {
         state.settings.encode(&mut metadata);
         let revisions = mix(mix(state.hash, state.revision), state.compacted);
         // After a split each node drops the keys of the system group at its own time.
-        let engine = state.role.order().is_none().then(|| PinnedKeys {
+        let engine = state.role.has_keys().then(|| PinnedKeys {
             snapshot: self.db().pin(),
             slots: state.role.own_slots(),
         });

@@ -19,10 +19,8 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use crate::{
-    ChangeEvent, Install, Machine, MachineError, Members, ShardOrder, ShardPlacement, ShardSeeds,
+    ChangeEvent, Install, Machine, MachineError, Members, ShardPlacement, ShardSeeds,
     config::Limits,
     env::Disk,
     kv::{
@@ -270,7 +268,7 @@ impl RestoredState {
         let revision = later(restored, revisions_ahead.unwrap_or(0))?;
         let membership = voters(founders);
         let state = &mut machine.state;
-        if state.role.order().is_some() {
+        if !state.role.has_keys() {
             state.sessions.evict_all(applied.index);
         }
         state.revision = restored;
@@ -284,16 +282,14 @@ impl RestoredState {
         settings.alarms.clear();
         state.corrupt.clear();
         // Also a split that was being prepared.
-        state.role = ShardRole::Whole;
+        state.role = ShardRole::default();
         let mut shards = Vec::new();
         if let Some((seeds, _)) = self.shards {
             let placement = ShardPlacement::founding(seeds.shards(), revision, membership.clone());
             let members = |shard| placement.shard(shard).report.membership.clone();
             shards = seeds.finish_as(state, members).await?;
             seeds.close().await;
-            state.role = ShardRole::System(
-                ShardOrder::new(placement, revision, state.version, Bytes::new()).into(),
-            );
+            state.role = ShardRole::founding(placement, revision, state.version);
             state.take_role();
         }
         state.begin_cluster(revisions_ahead.is_none());

@@ -50,7 +50,7 @@ impl State {
     fn format(&self) -> u8 {
         match self {
             _ if self.leases.has_deadlines() => FORMAT_DEADLINES,
-            _ if !matches!(self.role, ShardRole::Whole) => FORMAT_SHARDS,
+            _ if self.role.group().is_some() => FORMAT_SHARDS,
             _ if self.origin != Origin::default() || !self.corrupt.is_empty() => FORMAT_ORIGIN,
             _ if self.settings.are_used() => FORMAT_SETTINGS,
             _ if self.leases.were_used() => FORMAT_LEASES,
@@ -138,7 +138,7 @@ impl State {
         }
         // A data shard counts by the log of the system group.
         let mut sessions = state.sessions.iter();
-        if state.role.data().is_none()
+        if !state.role.phase().is_ordered()
             && sessions.any(|(_, session)| session.used > state.applied.index)
         {
             return Err(input.error("a session that no entry used"));

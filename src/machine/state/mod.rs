@@ -93,7 +93,7 @@ impl Default for State {
             settings: Arc::default(),
             origin: Origin::default(),
             corrupt: BTreeSet::new(),
-            role: ShardRole::Whole,
+            role: ShardRole::default(),
         }
     }
 }

@@ -47,7 +47,7 @@ impl State {
             }
         };
         // With shards a compaction takes a revision, which alone must not cause the next one.
-        let own = Revision::from(self.role.order().is_some());
+        let own = Revision::from(!self.role.has_keys());
         keep_from.filter(|revision| *revision > self.compacted + own)
     }
 }

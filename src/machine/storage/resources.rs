@@ -63,9 +63,9 @@ impl MemoryShare {
     /// Adapts the share to the number of machines. Returns true if it has changed.
     pub fn adapt(&mut self, role: &ShardRole) -> bool {
         // With data shards, it has the events and the caches for all of them.
-        let machines = match role.order() {
-            Some(_) => 1,
-            None => self.resources.machines(),
+        let machines = match role.has_keys() {
+            true => self.resources.machines(),
+            false => 1,
         };
         std::mem::replace(&mut self.machines, machines) != machines
     }

@@ -3,7 +3,6 @@
 use crate::{
     ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, QueryError, RangeEnd, Reader,
     kv::txn::{Stop, readable},
-    sharding::ShardPhase,
     types::Revision,
 };
 
@@ -31,7 +30,7 @@ impl Reader {
         loop {
             let mut view = self.steady().await;
             let latest = view.revision;
-            if let ShardPhase::Sharded(_) = view.phase {
+            if !view.phase.has_keys() {
                 view.revision = self.ahead().of(keys).max(self.resolved());
             }
             let through = view.revision.min(last);

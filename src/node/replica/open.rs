@@ -8,7 +8,7 @@ use super::{
     applier_queue::ApplierQueue,
     budget::Budget,
     commit_notice::CommitNotice,
-    data_shard::{DataDuties, SystemLink},
+    data_shard::SystemLink,
     duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
@@ -25,7 +25,6 @@ use super::{
     snapshots::Transfers,
     space::ClusterSpace,
     step_down::StepDown,
-    system::SystemDuties,
 };
 use crate::{
     cluster::Roster,

@@ -19,10 +19,7 @@ use crate::{
         rare,
         task::{select, timeout, watch},
     },
-    machine::{
-        OrderedBody, Reader, ShardCommand, ShardOrder, ShardPhase, revisions_of_command,
-        session_index,
-    },
+    machine::{OrderedBody, Reader, ShardCommand, ShardOrder, revisions_of_command, session_index},
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep, TOO_LARGE},
@@ -99,7 +96,7 @@ impl Sequencer {
 
     /// Returns true if the shard is a part of the cluster's keyspace, whose entries need revisions.
     pub fn is_ordered(&self) -> bool {
-        self.reader.phase() == ShardPhase::Part
+        self.reader.phase().is_ordered()
     }
 
     /// Returns the highest revision in the log; `None` unless this replica leads and knows it.

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    machine::{PlacementChange, Reader, ShardCommand, ShardOrder, ShardPhase},
+    machine::{PlacementChange, Reader, ShardCommand, ShardOrder},
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
@@ -53,7 +53,7 @@ impl Departures {
         if removed.is_empty() {
             return None;
         }
-        if let ShardPhase::Splitting(_) = self.reader.phase() {
+        if self.reader.phase().is_splitting() {
             return Some("the cluster is being split: wait for that, or cancel it");
         }
         // First: the order is at least as new as what Raft knows to be applied.
@@ -86,7 +86,7 @@ impl Departures {
         // After a restart, the log may have a split that the state does not show yet.
         let is_behind = !group.has_applied_own_term();
         let is_applied = self.is_applied(group);
-        let is_splitting = matches!(self.reader.phase(), ShardPhase::Splitting(_));
+        let is_splitting = self.reader.phase().is_splitting();
         let is_held = |(id, aim): &(NodeId, Aim)| {
             let is_ready = |order: &ShardOrder| order.placement().is_ready_for(*id, *aim);
             let is_ready = self

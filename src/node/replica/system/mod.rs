@@ -31,7 +31,7 @@ use super::{
 use crate::{
     cluster::{AdminCommand, Roster},
     env::task::{Tasks, watch},
-    machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, ShardPhase, SlotMap, since},
+    machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, SlotMap, since},
     node::{
         expiry::expire_keys,
         relay::Relay,
@@ -99,7 +99,7 @@ impl SystemDuties {
             self.coordinator.tick(group);
         }
         if self.split.is_none()
-            && self.reader.phase() != ShardPhase::Whole
+            && self.reader.phase().may_have_shards()
             && self.node.upgrade().is_some()
         {
             let tasks = self.split.insert(Tasks::default());
