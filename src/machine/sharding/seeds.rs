@@ -17,7 +17,10 @@ use crate::{
     raft::{Base, Membership},
     snapshot::stream::{Item, StreamReader},
     state::{State, metadata::bad_metadata},
-    storage::engine_options::{options, use_formats},
+    storage::{
+        engine_options::{options, use_formats},
+        history_hold::HistoryHold,
+    },
     types::{LogPosition, Revision, ShardId},
 };
 
@@ -36,7 +39,7 @@ pub struct ShardSeeds {
     /// The revision up to which they have all versions; 0 before the first round is complete.
     copied: Revision,
     /// Has the parent keep its history, so that the next round is no whole copy.
-    _history: Option<Arc<()>>,
+    _history: HistoryHold,
 }
 
 /// A round of copying.
@@ -69,7 +72,7 @@ impl ShardSeeds {
             map,
             engines: BTreeMap::new(),
             copied: 0,
-            _history: None,
+            _history: HistoryHold::default(),
         }
     }
 
@@ -104,7 +107,7 @@ impl ShardSeeds {
         on_progress: impl Fn(usize),
     ) -> Result<(), MachineError> {
         let (revision, version) = (snapshot.revision(), snapshot.version());
-        self._history = snapshot.history.upgrade();
+        self._history = snapshot.history.hold();
         let is_whole = self.copied == 0 || !snapshot.skip_known(self.copied);
         let mut round = self.begin_round(is_whole, version).await;
         while let Some(piece) = snapshot.next_piece(PIECE_BYTES).await? {

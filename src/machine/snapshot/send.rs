@@ -1,10 +1,6 @@
 //! Sending the state as it stood at one entry.
 
-use std::{
-    fmt,
-    ops::Bound,
-    sync::{Arc, Weak},
-};
+use std::{fmt, ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 
@@ -22,6 +18,7 @@ use crate::{
     lsm,
     sharding::{RemoteShard, ShardRole, SlotMap},
     state::State,
+    storage::history_hold::HistoryHandle,
     types::{LogPosition, Revision, key_after},
 };
 
@@ -35,8 +32,8 @@ pub struct Snapshot {
     compacted: Revision,
     /// The engine may have removed older versions up to this revision.
     collected: Revision,
-    /// Keeps the engine from removing more, once it is upgraded.
-    pub(crate) history: Weak<()>,
+    /// The means to keep the engine from removing more.
+    pub(crate) history: HistoryHandle,
     leases: Leases,
     log_time_ms: u64,
     settings: Arc<ClusterSettings>,
@@ -88,7 +85,7 @@ impl Snapshot {
             revision: state.revision,
             compacted: state.compacted,
             collected,
-            history: Weak::new(),
+            history: HistoryHandle::default(),
             leases: state.leases.clone(),
             log_time_ms: state.log_time_ms,
             settings: state.settings.clone(),

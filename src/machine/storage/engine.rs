@@ -1,14 +1,13 @@
 //! The storage engine of a machine: its flushes, and the reclaiming of the space of deleted keys and compacted revisions.
 
-use std::{
-    ops::Range,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{ops::Range, time::Duration};
 
 use bytes::Bytes;
 
-use super::engine_options::use_formats;
+use super::{
+    engine_options::use_formats,
+    history_hold::{HistoryHandle, HistoryHolds},
+};
 use crate::{
     MachineError, Reader,
     env::{rare, task::watch},
@@ -35,8 +34,7 @@ pub(crate) struct MachineStorage {
     awaits_flush: u32,
     /// The revision up to which the engine may remove versions.
     collected: Revision,
-    /// While others hold this too, no further versions are removed.
-    history: Arc<()>,
+    holds: HistoryHolds,
     /// False once the engine is known to hold no keys from before a split.
     may_have_keys: bool,
     /// The slots whose keys the engine is to keep, and the entry that must be durable first; `None` once it has been told.
@@ -64,7 +62,7 @@ impl MachineStorage {
             frozen_compacted: state.compacted,
             awaits_flush: 0,
             collected: state.compacted,
-            history: Arc::default(),
+            holds: HistoryHolds::default(),
             may_have_keys: true,
             purge: Default::default(),
             db,
@@ -92,8 +90,8 @@ impl MachineStorage {
     }
 
     /// Returns the means to keep the engine from removing more.
-    pub fn history(&self) -> Weak<()> {
-        Arc::downgrade(&self.history)
+    pub fn history(&self) -> HistoryHandle {
+        self.holds.handle()
     }
 
     /// Pretends that the engine may have removed versions up to this revision.
@@ -180,7 +178,7 @@ impl MachineStorage {
     /// the compaction is on disk: after a crash the log is applied again from there, and transactions that
     /// read at a revision that is compacted later must find what they found the first time.
     pub fn collect_garbage(&mut self, state: &State) {
-        let is_held = state.role.is_being_copied() || Arc::strong_count(&self.history) > 1;
+        let is_held = state.role.is_being_copied() || self.holds.exist();
         if self.collected == self.frozen_compacted || is_held {
             return;
         }

@@ -26,4 +26,5 @@
 mod compact;
 pub(crate) mod engine;
 pub(crate) mod engine_options;
+pub(crate) mod history_hold;
 pub(crate) mod resources;
