@@ -25,7 +25,8 @@
 //! * `validate`: size limits.
 //! * `slow_requests`: the log of slow requests.
 //! * `large_writes`: limits the large writes in progress.
-//! * `shards`: the routes of writes and the waits of reads in a cluster with several shards, and its split.
+//! * `shards`: the routes of writes and the waits of reads in a cluster with several shards.
+//! * `split`: the requests that begin and cancel a split.
 
 mod admin;
 mod backup;
@@ -46,6 +47,7 @@ mod repair;
 mod settings;
 mod shards;
 mod slow_requests;
+mod split;
 mod turn;
 mod validate;
 mod whole_range;

@@ -1,6 +1,4 @@
-//! A cluster with several shards: the routes of writes, the waits of reads, and the split.
-
-use std::time::Duration;
+//! A cluster with several shards: the routes of writes, and the waits of reads.
 
 use bytes::Bytes;
 
@@ -8,19 +6,12 @@ use super::{Gateway, RequestContext, SHARD};
 use crate::{
     env::task::timeout,
     machine::{
-        Access, Caller, Expiry, Footprint, KeyRange, Reader, Reply, Request, SHARDS_MAX,
-        ShardCommand, ShardOrder, ShardPhase, ShardSet, SlotMap, since,
+        Access, Expiry, Footprint, KeyRange, Reader, Reply, Request, ShardCommand, ShardSet,
+        SlotMap,
     },
     node::{RequestError, WriteResult, describe_dispute},
     types::{Revision, ShardId},
 };
-
-/// The timeout of one attempt to begin a split, and the pause after it.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-const ATTEMPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// The interval at which a node compares its size with that at which the cluster is to split.
-const SIZE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Gateway {
     /// Returns the group that executes a write to this single slot, or to several.
@@ -139,108 +130,6 @@ impl Gateway {
     pub async fn await_resolved(&self, reader: &Reader) {
         let resolved = reader.resolves(self.watch_revision(reader));
         let _ = timeout(self.election_timeout(), resolved).await;
-    }
-
-    /// Returns the role of the system group as far as this node knows, and the size of what a split has copied here in bytes.
-    #[doc(hidden)]
-    pub fn split_progress(&self) -> (ShardPhase, u64) {
-        (self.host.phase(), self.host.copied_bytes())
-    }
-
-    /// Returns the number of shards for which the nodes are copying keys; `None` if they are not.
-    #[doc(hidden)]
-    pub fn splitting_into(&self) -> Option<u32> {
-        self.host.splitting_into()
-    }
-
-    /// Has a cluster with one shard split into so many as soon as it can be, once this node stores `from_bytes`.
-    #[doc(hidden)]
-    pub async fn split_from_size(self, shards: u32, from_bytes: u64) {
-        let stored = || (self.status().shards.iter().map(|it| it.lsm.bytes())).sum::<u64>();
-        while self.host.data_shards().is_none() && stored() < from_bytes {
-            self.clock.sleep(SIZE_INTERVAL).await;
-        }
-        loop {
-            let context = self.context(ATTEMPT_TIMEOUT).for_caller(Caller::Cluster);
-            match self.split_from(1, shards, &context).await {
-                Ok(()) | Err(RequestError::Failed(_)) => return,
-                Err(RequestError::Invalid(reason)) => {
-                    return tracing::error!("`--shards {shards}` has no effect: {reason}");
-                }
-                Err(_) => self.clock.sleep(ATTEMPT_PAUSE).await,
-            }
-        }
-    }
-
-    /// Begins to split the cluster into so many shards, unless it has them or is preparing them. With 1 it cancels a split that is
-    /// being prepared. Errors: the cluster has more shards, or prepares others.
-    #[doc(hidden)]
-    pub async fn split(&self, shards: u32, context: &RequestContext) -> Result<(), RequestError> {
-        self.split_from(SHARDS_MAX, shards, context).await
-    }
-
-    /// Does the same if the cluster has at most `present_max` shards.
-    async fn split_from(
-        &self,
-        present_max: u32,
-        shards: u32,
-        context: &RequestContext,
-    ) -> Result<(), RequestError> {
-        if !(1..=SHARDS_MAX).contains(&shards) {
-            let reason = format!("a cluster has 1 to {SHARDS_MAX} shards, not {shards}");
-            return Err(RequestError::Invalid(reason));
-        }
-        if !self.await_leader(context).await {
-            let reason = "there is no leader: start a majority of the nodes";
-            return Err(RequestError::Unavailable(reason.to_owned()));
-        }
-        let mut before = None;
-        loop {
-            let reader = self.linearizable_reader(context).await?;
-            self.check_root(context)?;
-            let present = reader.data_shards().unwrap_or(1);
-            let is_as_before = before.replace(present) == Some(present);
-            let refusal = match self.host.splitting_into() {
-                Some(running) if running == shards => return Ok(()),
-                Some(_) if shards == 1 => None,
-                // A node that was started with the present number.
-                _ if present == shards => return Ok(()),
-                Some(other) => Some(format!(
-                    "a split into {other} shards is running: end it first, with `sicli shard cancel`"
-                )),
-                None if shards == 1 && is_as_before => return Ok(()),
-                None if shards == 1 => Some(format!(
-                    "the split into {present} shards is complete, and cannot be cancelled"
-                )),
-                None if shards < present => Some(format!(
-                    "the cluster has {present} shards, which cannot be merged: restore a backup into a new cluster with \
-                     `--shards {shards}`"
-                )),
-                None if present > present_max => Some(format!(
-                    "the cluster has {present} shards: raise their number with `sicli shard split {shards}`"
-                )),
-                None => self.host.check_room_to_split().map(|()| None)?,
-            };
-            if let Some(reason) = refusal {
-                return Err(RequestError::Invalid(reason));
-            }
-            if shards > 1 && reader.with_order(ShardOrder::has_founded_shards) == Some(false) {
-                if self.pause(context).await {
-                    continue;
-                }
-                let reason = "the last split is not complete: see `sicli shard list`";
-                return Err(RequestError::Unavailable(reason.to_owned()));
-            }
-            let version = match present {
-                1 => since::SHARDS,
-                _ => since::FURTHER_SPLITS,
-            };
-            let tried = self.try_command(ShardCommand::Split(shards), version, context);
-            if tried.await?.is_some() {
-                let user = context.caller.name();
-                tracing::info!(target: "audit", user, "asked for {shards} shards");
-            }
-        }
     }
 
     /// Tries once to commit an operator's command, which needs a cluster version. `None` if it was not done, and the caller has
