@@ -76,8 +76,7 @@ impl PlacementCommand {
 impl Gateway {
     /// Returns the placement as this node knows it; `None` if the cluster has one shard.
     pub fn placement(&self) -> Option<ShardPlacement> {
-        let reader = self.host.stale(SHARD).ok()?;
-        reader.with_order(|order| order.placement().clone())
+        self.placed_slots().map(|(_, placement)| placement)
     }
 
     /// Returns [`Node::status_of_quorums`](crate::node::Node::status_of_quorums).
@@ -96,34 +95,16 @@ impl Gateway {
         self.host.remote_leader(shard).await
     }
 
-    /// Sets the time after which the replicas of a member that is down are rebuilt, if one is given. Returns the time in force. Both
-    /// are in seconds, and 0 stands for never.
-    pub async fn rebuild_after(
+    /// Executes a command, if there is one, and returns the placement in force.
+    pub async fn placement_after(
         &self,
-        seconds: Option<u64>,
+        command: Option<PlacementCommand>,
         context: &RequestContext,
-    ) -> Result<u64, RequestError> {
-        match seconds {
-            Some(seconds) => {
-                let placed = self.place(PlacementCommand::RebuildAfter(seconds), context);
-                placed.await.map(|()| seconds)
-            }
-            None => Ok(self.latest_placement(context).await?.rebuild_after_s()),
+    ) -> Result<ShardPlacement, RequestError> {
+        if let Some(command) = command {
+            self.place(command, context).await?;
         }
-    }
-
-    /// Sets the number of voters of shard 0, if one is given. Returns the number in force. In both, 0 stands for all members.
-    pub async fn system_voters(
-        &self,
-        count: Option<u32>,
-        context: &RequestContext,
-    ) -> Result<u32, RequestError> {
-        if let Some(count) = count {
-            let placed = self.place(PlacementCommand::SystemVoters(count), context);
-            return placed.await.map(|()| count);
-        }
-        let placement = self.latest_placement(context).await?;
-        Ok(placement.system_voters().map_or(0, u32::from))
+        self.latest_placement(context).await
     }
 
     /// Returns the present placement to an administrator. Errors: the cluster has one shard.

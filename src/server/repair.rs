@@ -4,7 +4,7 @@ use tonic::{Request, Response, Status};
 
 use crate::{
     api::grpc::{Frontend, errors},
-    gateway::Gateway,
+    gateway::{Gateway, PlacementCommand},
     proto::repair::{
         KeepReplicaRequest, KeepReplicaResponse, RebuildAfterRequest, RebuildAfterResponse,
         ReconcileRequest, ReconcileResponse, RecoverShardRequest, RecoverShardResponse,
@@ -70,10 +70,9 @@ impl Repair for RepairService {
         request: Request<RebuildAfterRequest>,
     ) -> Result<Response<RebuildAfterResponse>, Status> {
         let context = self.frontend.admit("Repair/RebuildAfter", &request).await?;
-        let seconds = self
-            .gateway
-            .rebuild_after(request.get_ref().seconds, &context);
-        let seconds = seconds.await.map_err(errors::of_request)?;
+        let command = (request.get_ref().seconds).map(PlacementCommand::RebuildAfter);
+        let placement = self.gateway.placement_after(command, &context).await;
+        let seconds = placement.map_err(errors::of_request)?.rebuild_after_s();
         Ok(Response::new(RebuildAfterResponse { seconds }))
     }
 
@@ -82,10 +81,10 @@ impl Repair for RepairService {
         request: Request<SystemVotersRequest>,
     ) -> Result<Response<SystemVotersResponse>, Status> {
         let context = self.frontend.admit("Repair/SystemVoters", &request).await?;
-        let count = self
-            .gateway
-            .system_voters(request.get_ref().count, &context);
-        let count = count.await.map_err(errors::of_request)?;
+        let command = request.get_ref().count.map(PlacementCommand::SystemVoters);
+        let placement = self.gateway.placement_after(command, &context).await;
+        let voters = placement.map_err(errors::of_request)?.system_voters();
+        let count = voters.map_or(0, u32::from);
         Ok(Response::new(SystemVotersResponse { count }))
     }
 }
