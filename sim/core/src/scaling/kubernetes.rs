@@ -42,7 +42,7 @@ fn resource(number: u64) -> KeyRange {
 }
 
 /// Creates objects, and updates them.
-pub(super) async fn update(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> ClientEnd {
+pub(super) async fn update(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
     let mut objects: [(Bytes, u64); OBJECTS_PER_CLIENT] = std::array::from_fn(|_| {
         let (resource, name) = (rng.below(RESOURCES), rng.next_u64());
         (
@@ -73,7 +73,6 @@ pub(super) async fn update(gateway: &Gateway, rng: &mut Rng, counts: &WriteCount
                 return Err("an object has changed without an update".into());
             }
             *revision = reply.revision;
-            counts.count_write();
         }
     }
 }

@@ -214,7 +214,7 @@ async fn work(gateway: Gateway, client: u64, load: ScalingLoad, counts: Arc<Writ
         counts.record(match (load, client) {
             (ScalingLoad::Puts, _) => put(&gateway, &mut rng, &counts).await,
             (ScalingLoad::Kubernetes, 0) => kubernetes::list(&gateway, &mut rng).await,
-            (ScalingLoad::Kubernetes, _) => kubernetes::update(&gateway, &mut rng, &counts).await,
+            (ScalingLoad::Kubernetes, _) => kubernetes::update(&gateway, &mut rng).await,
         });
         sleep(WARM_UP).await;
     }

@@ -311,10 +311,16 @@ impl World {
 
     /// Returns a key that a data shard has after the split.
     pub(super) fn key_in(&self, shard: ShardId) -> Bytes {
-        let mut keys = (0_u64..).map(|number| Bytes::from(format!("%outage{number}")));
+        let [key] = self.keys_in(shard, "%outage");
+        key
+    }
+
+    /// Returns several such keys with a prefix.
+    pub(super) fn keys_in<const N: usize>(&self, shard: ShardId, prefix: &str) -> [Bytes; N] {
         let map = self.final_map();
-        let key = keys.find(|key| map.shard_of(key) == shard);
-        key.expect("every shard has slots")
+        let keys = (0_u64..).map(|number| Bytes::from(format!("{prefix}{number}")));
+        let mut keys = keys.filter(|key| map.shard_of(key) == shard);
+        std::array::from_fn(|_| keys.next().expect("every shard has slots"))
     }
 
     /// Returns the slots of a cluster whose splits are complete. Without a split, any keys will do.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use sisyphus::{
     gateway::{Gateway, PlacementCommand, RequestContext},
-    machine::{Op, Txn},
+    machine::{Op, Refusal, Txn},
     node::RequestError,
     rng::Rng,
     types::{NodeId, ShardId},
@@ -110,7 +110,9 @@ impl World {
             };
             match self.ask_gateway(node, REQUEST_TIMEOUT, write).await {
                 Some(Ok(_)) => return Ok(true),
-                Some(Err(RequestError::NoSpace | RequestError::Refused(_))) => return Ok(false),
+                Some(Err(RequestError::NoSpace | RequestError::Refused(Refusal::NoSpace))) => {
+                    return Ok(false);
+                }
                 _ => {
                     let what = format!("while disks are nearly full, {node} does not answer a put");
                     self.pause_owed(deadline, what).await?;

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Gateway, PlacementCommand, SHARD},
-    machine::{KeyRange, Query, SnapshotAudit, slot_of},
+    machine::{KeyRange, Query, SnapshotAudit},
     node::{RequestError, read_survivors},
     types::{NodeId, Revision, ShardId},
 };
@@ -45,7 +45,7 @@ impl World {
             return Ok(());
         }
         let survivor = holders.swap_remove(rng.below(VOTERS as u64) as usize);
-        let (kept, lost) = self.keys_of_shard(shard);
+        let [kept, lost] = self.keys_in(shard, "%lost");
         self.insist_on_put(survivor, &kept).await?;
         self.await_voters(survivor, |voters| voters.len() == VOTERS)
             .await?;
@@ -110,16 +110,6 @@ impl World {
         }
         self.saw("the survivors of a cluster with shards were saved");
         Ok(())
-    }
-
-    /// Returns two keys of a shard that no other check uses.
-    fn keys_of_shard(&self, shard: ShardId) -> (Bytes, Bytes) {
-        let (map, keys) = (
-            self.final_map(),
-            (0..).map(|number| Bytes::from(format!("%lost{number}"))),
-        );
-        let mut keys = keys.filter(|key| map.owner(slot_of(key)) == shard);
-        keys.next().zip(keys.next()).expect("every shard has slots")
     }
 
     async fn insist_on_put(&self, node: NodeId, key: &Bytes) -> OracleResult {
