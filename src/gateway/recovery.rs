@@ -77,10 +77,8 @@ impl Gateway {
                 return Err(RequestError::Invalid(reason.to_owned()));
             }
             // Lost members never answer, and the command needs time too.
-            let (members, patience) = (
-                placement.membership().members(),
-                self.remaining(context) / 2,
-            );
+            let members = placement.membership().members();
+            let patience = self.remaining(context) / 2;
             let asked = members.into_iter().map(async |id| {
                 let state = timeout(patience, self.host.replica_on(id, shard)).await;
                 Some((id, state.ok()??))
@@ -109,7 +107,8 @@ impl Gateway {
                 epoch: placed.epoch_number() + 1,
             };
             if let Some(reply) = self.try_command(command, since::EPOCHS, context).await? {
-                let (user, kept) = (context.caller.name(), recovery.kept);
+                let user = context.caller.name();
+                let kept = recovery.kept;
                 tracing::warn!(target: "audit", user, "recovered shard {} from {survivor}, at revision {kept}", shard.0);
                 recovery.continues_at = Some(reply.revision);
                 return Ok(recovery);

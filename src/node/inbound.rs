@@ -52,7 +52,8 @@ impl Node {
             PeerFrame::Claim(claim) => self.take_claim(from, claim),
             PeerFrame::Replica(shard, mut body, report) => {
                 if let PeerBody::ForwardReply(reply) = body {
-                    let (writes, now_us) = (inner.remote_writes.upgrade(), inner.clock.now_us());
+                    let writes = inner.remote_writes.upgrade();
+                    let now_us = inner.clock.now_us();
                     match writes.and_then(|it| it.replied(shard, reply, now_us)) {
                         Some(reply) => body = PeerBody::ForwardReply(reply),
                         None => return Ok(()),

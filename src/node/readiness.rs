@@ -27,7 +27,8 @@ impl Node {
     /// lost after `patience` without a leader.
     pub fn lacks_replicas(&self, reported: &[Revision], patience: Duration) -> Option<String> {
         let (awaiting, own) = self.inner.system.reader.with_order(|order| {
-            let (placement, node) = (order.placement(), self.id());
+            let placement = order.placement();
+            let node = self.id();
             let aim = placement.membership().learners.get(&node);
             let aim = aim.filter(|aim| **aim != Aim::Stay);
             let own = placement.shards().filter(|(_, it)| it.is_served_by(node));

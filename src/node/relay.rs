@@ -66,8 +66,10 @@ impl Relay {
 
     /// Counts a tick of this length, and follows the leader and the other members of the system group.
     pub fn tick(&self, length: Duration, leader: Option<NodeId>, others: Vec<NodeId>) {
-        let (mut links, mut unheard) = (self.links.write(), Vec::new());
-        let (now, leads) = (links.now + length, leader == Some(self.node));
+        let mut links = self.links.write();
+        let mut unheard = Vec::new();
+        let now = links.now + length;
+        let leads = leader == Some(self.node);
         let hub = leader.filter(|_| !leads);
         (links.now, links.hub) = (now, hub);
         links.peers.retain(|id, _| others.contains(id));
@@ -131,7 +133,8 @@ impl Relay {
     /// Returns the relay for the frames to a peer, and true if that peer is unheard; `None` if they need none.
     fn detour(&self, to: NodeId) -> Option<(NodeId, bool)> {
         let links = self.links.read();
-        let (hub, link) = (links.hub.filter(|hub| *hub != to)?, links.peers.get(&to)?);
+        let hub = links.hub.filter(|hub| *hub != to)?;
+        let link = links.peers.get(&to)?;
         let is_unheard = link.heard + silence() <= links.now;
         (is_unheard || links.now < link.deaf_until).then_some((hub, is_unheard))
     }

@@ -117,7 +117,8 @@ impl SplitProgress {
             self.abandon(node).await?;
             self.shards = split.map.shards();
         }
-        let (began_us, mut is_current) = (node.inner.clock.now_us(), true);
+        let began_us = node.inner.clock.now_us();
+        let mut is_current = true;
         for (parent, shards) in by_parent {
             is_current &= self.serve(node, &split, parent, shards).await?;
         }

@@ -30,7 +30,8 @@ impl Raft {
     /// Has a replica without entries take part in an epoch. Others stay as they are.
     pub fn join_epoch(&mut self, epoch: u32) {
         if self.shared.log.last().index == 0 && Raft::precedes_epoch(self.shared.term, epoch) {
-            let (term, leader) = (first_term(epoch), None);
+            let term = first_term(epoch);
+            let leader = None;
             self.transition(Transition::Follow { term, leader });
         }
     }
@@ -42,7 +43,8 @@ impl Raft {
         if last.index == 0 || !Raft::precedes_epoch(last.term, epoch) {
             return;
         }
-        let (term, leader) = (first_term(epoch).max(self.shared.term + 1), None);
+        let term = first_term(epoch).max(self.shared.term + 1);
+        let leader = None;
         self.transition(Transition::Follow { term, leader });
         let shared = &mut self.shared;
         if shared.recovering.is_some() {

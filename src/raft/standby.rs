@@ -47,7 +47,8 @@ impl Membership {
 
     /// Returns the membership in which the standbys count as voters.
     pub fn of_full_members(&self) -> Membership {
-        let (mut full, standbys) = (self.clone(), self.standbys());
+        let mut full = self.clone();
+        let standbys = self.standbys();
         full.learners.retain(|id, _| !standbys.contains(id));
         full.voters.extend(&standbys);
         if self.is_joint() {
@@ -79,7 +80,8 @@ impl Raft {
         if !shared.is_standby() || !follower.is_streamed_to() || shared.recovering.is_some() {
             return false;
         }
-        let (config, last) = (&shared.config, shared.log.last().index);
+        let config = &shared.config;
+        let last = shared.log.last().index;
         let Some(ticks) = shared.disk.waiting_ticks(shared.hard_state(), last) else {
             return false;
         };

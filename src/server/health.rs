@@ -59,7 +59,8 @@ async fn update(
 }
 
 async fn is_serving(gateway: &Gateway) -> bool {
-    let (status, context) = (gateway.status(), gateway.context(POLL_INTERVAL));
+    let status = gateway.status();
+    let context = gateway.context(POLL_INTERVAL);
     status.failure.is_none()
         && gateway.has_leader()
         && !gateway.is_verifying()

@@ -62,7 +62,8 @@ async fn shard_map(gateway: &Gateway, is_local: bool) -> ShardMap {
         if let Some((node, state)) = leader {
             (shard.leader, shard.revision, shard.bytes) = (node.0, state.revision, state.bytes);
         }
-        let (slots, members) = (slot_map.slots(id), &placed.report.membership);
+        let slots = slot_map.slots(id);
+        let members = &placed.report.membership;
         let moving_to = placed.place.nodes.iter().filter(|_| !placed.is_settled());
         map.groups.push(Shard {
             id: id.0,

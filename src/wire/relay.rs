@@ -54,7 +54,8 @@ impl RelayedFrame {
     pub fn decode(frame: Bytes) -> Result<RelayedFrame, ConvertError> {
         let decode = |mut input: Decoder| {
             input.u8("the kind of a frame")?;
-            let (origin, destination) = (input.varint("a sender")?, input.varint("a receiver")?);
+            let origin = input.varint("a sender")?;
+            let destination = input.varint("a receiver")?;
             let lane = Lane::ALL.get(usize::from(input.u8("a lane")?));
             Ok(RelayedFrame {
                 origin: NodeId(origin),

@@ -41,7 +41,8 @@ pub fn of_request(error: RequestError) -> Status {
 /// Returns the status that etcd's clients know for a request that no quorum has executed in time. They show no metadata, so a
 /// reason that names a data shard follows the message.
 fn timed_out(outcome: &str, reason: &str) -> Status {
-    let (message, text) = ("etcdserver: request timed out", [outcome, reason].concat());
+    let message = "etcdserver: request timed out";
+    let text = [outcome, reason].concat();
     let status = Status::unavailable(match reason.strip_prefix("shard ") {
         Some(rest) if !rest.starts_with('0') => format!("{message}: {text}"),
         _ => message.to_owned(),

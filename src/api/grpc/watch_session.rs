@@ -117,7 +117,8 @@ impl WatchSession {
         let mut progress_due = pin!(sleep(interval));
         let mut has_machine = true;
         loop {
-            let (watches, reader) = (&self.watches, &self.reader);
+            let watches = &self.watches;
+            let reader = &self.reader;
             let needs = move |shard| {
                 watches
                     .values()

@@ -61,7 +61,8 @@ pub(super) async fn recover(
 }
 
 fn describe_loss(shard: u32, recovery: &RecoverShardResponse) -> String {
-    let (kept, assigned) = (recovery.kept_revision, recovery.assigned_revision);
+    let kept = recovery.kept_revision;
+    let assigned = recovery.assigned_revision;
     let writes = match kept < assigned {
         true => format!(
             "its writes at the revisions {} to {assigned} may be lost",

@@ -160,7 +160,8 @@ async fn merge_part(
     let mut writer = TableWriter::new(Arc::clone(&db.files), level, options.table_bytes);
     writer.limit_overlap(job.grandparents());
     writer.add_range_tombstones(gc.tombstones());
-    let (large_bytes, kept) = (large_bytes(options), db.filters.kept());
+    let large_bytes = large_bytes(options);
+    let kept = db.filters.kept();
     let mut yielder = Yielder::new(Some(&db.work.pool.compaction_rate));
     while let Some(entry) = merge.entry().filter(|entry| !part.is_beyond(entry.key)) {
         let mut bytes = entry.bytes();

@@ -11,7 +11,8 @@ pub(crate) fn visit_reads(txn: &Txn, each: &mut impl FnMut(&KeyRange, Revision, 
         key, end, target, ..
     } in &txn.compares
     {
-        let (start, end) = (key.clone(), end.clone());
+        let start = key.clone();
+        let end = end.clone();
         let reads_value = matches!(target, Target::Value(_));
         each(&KeyRange { start, end }, 0, part(reads_value));
     }

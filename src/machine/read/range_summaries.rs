@@ -71,7 +71,8 @@ impl Reader {
         at: Revision,
         is_kept: bool,
     ) -> Result<PartialSummary, MachineError> {
-        let (view, summaries) = (self.steady().await, &self.caches.summaries);
+        let view = self.steady().await;
+        let summaries = &self.caches.summaries;
         let known = summaries.get(keys, [at, view.revision], &self.recent);
         let mut rest = keys.clone();
         if let Some(first) = known.as_ref().and_then(|it| it.first.clone()) {
@@ -121,7 +122,8 @@ impl RangeSummaries {
             range == keys && at.max(summary.at) <= resolved
         };
         let mut summary = self.0.lock().iter().rfind(is_wanted)?.1.clone();
-        let (from, through) = (at.min(summary.at) + 1, at.max(summary.at));
+        let from = at.min(summary.at) + 1;
+        let through = at.max(summary.at);
         let mut change = 0;
         for event in recent.read(keys, from, through, usize::MAX)?.events {
             if event.kv.is_some() && !event.is_creation() {

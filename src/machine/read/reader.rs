@@ -280,7 +280,8 @@ impl Reader {
         assert!(!txn.writes(), "readers do not write");
         loop {
             let view = self.steady().await;
-            let (touched, at) = (|map: &_| Footprint::of(txn).touched(map), view.revision);
+            let touched = |map: &_| Footprint::of(txn).touched(map);
+            let at = view.revision;
             let view = self.gather_shards(view, touched, at).await;
             if let Some(gathered) = &view.gathered {
                 gathered.expect_txn(txn, &view);

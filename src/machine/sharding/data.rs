@@ -104,7 +104,8 @@ impl Machine {
             return Ok(Err("the command is no transaction"));
         };
         let is_sequence = matches!(command.request, Request::Sequence(_));
-        let (slots, shards) = (own.map.slots(own.shard), own.map.shards());
+        let slots = own.map.slots(own.shard);
+        let shards = own.map.shards();
         let is_foreign = |slot: u16| !slots.contains(&slot.into());
         // The first key of a sequence selects the shard whose session its retries meet.
         let is_misdirected = match is_sequence {

@@ -133,7 +133,8 @@ impl Decision {
 impl ShardWrites {
     /// Decodes the content of a directive, which begins with deletions if it `has_deletions`.
     pub fn decode(data: Bytes, has_deletions: bool) -> Result<ShardWrites, DecodeError> {
-        let (input, mut writes) = (&mut Decoder::new(data), ShardWrites::default());
+        let input = &mut Decoder::new(data);
+        let mut writes = ShardWrites::default();
         let deletions = match has_deletions {
             true => list(input, |input| Ok((place(input)?, keys(input)?)))?,
             false => Vec::new(),

@@ -181,7 +181,8 @@ impl GatheredShards {
 
     /// Returns true if the view of the system group has the compactions and the splits that these shards are known to have applied.
     fn are_explained_by(&self, system: &Reader) -> impl Fn(&View) -> bool + use<> {
-        let (mut compacted, mut shards) = (0, 0);
+        let mut compacted = 0;
+        let mut shards = 0;
         for (.., replica) in &self.replicas {
             let known = match replica {
                 GatheredReplica::Local(reader, _) => {
@@ -355,7 +356,8 @@ impl Reader {
         let Some(state) = snapshot.state_of_system() else {
             return Some(snapshot);
         };
-        let (mut view, compacted) = (View::of(&state), state.compacted);
+        let mut view = View::of(&state);
+        let compacted = state.compacted;
         view.map = self.slot_map();
         let view = self.gather(view, &KeyRange::all(), state.revision).await;
         let gathered = view.gathered?;

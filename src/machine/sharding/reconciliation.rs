@@ -122,7 +122,8 @@ impl Machine {
             own.seed = Bytes::new();
         }
         self.leave_partial_snapshot().await?;
-        let (before, mut changes) = (self.state.revision, TxnOverlay::new());
+        let before = self.state.revision;
+        let mut changes = TxnOverlay::new();
         let ended = self.state.leases.ids();
         for id in ended.filter(|id| !common.leases.contains(*id)) {
             let place = self.state.role.first_place() + changes.len() as u32;
@@ -144,7 +145,8 @@ impl Machine {
 
     /// Compacts the history before the present revision, and shows that revision to readers.
     fn compact_all(&mut self) {
-        let (revision, has_deadlines) = (self.state.revision, self.state.leases.has_deadlines);
+        let revision = self.state.revision;
+        let has_deadlines = self.state.leases.has_deadlines;
         let compacted = self.state.compact(revision);
         compacted.expect("a reconciliation has a revision above all earlier ones");
         self.publisher.update(|view| {

@@ -152,7 +152,8 @@ impl Reader {
 
     /// Lets the watches of single keys go ahead once the merged events have stalled for so many ticks. To be called at each tick.
     pub fn tick_watches(&self, patience: u32) {
-        let (resolved, mut stall) = (self.resolved(), self.shards.stall.lock());
+        let resolved = self.resolved();
+        let mut stall = self.shards.stall.lock();
         let is_stalled = stall.revision == resolved && resolved < self.revision();
         stall.ticks_left = match is_stalled {
             true => stall.ticks_left.saturating_sub(1),

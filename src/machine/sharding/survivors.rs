@@ -77,7 +77,8 @@ impl Machine {
             index: self.applied().index + 1,
             ..self.applied()
         };
-        let (log_time_ms, data) = (self.log_time_ms(), command.encode());
+        let log_time_ms = self.log_time_ms();
+        let data = command.encode();
         drop(self.apply_shard_command(at, log_time_ms, &data).await?);
         self.settle().await
     }

@@ -230,7 +230,8 @@ fn a_system_group_without_its_keys_continues_no_earlier_snapshot() {
 /// Has both shards report the directive of the split, which ends it.
 async fn hand_over(system: &mut Machine) {
     for shard in ShardSet::all(SHARDS).iter() {
-        let (count, applied) = (1, 3);
+        let count = 1;
+        let applied = 3;
         let allocate = ShardCommand::Allocate {
             shard,
             count,

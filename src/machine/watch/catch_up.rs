@@ -277,7 +277,8 @@ impl Reader {
 
     /// Returns a segment that has the revision `from`.
     async fn segment(&self, view: &View, from: Revision) -> Result<Arc<Segment>, MachineError> {
-        let (cache, shards) = (&self.caches.history, partial_shards(view));
+        let cache = &self.caches.history;
+        let shards = partial_shards(view);
         if let Some(segment) = cache.segments.lock().find(from, shards) {
             return Ok(segment);
         }

@@ -136,7 +136,8 @@ impl EventFilter {
 
     pub(crate) fn decode(input: &mut Decoder) -> Result<EventFilter, DecodeError> {
         let spans = list(input, |input| {
-            let (start, end) = (input.bytes("a key")?, input.bytes("a key")?);
+            let start = input.bytes("a key")?;
+            let end = input.bytes("a key")?;
             Ok(FilterSpan { start, end })
         })?;
         match spans.len() <= SPANS_MAX && spans.is_sorted_by(|a, b| !a.ends_behind(&b.start)) {
@@ -198,7 +199,8 @@ mod tests {
 
     #[test]
     fn a_range_is_complete_from_the_first_query_that_has_it() {
-        let (pods, nodes) = (prefix("pods/", "pods0"), prefix("nodes/", "nodes0"));
+        let pods = prefix("pods/", "pods0");
+        let nodes = prefix("nodes/", "nodes0");
         let mut coverage = FilterCoverage::default();
         coverage.set_filter(filter_of(std::slice::from_ref(&pods)));
         coverage.record_query(10);

@@ -168,7 +168,8 @@ impl RemoteReplicas for Calls {
         let (waiter, answer) = oneshot::channel();
         let call = self.table.lock().register(shard, query, waiter);
         self.attempt(&call);
-        let (table, id) = (self.table.clone(), call.id);
+        let table = self.table.clone();
+        let id = call.id;
         SentQuery::new(answer, CallRegistration { table, id })
     }
 
@@ -198,7 +199,8 @@ impl CallTable {
         waiter: oneshot::Sender<(NodeId, ShardAnswer)>,
     ) -> Arc<ShardCall> {
         self.last += 1;
-        let (id, body) = (self.last, CallBody::Query(query));
+        let id = self.last;
+        let body = CallBody::Query(query);
         let call = Arc::new(ShardCall { shard, id, body });
         let pending = PendingCall {
             call: call.clone(),
@@ -214,7 +216,8 @@ impl CallTable {
 
     /// Counts an attempt of a query, and returns the node to ask; `None` if there is none, or the query has ended.
     fn choose(&mut self, id: u64, holders: &Holders) -> Option<NodeId> {
-        let (nodes, pending) = (&holders.nodes, self.pending.get_mut(&id)?);
+        let nodes = &holders.nodes;
+        let pending = self.pending.get_mut(&id)?;
         if holders.is_local && pending.attempts >= nodes.len() {
             rare::probe("a query was left to a new local replica");
             self.pending.remove(&id);
@@ -317,7 +320,8 @@ mod tests {
     /// Gives a query up after so many ticks, and returns the node that the next one asks.
     fn asked_after(ticks: u32) -> Option<NodeId> {
         let mut table = CallTable::default();
-        let (shard, query) = (ShardId(1), ShardQuery::Events(0));
+        let shard = ShardId(1);
+        let query = ShardQuery::Events(0);
         let first = table.register(shard, query.clone(), oneshot::channel().0);
         table.choose(first.id, &holders());
         for _ in 0..ticks {

@@ -85,7 +85,9 @@ pub(crate) async fn answer_queries(link: NodeLink) {
             continue;
         }
         let in_progress = in_progress.clone();
-        let (link, calls, resources) = (link.clone(), calls.clone(), resources.clone());
+        let link = link.clone();
+        let calls = calls.clone();
+        let resources = resources.clone();
         tasks.spawn(async move {
             if let Some(answer) = answer(&link, &resources, shard, query).await {
                 let body = CallBody::Answer(answer);

@@ -143,7 +143,9 @@ impl RemoteWrites {
 
     fn send(&self, shard: ShardId, to: NodeId, forward: Forward) {
         let body = PeerBody::Forward(forward);
-        let (lane, cluster, from) = (body.lane(), self.cluster, self.node);
+        let lane = body.lane();
+        let cluster = self.cluster;
+        let from = self.node;
         let frame = rpc::encode(&Envelope {
             cluster,
             shard,

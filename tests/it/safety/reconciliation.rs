@@ -9,7 +9,8 @@ use crate::support::{Cluster, PATIENCE};
 
 /// Returns the places of the three nodes that have the slot of `{key}`, once no replica moves.
 async fn holders(cluster: &Cluster) -> Vec<usize> {
-    let (slot, mut holders) = (u32::from(slot_of(b"key")), Vec::new());
+    let slot = u32::from(slot_of(b"key"));
+    let mut holders = Vec::new();
     eventually("the shards are placed", async || {
         let Ok(map) = cluster.client(0).shards().await else {
             return false;

@@ -68,7 +68,8 @@ async fn a_shard_without_a_majority_stops_no_other() {
         node.must("lease/grant", json!({ "TTL": 600 })).await;
         let watcher = node.with_header("grpc-metadata-hasleader: true");
         let create = json!({ "create_request": { "key": b64(&keys[0]) } });
-        let (mut watch, mut seen) = (watcher.begin("watch", create).await, Vec::new());
+        let mut watch = watcher.begin("watch", create).await;
+        let mut seen = Vec::new();
         let mut await_text = async |text: &str| {
             while !String::from_utf8_lossy(&seen).contains(text) {
                 assert!(soon(watch.read_buf(&mut seen)).await.unwrap() > 0);

@@ -51,7 +51,8 @@ async fn a_standby_is_a_full_member_that_syncs_rarely() {
     );
 
     let syncs = || metric(&cluster, idle, "etcd_disk_wal_fsync_duration_seconds_count");
-    let (mut client, before) = (cluster.client_of(idle), syncs());
+    let mut client = cluster.client_of(idle);
+    let before = syncs();
     for number in 0..300 {
         client.put(key(number), "v".into()).await.unwrap();
     }
@@ -93,7 +94,9 @@ async fn a_node_receives_only_the_events_that_it_watches() {
     };
     let mut other = RawCall::watch(&connection, create).await;
     let received = || metric(&cluster, idle, "etcd_network_peer_received_bytes");
-    let (mut client, before, mut written) = (cluster.client_of(0), received(), Vec::new());
+    let mut client = cluster.client_of(0);
+    let before = received();
+    let mut written = Vec::new();
     for number in 0..100 {
         let value = vec![number as u8; VALUE_BYTES];
         written.push(

@@ -44,7 +44,8 @@ fn resource(number: u64) -> KeyRange {
 /// Creates objects, and updates them.
 pub(super) async fn update(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
     let mut objects: [(Bytes, u64); OBJECTS_PER_CLIENT] = std::array::from_fn(|_| {
-        let (resource, name) = (rng.below(RESOURCES), rng.next_u64());
+        let resource = rng.below(RESOURCES);
+        let name = rng.next_u64();
         (
             format!("/registry/resource{resource}/object-{name:x}").into(),
             0,
@@ -53,10 +54,8 @@ pub(super) async fn update(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
     loop {
         for (key, revision) in &mut objects {
             if rng.chance(0.1) {
-                let (object, context) = (
-                    Query::of(KeyRange::single(key.clone())),
-                    gateway.context(TIMEOUT),
-                );
+                let object = Query::of(KeyRange::single(key.clone()));
+                let context = gateway.context(TIMEOUT);
                 gateway
                     .read(object, Consistency::Linearizable, &context)
                     .await?;

@@ -112,7 +112,8 @@ impl WriteCounts {
 
 /// Returns the acknowledged writes per simulated second of a cluster, and the errors of failed ones. The thread must be fresh.
 pub fn write_rate(nodes: u64, shards: u32) -> Result<(f64, Vec<String>), String> {
-    let (load, delay) = (ScalingLoad::Puts, Duration::from_millis(1));
+    let load = ScalingLoad::Puts;
+    let delay = Duration::from_millis(1);
     write_rate_under(nodes, shards, Conditions { load, delay }).map(|it| (it.rate, it.errors))
 }
 
@@ -178,7 +179,8 @@ async fn found(hardware: &Hardware, delay: Duration) -> Result<(Vec<Node>, Vec<G
         segment_bytes: 1 << 20,
         ..Limits::default()
     };
-    let (mut hosts, mut gateways) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut gateways = Vec::new();
     for (node, own) in (1..).map(NodeId).zip(hardware.iter()) {
         let config = NodeConfig {
             cluster: 1,

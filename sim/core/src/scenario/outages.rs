@@ -172,7 +172,8 @@ impl World {
             let key = key.clone();
             async move {
                 let reader = gateway.event_reader(&Caller::Cluster)?;
-                let (next, mut watches) = (reader.revision() + 1, WatchSet::new(reader, 1));
+                let next = reader.revision() + 1;
+                let mut watches = WatchSet::new(reader, 1);
                 watches.add(0, KeyRange::single(key.clone()), next);
                 let put = Txn::of(Op::put(key, "watched".into()));
                 let written = gateway.write(put, &context).await?.reply.revision;

@@ -28,7 +28,8 @@ impl World {
         rng: &mut Rng,
     ) -> OracleResult {
         let shards = self.data_shards();
-        let (shard, other) = (*rng.pick(&shards), *rng.pick(&shards));
+        let shard = *rng.pick(&shards);
+        let other = *rng.pick(&shards);
         let voters = self.group(shard, |group| group.membership.voters.clone());
         let full = BTreeSet::from_iter(voters.iter().copied().take(voters.len() / 2 + 1));
         let free_bytes = self.plan.limits.disk_reserve_bytes / 2;

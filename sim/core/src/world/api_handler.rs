@@ -265,7 +265,8 @@ impl CallHandler {
             return pending().await;
         }
         // A queue is a range, which needs all shards.
-        let (is_queued, mut checks) = (operation.request.is_blocking(), 0);
+        let is_queued = operation.request.is_blocking();
+        let mut checks = 0;
         while checks < LEADERLESS_CHECKS {
             sleep(LEADER_INTERVAL).await;
             let has_stalled = self.has_stalled.swap(false, Ordering::Relaxed);

@@ -58,7 +58,9 @@ impl ShardOrder {
         let number = |input: &mut Decoder| input.varint("a revision");
         let revision = number(input)?;
         let shards = list(input, |input| {
-            let (last, applied, retired) = (number(input)?, number(input)?, number(input)?);
+            let last = number(input)?;
+            let applied = number(input)?;
+            let retired = number(input)?;
             let held_from = has_backlogs.then(|| number(input)).transpose()?;
             let backlog = Backlog::new(retired, held_from.filter(|it| *it > 0));
             Ok((ShardMarks { last, applied }, backlog))
@@ -68,7 +70,8 @@ impl ShardOrder {
         }
         let (shards, backlogs): (Vec<_>, _) = shards.into_iter().unzip();
         let directives = list(input, |input| {
-            let (revision, shards) = (number(input)?, ShardSet(input.u64("a set of shards")?));
+            let revision = number(input)?;
+            let shards = ShardSet(input.u64("a set of shards")?);
             Ok((revision, shards, DirectiveContent::decode(input)?))
         })?;
         let all = ShardSet::all(shards.len() as u32);
@@ -84,7 +87,8 @@ impl ShardOrder {
         let placement = ShardPlacement::decode(input, has_backlogs)?;
         let split = number(input)?;
         let seed = input.bytes("the state at a split")?;
-        let (mut map, mut stage) = (SlotMap::new(shards.len() as u32), FurtherSplit::Complete);
+        let mut map = SlotMap::new(shards.len() as u32);
+        let mut stage = FurtherSplit::Complete;
         if has_backlogs {
             map = SlotMap::decode(input)?;
             stage = FurtherSplit::decode(input, &map)?;

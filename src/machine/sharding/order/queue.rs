@@ -170,10 +170,8 @@ impl DirectiveQueue {
 
     /// Returns true if the backlog of a shard has reached a bound. That of the size is its share, once all together have reached it.
     pub fn is_backlog_full(&self, shard: ShardId) -> bool {
-        let (backlog, share) = (
-            self.backlog(shard),
-            DIRECTIVE_BYTES_MAX / self.backlogs.len(),
-        );
+        let backlog = self.backlog(shard);
+        let share = DIRECTIVE_BYTES_MAX / self.backlogs.len();
         backlog.held_from.is_some()
             || backlog.revisions.len() >= directives_max()
             || backlog.bytes >= share && self.bytes >= DIRECTIVE_BYTES_MAX
@@ -203,7 +201,8 @@ impl DirectiveQueue {
             let backlog = &mut self.backlogs[shard.0 as usize - 1];
             backlog.revisions.insert(revision);
             backlog.bytes += content.bytes(Some(shard));
-            let (is_held, held) = (backlog.holds(revision), &mut backlog.cancellable);
+            let is_held = backlog.holds(revision);
+            let held = &mut backlog.cancellable;
             match request.as_ref().filter(|_| is_held) {
                 Some(Request::LeaseGrant { id, .. }) => {
                     held.insert(Cancellable::Grant(*id), revision);

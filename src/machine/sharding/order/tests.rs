@@ -51,7 +51,8 @@ fn leases_and_compactions_beside_a_stalled_shard_take_bounded_memory() {
     while !order.is_full() {
         direct(&mut order, grant(ids.next().unwrap()));
     }
-    let (full, last_shown) = (order.queued(), order.revision());
+    let full = order.queued();
+    let last_shown = order.revision();
     for id in ids.by_ref().take(1_000) {
         let compaction = Request::Compact(order.revision());
         for request in [grant(id), compaction, Request::LeaseRevoke(id)] {

@@ -103,7 +103,8 @@ impl ShardPlacement {
         from: NodeId,
         to: NodeId,
     ) -> Result<Option<PlacementChange>, String> {
-        let (mut place, id) = (self.find(shard)?.place.clone(), shard.0);
+        let mut place = self.find(shard)?.place.clone();
+        let id = shard.0;
         match (place.nodes.remove(&from), place.nodes.insert(to)) {
             (false, false) if place.is_pinned => return Ok(None),
             (false, _) => return Err(format!("member {} has no replica of shard {id}", from.0)),

@@ -80,7 +80,8 @@ impl ShardCall {
 
     /// Decodes a call. Its keys and values share the buffer.
     pub fn decode(input: &mut Decoder) -> Result<ShardCall, DecodeError> {
-        let (shard, id) = (shard(input)?, number(input)?);
+        let shard = shard(input)?;
+        let id = number(input)?;
         let body = match input.u8("the kind of a call")? {
             kind @ (1 | 9) => CallBody::Query(ShardQuery::Read {
                 need: number(input)?,
@@ -185,7 +186,8 @@ impl EngineRead {
             3 => EngineRead::Count(bounds(input)?),
             4 => EngineRead::Versions(number(input)?, optional(input, key)?),
             5 => {
-                let (at, is_kept) = (number(input)?, flag(input)?);
+                let at = number(input)?;
+                let is_kept = flag(input)?;
                 EngineRead::Summary(keys(input)?, at, is_kept)
             }
             _ => return Err(input.error("an unknown read")),
@@ -228,7 +230,8 @@ fn shard_count(input: &mut Decoder) -> Result<u32, DecodeError> {
 }
 
 fn position(input: &mut Decoder) -> Result<LogPosition, DecodeError> {
-    let (term, index) = (number(input)?, number(input)?);
+    let term = number(input)?;
+    let index = number(input)?;
     Ok(LogPosition { term, index })
 }
 

@@ -157,7 +157,8 @@ impl RemoteShard {
 
     /// Announces the read of a range.
     pub fn expect_range(&self, [start, end]: [Bytes; 2], at: Revision, part: ValuePart) {
-        let (bounds, call) = (StoredBounds { start, end, at }, None);
+        let bounds = StoredBounds { start, end, at };
+        let call = None;
         let range = ExpectedRange { bounds, part, call };
         self.0.ranges.lock().queue.push_back(range);
     }

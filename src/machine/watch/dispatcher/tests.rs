@@ -33,7 +33,8 @@ proptest! {
         steps in vec((vec((0..60_u8, 0..12_u8), 0..30), vec(0..200_i64, 0..40), vec(0..70_u8, 1..6)), 1..8),
     ) {
         let (dispatcher, inbox) = (Dispatcher::default(), Arc::<WokenWatches>::default());
-        let (mut watches, mut ids) = (BTreeMap::new(), 0..);
+        let mut watches = BTreeMap::new();
+        let mut ids = 0..;
         for (revision, (added, removed, changed)) in (2..).zip(steps) {
             for (keys, id) in added.into_iter().map(range).zip(&mut ids) {
                 watches.insert(id, (dispatcher.subscribe(&keys, inbox.clone(), id).0, keys));

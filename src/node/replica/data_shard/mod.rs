@@ -122,7 +122,8 @@ impl DataDuties {
 
     /// Takes this replica into the epoch of its shard, if it is the survivor or has no entries. A former replica stays behind.
     fn follow_epoch(&self, group: &mut RaftGroup) {
-        let (shard, own) = (group.outbox.shard, group.outbox.node);
+        let shard = group.outbox.shard;
+        let own = group.outbox.node;
         let epochs = self.system.reader.with_order_of(shard, |order| {
             let placed = order.placement().shard(shard);
             (placed.epoch_number(), placed.beginning_epoch())

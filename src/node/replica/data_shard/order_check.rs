@@ -39,7 +39,8 @@ impl OrderCheck {
         state: &Reader,
         proposed: Revision,
     ) {
-        let (shard, applied) = (group.outbox.shard, group.applied());
+        let shard = group.outbox.shard;
+        let applied = group.applied();
         let compare = |order: &ShardOrder| {
             // The operator has accepted what an epoch lacks before its first revision.
             let epoch = order.placement().shard(shard).epoch;

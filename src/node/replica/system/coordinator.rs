@@ -302,7 +302,8 @@ impl Coordinator {
         let decisions = batch.decisions.unwrap_or_default();
         if let Some((shard, need)) = decisions.stuck {
             let ((done, reached), mut _task) = (oneshot::channel(), Tasks::default());
-            let (reader, shards) = (self.reader.clone(), map.shards());
+            let reader = self.reader.clone();
+            let shards = map.shards();
             _task.spawn(async move {
                 reader.await_shard(shard, shards, need).await;
                 drop(done);

@@ -118,7 +118,8 @@ impl SystemDuties {
             self.remote_writes.tick(group.now_us());
             self.reader.tick_watches(group.limits.election_ticks);
             if proposer.cluster_version() >= since::RELAYS {
-                let (leader, others) = (group.raft.leader(), group.others().collect());
+                let leader = group.raft.leader();
+                let others = group.others().collect();
                 let length = Duration::from_millis(group.limits.tick_ms);
                 self.relay.tick(length, leader, others);
             }

@@ -162,7 +162,8 @@ impl OperatorGenerator<'_> {
         if self.plan.nodes <= 3 || !self.rng.chance(THREE_VOTERS) {
             return;
         }
-        let (ms, what) = (self.split_ms, FaultKind::SystemVoters { count: 3 });
+        let ms = self.split_ms;
+        let what = FaultKind::SystemVoters { count: 3 };
         self.plan.add_fault(Trigger::At { ms }, what, Until::Healed);
         if self.rng.chance(0.2) {
             let when = self.time();

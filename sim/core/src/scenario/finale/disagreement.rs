@@ -49,7 +49,8 @@ impl World {
         self.restart(nodes);
         self.await_writes(nodes).await?;
         let mut rng = draw(self.plan.seed, CHOICES, 0);
-        let (keeper, client) = (*rng.pick(nodes), *rng.pick(nodes));
+        let keeper = *rng.pick(nodes);
+        let client = *rng.pick(nodes);
         let writer = *nodes.iter().find(|node| **node != keeper).expect("3 nodes");
         self.use_lease(writer, LEASES[0]).await;
         let missed = match rng.chance(0.5) {
@@ -213,7 +214,8 @@ impl World {
 
     /// Returns the keys for a lease: one in each shard.
     fn keys_of(&self, lease: i64) -> Vec<Bytes> {
-        let (map, mut used) = (self.final_map(), BTreeSet::new());
+        let map = self.final_map();
+        let mut used = BTreeSet::new();
         let keys = (0..).map(|number| Bytes::from(format!("%{}/{number}", lease % 16)));
         let firsts = keys.filter(|key| used.insert(map.shard_of(key)));
         firsts.take(map.shards() as usize).collect()
