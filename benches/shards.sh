@@ -8,6 +8,7 @@
 #   idle        CPU time and memory of a node with 64 shards and with one
 #   watches     nine nodes with 16 shards beside three with one, each with an idle watch: the bytes between the nodes for a put,
 #               and the CPU time of the busiest node
+#   syncs       the syncs of all nodes for a lone put, with five nodes and with nine
 #   delay       large transactions beside small ones, and the rate of those over several slots, with DELAY_MS between the nodes
 #
 #   benches/shards.sh                           builds what it needs, takes about ten minutes and 6 GB of disk
@@ -156,11 +157,24 @@ measure_idle() {
     done
 }
 
-# Prints the bytes that so many nodes have sent to each other.
-peer_bytes() { # nodes
+# Prints the sum of a metric over so many nodes.
+sum_of() { # nodes metric
     local n
-    for n in $(seq "$1"); do "$BIN/sicli" --endpoints "$(endpoint "$n")" metrics etcd_network_peer_sent_bytes; done |
+    for n in $(seq "$1"); do "$BIN/sicli" --endpoints "$(endpoint "$n")" metrics "$2"; done |
         awk '{ sum += $NF } END { printf "%.0f", sum }'
+}
+
+peer_bytes() { sum_of "$1" etcd_network_peer_sent_bytes; }               # nodes
+syncs() { sum_of "$1" etcd_disk_wal_fsync_duration_seconds_count; } # nodes
+
+measure_syncs() {
+    local nodes before puts
+    for nodes in 5 9; do
+        found "$nodes" 16
+        before=$(syncs "$nodes")
+        puts=$(sicli workload --reads 0 --clients 1 --duration "${SECONDS_EACH}s" | jq .writes.count)
+        printf 'syncs: %d nodes: %.1f for a lone put\n' "$nodes" "$(jq -n "($(syncs "$nodes") - $before) / $puts")"
+    done
 }
 
 measure_watches() {
@@ -202,9 +216,9 @@ measure_delay() {
 }
 
 echo "machine: $(nproc) cores, $(uname -sr), one synced 4 KiB write takes $(sync_ms) ms"
-[ $# -gt 0 ] || set -- placement join split slots idle watches delay
+[ $# -gt 0 ] || set -- placement join split slots idle watches syncs delay
 for name; do
-    declare -F "measure_$name" >/dev/null || fail "there is no measurement $name: choose placement, join, split, slots, idle, watches or delay"
+    declare -F "measure_$name" >/dev/null || fail "there is no measurement $name: choose placement, join, split, slots, idle, watches, syncs or delay"
     "measure_$name"
     previous=$name
 done
