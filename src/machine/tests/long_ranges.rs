@@ -1,6 +1,9 @@
 //! Ranges and deletions of thousands of keys, and the space of their old versions.
 
-use std::{pin::pin, task::Waker};
+use std::{
+    pin::pin,
+    task::{Poll, Waker},
+};
 
 use super::*;
 use crate::env::task::{block_on, yield_now};
@@ -80,6 +83,38 @@ fn the_head_and_count_of_a_long_range_follow_its_changes() {
         // More changes than the memory for events holds.
         machine.put(0..20_000).await;
         assert_eq!(machine.head().await, (Some(key(0)), 20_000));
+    });
+}
+
+/// Returns the count that a replica gives another node, and how often its scan has yielded.
+fn count_for_another_node(reader: &Reader, keys: &KeyRange) -> (u64, usize) {
+    let mut summary = pin!(reader.summarise(keys, reader.revision(), true));
+    let mut context = std::task::Context::from_waker(Waker::noop());
+    let mut slices = 0;
+    loop {
+        match summary.as_mut().poll(&mut context) {
+            Poll::Ready(summary) => return (summary.expect("a summary").count, slices),
+            Poll::Pending => slices += 1,
+        }
+    }
+}
+
+#[test]
+fn a_replica_counts_a_long_range_again_without_a_scan() {
+    block_on(async {
+        let mut machine = LargeMachine::new().await;
+        machine.put(0..20_000).await;
+        let reader = machine.0.reader();
+        let keys = KeyRange {
+            start: key(0),
+            end: RangeEnd::Before(key(30_000)),
+        };
+        let (count, slices) = count_for_another_node(&reader, &keys);
+        assert!(count == 20_000 && slices > 3, "{count} in {slices} slices");
+        machine.put(40_000..41_000).await;
+        assert_eq!(count_for_another_node(&reader, &keys), (20_000, 0));
+        machine.put(25_000..25_010).await;
+        assert_eq!(count_for_another_node(&reader, &keys), (20_010, 0));
     });
 }
 

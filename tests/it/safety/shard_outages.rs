@@ -90,6 +90,23 @@ async fn a_shard_without_a_majority_stops_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_deadline_of_two_ticks_suffices_for_shards_on_other_nodes() {
+    let (cluster, _) = placed("short-deadlines", &[]).await;
+    let node = Caller::of(&cluster, 0).await.ready().await;
+    let hasty = node.with_header("grpc-timeout: 100m");
+    for key in (1..=SHARDS).map(key_in) {
+        // A busy machine may miss the deadline now and then.
+        eventually("a put and a get are in time", async || {
+            let put = json!({ "key": b64(&key), "value": b64("in time") });
+            hasty.call("kv/put", put).await;
+            let read = hasty.call("kv/range", json!({ "key": b64(&key) })).await;
+            read.text().contains(&b64("in time"))
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn machines_can_be_replaced_in_turn_as_soon_as_each_is_ready() {
     let slow = [
         "--limit=snapshot_bytes_per_second=1000000",
