@@ -1,12 +1,20 @@
 //! Outages: one link, one node or the majority of one shard stays away from a healed cluster. Whatever does not need it must work.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Consistency, Gateway, PlacementCommand, RequestContext, SHARD},
     machine::{
-        Caller, KeyRange, Op, Query, Refusal, ShardPlacement, SlotMap, Txn, VERSION, WatchSet,
+        Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, Refusal, Relation,
+        ShardPlacement, SlotMap, Target, Txn, VERSION, WatchSet,
     },
     node::RequestError,
     rng::Rng,
@@ -18,7 +26,7 @@ use tokio::time::sleep;
 use crate::{
     api::ApiRequest,
     draw::{Stream, draw},
-    oracle::OracleResult,
+    oracle::{OracleResult, Violation},
     plan::PartialOutage,
     world::{NO_FAULT, World},
 };
@@ -112,6 +120,7 @@ impl World {
         for shard in self.final_map().all().iter() {
             self.owe_write(node, &[shard], outage).await?;
         }
+        self.check_both_branches(node, outage).await?;
         let list = |gateway: Gateway, context: RequestContext| async move {
             let query = Query::of(KeyRange::all());
             let read = gateway.read(query, Consistency::Linearizable, &context);
@@ -124,6 +133,44 @@ impl World {
         };
         let what = format!("while {outage}, {node} does not list and watch all keys");
         self.owe(node, &what, list).await
+    }
+
+    /// Checks that a transaction reads the present version of a key, although its other branch names an earlier one.
+    async fn check_both_branches(self: &Arc<Self>, node: NodeId, outage: &str) -> OracleResult {
+        let key = self.key_in(ShardId(1));
+        let is_outdated = Arc::new(AtomicBool::new(false));
+        let read = |gateway: Gateway, context: RequestContext| {
+            let key = key.clone();
+            let is_outdated = is_outdated.clone();
+            async move {
+                let put = Txn::of(Op::put(key.clone(), "written".into()));
+                let written = gateway.write(put, &context).await?.reply.revision;
+                let present = Query::of(KeyRange::single(key.clone()));
+                let earlier = Query {
+                    revision: written - 1,
+                    ..present.clone()
+                };
+                let txn = Txn {
+                    compares: vec![Compare::of(key, Relation::Equal, Target::ModRevision(0))],
+                    success: vec![Op::Range(earlier)],
+                    failure: vec![Op::Range(present)],
+                };
+                let results = gateway.write(txn, &context).await?.reply.results;
+                let is_present = |kv: &KeyValue| kv.mod_revision >= written;
+                let is_right = matches!(&results[..], [OpResult::Range(page)] if page.kvs.iter().any(is_present));
+                is_outdated.fetch_or(!is_right, Relaxed);
+                Ok(())
+            }
+        };
+        let what = format!("while {outage}, {node} executes no transaction with two branches");
+        self.owe(node, &what, read).await?;
+        match is_outdated.load(Relaxed) {
+            true => Err(Violation::new(
+                "LIN",
+                format!("a transaction at {node} has missed the write before it"),
+            )),
+            false => Ok(()),
+        }
     }
 
     /// Checks writes, watches, transactions, leases and readiness beside a shard whose replicas do not reach each other.
@@ -155,8 +202,33 @@ impl World {
         };
         let what = format!("while {outage}, {node} is not ready");
         self.owe(node, &what, ready).await?;
-        self.mend_shard(NO_FAULT);
         self.saw("a cluster served while a shard had no majority");
+        self.end_leases_during_return(lost, slot).await
+    }
+
+    /// Mends a lost shard, and ends leases whose grants it has missed while it catches up with them.
+    async fn end_leases_during_return(
+        self: &Arc<Self>,
+        lost: ShardId,
+        slot: NodeId,
+    ) -> OracleResult {
+        let ids = (FIRST_LEASE..).skip(LEASES).take(LEASES);
+        for id in ids.clone() {
+            let grant = ApiRequest::LeaseGrant(LeaseGrantRequest { ttl: 1_000, id });
+            self.insist_on_call(slot, grant).await?;
+        }
+        let executed = || self.group(lost, |group| group.executed);
+        let before = executed();
+        self.mend_shard(NO_FAULT);
+        // A shard with one replica has missed nothing.
+        let until_us = self.now_us() + DOWN_TIMEOUTS * self.plan.election_ms() * 1_000;
+        while executed() == before && self.now_us() < until_us {
+            sleep(super::waiting::POLL).await;
+        }
+        for id in ids {
+            let revoke = ApiRequest::LeaseRevoke(LeaseRevokeRequest { id });
+            self.insist_on_call(slot, revoke).await?;
+        }
         Ok(())
     }
 
