@@ -106,6 +106,8 @@ const TABLE: &[(&str, Need)] = &[
     ("/metrics", Need::Nothing),
     ("/v1/status", Need::Nothing),
     ("/v1/members/{id}/status", Need::Nothing),
+    ("/v1/health", Need::Nothing),
+    ("/v1/members/{id}/health", Need::Nothing),
     ("/v1/members/{id}/metrics", Need::Nothing),
     ("/ui", Need::Nothing),
     ("/ui/", Need::Nothing),

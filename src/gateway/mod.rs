@@ -16,6 +16,7 @@
 //! * `local_state`: the gate in front of this node's own state.
 //! * `leader`: the absence of a leader.
 //! * `readiness`: the rule of the probes.
+//! * `health`: the report of what is wrong.
 //! * `backup`: the whole state of this node.
 //! * `leases`: leases, whose times only the leader knows.
 //! * `settings`: users, roles and alarms.
@@ -33,6 +34,8 @@ mod backup;
 mod context;
 mod effects;
 mod events;
+#[doc(hidden)]
+pub mod health;
 mod large_writes;
 mod leader;
 mod leases;
@@ -118,6 +121,8 @@ pub struct Gateway {
     /// The right to look for the absence of a leader.
     leader_lookout: Arc<Semaphore>,
     log_time: LogTimeCheck,
+    /// The time of its creation, in microseconds.
+    started_us: u64,
 }
 
 impl Gateway {
@@ -134,6 +139,7 @@ impl Gateway {
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
             leader_lookout: Arc::new(Semaphore::new(1)),
             log_time: LogTimeCheck::default(),
+            started_us: clock.now_us(),
             clock,
             limits,
             operations_max: validate::OPERATIONS_MAX,

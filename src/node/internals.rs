@@ -17,7 +17,7 @@ use crate::{
         replica::{inputs::LocalRequest, log_truncation},
         shard::SYSTEM,
     },
-    types::ShardId,
+    types::{NodeId, ShardId},
 };
 
 #[doc(hidden)]
@@ -119,6 +119,18 @@ impl Node {
     /// Returns a shard whose replica on this node is disputed: the system group, or one of the data shards that are `needed`.
     pub fn disputed_shard(&self, needed: impl FnOnce() -> ShardSet) -> Option<ShardId> {
         self.inner.findings.disputed.among(needed)
+    }
+
+    /// Returns true if this node's replica of one shard is disputed.
+    pub fn is_disputed(&self, shard: ShardId) -> bool {
+        self.inner.findings.disputed.has(shard)
+    }
+
+    /// Returns the time since the last of the reports that each member sends twice a second; `None` if this process has had none.
+    pub fn heard_from(&self, member: NodeId) -> Option<Duration> {
+        let heard_us = self.resources().ok()?.space_reports.heard_us(member)?;
+        let now_us = self.inner.clock.now_us();
+        Some(Duration::from_micros(now_us.saturating_sub(heard_us)))
     }
 
     /// Returns true while the state of the system group has come in a snapshot, and is about to be compared with the others.

@@ -66,6 +66,7 @@ impl Ports<'_> {
             self.certificates.client.clone(),
         )
         .with_settings(self.settings)
+        .with_health(self.health.clone())
     }
 
     /// Returns the handler of all requests of clients.

@@ -15,6 +15,7 @@
 //! | [`http`] | HTTP API, probes |
 //! | `json` | etcd's protocol as JSON over HTTP |
 //! | [`metrics`] | Prometheus metrics |
+//! | `process_health` | certificates and backups, for the health report |
 //! | `console` | a page for operators |
 
 mod certificates;
@@ -36,6 +37,7 @@ pub mod options;
 mod pieces;
 mod pod_account;
 mod ports;
+mod process_health;
 mod repair;
 mod server;
 mod shards;

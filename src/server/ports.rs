@@ -22,6 +22,7 @@ use super::{
     listen::{FurtherListeners, Listeners},
     metrics::Metrics,
     options::Settings,
+    process_health::ProcessHealth,
     server::ListenerGroup,
 };
 use crate::{
@@ -62,6 +63,7 @@ pub(super) struct Ports<'a> {
     pub traffic: PeerTraffic,
     pub certificates: Certificates,
     pub tokens: Tokens,
+    pub health: ProcessHealth,
     pub clock: Clock,
 }
 

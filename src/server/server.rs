@@ -8,6 +8,7 @@ use super::{
     metrics::Metrics,
     options::{SecurityOptions, Settings},
     ports::{OtherPeers, Ports, ask_peer},
+    process_health::ProcessHealth,
 };
 use crate::{
     api::auth::Tokens,
@@ -176,6 +177,9 @@ impl Server {
             observer: None,
         };
         let node = local.node;
+        let schedule = backups.as_ref().map(|(_, schedule)| schedule);
+        let backup_metrics = schedule.map(|schedule| metrics.measure_backups(schedule));
+        let health = ProcessHealth::new(&certificates, backup_metrics.as_ref().zip(schedule));
         let assembly = NodeAssembly {
             node_config: node_config(&config, &local),
             config: config.clone(),
@@ -187,10 +191,12 @@ impl Server {
             peer_ports: Some(Arc::new(OtherPeers(certificates.peer.clone()))),
             operations_max: startup.max_txn_ops,
             zone: startup.zone.clone(),
-            backups: backups.map(|(store, schedule)| BackupTarget {
-                store,
-                observer: Arc::new(metrics.measure_backups(&schedule)),
-            }),
+            backups: backups
+                .zip(backup_metrics)
+                .map(|((store, _), metrics)| BackupTarget {
+                    store,
+                    observer: Arc::new(metrics),
+                }),
             orchestrator: stateful_set,
         };
         let mut running = sisyphus_env::task::boxed(assembly.start()).await?;
@@ -198,7 +204,12 @@ impl Server {
             let (gateway, from_bytes) = (running.gateway.clone(), startup.split_at_bytes);
             (running.tasks).spawn(gateway.split_from_size(shards, from_bytes));
         }
-        metrics.collect_state(running.gateway.clone(), config.cluster.clone());
+        metrics.collect_health(
+            running.gateway.clone(),
+            config.cluster.clone(),
+            health.clone(),
+        );
+        (running.tasks).spawn(health.clone().follow_renewals(clock.clone()));
         let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
         let resp_address = further.resp.as_ref().and_then(|it| it.local_addr().ok());
         let ports = Ports {
@@ -212,6 +223,7 @@ impl Server {
             traffic,
             certificates,
             tokens,
+            health,
             clock: clock.clone(),
         };
         let (clients, peers) = ports.serve(listeners, further, &mut running.tasks);

@@ -37,12 +37,33 @@ impl Connections {
         path: &'static str,
         within: Duration,
     ) -> impl Future<Output = Result<Bytes, ClientError>> + Send {
+        self.page_as(at, path, true, within)
+    }
+
+    /// Does the same without a login, which would need a majority.
+    #[doc(hidden)]
+    pub fn public_page(
+        &self,
+        at: usize,
+        path: &'static str,
+        within: Duration,
+    ) -> impl Future<Output = Result<Bytes, ClientError>> + Send {
+        self.page_as(at, path, false, within)
+    }
+
+    fn page_as(
+        &self,
+        at: usize,
+        path: &'static str,
+        logs_in: bool,
+        within: Duration,
+    ) -> impl Future<Output = Result<Bytes, ClientError>> + Send {
         boxed(async move {
             let endpoint = self.address(at);
             let unavailable = |reason| ClientError::Unavailable {
                 failures: format!("{endpoint}: {reason}"),
             };
-            match timeout(within, self.request_page(at, path, within)).await {
+            match timeout(within, self.request_page(at, path, logs_in, within)).await {
                 Ok(Ok((status, body))) if status.is_success() => Ok(body),
                 Ok(Ok((status, body))) if status.is_client_error() => Err(ClientError::Refused {
                     endpoint: endpoint.to_owned(),
@@ -59,13 +80,14 @@ impl Connections {
         &self,
         at: usize,
         path: &'static str,
+        logs_in: bool,
         within: Duration,
     ) -> Result<(StatusCode, Bytes), String> {
         let (number, channel) = self.connect(at, within).await?;
-        let mut response = self.get_page(&channel, path, within).await;
+        let mut response = self.get_page(&channel, path, logs_in, within).await;
         let is_refused = matches!(response, Ok((StatusCode::UNAUTHORIZED, _)));
         if is_refused && self.has_expired(&Status::unauthenticated("")) {
-            response = self.get_page(&channel, path, within).await;
+            response = self.get_page(&channel, path, logs_in, within).await;
         }
         if response.is_err() {
             self.discard(at, number);
@@ -77,11 +99,15 @@ impl Connections {
         &self,
         channel: &Channel,
         path: &'static str,
+        logs_in: bool,
         within: Duration,
     ) -> Result<(StatusCode, Bytes), String> {
         let request = Request::get(path).body(Body::empty());
         let mut request = request.map_err(|error| error.to_string())?;
-        let token = self.token(channel, within).await;
+        let token = match logs_in {
+            true => self.token(channel, within).await,
+            false => Ok(None),
+        };
         if let Some(token) = token.map_err(|status| reason(&status))? {
             let value = [b"Bearer ", token.as_encoded_bytes()].concat();
             let value = HeaderValue::from_bytes(&value).map_err(|error| error.to_string())?;

@@ -46,7 +46,7 @@ pub(super) struct ClientArguments {
     pub command: ClientCommand,
 }
 
-const EXIT_CODES: &str = "Exit codes: 0 success, 1 negative result (key not found, history not linearizable, a warning of doctor), \
+const EXIT_CODES: &str = "Exit codes: 0 success, 1 negative result (key not found, history not linearizable, a finding about health), \
 2 usage error, 3 undecided or server unreachable.";
 
 /// Output formats.
@@ -112,7 +112,7 @@ pub(super) enum ClientCommand {
     /// Save the endpoints of clusters as contexts; print the configuration of a node
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Check whether clocks, network, disk and limits fit the cluster's timeouts
+    /// Check the cluster's health, and whether clocks, network, disk and limits fit its timeouts
     Doctor(DoctorArgs),
     /// Check a recorded history for linearizability
     Check(CheckCommand),
@@ -219,7 +219,9 @@ pub(super) struct WatchArgs {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
-    /// Print role, term and indexes of every endpoint
+    /// Print what is wrong with the cluster, since when, and what to do; exits with 1 if anything is
+    Health,
+    /// Print role, term and indexes of every endpoint; exits with 1 if a finding about health is critical
     Status,
     /// List the members
     Members,

@@ -5,12 +5,13 @@ use std::{collections::BTreeSet, time::Duration};
 use serde_json::{Value, json};
 
 use super::{
-    CommandResult, UNKNOWN,
+    CommandResult, NO, UNKNOWN,
     endpoints::ask_all,
+    health::ClusterHealth,
     identify::identify,
     output::{Output, table},
 };
-use crate::{client::Connections, proto::etcdserverpb::StatusResponse};
+use crate::{client::Connections, gateway::health::Severity, proto::etcdserverpb::StatusResponse};
 
 const HEAD: [&str; 8] = [
     "endpoint", "id", "role", "term", "commit", "applied", "revision", "version",
@@ -30,7 +31,7 @@ pub(super) async fn status(
             Err(reason) => Err(identify(&connections, at).await.unwrap_or(reason)),
         }
     });
-    let results = results.await;
+    let (results, health) = tokio::join!(results, ClusterHealth::ask(connections, within));
     let addresses = (0..connections.len()).map(|at| connections.address(at));
     let all: Vec<(&str, StatusResult)> = addresses.zip(results).collect();
     let rows: Vec<Vec<String>> = all
@@ -45,7 +46,14 @@ pub(super) async fn status(
     for alarm in BTreeSet::from_iter(statuses.flat_map(alarms)) {
         eprintln!("sicli: active alarm: {alarm}; see docs/errors.md");
     }
+    for shared in health.findings() {
+        eprintln!(
+            "sicli: {}; see `sicli cluster health`",
+            health.describe(&shared)
+        );
+    }
     match all.iter().all(|(_, result)| result.is_ok()) {
+        true if health.severity() == Severity::Critical => Ok(NO),
         true => Ok(0),
         false => Ok(UNKNOWN),
     }

@@ -1,4 +1,4 @@
-//! `sicli doctor`: checks whether a cluster and its machines fit the timeouts, and whether certificates are supported.
+//! `sicli doctor`: shows the health of a cluster, and checks whether it and its machines fit the timeouts, and whether certificates are supported.
 //!
 //! Every check measures one thing and compares it with what the servers need at their default limits. A warning names
 //! the remedy.
@@ -10,14 +10,16 @@ use serde_json::{Value, json};
 use super::{
     CommandResult, NO,
     args::DoctorArgs,
+    health::ClusterHealth,
     output::{Output, table},
 };
 use crate::{
     client::Connections,
     config::Limits,
     env::{Clock, free_bytes, measure_syncs, memory_limit, open_files_max, read_file, task},
+    gateway::health::{CertificateExpiry, HealthFinding},
     server::RESERVED_FILES,
-    tls::{Examined, examine_file, examine_server},
+    tls::{Examined, examine_file, examine_server, expiry_of_file},
 };
 
 /// An election timeout should be this number of times as long as a round trip or a sync.
@@ -76,9 +78,14 @@ pub(super) async fn run(
     for file in &args.certificates {
         findings.extend(certificates_in(file).await);
     }
-    for at in (0..connections.len()).filter(|_| args.certificates.is_empty()) {
-        findings.extend(endpoint(connections, at, within, &timeout).await);
-        findings.extend(certificates_of(connections, at, within).await);
+    if args.certificates.is_empty() {
+        for at in 0..connections.len() {
+            findings.extend(endpoint(connections, at, within, &timeout).await);
+            findings.extend(certificates_of(connections, at, within).await);
+        }
+        let health = ClusterHealth::ask(connections, within).await;
+        let reported = health.findings().into_iter();
+        findings.extend(reported.map(|it| CheckResult::of_health(it.finding)));
     }
     if let Some(dir) = &args.data_dir {
         findings.extend(machine(dir, &timeout));
@@ -99,6 +106,11 @@ impl CheckResult {
             measured: measured.to_string(),
             warning,
         }
+    }
+
+    fn of_health(finding: &HealthFinding) -> CheckResult {
+        let warning = format!("{}: {}", finding.cause, finding.remedy);
+        CheckResult::new("health".to_owned(), finding.severity.name(), Some(warning))
     }
 
     fn row(&self) -> Vec<String> {
@@ -185,24 +197,29 @@ async fn certificates_of(
     chain.into_iter().map(result).collect()
 }
 
-/// Checks whether the certificates and the private key in a file are supported.
+/// Checks whether the certificates and the private key in a file are supported, and do not expire soon.
 async fn certificates_in(file: &Path) -> Vec<CheckResult> {
     let place = file.display().to_string();
-    let problem = match read_file(file)
-        .await
-        .map(|pem| examine_file(&sisyphus_input::to_utf8(&pem)))
-    {
-        Ok(found) if found.is_empty() => "no certificate and no private key".to_owned(),
-        Ok(found) => {
-            let result = |examined: Examined| {
-                CheckResult::new(place.clone(), examined.name, examined.problem)
-            };
-            return found.into_iter().map(result).collect();
-        }
-        Err(error) => error.to_string(),
+    let unusable = |problem: String| {
+        let remedy = "name a PEM file that this user can read".to_owned();
+        vec![CheckResult::new(place.clone(), problem, Some(remedy))]
     };
-    let remedy = "name a PEM file that this user can read".to_owned();
-    vec![CheckResult::new(place, problem, Some(remedy))]
+    let bytes = match read_file(file).await {
+        Ok(bytes) => bytes,
+        Err(error) => return unusable(error.to_string()),
+    };
+    let pem = sisyphus_input::to_utf8(&bytes);
+    let result = |it: Examined| CheckResult::new(place.clone(), it.name, it.problem);
+    let mut found = Vec::from_iter(examine_file(&pem).into_iter().map(result));
+    if found.is_empty() {
+        return unusable("no certificate and no private key".to_owned());
+    }
+    let expiring = expiry_of_file(&pem).and_then(|expires_s| {
+        let file = place.clone();
+        CertificateExpiry { file, expires_s }.finding(Clock::system().wall_ms() / 1_000)
+    });
+    found.extend(expiring.as_ref().map(CheckResult::of_health));
+    found
 }
 
 /// Checks this machine.

@@ -23,7 +23,7 @@ pub(super) async fn run(
     output: &Output,
 ) -> CommandResult {
     match command {
-        ClusterCommand::Status => {
+        ClusterCommand::Status | ClusterCommand::Health => {
             unreachable!("handled by the caller, because it queries endpoints")
         }
         ClusterCommand::Members => {

@@ -7,7 +7,7 @@
 //! | code | meaning |
 //! |---|---|
 //! | 0 | success; key found; history linearizable |
-//! | 1 | key or member not found; a warning of `doctor`; nothing deleted; membership change rejected; history not linearizable |
+//! | 1 | key or member not found; a finding about health; nothing deleted; membership change rejected; history not linearizable |
 //! | 2 | usage error: arguments, files, or a key that the server rejects |
 //! | 3 | cluster or endpoint unreachable; outcome unknown; checker undecided |
 //!
@@ -35,6 +35,7 @@ mod elect;
 mod endpoints;
 mod export;
 mod files;
+mod health;
 mod held_lease;
 mod identify;
 mod input;
@@ -69,6 +70,7 @@ use sisyphus_cli as cli;
 use sisyphus_client as client;
 use sisyphus_config as config;
 use sisyphus_env as env;
+use sisyphus_gateway as gateway;
 use sisyphus_lifecycle as lifecycle;
 use sisyphus_machine as machine;
 use sisyphus_migration as migration;
@@ -347,8 +349,11 @@ async fn execute_remotely(
         ClientCommand::Cluster(ClusterCommand::Status) => {
             cluster::status(connections, timeout, output).await
         }
+        ClientCommand::Cluster(ClusterCommand::Health) => {
+            health::run(connections, timeout, output).await
+        }
         ClientCommand::Cluster(command) => members::run(client(), command, output).await,
-        ClientCommand::Shard(command) => shard::run(client(), command, output).await,
+        ClientCommand::Shard(command) => shard::run(session, command, output).await,
         ClientCommand::Stats => inspect::stats(connections, timeout, output).await,
         ClientCommand::Metrics(args) => inspect::metrics(connections, timeout, &args, output).await,
         ClientCommand::Config(ConfigCommand::Show) => {

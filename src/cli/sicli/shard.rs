@@ -6,8 +6,9 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::{
-    CommandError, CommandResult,
+    ClusterSession, CommandError, CommandResult,
     cluster::format_id,
+    health::ClusterHealth,
     members,
     output::{Output, table},
     shard_recovery::{reconcile, recover},
@@ -16,6 +17,7 @@ use crate::{
     cli::progress::ForegroundBar,
     client::Client,
     env::task::sleep,
+    gateway::health::ShardQuorum,
     proto::shards::{Move, Node, Shard, ShardMap, place_request::Command},
 };
 
@@ -23,6 +25,9 @@ const HEAD: [&str; 7] = [
     "shard", "slots", "leader", "voters", "revision", "bytes", "state",
 ];
 const NODE_HEAD: [&str; 5] = ["member", "zone", "replicas", "leads", "state"];
+
+/// The time for which the list waits for the health reports. An endpoint that hangs must not hold it up for long.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The interval at which the progress of a split or of moves is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -108,10 +113,11 @@ pub(super) enum ShardAction {
 }
 
 pub(super) async fn run(
-    mut client: Client,
+    session: &ClusterSession,
     command: ShardAction,
     output: &Output,
 ) -> CommandResult {
+    let mut client = session.client();
     let map = match command {
         ShardAction::List => client.shards().await?,
         ShardAction::Split {
@@ -149,7 +155,16 @@ pub(super) async fn run(
             confirm,
         } => return recover(client, shard, from, confirm, output).await,
     };
-    let mut text = table(&HEAD, &map.groups.iter().map(row).collect::<Vec<_>>());
+    let health =
+        ClusterHealth::ask(&session.connections, session.timeout.min(HEALTH_TIMEOUT)).await;
+    let own = health
+        .reports
+        .into_iter()
+        .find(|it| it.member == map.member_id);
+    let quorums = own.map(|report| report.shards).unwrap_or_default();
+    let quorum = |shard: &Shard| quorums.iter().find(|it| it.shard == shard.id);
+    let rows = map.groups.iter().map(|shard| row(shard, quorum(shard)));
+    let mut text = table(&HEAD, &rows.collect::<Vec<_>>());
     if !map.nodes.is_empty() {
         let rows = map.nodes.iter().map(|node| node_row(node, &map));
         text += &format!("\n\n{}", table(&NODE_HEAD, &rows.collect::<Vec<_>>()));
@@ -164,7 +179,7 @@ pub(super) async fn run(
         "copied_bytes": map.copied_bytes,
         "replicas": map.replicas,
         "nodes": map.nodes.iter().map(json_node).collect::<Value>(),
-        "groups": map.groups.iter().map(json_shard).collect::<Value>(),
+        "groups": map.groups.iter().map(|shard| json_shard(shard, quorum(shard))).collect::<Value>(),
     });
     output.answer(&text, &value)?;
     Ok(0)
@@ -318,7 +333,7 @@ fn id_list(ids: &[u64]) -> String {
     or_dash(Vec::from_iter(ids.iter().copied().map(format_id)).join(","))
 }
 
-fn row(shard: &Shard) -> Vec<String> {
+fn row(shard: &Shard, quorum: Option<&ShardQuorum>) -> Vec<String> {
     let slots =
         (shard.end_slot > 0).then(|| format!("{}-{}", shard.first_slot, shard.end_slot - 1));
     // No replica is at revision 0.
@@ -333,6 +348,15 @@ fn row(shard: &Shard) -> Vec<String> {
         ([], learners) => format!("learners {}", id_list(learners)),
         (nodes, _) => format!("moving to {}", id_list(nodes)),
     };
+    let risk = quorum.filter(|it| !it.silent.is_empty()).map(|quorum| {
+        let is_at_risk = quorum.spare == 0;
+        let prefix = if is_at_risk { "at risk: " } else { "" };
+        format!("{prefix}{} down", id_list(&quorum.silent))
+    });
+    let states = Some(state)
+        .filter(|it| !it.is_empty())
+        .into_iter()
+        .chain(risk);
     vec![
         shard.id.to_string(),
         or_dash(slots.unwrap_or_default()),
@@ -340,7 +364,7 @@ fn row(shard: &Shard) -> Vec<String> {
         id_list(&shard.voters),
         known(shard.revision),
         known(shard.bytes),
-        or_dash(state),
+        or_dash(Vec::from_iter(states).join("; ")),
     ]
 }
 
@@ -368,7 +392,7 @@ fn json_node(node: &Node) -> Value {
     json!({ "id": node.id, "zone": node.zone, "drained": node.is_drained, "leaving": node.is_leaving })
 }
 
-fn json_shard(shard: &Shard) -> Value {
+fn json_shard(shard: &Shard, quorum: Option<&ShardQuorum>) -> Value {
     json!({
         "id": shard.id,
         "first_slot": shard.first_slot,
@@ -380,5 +404,7 @@ fn json_shard(shard: &Shard) -> Value {
         "bytes": shard.bytes,
         "moving_to": shard.moving_to,
         "pinned": shard.is_pinned,
+        "silent": quorum.map(|it| &it.silent),
+        "spare": quorum.map(|it| it.spare),
     })
 }

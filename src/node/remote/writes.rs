@@ -261,6 +261,13 @@ impl Node {
         asked.await.ok()?
     }
 
+    /// Returns true if the leader of such a shard is known or answers in time, or this node has got a replica. All callers share one
+    /// query.
+    #[doc(hidden)]
+    pub async fn finds_leader(&self, shard: ShardId, patience: Duration) -> bool {
+        timeout(patience, self.route(shard)).await.is_ok()
+    }
+
     /// Uses the way to the leader of a shard; `None` once the node has stopped.
     fn with_remote<T>(
         &self,

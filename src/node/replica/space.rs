@@ -66,6 +66,11 @@ impl SpaceReports {
         self.0.lock().get(&id).copied()
     }
 
+    /// Returns the time of a node's last report, in microseconds.
+    pub fn heard_us(&self, id: NodeId) -> Option<u64> {
+        self.get(id).map(|report| report.at_us)
+    }
+
     fn insert(&self, id: NodeId, report: SpaceReport) {
         self.0.lock().insert(id, report);
     }

@@ -94,6 +94,11 @@ impl Certificate {
         now.as_secs() as i64 > self.validity_s.1
     }
 
+    /// Returns the last second of its validity, since 1970.
+    pub fn expires_s(&self) -> u64 {
+        self.validity_s.1.try_into().unwrap_or(0)
+    }
+
     /// Returns true if it names any host.
     pub fn has_names(&self) -> bool {
         !(self.dns_names.is_empty() && self.addresses.is_empty())

@@ -17,6 +17,7 @@ use super::{
     PortPolicy, Protocols,
     authorities::Authorities,
     certificate::Certificate,
+    expiry_of_file,
     keys::signing_key,
     members::MemberProfile,
     revocation::Revoked,
@@ -59,6 +60,8 @@ pub(super) struct RustlsSettings {
     pub client: Arc<ClientConfig>,
     /// True if an accepted connection may show the certificate of the opened ones, or needs none.
     pub accepts_itself: bool,
+    /// The files with certificates, each with its [end](expiry_of_file).
+    pub expiries: Vec<(PathBuf, u64)>,
 }
 
 /// A file that cannot be used.
@@ -190,8 +193,15 @@ impl RustlsSettings {
             (outgoing.as_ref()).is_some_and(|it| of_clients.accepts_client(&it.cert));
         let server = own.map(|own| server(protocols, of_clients, own));
         let client = client(protocols, of_servers, outgoing);
+        let expiries = [
+            (&files.cert_file, &contents.cert),
+            (&policy.outgoing_cert_file, &contents.outgoing_cert),
+            (&files.trusted_ca_file, &contents.authorities),
+        ];
+        let expiries = expiries.map(|(file, pem)| file.clone().zip(expiry_of_file(pem)));
         Ok(RustlsSettings {
             accepts_itself,
+            expiries: expiries.into_iter().flatten().collect(),
             server: server.transpose().map_err(|error| cert.problem(error))?,
             client: client.map_err(|error| cert.problem(error))?,
         })

@@ -32,6 +32,7 @@ mod algorithms;
 mod authorities;
 mod certificate;
 mod dial;
+mod expiry;
 mod explain;
 mod fetch;
 mod files;
@@ -61,6 +62,7 @@ use tokio_rustls::{
 };
 
 pub use dial::connect;
+pub use expiry::expiry_of_file;
 pub use explain::{explain, explain_with};
 pub use fetch::fetch;
 pub use policy::{AllowedNames, PeerPolicy, PortPolicy};
@@ -158,6 +160,12 @@ impl TlsContext {
         self.shared.current.lock().settings.accepts_itself
     }
 
+    /// Returns the files with certificates in use, each with the last second of their validity since 1970.
+    #[doc(hidden)]
+    pub fn expiries(&self) -> Vec<(PathBuf, u64)> {
+        self.shared.current.lock().settings.expiries.clone()
+    }
+
     /// Compares the names in a peer's certificate. This may need DNS, which a handshake cannot wait for.
     async fn check_member(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
         let (socket, connection) = stream.get_ref();
@@ -194,7 +202,8 @@ impl TlsContext {
     }
 
     /// Reads the files again if the last check was long enough ago.
-    async fn refresh(&self) {
+    #[doc(hidden)]
+    pub async fn refresh(&self) {
         let now_us = self.shared.clock.now_us();
         {
             let mut current = self.shared.current.lock();

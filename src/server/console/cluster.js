@@ -56,7 +56,7 @@ function nodeTable() {
     const cells = [
       [h("b", {}, node.name), h("small", {}, node.client?.replace(/^.*:\/\//, "") ?? "no address yet", node.id === cluster.own && " · this page")],
       roleOf(node),
-      lag && (lag.seconds < 0.1 || lag.entries < 5 ? "up to date" : describeLag(lag)),
+      lag ? (lag.seconds < 0.1 || lag.entries < 5 ? "up to date" : describeLag(lag)) : "unknown",
       isPresent(requests) && `${formatCount(requests)}/s`,
       isPresent(fsync) && formatSeconds(fsync),
       isPresent(node.recent?.cpuSeconds) && `${formatCount((100 * node.recent.cpuSeconds) / node.recent.seconds)} %`,

@@ -6,12 +6,9 @@ const POLL_MS = 2000;
 /** The time that the charts cover, in seconds. */
 const SAMPLES_SECONDS = 300;
 
-/** A node whose state is this much older than the leader's is not in step, in seconds. */
-const LAG_SECONDS_MAX = 1;
-
 /** The latest state of the cluster as the page knows it. */
 const cluster = {
-  /** The members, each with its latest `status`, `counters` and `recent` ones, or the `error` why there are none. */
+  /** The members, each with its latest `status`, `health`, `counters` and `recent` ones, or the `error` why there are none. */
   nodes: [],
   /** The id of the node that served this page. */
   own: null,
@@ -60,6 +57,8 @@ async function inspect(member, before) {
   const place = node.id === cluster.own ? "/v1/status /metrics" : `/v1/members/${node.id}/status /v1/members/${node.id}/metrics`;
   if (!node.hasStarted) return { ...node, error: "has never started" };
   try {
+    // Releases before 0.4 have no health report.
+    const health = report(`/v1/members/${node.id}/health`).catch(() => null);
     const [{ status, version }, metrics] = await Promise.all(place.split(" ").map(report));
     const counters = parseMetrics(metrics);
     const previous = before?.counters;
@@ -70,7 +69,7 @@ async function inspect(member, before) {
       writes: since(previous.writes, counters.writes),
       fsyncs: since(previous.fsyncs, counters.fsyncs),
     };
-    return { ...node, status, shard: status.shards[0], version, counters, recent };
+    return { ...node, health: await health, status, shard: status.shards[0], version, counters, recent };
   } catch (error) {
     return { ...node, error: "does not respond", reason: error.message };
   }
@@ -124,44 +123,37 @@ function isAlone() {
 
 const majorityOf = (voters) => Math.floor(voters / 2) + 1;
 
-/** Returns the number of voters, of those that respond, and of failures that the cluster can still tolerate. */
+/** Returns the number of voters of shard 0, of those that respond, and of failures that it can still tolerate. */
 function quorum() {
-  const voters = cluster.nodes.filter((node) => !node.isLearner);
+  const ids = cluster.nodes.find((node) => node.health?.shards[0]?.voters.length > 0)?.health.shards[0].voters;
+  const voters = cluster.nodes.filter((node) => ids?.includes(Number(node.id)) ?? !node.isLearner);
   const present = voters.filter((node) => node.shard && !node.status.failure).length;
   return { voters: voters.length, present, spare: present - majorityOf(voters.length) };
+}
+
+/** Returns the findings in the health reports of all members. One that several of them report is listed once. */
+function findings() {
+  const all = cluster.nodes.flatMap((node) => node.health?.findings ?? []);
+  const subject = ({ kind, member, shard, cause }) => [kind, member, shard, kind.startsWith("certificate") && cause].join();
+  return Array.from(Map.groupBy(all, subject).values(), ([first]) => first);
 }
 
 /** Returns the problems of the cluster, the most serious ones first, each with its level and a text. */
 function problems() {
   if (cluster.error) return [{ level: "bad", text: `${cluster.error}${cluster.nodes.length > 0 ? " The statistics below are old." : ""}` }];
-  const { voters, present, spare } = quorum();
-  const found = [];
-  const add = (level, text) => found.push({ level, text });
-  if (!cluster.leader) {
-    add("bad", `There is no leader, so the cluster accepts no writes. ${present} of ${voters} voters respond; ${majorityOf(voters)} are necessary.`);
+  const reported = findings();
+  const found = reported.map(({ severity, cause, remedy, for_seconds: seconds }) => ({
+    level: severity === "critical" ? "bad" : "warn",
+    text: `${cause}${seconds > 0 ? ` (for ${formatSeconds(seconds)})` : ""}. Remedy: ${remedy}.`,
+  }));
+  for (const node of cluster.nodes.filter((node) => !node.health)) {
+    const isReported = reported.some(({ kind, member }) => kind === "member-silent" && member === Number(node.id));
+    if (!isReported) found.push({ level: node.shard ? "info" : "warn", text: `${node.name} ${node.error ?? "sends no health report"}. ${node.reason ?? ""}` });
   }
-  for (const node of cluster.nodes) {
-    const { shard, status, name } = node;
-    if (!node.hasStarted) add("info", `${name} was added, but has never started.`);
-    else if (!shard) add("warn", `${name} does not respond. ${node.reason ?? ""}`);
-    else if (status.failure) add("bad", `${name} has failed: ${status.failure}`);
-    else if (shard.conflict) add("bad", `${name} and another node disagree on a committed entry: a disk has lost data.`);
-    else if (shard.damage) add("bad", `${name} replaces its damaged data: ${shard.damage}`);
-    else if (shard.recovering) add("warn", `${name} does not vote until the leader has restored its log.`);
-    else if (lagOf(node)?.seconds > LAG_SECONDS_MAX && lagOf(node).entries > 100) add("warn", `${name} lags behind the leader.`);
-    if (status?.disk.is_low) add("warn", `${name} is low on disk space: ${formatBytes(status.disk.free_bytes)} are free.`);
-    if (shard?.is_stalled) add("warn", `${name} applies no new entries: its disk is full or does not respond, or its data is damaged.`);
-  }
-  const replicas = Map.groupBy(cluster.nodes.flatMap((node) => node.status?.shards.slice(1) ?? []), (replica) => replica.shard);
-  for (const [shard, all] of replicas) {
-    if (!all.some((replica) => isPresent(replica.leader))) add("bad", `Shard ${shard} has no leader: its keys, all ranges and all watches are unavailable.`);
-  }
-  if (spare === 0 && voters > 1) add("warn", "The next failure of a voter stops the cluster.");
-  if (cluster.nodes.some((node) => node.shard?.alarms.length > 0)) add("warn", "An alarm for lack of space was raised by hand, so puts are refused.");
   const versions = Map.groupBy(cluster.nodes.filter((node) => node.version), (node) => node.version);
   if (versions.size > 1) {
     const parts = Array.from(versions, ([version, nodes]) => `${version} on ${nodes.map((node) => node.name).join(", ")}`);
-    add("info", `The nodes run different versions: ${parts.join("; ")}.`);
+    found.push({ level: "info", text: `The nodes run different versions: ${parts.join("; ")}.` });
   }
   const order = ["bad", "warn", "info"];
   return found.sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level));

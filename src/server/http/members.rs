@@ -1,6 +1,6 @@
 //! Reports of other members, for clients that reach only this node.
 //!
-//! `/v1/members/{id}/status` and `/v1/members/{id}/metrics` return what that member returns for `/v1/status` and
+//! `/v1/members/{id}/status`, `…/health` and `…/metrics` return what that member returns for `/v1/status`, `/v1/health` and
 //! `/metrics`. This node asks it through its client port, on a new connection. The member answers for itself and never
 //! passes such a request on.
 
@@ -45,10 +45,14 @@ pub(super) struct MemberReports {
 pub(super) async fn status(State(app): State<App>, Path(id): Path<String>) -> HttpResult {
     match app.other_member(&id)? {
         None => Ok(probes::status(State(app)).await.into_response()),
-        Some(member) => {
-            let json = app.reports.get(&member, "/v1/status").await?;
-            Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
-        }
+        Some(member) => app.reports.json(&member, "/v1/status").await,
+    }
+}
+
+pub(super) async fn health(State(app): State<App>, Path(id): Path<String>) -> HttpResult {
+    match app.other_member(&id)? {
+        None => Ok(probes::health_report(State(app)).await.into_response()),
+        Some(member) => app.reports.json(&member, "/v1/health").await,
     }
 }
 
@@ -99,6 +103,11 @@ impl MemberReports {
             tls,
             slots: Arc::new(Semaphore::new(REPORTS_MAX)),
         }
+    }
+
+    async fn json(&self, member: &Endpoint, path: &'static str) -> HttpResult {
+        let json = self.get(member, path).await?;
+        Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
     }
 
     async fn get(&self, member: &Endpoint, path: &'static str) -> HttpResult<Bytes> {

@@ -8,8 +8,8 @@
 //! | `GET /v1/kv?prefix=&limit=` | streams keys and values of one revision as JSON lines |
 //! | `/put?key=&val=` `/get?key=` `/delete?key=` | the same for simple clients, with any method; `HEAD`, `OPTIONS` and `TRACE` never write |
 //! | `GET /livez /readyz /startupz` `GET /livez/{check} /readyz/{check}` | probes, see `checks` |
-//! | `GET /metrics` `GET /v1/status` | Prometheus metrics; the node's state as JSON |
-//! | `GET /v1/members/{id}/metrics` `GET /v1/members/{id}/status` | the same of another member, see `members` |
+//! | `GET /metrics` `GET /v1/status` `GET /v1/health` | Prometheus metrics; the node's state, and its health report, as JSON |
+//! | `GET /v1/members/{id}/metrics` `GET /v1/members/{id}/status` `GET /v1/members/{id}/health` | the same of another member, see `members` |
 //! | `GET /v1/config` | the configuration with which the node runs, as JSON; for administrators |
 //! | `GET /health` `GET /version` | health and version as etcd reports them |
 //! | `POST /v3/…` | etcd's JSON API, see [`json`](super::json) |
@@ -70,7 +70,7 @@ use axum::{
 
 pub(super) use self::request::asked_timeout;
 use self::{browser::OwnNames, members::MemberReports};
-use super::{metrics::Metrics, options::Settings};
+use super::{metrics::Metrics, options::Settings, process_health::ProcessHealth};
 use crate::{
     api::auth::Authenticator, config::Config, gateway::Gateway, tls::TlsContext, types::Endpoint,
 };
@@ -88,6 +88,7 @@ pub struct App {
     /// The host names under which browsers may reach the node.
     names: Arc<OwnNames>,
     reports: MemberReports,
+    health: ProcessHealth,
 }
 
 impl App {
@@ -113,6 +114,7 @@ impl App {
                 proxies: Vec::new(),
             }),
             reports: MemberReports::new(tls),
+            health: ProcessHealth::default(),
         }
     }
 
@@ -121,6 +123,11 @@ impl App {
         Arc::make_mut(&mut self.names).proxies = settings.api.console_hosts.clone();
         self.settings = Arc::new(settings.clone());
         self
+    }
+
+    /// Also reports the health of the process.
+    pub(super) fn with_health(self, health: ProcessHealth) -> Self {
+        App { health, ..self }
     }
 
     /// Returns what identifies the callers of requests.
@@ -141,6 +148,7 @@ impl App {
             .route("/v1/config", get(config::show))
             .merge(probe_routes())
             .route("/v1/members/{id}/status", get(members::status))
+            .route("/v1/members/{id}/health", get(members::health))
             .route("/v1/members/{id}/metrics", get(members::metrics))
             .route_layer(middleware::from_fn(memory::reserve_response))
             .merge(others)
@@ -184,6 +192,7 @@ fn probe_routes() -> Router<App> {
         .route("/startupz", get(probes::startupz))
         .route("/metrics", get(probes::metrics))
         .route("/v1/status", get(probes::status))
+        .route("/v1/health", get(probes::health_report))
         .route("/health", get(probes::health))
         .route("/version", get(probes::version))
 }

@@ -62,11 +62,6 @@ fn server(
     let bytes = shard.lsm.bytes();
     for (name, help, value) in [
         (
-            "etcd_server_has_leader",
-            "1 if this node knows a leader",
-            shard.raft.leader.is_some().into(),
-        ),
-        (
             "etcd_server_is_leader",
             "1 if this node leads",
             (shard.raft.role == RoleName::Leader).into(),

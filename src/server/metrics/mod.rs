@@ -29,6 +29,7 @@ mod encode;
 mod etcd;
 mod former;
 mod grpc;
+mod health;
 mod members;
 mod network;
 mod process;
@@ -52,7 +53,7 @@ use self::{
     process::ProcessCollector,
     requests::{HttpDurationLabels, HttpLabels, RequestLabels},
 };
-use super::connections::ConnectionLimits;
+use super::{connections::ConnectionLimits, process_health::ProcessHealth};
 use crate::{
     env::{Clock, Disk},
     gateway::Gateway,
@@ -119,7 +120,12 @@ impl Metrics {
 
     /// Adds the state of the node behind `gateway`, a member of this cluster, to every scrape.
     pub fn collect_state(&self, gateway: Gateway, cluster: String) {
-        let state = state::StateCollector::new(gateway, cluster);
+        self.collect_health(gateway, cluster, ProcessHealth::default());
+    }
+
+    /// Does the same for a process that has certificates or takes backups.
+    pub(super) fn collect_health(&self, gateway: Gateway, cluster: String, process: ProcessHealth) {
+        let state = state::StateCollector::new(gateway, cluster, process);
         self.registry.write().register_collector(Box::new(state));
     }
 

@@ -10,11 +10,12 @@ use prometheus_client::{
 
 use super::{
     encode::{counter, gauge, gauges},
-    etcd, former, members, shards,
+    etcd, former, health, members, shards,
 };
 use crate::{
-    gateway::Gateway,
+    gateway::{Gateway, health::FindingKind},
     node::{ShardStatus, Status},
+    process_health::ProcessHealth,
     raft::RoleName,
 };
 
@@ -23,11 +24,16 @@ pub(super) struct StateCollector {
     gateway: Gateway,
     /// The name of the cluster.
     cluster: String,
+    process: ProcessHealth,
 }
 
 impl StateCollector {
-    pub(super) fn new(gateway: Gateway, cluster: String) -> Self {
-        StateCollector { gateway, cluster }
+    pub(super) fn new(gateway: Gateway, cluster: String, process: ProcessHealth) -> Self {
+        StateCollector {
+            gateway,
+            cluster,
+            process,
+        }
     }
 }
 
@@ -43,6 +49,9 @@ impl Collector for StateCollector {
         node(&status, &mut encoder)?;
         build_info(&self.cluster, &mut encoder)?;
         shards::encode(&status, &mut encoder)?;
+        let process = self.process.facts();
+        let report = self.gateway.known_health(process.clone());
+        health::encode(&report, &process.certificates, &mut encoder)?;
         match &shards::as_one(&status) {
             Some(shard) => {
                 raft(shard, &mut encoder)?;
@@ -56,6 +65,13 @@ impl Collector for StateCollector {
                     self.gateway.corruption_alarms().len() as u64,
                 )?;
                 former::encode(shard, &mut encoder)?;
+                let is_led = report.of_kind(FindingKind::NoLeader).next().is_none();
+                gauge(
+                    &mut encoder,
+                    "etcd_server_has_leader",
+                    "1 if this node knows a leader, and knows of no shard without one",
+                    (is_led && shard.raft.leader.is_some()).into(),
+                )?;
                 let failed_writes = self.gateway.failed_writes();
                 etcd::encode(&status, shard, failed_writes, &mut encoder)
             }

@@ -257,7 +257,7 @@ async fn the_console_shows_what_is_left_without_a_majority() {
         servers.pop().unwrap().stop().await;
     }
     page = Page::open(&url).await.expect("a browser");
-    page.wait_for("There is no leader").await;
+    page.wait_for("the cluster has no leader").await;
     page.wait_for("1 of 3 voters").await;
     page.click("Keys").await;
     page.wait_for("orders").await;

@@ -1,6 +1,6 @@
 //! Tests of the HTTP and gRPC APIs, and of starting a node, with real nodes and sockets.
 
-mod browser;
+pub mod browser;
 mod bursts;
 pub mod call;
 pub mod client;

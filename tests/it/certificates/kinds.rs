@@ -170,6 +170,27 @@ openssl x509 -in policy.crt -outform der -out policy.der"#;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_that_expires_soon_is_a_finding_until_it_is_renewed() {
+    let script = "cp node.crt renewed.crt; issue node ca $HOST -days 1";
+    let Some(mut cluster) = prepared("expiring", 1, script) else {
+        return;
+    };
+    let (code, text) = sicli(&cluster, "doctor --certificates node.crt");
+    assert!(code == 1 && text.contains("expires within 24 h"), "{text}");
+    serve(&mut cluster, FOR_CLIENTS).await;
+    let health = "--cacert ca.crt --cert user.crt --key user.key cluster health";
+    let (code, text) = sicli(&cluster, health);
+    assert!(code == 1 && text.contains("node.crt expires"), "{text}");
+    let dir = cluster.dir();
+    std::fs::rename(dir.join("renewed.crt"), dir.join("node.crt")).unwrap();
+    let began = std::time::Instant::now();
+    while sicli(&cluster, health).0 != 0 {
+        assert!(began.elapsed() < crate::support::PATIENCE);
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_doctor_names_unsupported_kinds() {
     let script = r#"for kind in RSA-1024 RSA-2560 P-224 P-521; do key $kind $kind; issue $kind ca $HOST; done
 issue sha1 ca $HOST -sha1; openssl pkey -in node.key -aes128 -passout pass:word -out encrypted.key"#;

@@ -110,6 +110,12 @@ const ROUTES: &[(&str, &str, Open)] = &[
     ("/version", "GET /version", Open::All),
     ("/metrics", "GET /metrics", Open::All),
     ("/v1/status", "GET /v1/status", Open::All),
+    ("/v1/health", "GET /v1/health", Open::All),
+    (
+        "/v1/members/{id}/health",
+        "GET /v1/members/1/health",
+        Open::All,
+    ),
     (
         "/v1/members/{id}/status",
         "GET /v1/members/1/status",

@@ -4,6 +4,7 @@
 //! * [`access`]: access is denied by default.
 //! * [`answers`]: an answer is complete and true.
 //! * [`copies`]: a copy of a data directory loses no write of the original.
+//! * [`health`]: commands, metrics and the console agree on what is wrong.
 //! * [`identity`]: a lost disk, file or majority leads to no second cluster and no silent loss.
 //! * [`events`]: an ordinary event fails no request.
 //! * [`reconciliation`]: a shard that has lost writes raises an alarm, and continues after a command.
@@ -14,6 +15,7 @@ mod access;
 mod answers;
 mod copies;
 mod events;
+mod health;
 mod identity;
 mod old_state;
 mod rebuild;

@@ -98,6 +98,8 @@ async fn replicas_without_a_majority_have_an_alarm_until_one_is_kept() {
         .unwrap();
     let told = String::from_utf8_lossy(&status.stderr);
     assert_eq!(told.matches("alarm:CORRUPT").count(), 1, "{told}");
+    assert!(told.contains("critical: the alarm CORRUPT"), "{told}");
+    assert_eq!(status.status.code(), Some(1));
     let disarm = with(alarm.clone(), json!({ "action": "DEACTIVATE" }));
     let ended = one.must("maintenance/alarm", disarm.clone()).await;
     assert_eq!(ended["alarms"], json!([alarm]));

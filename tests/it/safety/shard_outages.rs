@@ -13,7 +13,7 @@ use crate::{robustness::run, support::Cluster};
 const SHARDS: u32 = 4;
 
 /// Starts the cluster with further arguments, and waits until each shard has three replicas.
-async fn placed(name: &str, arguments: &[&str]) -> (Cluster, ShardMap) {
+pub(super) async fn placed(name: &str, arguments: &[&str]) -> (Cluster, ShardMap) {
     let cluster = Cluster::start_with(name, 5, &[&["--shards=4"], arguments].concat());
     let map = await_map(&cluster, 0, |_| true).await;
     (cluster, map)
@@ -39,7 +39,7 @@ fn key_in(shard: u32) -> String {
 }
 
 /// Returns a shard, and two nodes that are the majority of that shard alone.
-fn shard_lost_alone(map: &ShardMap) -> (u32, [u64; 2]) {
+pub(super) fn shard_lost_alone(map: &ShardMap) -> (u32, [u64; 2]) {
     let lost_with = |pair: [u64; 2]| {
         let shards = map.groups[1..].iter();
         let lost = shards.filter(|it| pair.iter().all(|id| it.voters.contains(id)));

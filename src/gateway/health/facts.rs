@@ -1,0 +1,172 @@
+//! What a node knows about the health of its cluster.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures_util::future::join_all;
+
+use super::HealthReport;
+use crate::{
+    Gateway, SHARD,
+    node::{ShardStatus, SpaceStatus},
+    raft::Membership,
+    types::{NodeId, ShardId},
+};
+
+/// The least time without a message after which a member is silent. It has four reports about space.
+const SILENCE_MIN: Duration = Duration::from_secs(2);
+
+/// The facts that the process has beside its node.
+#[derive(Clone, Debug, Default)]
+pub struct ProcessFacts {
+    /// The files with certificates that it uses.
+    pub certificates: Vec<CertificateExpiry>,
+    /// `None` without a schedule.
+    pub backup: Option<BackupAge>,
+}
+
+/// The end of the certificates in a file.
+#[derive(Clone, Debug)]
+pub struct CertificateExpiry {
+    /// The file.
+    pub file: String,
+    /// The last second of their validity, since 1970.
+    pub expires_s: u64,
+}
+
+/// The state of scheduled backups.
+#[derive(Clone, Copy, Debug)]
+pub struct BackupAge {
+    /// The time of the latest complete one in seconds since 1970; 0 if none is known.
+    pub latest_s: u64,
+    /// The time between two, in seconds.
+    pub interval_s: u64,
+}
+
+/// Everything from which a report follows.
+#[derive(Clone, Debug)]
+pub(super) struct HealthFacts {
+    pub node: NodeId,
+    /// The time of the machine in seconds since 1970.
+    pub now_s: u64,
+    /// The time since the node started.
+    pub uptime: Duration,
+    /// The time after which a member without a message is silent.
+    pub silence: Duration,
+    /// The time after which a shard without a leader is in no mere election.
+    pub absence: Duration,
+    pub failure: Option<String>,
+    pub disk: SpaceStatus,
+    pub members: Vec<MemberFacts>,
+    pub shards: Vec<ShardFacts>,
+    /// The members with each alarm; 0 stands for none in particular.
+    pub corrupt: BTreeSet<NodeId>,
+    pub full: BTreeSet<NodeId>,
+    pub process: ProcessFacts,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct MemberFacts {
+    pub id: NodeId,
+    pub name: String,
+    pub has_started: bool,
+    /// The time since its last message; `None` if this process has had none.
+    pub heard: Option<Duration>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct ShardFacts {
+    pub id: ShardId,
+    pub membership: Membership,
+    pub leader: LeaderKnowledge,
+    pub is_disputed: bool,
+    /// This node's replica, if that votes or is of shard 0.
+    pub own: Option<ShardStatus>,
+}
+
+/// What a node knows about the leader of a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LeaderKnowledge {
+    Present,
+    /// It has had none for at least this time.
+    Missing(Duration),
+    /// The shard is on other nodes, which were not asked.
+    Unasked,
+}
+
+#[doc(hidden)]
+impl Gateway {
+    /// Returns the health of the cluster. For a shard on other nodes it waits for the leader as long as an election may take.
+    pub async fn health(&self, process: ProcessFacts) -> HealthReport {
+        let unasked = self.health_facts(ProcessFacts::default()).shards;
+        let unasked = (unasked.into_iter()).filter(|it| it.leader == LeaderKnowledge::Unasked);
+        let searches = unasked.map(async |shard| {
+            let is_found = self.host.finds_leader(shard.id, self.absence()).await;
+            (shard.id, is_found)
+        });
+        let searches = join_all(searches).await;
+        let mut facts = self.health_facts(process);
+        for shard in &mut facts.shards {
+            let search = searches.iter().find(|(id, _)| *id == shard.id);
+            shard.leader = match (shard.leader, search) {
+                (LeaderKnowledge::Unasked, Some((_, true))) => LeaderKnowledge::Present,
+                (LeaderKnowledge::Unasked, Some(_)) => LeaderKnowledge::Missing(facts.absence),
+                (known, _) => known,
+            };
+        }
+        facts.judge()
+    }
+
+    /// Does the same at once, without asking other nodes.
+    pub fn known_health(&self, process: ProcessFacts) -> HealthReport {
+        self.health_facts(process).judge()
+    }
+
+    fn health_facts(&self, process: ProcessFacts) -> HealthFacts {
+        let status = self.status_of_quorums();
+        let members = self.members();
+        let members = members.iter().map(|member| MemberFacts {
+            id: member.id,
+            name: member.name.clone(),
+            has_started: member.started,
+            heard: self.host.heard_from(member.id),
+        });
+        HealthFacts {
+            node: status.node,
+            now_s: self.wall_ms() / 1_000,
+            uptime: Duration::from_micros(self.clock.now_us() - self.started_us),
+            silence: self.absence().max(SILENCE_MIN),
+            absence: self.absence(),
+            members: members.collect(),
+            shards: self.shard_facts(&status.shards),
+            failure: status.failure,
+            disk: status.disk,
+            corrupt: self.corruption_alarms(),
+            full: self.space_alarms(),
+            process,
+        }
+    }
+
+    /// Returns the facts about all shards, of which this node has these replicas.
+    fn shard_facts(&self, replicas: &[ShardStatus]) -> Vec<ShardFacts> {
+        let replica = |id| replicas.iter().find(|it| it.shard == id);
+        let facts = |id, membership: &Membership, own: Option<&ShardStatus>| ShardFacts {
+            id,
+            membership: membership.clone(),
+            leader: match own.map(|_| self.host.leaderless_for(id)) {
+                Some(Some(time)) => LeaderKnowledge::Missing(time),
+                Some(None) => LeaderKnowledge::Present,
+                None => LeaderKnowledge::Unasked,
+            },
+            is_disputed: self.host.is_disputed(id),
+            own: own.cloned(),
+        };
+        let system = replica(SHARD).map(|it| facts(SHARD, &it.roster.membership, Some(it)));
+        let placement = self.placement();
+        let placed = placement.iter().flat_map(|it| it.shards());
+        let data = placed.map(|(id, placed)| {
+            let own = replica(id).filter(|_| placed.is_served_by(self.host.id()));
+            facts(id, &placed.report.membership, own)
+        });
+        system.into_iter().chain(data).collect()
+    }
+}

@@ -1,0 +1,43 @@
+//! The health report as metrics.
+
+use std::fmt;
+
+use prometheus_client::{
+    encoding::{DescriptorEncoder, EncodeMetric},
+    metrics::{MetricType, gauge::ConstGauge},
+};
+
+use super::encode::gauges;
+use crate::gateway::health::{CertificateExpiry, FindingKind, HealthReport};
+
+/// Encodes a report, and the ends of the node's certificates.
+pub(super) fn encode(
+    report: &HealthReport,
+    certificates: &[CertificateExpiry],
+    encoder: &mut DescriptorEncoder<'_>,
+) -> fmt::Result {
+    let help = "Findings of each kind in this node's health report";
+    let mut metric =
+        encoder.encode_descriptor("sisyphus_health_findings", help, None, MetricType::Gauge)?;
+    for (kind, name, severity) in FindingKind::ALL {
+        let count = ConstGauge::new(report.of_kind(kind).count() as u64);
+        count.encode(metric.encode_family(&[("kind", name), ("level", severity.name())])?)?;
+    }
+    gauges(
+        encoder,
+        (
+            "sisyphus_shard_silent_voters",
+            "Voters of the shard that this node does not hear",
+        ),
+        "shard",
+        (report.shards.iter()).map(|it| (it.shard, it.silent.len() as u64)),
+    )?;
+    let first_end = certificates.iter().map(|it| it.expires_s).min();
+    let metric = encoder.encode_descriptor(
+        "sisyphus_certificate_expiry_timestamp_seconds",
+        "Time at which the first of this node's certificates expires, in seconds since 1970; 0 without certificates",
+        None,
+        MetricType::Gauge,
+    )?;
+    ConstGauge::new(first_end.unwrap_or(0)).encode(metric)
+}
