@@ -217,6 +217,29 @@ tests:
           - { labels: 'ALERTS{alertname="SisyphusDiskFilling", alertstate="firing", severity="warning", job="db", instance="2"}', value: 1 }
           - { labels: 'ALERTS{alertname="SisyphusDiskSpaceLow", alertstate="firing", severity="critical", job="db", instance="3"}', value: 1 }
 
+  - name: A new node that receives a snapshot is no trend.
+    interval: 1m
+    input_series:
+      - { series: 'sisyphus_disk_total_bytes{job="db", instance="1"}', values: 100000x25 }
+      - { series: 'sisyphus_disk_reserve_bytes{job="db", instance="1"}', values: 1500x25 }
+      - { series: 'sisyphus_disk_free_bytes{job="db", instance="1"}', values: 49000-1000x2 47000x22 }
+    promql_expr_test:
+      - { eval_time: 20m, expr: ALERTS, exp_samples: [] }
+
+  - name: A shard has no spare replica, and a certificate expires.
+    interval: 1m
+    input_series:
+      - { series: 'sisyphus_health_findings{job="db", instance="1", kind="at-risk", level="warning"}', values: 1x10 }
+      - { series: 'sisyphus_health_findings{job="db", instance="2", kind="at-risk", level="warning"}', values: 1x10 }
+      - { series: 'sisyphus_health_findings{job="db", instance="1", kind="repair", level="warning"}', values: 1x2 0x7 }
+      - { series: 'sisyphus_health_findings{job="db", instance="2", kind="certificate-expiring", level="warning"}', values: 1x10 }
+    promql_expr_test:
+      - eval_time: 6m
+        expr: ALERTS{alertstate="firing"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="SisyphusHealthFinding", alertstate="firing", severity="warning", job="db", kind="at-risk"}', value: 1 }
+          - { labels: 'ALERTS{alertname="SisyphusCertificateExpiring", alertstate="firing", severity="warning", job="db", instance="2"}', value: 1 }
+
   - name: Backups have stopped, and another cluster has never taken one.
     interval: 1m
     input_series:

@@ -38,8 +38,8 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "The cluster {{ $labels.cluster_name }} has no leader and accepts no writes"
-          description: "A majority of the voters must be up and able to reach each other's peer ports."
+          summary: "The cluster {{ $labels.cluster_name }} has no leader, at least for some keys"
+          description: "A majority of the voters of each shard must be up and able to reach each other's peer ports."
           runbook: "docs/runbooks.md#sisyphusnoleader"
 
       - alert: SisyphusShardNoLeader
@@ -54,6 +54,24 @@ groups:
           summary: "Shard {{ $labels.shard }} of the cluster {{ $labels.cluster_name }} has no leader"
           description: "Its keys, all ranges and all watches are unavailable."
           runbook: "docs/runbooks.md#sisyphusshardnoleader"
+
+      # The findings of the health report that have no alert of their own.
+      - alert: SisyphusHealthFinding
+        expr: max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind=~"at-risk|disputed|no-space|repair|stalled"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The health report has a finding of the kind {{ $labels.kind }}"
+          description: "sicli cluster health names the shard or member, and the remedy."
+          runbook: "docs/runbooks.md#sisyphushealthfinding"
+
+      - alert: SisyphusCertificateExpiring
+        expr: max by (cluster, namespace, job, instance) (sisyphus_health_findings{kind=~"certificate-.*"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within a week, or has expired"
+          description: "Clients and peers then refuse the node."
+          runbook: "docs/runbooks.md#sisyphuscertificateexpiring"
 
       # The leader alone exports the next two metrics.
       - alert: SisyphusQuorumAtRisk
@@ -130,12 +148,14 @@ groups:
           description: "If this affects a majority of the nodes, the cluster accepts no puts."
           runbook: "docs/runbooks.md#sisyphusdiskspacelow"
 
+      # A trend needs half an hour of samples.
       - alert: SisyphusDiskFilling
         expr: |
           sisyphus_disk_free_bytes - sisyphus_disk_reserve_bytes < 0.1 * sisyphus_disk_total_bytes
           or (
             predict_linear(sisyphus_disk_free_bytes[6h], 24 * 3600) < sisyphus_disk_reserve_bytes
             and sisyphus_disk_free_bytes < 0.5 * sisyphus_disk_total_bytes
+            and sisyphus_disk_free_bytes offset 30m
           )
         for: 15m
         labels: { severity: warning }
