@@ -9,7 +9,7 @@ use sisyphus::{
 };
 use sisyphus_checker::history::{Call, Outcome};
 
-use super::partial_heal::LeftOut;
+use super::{health::Ailments, partial_heal::LeftOut};
 use crate::{
     client::{CallError, RequestSender, key, outcome_of, request_of},
     draw::{Stream, draw},
@@ -72,6 +72,7 @@ impl World {
         }
         counted(self.await_backup(healed_us).await)?;
         Box::pin(self.check_outage()).await?;
+        Box::pin(self.check_health(&Ailments::default())).await?;
         self.finish_calls().await?;
         self.check_redis().await?;
         if self.plan.idle_hours > 0 {

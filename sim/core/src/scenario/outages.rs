@@ -23,6 +23,7 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
+use super::health::Ailments;
 use crate::{
     api::ApiRequest,
     draw::{Stream, draw},
@@ -202,6 +203,14 @@ impl World {
         };
         let what = format!("while {outage}, {node} is not ready");
         self.owe(node, &what, ready).await?;
+        // A single voter needs no other one.
+        let is_lost = self.group(lost, |group| group.membership.voters.len() > 1);
+        let leaderless = Some(lost).filter(|_| is_lost).into_iter().collect();
+        self.check_health(&Ailments {
+            leaderless,
+            ..Ailments::default()
+        })
+        .await?;
         self.saw("a cluster served while a shard had no majority");
         self.end_leases_during_return(lost, slot).await
     }
@@ -294,6 +303,11 @@ impl World {
             DOWN_TIMEOUTS * self.plan.election_ms(),
         ))
         .await;
+        self.check_health(&Ailments {
+            dead: [dead].into(),
+            ..Ailments::default()
+        })
+        .await?;
         for shard in self.data_shards() {
             let deadline = self.deadline();
             while self.group(shard, |group| group.membership.contains(dead)) {

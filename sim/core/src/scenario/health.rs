@@ -1,0 +1,70 @@
+//! The health reports, compared with the faults that the simulator has made.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use sisyphus::{
+    gateway::{
+        Gateway,
+        health::{FindingKind, HealthReport, ProcessFacts},
+    },
+    types::{NodeId, ShardId},
+};
+
+use crate::{
+    oracle::{OracleResult, Violation},
+    world::World,
+};
+
+/// The least time for which a report may search for a leader.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
+
+/// The faults of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Ailments {
+    /// The members that do not run.
+    pub dead: BTreeSet<NodeId>,
+    /// The shards without a majority.
+    pub leaderless: BTreeSet<ShardId>,
+}
+
+impl Ailments {
+    /// Returns those that a report shows among these nodes.
+    fn reported(report: &HealthReport, nodes: &[NodeId]) -> Ailments {
+        let silent = report.of_kind(FindingKind::MemberSilent);
+        let silent = silent.filter_map(|it| it.member.map(NodeId));
+        let leaderless = report.of_kind(FindingKind::NoLeader);
+        Ailments {
+            dead: silent.filter(|id| nodes.contains(id)).collect(),
+            leaderless: leaderless.filter_map(|it| it.shard.map(ShardId)).collect(),
+        }
+    }
+}
+
+impl World {
+    /// Checks that each node that runs soon reports these ailments, and no others.
+    pub(super) async fn check_health(self: &Arc<Self>, expected: &Ailments) -> OracleResult {
+        let mut nodes = self.node_ids();
+        nodes.extend(&expected.dead);
+        let deadline = self.deadline();
+        for node in nodes.iter().filter(|id| !expected.dead.contains(id)) {
+            loop {
+                let health = |gateway: Gateway, _| async move {
+                    gateway.health(ProcessFacts::default()).await
+                };
+                // A report waits for the leaders of shards as long as an election may take.
+                let patience = 2 * self.plan.limits.election_timeout() + SEARCH_TIME;
+                let report = self.ask_gateway(*node, patience, health).await;
+                let reported = report.map(|it| Ailments::reported(&it, &nodes));
+                if reported.as_ref() == Some(expected) {
+                    break;
+                }
+                let what = format!(
+                    "the health report of {node} shows {reported:?} instead of {expected:?}"
+                );
+                self.pause_until(deadline, || Violation::new("LIVE", what))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+}
