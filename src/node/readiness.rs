@@ -1,7 +1,8 @@
-//! The readiness of a node's data shards. An operator stops the next node when this one is ready, so it must hold its replicas.
+//! The readiness of a node's replicas. An operator stops the next node when this one is ready, so it must hold its replicas.
 //!
 //! A replica that is moving here for balance does not count, since the shard has all its others. Nor does one whose shard stays without
-//! a leader: this node cannot help it, and still serves the others. A replica of the member that this node replaces always counts.
+//! a leader: this node cannot help it, and still serves the others. A replica of the member that this node replaces always counts, and
+//! so does its vote in the system group.
 
 use std::time::Duration;
 
@@ -26,6 +27,23 @@ impl Node {
     /// Returns the reason why this node is not ready; `None` if it is. Its replicas owe the `reported` revisions. A shard counts as
     /// lost after `patience` without a leader.
     pub fn lacks_replicas(&self, reported: &[Revision], patience: Duration) -> Option<String> {
+        self.lacks_data_shards(reported, patience).or_else(|| {
+            let reason = "this node has not taken over the vote of the member that it replaces";
+            self.awaits_vote().then(|| reason.to_owned())
+        })
+    }
+
+    /// Returns true while the system group still counts on the member that this node replaces.
+    fn awaits_vote(&self) -> bool {
+        let membership = &self.inner.system.roster.borrow().membership;
+        let is_entering = membership.is_joint() && !membership.outgoing.contains(&self.id());
+        match membership.learners.get(&self.id()) {
+            Some(aim) => matches!(aim, Aim::Replace(_)),
+            None => is_entering,
+        }
+    }
+
+    fn lacks_data_shards(&self, reported: &[Revision], patience: Duration) -> Option<String> {
         let (awaiting, own) = self.inner.system.reader.with_order(|order| {
             let placement = order.placement();
             let node = self.id();

@@ -125,7 +125,7 @@ async fn machines_can_be_replaced_in_turn_as_soon_as_each_is_ready() {
         cluster.restart(at);
         Caller::of(&cluster, at).await.ready().await;
         let map = cluster.client_of(at).shards().await.unwrap();
-        assert!(map.groups[1..].iter().all(|it| !it.voters.contains(id)));
+        assert!(map.groups.iter().all(|it| !it.voters.contains(id)));
         assert!(map.groups[1].voters.contains(&map.member_id));
         let log = cluster.log(at);
         assert!(log.contains("s1: the state is verified"), "{log}");
