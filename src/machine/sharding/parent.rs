@@ -23,7 +23,7 @@ impl DataShard {
 
 /// Returns the filter of the stored keys that belong to some slots. The revision index names its keys in its values, so all of that
 /// stays until the history is compacted.
-fn key_filter(slots: Range<u32>) -> KeyFilter {
+pub(super) fn key_filter(slots: Range<u32>) -> KeyFilter {
     Arc::new(move |stored| {
         stored.first() == Some(&mvcc::REVISION_INDEX)
             || slots.contains(&slot_of(mvcc::concerned_key(stored, None)).into())

@@ -206,7 +206,7 @@ impl ShardSeeds {
 
 impl State {
     /// Returns the first state of a shard that this state is split into.
-    fn of_shard(&self, shard: ShardId, map: &SlotMap, membership: Membership) -> State {
+    pub(super) fn of_shard(&self, shard: ShardId, map: &SlotMap, membership: Membership) -> State {
         let sessions_max = Bounds::new().of_shard(map.shards()).sessions_max;
         let parent = self.role.data();
         let index_of = |used| parent.map_or_else(|| session_index(used, 0), |_| used);

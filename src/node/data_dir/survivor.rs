@@ -4,7 +4,8 @@
 //! of them were committed. So the whole log is applied, in memory. The result is the state that
 //! [forcing a new cluster](super::force_new_cluster) on this node would lead to.
 //!
-//! One node may lack some shards. So several can be read, and the most recent replica of each group counts.
+//! One node may lack some shards. So several can be read, and the most recent replica of each group counts. The parent of a new shard
+//! stands in for it, if no node has completed its copy.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,7 +14,7 @@ use crate::{
     cluster::Members,
     config::Limits,
     env::{Disk, DiskResult, Overlay},
-    machine::{Machine, MachineResources, ShardOrder, Snapshot},
+    machine::{Machine, MachineResources, ShardOrder, SlotMap, Snapshot},
     node::{
         Identity, LogStore, StartError,
         repair::marks::{self, RepairMarks},
@@ -52,7 +53,8 @@ pub async fn read_survivor(
     disk: Arc<dyn Disk>,
     limits: &Limits,
 ) -> Result<(Identity, Machine), StartError> {
-    let (owner, system, shards) = read_replicas(disk, limits, &MachineResources::default()).await?;
+    let (owner, system, shards) =
+        read_replicas(disk, |_| true, limits, &MachineResources::default()).await?;
     if let Some(&shard) = shards.keys().next() {
         let node = owner.node.0;
         return Err(StartError::CannotRecover { shard, node });
@@ -69,10 +71,12 @@ pub async fn read_survivors(
     let refuse = |reason: String| Err(SurvivorsError::Incomplete(reason));
     let resources = MachineResources::default();
     let (mut latest, mut found) = (None::<(Identity, Machine)>, Vec::new());
-    for (place, disk) in disks.into_iter().enumerate() {
-        let read = Box::pin(read_replicas(disk, limits, &resources)).await;
+    let mut places = BTreeMap::new();
+    for (place, disk) in disks.iter().enumerate() {
+        let read = Box::pin(read_replicas(disk.clone(), |_| true, limits, &resources)).await;
         let (owner, system, replicas) =
             read.map_err(|error| SurvivorsError::Unusable(place, error))?;
+        places.insert(owner.node, place);
         found.extend(
             replicas
                 .into_iter()
@@ -92,12 +96,34 @@ pub async fn read_survivors(
     let Some((owner, mut system)) = latest else {
         return refuse("there is no survivor".to_owned());
     };
-    let mut shards = most_recent(&system, found);
-    let all = system
-        .reader()
-        .slot_map()
-        .map(|map| map.all())
-        .unwrap_or_default();
+    let mut holders = BTreeMap::from([(SYSTEM, owner.node)]);
+    let mut shards = BTreeMap::new();
+    for (node, shard, machine) in counted(&system, found) {
+        holders.insert(shard, node);
+        shards.insert(shard, machine);
+    }
+    for (shard, parent) in unfounded(&system) {
+        let Some(node) = holders
+            .get(&parent)
+            .filter(|_| !shards.contains_key(&shard))
+        else {
+            continue;
+        };
+        let place = places[node];
+        let read = read_replicas(disks[place].clone(), |id| id == parent, limits, &resources);
+        let unusable = |error| SurvivorsError::Unusable(place, error);
+        let (_, own_system, mut replicas) = Box::pin(read).await.map_err(unusable)?;
+        let Some(parent) = replicas
+            .remove(&parent)
+            .or((parent == SYSTEM).then_some(own_system))
+        else {
+            continue;
+        };
+        let stand_in = Box::pin(system.stand_in(shard, parent)).await;
+        let stand_in = stand_in.map_err(|error| unusable(StartError::Machine { shard, error }))?;
+        shards.extend(stand_in.map(|machine| (shard, machine)));
+    }
+    let all = system.reader().with_map(SlotMap::all).unwrap_or_default();
     if let Some(ShardId(shard)) = all.iter().find(|shard| !shards.contains_key(shard)) {
         return refuse(format!(
             "shard {shard} has no intact replica here: add the directory of a node that has one, with a further --survivor"
@@ -121,11 +147,25 @@ pub async fn read_survivors(
     }
 }
 
-/// Returns the most recent replica of each shard, of those that the system group counts on. Any other may be of any age.
-fn most_recent(
+/// Returns the new shards of a split that is not complete, each with its parent.
+fn unfounded(system: &Machine) -> Vec<(ShardId, ShardId)> {
+    let unfounded = system.reader().with_order(|order| {
+        let shards = order
+            .map()
+            .all()
+            .iter()
+            .filter(|_| !order.has_founded_shards());
+        let pairs = shards.map(|shard| (shard, order.map().parent(shard)));
+        pairs.filter(|(shard, parent)| shard != parent).collect()
+    });
+    unfounded.unwrap_or_default()
+}
+
+/// Returns the replicas that the system group counts on, the most recent ones last. Any other may be of any age.
+fn counted(
     system: &Machine,
     mut replicas: Vec<(NodeId, ShardId, Machine)>,
-) -> BTreeMap<ShardId, Machine> {
+) -> Vec<(NodeId, ShardId, Machine)> {
     replicas.retain(|(node, shard, machine)| {
         let is_former = |order: &ShardOrder| {
             let placed = order.placement().shard(*shard);
@@ -135,15 +175,13 @@ fn most_recent(
         system.reader().with_order_of(*shard, is_former) != Some(true)
     });
     replicas.sort_by_key(|(.., machine)| machine.applied());
-    let replicas = replicas.into_iter();
     replicas
-        .map(|(_, shard, machine)| (shard, machine))
-        .collect()
 }
 
-/// Returns the owner of a data directory, its system group, and its intact replicas of data shards.
+/// Returns the owner of a data directory, its system group, and its intact replicas of the data shards that are wanted.
 async fn read_replicas(
     disk: Arc<dyn Disk>,
+    is_wanted: impl Fn(ShardId) -> bool,
     limits: &Limits,
     resources: &MachineResources,
 ) -> Result<(Identity, Machine, BTreeMap<ShardId, Machine>), StartError> {
@@ -154,7 +192,7 @@ async fn read_replicas(
     logs.entry(SYSTEM).or_default();
     let mut machines = BTreeMap::new();
     for (shard, log) in logs {
-        if shard != SYSTEM && !is_usable(&disk, shard).await? {
+        if shard != SYSTEM && !(is_wanted(shard) && is_usable(&disk, shard).await?) {
             continue;
         }
         let read = async {

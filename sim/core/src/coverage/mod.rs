@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 118] = [
+pub const PROBES: [&str; 119] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -127,6 +127,7 @@ pub const PROBES: [&str; 118] = [
     "a frame was relayed around a link",
     "an operator recovered a shard from a survivor",
     "the survivors of a cluster with shards were saved",
+    "the survivors of a split were saved",
     "a shard without space refused puts",
     "a voter of shard 0 became a standby",
     "a standby replaced a dead voter of shard 0",
@@ -142,7 +143,8 @@ pub const PROBES: [&str; 118] = [
 ];
 
 /// Rare events that may need more than 2,000 runs.
-const SCARCE: [&str; 13] = [
+const SCARCE: [&str; 14] = [
+    "the survivors of a split were saved",
     "the end of a lease cancelled its held grant",
     "a decision was too large for the log",
     "a query was left to a new local replica",

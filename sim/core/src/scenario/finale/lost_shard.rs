@@ -2,8 +2,10 @@
 //!
 //! One replica, the *survivor*, misses a write. Then the two others die. After the operator's command the shard has all earlier keys,
 //! lacks that write, and agrees with the system group. That stays so when the dead nodes return with their former replicas.
+//!
+//! In some runs the cluster is split further instead, and its disks must yield all keys at the moment at which the new shards take over.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -12,6 +14,7 @@ use sisyphus::{
     node::{RequestError, read_survivors},
     types::{NodeId, Revision, ShardId},
 };
+use tokio::time::sleep;
 
 use crate::{
     draw::{Stream, draw},
@@ -21,6 +24,10 @@ use crate::{
 
 /// The shard, its survivor, and the crash during the recovery.
 const CHOICES: Stream = Stream::new("lost shard");
+
+/// The choice of a further split, and the time for which it is awaited, in milliseconds.
+const SPLIT: Stream = Stream::new("split of survivors");
+const SPLIT_MS_MAX: u64 = 5_000;
 
 /// The number of replicas of the shard, and of voters of the system group, which has to outlast two deaths.
 const VOTERS: usize = 3;
@@ -34,11 +41,14 @@ impl World {
         if self.data_shards().is_empty() {
             return Ok(());
         }
-        self.check_survivors(nodes).await?;
+        self.count_surviving_keys(nodes).await?;
         self.restart(nodes);
         self.await_writes(nodes).await?;
         let mut rng = draw(self.plan.seed, CHOICES, 0);
         let shard = *rng.pick(&self.data_shards());
+        if draw(self.plan.seed, SPLIT, 0).chance(0.3) {
+            return Box::pin(self.check_survivors_of_split(nodes)).await;
+        }
         let placed = self.placement().filter(|it| it.is_settled());
         let mut holders = Vec::from_iter(placed.iter().flat_map(|it| it.shard(shard).nodes()));
         if holders.len() != VOTERS || nodes.len() <= VOTERS {
@@ -82,8 +92,38 @@ impl World {
         self.check_reconciled(nodes, revision).await
     }
 
-    /// Checks that the disks of all nodes together yield a valid backup.
-    async fn check_survivors(&self, nodes: &[NodeId]) -> OracleResult {
+    /// Checks that a backup of the survivors has all keys, although some new shard may have no replica yet.
+    async fn check_survivors_of_split(&self, nodes: &[NodeId]) -> OracleResult {
+        let before = self.count_surviving_keys(nodes).await?;
+        let shards = 2 * self.data_shards().len() as u32;
+        let split =
+            move |gateway: Gateway, context| async move { gateway.split(shards, &context).await };
+        let is_begun = self.ask(nodes[0], split).await.is_some_and(|it| it.is_ok());
+        let has_switched = || self.slot_map().is_some_and(|map| map.shards() == shards);
+        let until_us = self.now_us() + SPLIT_MS_MAX * 1_000;
+        while !has_switched() {
+            if !is_begun || self.now_us() > until_us {
+                return Ok(());
+            }
+            sleep(Duration::from_millis(1)).await;
+        }
+        let during = self.count_surviving_keys(nodes).await?;
+        self.await_writes(nodes).await?;
+        // Leases may end meanwhile.
+        let after = self.count_surviving_keys(nodes).await?;
+        if !(before.min(after)..=before.max(after)).contains(&during) {
+            let what = format!(
+                "the survivors have {during} keys during a split, {before} before it and {after} after it"
+            );
+            return Err(Violation::new("REST", what));
+        }
+        self.saw("the survivors of a split were saved");
+        Ok(())
+    }
+
+    /// Checks that the disks of all nodes together yield a valid backup. Returns the number of its keys.
+    async fn count_surviving_keys(&self, nodes: &[NodeId]) -> Result<u64, Violation> {
+        let expected = self.ask_oracles(|oracles| oracles.revision_applied());
         let disks = nodes.iter().map(|node| self.drive(*node).image(0).boot());
         let wrong =
             |what: String| Violation::new("REST", format!("the backup of all survivors: {what}"));
@@ -101,7 +141,6 @@ impl World {
         let summary = Box::pin(audited)
             .await
             .map_err(|error| wrong(error.to_string()))?;
-        let expected = self.ask_oracles(|oracles| oracles.revision_applied());
         if summary.revision <= expected || summary.keys == 0 {
             return Err(wrong(format!(
                 "it has {} keys at revision {}",
@@ -109,7 +148,7 @@ impl World {
             )));
         }
         self.saw("the survivors of a cluster with shards were saved");
-        Ok(())
+        Ok(summary.keys)
     }
 
     async fn insist_on_put(&self, node: NodeId, key: &Bytes) -> OracleResult {
