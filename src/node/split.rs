@@ -246,7 +246,8 @@ impl SplitProgress {
             // Again, since the replicas may have changed, or the split may have been cancelled and begun anew.
             Some((at_us, _)) => since(at_us) >= RETRY_PAUSE,
         };
-        if !is_due {
+        // A node that has reported its copies may have died since.
+        if !is_due || !node.has_leaders_of_parents().await {
             return;
         }
         let command = ShardCommand::Prepared {
@@ -372,6 +373,21 @@ impl Node {
             _ => None,
         })?;
         Some(Split { map, stage })
+    }
+
+    /// Returns true unless a data shard lacks a leader. It could not hand its keys over, and the split could not be cancelled any more.
+    async fn has_leaders_of_parents(&self) -> bool {
+        let system = &self.inner.system.reader;
+        for shard in system.with_map(SlotMap::all).unwrap_or_default().iter() {
+            let is_led = match system.is_remote(shard) {
+                true => self.finds_leader(shard, self.election_timeout()).await,
+                false => self.leader(shard).is_some(),
+            };
+            if !is_led {
+                return false;
+            }
+        }
+        true
     }
 
     /// Returns true if a learner is to take the place of a voter. That voter is lost, and its successor waits for the split.

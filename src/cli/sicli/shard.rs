@@ -32,7 +32,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval at which the progress of a split or of moves is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The number of such intervals for which a move waits for an election.
+/// The number of such intervals for which a move or a split waits for an election.
 const LEADERLESS_POLLS_MAX: u32 = 30;
 
 #[derive(Debug, Subcommand)]
@@ -238,7 +238,17 @@ async fn split(client: &mut Client, shards: u32) -> Result<ShardMap, CommandErro
         bar.set_position(map.copied_bytes);
         // Not by further requests for the split, which would undo a cancellation.
         let mut map = map;
+        let mut leaderless_polls = 0;
         while map.splitting_into == shards {
+            let stuck = map.groups.iter().find(|it| it.leader == 0);
+            leaderless_polls = stuck.map_or(0, |_| leaderless_polls + 1);
+            if let Some(shard) = stuck.filter(|_| leaderless_polls > LEADERLESS_POLLS_MAX) {
+                return Err(CommandError::unknown(format!(
+                    "shard {} has no leader, so the split waits: start a majority of the members {}, and it continues; or end it with `sicli shard cancel`",
+                    shard.id,
+                    id_list(&shard.voters)
+                )));
+            }
             sleep(POLL_INTERVAL).await;
             map = client.shards().await?;
             bar.set_position(map.copied_bytes);

@@ -90,6 +90,22 @@ async fn a_shard_without_a_majority_stops_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_split_names_the_shard_that_it_waits_for_and_can_be_cancelled() {
+    let (mut cluster, map) = placed("split-waits", &[]).await;
+    let (lost, pair) = shard_lost_alone(&map);
+    pair.iter().for_each(|id| cluster.kill(*id as usize - 1));
+    let at = cluster.running()[0];
+    Caller::of(&cluster, at).await.ready().await;
+    let (is_done, text) = sicli(&cluster, at, "shard split 8 --confirm");
+    assert!(
+        !is_done && text.contains(&format!("shard {lost} has no leader")),
+        "{text}"
+    );
+    let (is_done, text) = sicli(&cluster, at, "shard cancel");
+    assert!(is_done, "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_deadline_of_two_ticks_suffices_for_shards_on_other_nodes() {
     let (cluster, _) = placed("short-deadlines", &[]).await;
     let node = Caller::of(&cluster, 0).await.ready().await;
