@@ -119,10 +119,14 @@ impl Gateway {
         }
     }
 
-    /// Returns the revision after which a watch of the present begins. It is not below any that this node has shown.
+    /// Returns the revision after which a watch of the present begins. With shards it is not below any that this node has shown.
     #[doc(hidden)]
     pub fn watch_revision(&self, reader: &Reader) -> Revision {
-        self.last_replied().max(reader.revision())
+        match reader.phase().has_keys() {
+            // Such a node may have replied for its leader while its own disk has stalled. Progress could not be reported beyond that.
+            true => reader.revision(),
+            false => self.last_replied().max(reader.revision()),
+        }
     }
 
     /// Waits until watches can have all events up to [that revision](Self::watch_revision), unless a shard is unavailable.
