@@ -92,6 +92,11 @@ impl GatheredShards {
         (shards != self.map.all()).then_some((self.map.shards(), shards))
     }
 
+    /// Returns true if the shard of a key was gathered.
+    pub(crate) fn has_shard_of(&self, key: &[u8]) -> bool {
+        self.find(self.map.shard_of(key)).is_some()
+    }
+
     /// Returns the engine that has a key. Panics if its shard was not gathered.
     pub(crate) fn engine_of(&self, key: &[u8]) -> ShardEngine<'_> {
         let found = self.find(self.map.shard_of(key));

@@ -302,6 +302,7 @@ impl Reader {
         let (mut changes, mut bytes) = (Vec::<(Revision, Bytes)>::new(), 0);
         let mut slices = Slices::default();
         let mut last_place = Bytes::new();
+        let partial = view.gathered.as_ref().filter(|it| it.partial().is_some());
         while let Some((place, change)) = index.next().await? {
             // A parent and its child both have the changes from before their split.
             if std::mem::replace(&mut last_place, place) == last_place {
@@ -313,11 +314,14 @@ impl Reader {
                 through = revision - 1;
                 break;
             }
-            bytes += ENTRY_BYTES + key.len();
             if slices.ends_with(key.len()) {
                 slices.next().await;
             }
-            changes.push((revision, key));
+            // Only some replicas of a parent have the changes of the keys that it gave away.
+            if partial.is_none_or(|shards| shards.has_shard_of(&key)) {
+                bytes += ENTRY_BYTES + key.len();
+                changes.push((revision, key));
+            }
         }
         // A revision has a million changes at most. Those of a large deletion are in order already.
         let mut by_key: Vec<u32> = (0..changes.len() as u32).collect();
