@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
-use crate::{env::Clock, gateway::Gateway, machine::Caller, node::Node, types::NodeId};
+use crate::{
+    env::{Clock, task::timeout},
+    gateway::Gateway,
+    machine::Caller,
+    node::Node,
+    types::NodeId,
+};
 
 /// The member of an alarm for which no single one is to blame, as in etcd.
 const WHOLE_CLUSTER: NodeId = NodeId(0);
@@ -29,8 +35,15 @@ impl CorruptionAlarms {
             self.host.replicas_disagree().await;
             if !self.gateway.corruption_alarms().contains(&WHOLE_CLUSTER) {
                 self.raise(WHOLE_CLUSTER).await;
-                self.clock.sleep(PAUSE).await;
+                // A finding from during the pause could bring the alarm back after its cause has ended.
+                let _ = timeout(PAUSE, self.ignore_findings()).await;
             }
+        }
+    }
+
+    async fn ignore_findings(&self) {
+        loop {
+            self.host.replicas_disagree().await;
         }
     }
 
