@@ -308,10 +308,12 @@ impl ShardPlacement {
         self.zones.get(&node).map(String::as_str)
     }
 
-    /// Adds a shard on the nodes of its parent, which must be settled.
+    /// Adds a shard on the nodes of its parent, which must be settled. A pin stays with the parent.
     pub(super) fn add_child(&mut self, parent: ShardId) {
         let mut child = self.shard(parent).clone();
-        (child.report.index, child.epoch) = (0, None);
+        child.report.index = 0;
+        child.epoch = None;
+        child.place.is_pinned = false;
         self.shards.push(child);
         self.count_change();
     }
