@@ -2,9 +2,12 @@
 //!
 //! That entry is a no-op which does not begin its term. The leader appends one every hour, and whenever a member has missed the
 //! last one: it has started, has installed a snapshot, or could not read its files. So any two members soon have digests of
-//! the same entry. A later entry ends the scan for an earlier one.
+//! the same entry. It also appends one if digests differ, and the voters have changed since. A later entry ends the scan for an earlier one.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::report_unreadable;
 use crate::{
@@ -98,6 +101,8 @@ pub(super) struct Verification {
     latest_us: u64,
     /// The last entry for a verification that this replica has proposed.
     proposed: LogPosition,
+    /// The voters at that time.
+    voters: BTreeSet<NodeId>,
 }
 
 impl Verification {
@@ -111,6 +116,7 @@ impl Verification {
             earliest_us: 0,
             latest_us: 0,
             proposed: LogPosition::default(),
+            voters: BTreeSet::new(),
         }
     }
 
@@ -213,10 +219,16 @@ impl Verification {
             _ if is_pending || now_us < self.earliest_us => false,
             ScanState::Missed => true,
             ScanState::Running(_) => false,
-            ScanState::Done(_) => now_us >= self.latest_us || self.is_missed_by_a_member(now_us),
+            ScanState::Done(digest) => {
+                // The replicas may have judged by different majorities, so that only some of them know of a dispute.
+                let is_unsettled = self.voters != group.raft.membership().voters
+                    && self.differs_on_a_member(digest, now_us);
+                now_us >= self.latest_us || self.is_missed_by_a_member(now_us) || is_unsettled
+            }
         };
         if is_due && let Ok(at) = group.raft.propose_noop() {
             self.proposed = at;
+            self.voters.clone_from(&group.raft.membership().voters);
             self.earliest_us = now_us + group.limits.election_timeout().as_micros() as u64;
         }
     }
@@ -233,6 +245,11 @@ impl Verification {
     fn is_missed_by_a_member(&self, now_us: u64) -> bool {
         let mut reports = self.recent_reports(now_us);
         reports.any(|(_, applied, report)| report.index < self.index && self.index <= applied)
+    }
+
+    fn differs_on_a_member(&self, digest: u64, now_us: u64) -> bool {
+        let mut reports = self.recent_reports(now_us);
+        reports.any(|(.., it)| it.index == self.index && it.digest.is_some_and(|it| it != digest))
     }
 
     fn recent_reports(&self, now_us: u64) -> impl Iterator<Item = (NodeId, Index, StateReport)> {
