@@ -80,6 +80,7 @@ impl ViewPublisher {
         });
         self.recent.wake_watches();
         self.caches.deadlines.reset(state.log_time_ms);
+        self.forget_summaries();
     }
 
     /// Returns true if readers see this state.
@@ -91,6 +92,11 @@ impl ViewPublisher {
                 installs,
                 ..View::of(state)
             }
+    }
+
+    /// Forgets the summaries of ranges, because the machine may have other slots now.
+    pub fn forget_summaries(&self) {
+        self.caches.summaries.clear();
     }
 
     /// Gives the recent events and the large caches another size.

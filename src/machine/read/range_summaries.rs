@@ -97,7 +97,8 @@ impl Reader {
             }
         };
         let is_long = known.is_some() || RangeSummaries::is_long(cursor.reads() + cursor.hidden());
-        if is_kept && is_long && self.is_valid(&view, at) {
+        let has_same_slots = self.view.borrow().shards() == view.shards();
+        if is_kept && is_long && has_same_slots && self.is_valid(&view, at) {
             let first = first.clone();
             summaries.put(keys, RangeSummary { at, count, first });
         }
@@ -144,6 +145,11 @@ impl RangeSummaries {
             count,
             ..summary
         })
+    }
+
+    /// Forgets all summaries.
+    pub fn clear(&self) {
+        self.0.lock().clear();
     }
 
     /// Returns true if there is a summary of a range, at any revision.

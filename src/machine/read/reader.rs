@@ -38,7 +38,7 @@ pub struct Reader {
 /// The results of earlier reads, which all readers of a shard share.
 pub(crate) struct ReadCaches {
     pub(super) counts: CountCache,
-    pub(super) summaries: RangeSummaries,
+    pub summaries: RangeSummaries,
     pub(super) hot: HotRanges,
     pub history: HistoryCache,
     pub deadlines: DeadlineBoard,

@@ -47,8 +47,9 @@ impl Machine {
         (own.map, own.map_since) = (map, revision);
         own.seed = Bytes::new();
         if has_children {
-            // The earlier events have keys that this shard no longer counts.
+            // The earlier events and summaries have keys that this shard no longer counts.
             self.publisher.recent().reset(revision);
+            self.publisher.forget_summaries();
             let role = ShardRole::Data(DataShard {
                 directive: revision,
                 ..own.clone()
