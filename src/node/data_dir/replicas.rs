@@ -58,20 +58,21 @@ pub(super) fn with_directory(names: &[String]) -> impl Iterator<Item = ShardId> 
     data_shards().filter(|shard| names.contains(&format!("{}/", shard_dir(*shard))))
 }
 
-/// Completes the removal of the replicas that have a mark among `names`, and takes them out of `logs`. Errors: a state machine has
-/// no log, so that its replica's votes are lost.
+/// Completes the removal of the replicas that have a mark among `names`, and takes them out of `logs`. Errors: the state
+/// machine of another replica has no log, so that its votes are lost.
 pub(super) async fn recover(
     disk: &Arc<dyn Disk>,
     names: &[String],
     store: &mut LogStore,
     logs: &mut BTreeMap<ShardId, Restored>,
 ) -> Result<(), StartError> {
-    for shard in with_directory(names).filter(|shard| !logs.contains_key(shard)) {
+    let is_marked = |shard: &ShardId| names.contains(&mark_name(*shard));
+    for shard in with_directory(names).filter(|it| !logs.contains_key(it) && !is_marked(it)) {
         if !files(disk, &shard_dir(shard)).await?.is_empty() {
             return Err(store.lost_shard(shard, LOG_DIR).into());
         }
     }
-    for shard in data_shards().filter(|shard| names.contains(&mark_name(*shard))) {
+    for shard in data_shards().filter(is_marked) {
         // The process that created the mark may have ended before its sync.
         disk.sync_dir("").await?;
         store.discard(shard).await?;
