@@ -203,8 +203,8 @@ impl World {
         };
         let what = format!("while {outage}, {node} is not ready");
         self.owe(node, &what, ready).await?;
-        // A single voter needs no other one.
-        let is_lost = self.group(lost, |group| group.membership.voters.len() > 1);
+        // A single voter needs no other one. The voters of a shard that has executed nothing yet are not known here.
+        let is_lost = self.group(lost, |group| group.membership.voters.len() != 1);
         let leaderless = Some(lost).filter(|_| is_lost).into_iter().collect();
         self.check_health(&Ailments {
             leaderless,
