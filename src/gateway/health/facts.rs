@@ -91,17 +91,23 @@ pub(super) enum LeaderKnowledge {
     Missing(Duration),
     /// The shard is on other nodes, which were not asked.
     Unasked,
+    /// They were asked, and no leader has answered.
+    Unanswered,
 }
 
 #[doc(hidden)]
 impl Gateway {
     /// Returns the health of the cluster. For a shard on other nodes it waits for the leader as long as an election may take.
     pub async fn health(&self, process: ProcessFacts) -> HealthReport {
-        let unasked = self.health_facts(ProcessFacts::default()).shards;
-        let unasked = (unasked.into_iter()).filter(|it| it.leader == LeaderKnowledge::Unasked);
+        let known = self.health_facts(ProcessFacts::default());
+        let unasked = (known.shards.iter()).filter(|it| it.leader == LeaderKnowledge::Unasked);
         let searches = unasked.map(async |shard| {
-            let is_found = self.host.finds_leader(shard.id, self.absence()).await;
-            (shard.id, is_found)
+            // Without a majority there is no election to wait for.
+            let patience = match known.quorum(shard).spare {
+                ..0 => self.election_timeout(),
+                _ => known.absence,
+            };
+            (shard.id, self.host.finds_leader(shard.id, patience).await)
         });
         let searches = join_all(searches).await;
         let mut facts = self.health_facts(process);
@@ -109,7 +115,7 @@ impl Gateway {
             let search = searches.iter().find(|(id, _)| *id == shard.id);
             shard.leader = match (shard.leader, search) {
                 (LeaderKnowledge::Unasked, Some((_, true))) => LeaderKnowledge::Present,
-                (LeaderKnowledge::Unasked, Some(_)) => LeaderKnowledge::Missing(facts.absence),
+                (LeaderKnowledge::Unasked, Some(_)) => LeaderKnowledge::Unanswered,
                 (known, _) => known,
             };
         }

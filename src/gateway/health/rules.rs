@@ -117,7 +117,8 @@ impl HealthFacts {
         corrupt.chain(full)
     }
 
-    fn quorum(&self, shard: &ShardFacts) -> ShardQuorum {
+    /// Returns the voters of a shard, as far as this node hears them.
+    pub fn quorum(&self, shard: &ShardFacts) -> ShardQuorum {
         let membership = &shard.membership;
         let is_silent = |id: &NodeId| self.silent_for(*id).is_some();
         let spare = |voters: &BTreeSet<NodeId>| {
@@ -149,6 +150,7 @@ impl HealthFacts {
                 (quorum.spare < 0 || time >= self.absence, Some(time))
             }
             LeaderKnowledge::Unasked => (quorum.spare < 0, None),
+            LeaderKnowledge::Unanswered => (true, None),
         };
         let mut finding = if is_lost {
             let cause = format!(
@@ -274,7 +276,7 @@ impl HealthFacts {
                             .to_owned(),
                     );
                 }
-                LeaderKnowledge::Missing(_) => {}
+                LeaderKnowledge::Missing(_) | LeaderKnowledge::Unanswered => {}
             }
         }
         unknown
