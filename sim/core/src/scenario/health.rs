@@ -1,6 +1,6 @@
 //! The health reports, compared with the faults that the simulator has made.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
 use sisyphus::{
     gateway::{
@@ -40,6 +40,18 @@ impl Ailments {
     }
 }
 
+impl fmt::Display for Ailments {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let dead = self.dead.iter().map(|id| format!("{id} is dead"));
+        let leaderless = (self.leaderless.iter()).map(|id| format!("{id} has no leader"));
+        let ailments: Vec<String> = dead.chain(leaderless).collect();
+        if ailments.is_empty() {
+            return f.write_str("all is well");
+        }
+        f.write_str(&ailments.join(", "))
+    }
+}
+
 impl World {
     /// Checks that each node that runs soon reports these ailments, and no others.
     pub(super) async fn check_health(self: &Arc<Self>, expected: &Ailments) -> OracleResult {
@@ -58,9 +70,10 @@ impl World {
                 if reported.as_ref() == Some(expected) {
                     break;
                 }
-                let what = format!(
-                    "the health report of {node} shows {reported:?} instead of {expected:?}"
-                );
+                let what = match reported {
+                    Some(found) => format!("{node} reports `{found}` instead of `{expected}`"),
+                    None => format!("{node} gives no health report instead of `{expected}`"),
+                };
                 self.pause_until(deadline, || Violation::new("LIVE", what))
                     .await?;
             }
