@@ -17,7 +17,7 @@ use super::{SYSTEM_TIMEOUTS, SystemLink, is_of_epoch, order_check::OrderCheck};
 use crate::{
     env::{
         rare,
-        task::{select, timeout, watch},
+        task::{Elapsed, select, timeout, watch},
     },
     machine::{OrderedBody, Reader, ShardCommand, ShardOrder, revisions_of_command, session_index},
     node::replica::{
@@ -63,15 +63,13 @@ struct QueuedWrite {
 }
 
 /// The index of a committed allocation in the system group and its last revision; `None` if there is none to use.
-type AllocationResult = Option<(Index, Revision)>;
+type AllocationResult = Result<Option<(Index, Revision)>, Elapsed>;
 
 /// A request for revisions.
 struct Allocation {
     writes: Vec<QueuedWrite>,
     /// A revision below all that it will get.
     above: Revision,
-    /// The time at which it is given up, in microseconds.
-    expires_us: u64,
     request: Pin<Box<dyn Future<Output = AllocationResult> + Send>>,
     result: Option<AllocationResult>,
 }
@@ -205,17 +203,16 @@ impl Sequencer {
         self.allocation = Some(Allocation {
             writes,
             above,
-            expires_us: group.now_us() + patience.as_micros() as u64,
-            request: Box::pin(async move { timeout(patience, committed).await.ok()? }),
+            request: Box::pin(timeout(patience, committed)),
             result: None,
         });
     }
 
     /// Gives the requests of a complete allocation their revisions.
     fn assign(&mut self, group: &RaftGroup, allocation: Allocation) {
-        let Some((index, last)) = allocation.result.flatten() else {
+        let Some(Ok(Some((index, last)))) = allocation.result else {
             rare::probe("a shard got no revisions");
-            self.has_timed_out = group.now_us() >= allocation.expires_us;
+            self.has_timed_out = matches!(allocation.result, Some(Err(Elapsed)));
             for write in allocation.writes {
                 self.load = (self.load.0 - 1, self.load.1 - write.command.len());
                 group.refuse(write.waiter, "shard 0 has assigned no revision");
