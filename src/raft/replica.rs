@@ -306,9 +306,11 @@ impl Raft {
         }
     }
 
-    /// Returns the leader of the term, or `None` if it is not known.
+    /// Returns the leader of the term, or `None` if it is not known, or has been silent for an election timeout.
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
+            // A voter would have become a pre-candidate by now.
+            Role::Follower(_) if self.shared.is_timed_out() && !self.shared.may_campaign() => None,
             Role::Follower(follower) => follower.leader(),
             Role::Leader(_) => Some(self.shared.id()),
             Role::PreCandidate(_) | Role::Candidate(_) => None,

@@ -39,6 +39,21 @@ fn a_learner_receives_everything_and_counts_for_nothing() {
 }
 
 #[test]
+fn a_learner_names_no_leader_that_it_does_not_hear() {
+    let mut group = Group::new(2, 1);
+    group.elect(1);
+    group.change(1, &[MembershipChange::AddLearner(NodeId(3), Aim::Stay)]);
+    group.tick(LONG);
+    assert_eq!(group.status(3).leader, Some(NodeId(1)));
+    group.cut.insert(NodeId(3));
+    group.tick(LONG);
+    assert_eq!(group.status(3).leader, None);
+    group.cut.clear();
+    group.tick(4);
+    assert_eq!(group.status(3).leader, Some(NodeId(1)));
+}
+
+#[test]
 fn a_learner_that_has_caught_up_votes_if_that_is_its_aim() {
     let mut group = Group::new(1, 1);
     group.elect(1);

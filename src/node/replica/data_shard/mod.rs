@@ -193,10 +193,7 @@ impl DataDuties {
         let patience_us = ticks * group.limits.tick_ms * 1_000;
         let leaderless_since_us = self.system.status.leaderless_since_us();
         let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
-        // A standby never campaigns, so it keeps the name of a leader that it no longer hears.
-        let heard_ms = self.system.status.behind(group.now_us()).leader_heard_ms;
-        let is_leader_silent = heard_ms.is_some_and(|ms| patience_us < ms * 1_000);
-        let lacks_leader = lacks_leader || is_leader_silent || self.system.relay.is_cut_off();
+        let lacks_leader = lacks_leader || self.system.relay.is_cut_off();
         self.sequencer.take_timeout() || lacks_leader && self.led_ticks as u64 >= ticks
     }
 
