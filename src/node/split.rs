@@ -379,11 +379,7 @@ impl Node {
     async fn has_leaders_of_parents(&self) -> bool {
         let system = &self.inner.system.reader;
         for shard in system.with_map(SlotMap::all).unwrap_or_default().iter() {
-            let is_led = match system.is_remote(shard) {
-                true => self.finds_leader(shard, self.election_timeout()).await,
-                false => self.leader(shard).is_some(),
-            };
-            if !is_led {
+            if !self.finds_leader(shard, self.election_timeout()).await {
                 return false;
             }
         }

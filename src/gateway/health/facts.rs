@@ -99,7 +99,7 @@ pub(super) enum LeaderKnowledge {
 impl Gateway {
     /// Returns the health of the cluster. For a shard on other nodes it waits for the leader as long as an election may take.
     pub async fn health(&self, process: ProcessFacts) -> HealthReport {
-        let known = self.health_facts(ProcessFacts::default());
+        let known = self.health_facts(process);
         let unasked = (known.shards.iter()).filter(|it| it.leader == LeaderKnowledge::Unasked);
         let searches = unasked.map(async |shard| {
             // Without a majority there is no election to wait for.
@@ -110,7 +110,10 @@ impl Gateway {
             (shard.id, self.host.finds_leader(shard.id, patience).await)
         });
         let searches = join_all(searches).await;
-        let mut facts = self.health_facts(process);
+        if searches.is_empty() {
+            return known.judge();
+        }
+        let mut facts = self.health_facts(known.process);
         for shard in &mut facts.shards {
             let search = searches.iter().find(|(id, _)| *id == shard.id);
             shard.leader = match (shard.leader, search) {

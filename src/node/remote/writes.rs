@@ -261,10 +261,12 @@ impl Node {
         asked.await.ok()?
     }
 
-    /// Returns true if the leader of such a shard is known or answers in time, or this node has got a replica. All callers share one
-    /// query.
+    /// Returns true if the leader of a data shard is known, or answers in time from another node. All callers share one query.
     #[doc(hidden)]
     pub async fn finds_leader(&self, shard: ShardId, patience: Duration) -> bool {
+        if !self.inner.system.reader.is_remote(shard) {
+            return self.leader(shard).is_some();
+        }
         timeout(patience, self.route(shard)).await.is_ok()
     }
 
