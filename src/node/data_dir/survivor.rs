@@ -53,8 +53,7 @@ pub async fn read_survivor(
     disk: Arc<dyn Disk>,
     limits: &Limits,
 ) -> Result<(Identity, Machine), StartError> {
-    let (owner, system, shards) =
-        read_replicas(disk, |_| true, limits, &MachineResources::default()).await?;
+    let (owner, system, shards) = read_node(disk, limits, &MachineResources::default()).await?;
     if let Some(&shard) = shards.keys().next() {
         let node = owner.node.0;
         return Err(StartError::CannotRecover { shard, node });
@@ -73,7 +72,7 @@ pub async fn read_survivors(
     let (mut latest, mut found) = (None::<(Identity, Machine)>, Vec::new());
     let mut places = BTreeMap::new();
     for (place, disk) in disks.iter().enumerate() {
-        let read = Box::pin(read_replicas(disk.clone(), |_| true, limits, &resources)).await;
+        let read = Box::pin(read_node(disk.clone(), limits, &resources)).await;
         let (owner, system, replicas) =
             read.map_err(|error| SurvivorsError::Unusable(place, error))?;
         places.insert(owner.node, place);
@@ -110,13 +109,11 @@ pub async fn read_survivors(
             continue;
         };
         let place = places[node];
+        // Each stand-in changes its machine, and so needs one of its own.
         let read = read_replicas(disks[place].clone(), |id| id == parent, limits, &resources);
         let unusable = |error| SurvivorsError::Unusable(place, error);
-        let (_, own_system, mut replicas) = Box::pin(read).await.map_err(unusable)?;
-        let Some(parent) = replicas
-            .remove(&parent)
-            .or((parent == SYSTEM).then_some(own_system))
-        else {
+        let (_, mut replicas) = Box::pin(read).await.map_err(unusable)?;
+        let Some(parent) = replicas.remove(&parent) else {
             continue;
         };
         let stand_in = Box::pin(system.stand_in(shard, parent)).await;
@@ -178,13 +175,25 @@ fn counted(
     replicas
 }
 
-/// Returns the owner of a data directory, its system group, and its intact replicas of the data shards that are wanted.
+/// Returns the owner of a data directory, its system group, and its intact replicas of data shards.
+async fn read_node(
+    disk: Arc<dyn Disk>,
+    limits: &Limits,
+    resources: &MachineResources,
+) -> Result<(Identity, Machine, BTreeMap<ShardId, Machine>), StartError> {
+    let (owner, mut machines) = read_replicas(disk, |_| true, limits, resources).await?;
+    let system = machines.remove(&SYSTEM);
+    let system = system.filter(|it| it.applied().index > 0 || !machines.is_empty());
+    Ok((owner, system.ok_or(StartError::NothingToRecover)?, machines))
+}
+
+/// Returns the owner of a data directory, and its intact replicas of the groups that are wanted.
 async fn read_replicas(
     disk: Arc<dyn Disk>,
     is_wanted: impl Fn(ShardId) -> bool,
     limits: &Limits,
     resources: &MachineResources,
-) -> Result<(Identity, Machine, BTreeMap<ShardId, Machine>), StartError> {
+) -> Result<(Identity, BTreeMap<ShardId, Machine>), StartError> {
     let disk: Arc<dyn Disk> = Arc::new(Overlay::new(disk));
     let owner = usable_owner(&disk).await?;
     // The log first: a running node only cuts it behind a state that is durable.
@@ -192,7 +201,7 @@ async fn read_replicas(
     logs.entry(SYSTEM).or_default();
     let mut machines = BTreeMap::new();
     for (shard, log) in logs {
-        if shard != SYSTEM && !(is_wanted(shard) && is_usable(&disk, shard).await?) {
+        if !is_wanted(shard) || shard != SYSTEM && !is_usable(&disk, shard).await? {
             continue;
         }
         let read = async {
@@ -212,9 +221,7 @@ async fn read_replicas(
             Ok(_) => {}
         }
     }
-    let system = machines.remove(&SYSTEM);
-    let system = system.filter(|it| it.applied().index > 0 || !machines.is_empty());
-    Ok((owner, system.ok_or(StartError::NothingToRecover)?, machines))
+    Ok((owner, machines))
 }
 
 /// Returns true unless the replica of a data shard was removed, or awaits a repair.
