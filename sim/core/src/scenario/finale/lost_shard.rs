@@ -25,9 +25,8 @@ use crate::{
 /// The shard, its survivor, and the crash during the recovery.
 const CHOICES: Stream = Stream::new("lost shard");
 
-/// The choice of a further split, and the time for which it is awaited, in milliseconds.
+/// The choice of a further split.
 const SPLIT: Stream = Stream::new("split of survivors");
-const SPLIT_MS_MAX: u64 = 5_000;
 
 /// The number of replicas of the shard, and of voters of the system group, which has to outlast two deaths.
 const VOTERS: usize = 3;
@@ -98,12 +97,14 @@ impl World {
         let shards = 2 * self.data_shards().len() as u32;
         let split =
             move |gateway: Gateway, context| async move { gateway.split(shards, &context).await };
-        let is_begun = self.ask(nodes[0], split).await.is_some_and(|it| it.is_ok());
-        let has_switched = || self.slot_map().is_some_and(|map| map.shards() == shards);
-        let until_us = self.now_us() + SPLIT_MS_MAX * 1_000;
-        while !has_switched() {
-            if !is_begun || self.now_us() > until_us {
-                return Ok(());
+        if !self.ask(nodes[0], split).await.is_some_and(|it| it.is_ok()) {
+            // The cluster version or the number of shards does not permit it.
+            return Ok(());
+        }
+        let deadline = self.deadline();
+        while self.slot_map().is_none_or(|map| map.shards() != shards) {
+            if self.now_us() > deadline {
+                return Err(self.stuck("a further split does not switch to its shards"));
             }
             sleep(Duration::from_millis(1)).await;
         }

@@ -65,7 +65,8 @@ impl World {
             let what = match self.silent_loser(victim) {
                 _ if is_all(true) => return Ok(true),
                 _ if !is_all(false) => format!(
-                    "after all faults ended, only some nodes have the right value of `%falsified`: {found:?}"
+                    "after all faults ended, only some nodes have the right value of `%falsified`: {}",
+                    describe(&found)
                 ),
                 Some(node) => format!(
                     "a snapshot has replaced the right value of `%falsified` on {node} without an alarm"
@@ -117,4 +118,14 @@ impl World {
         });
         read.await.ok_or("no answer")?
     }
+}
+
+/// Describes which nodes have the right value.
+fn describe(found: &BTreeMap<NodeId, Result<bool, String>>) -> String {
+    let parts = found.iter().map(|(node, is_right)| match is_right {
+        Ok(true) => format!("{node} has it"),
+        Ok(false) => format!("{node} has a wrong one"),
+        Err(reason) => format!("{node} does not read it ({reason})"),
+    });
+    Vec::from_iter(parts).join(", ")
 }
