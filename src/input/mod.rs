@@ -9,6 +9,8 @@
 //! | [`with_port`], [`with_host`] | an address without its port, or without its host |
 //! | [`text`] | UTF-8, or UTF-16 with its byte order mark; any line ends |
 //!
+//! [`count_of`] writes the counts in the messages of all programs.
+//!
 //! Invariant: an input is understood as it was meant, or refused with the forms that are right.
 //!
 //! Left out: timestamps, which only `sicli backup restore` reads. They need the local time zone, and this crate is
@@ -16,11 +18,13 @@
 
 mod address;
 mod encoding;
+mod plural;
 mod quantity;
 
 pub use self::{
     address::{CLIENT_PORT, with_host, with_port},
     encoding::{has_byte_order_mark, is_utf16, text, to_utf8},
+    plural::count_of,
     quantity::{boolean, duration, seconds, size},
 };
 

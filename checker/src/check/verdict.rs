@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use sisyphus_input::count_of;
 
 use super::limits::Limit;
 use crate::history::{Call, Completion, Operation, Outcome, Shown};
@@ -194,16 +195,15 @@ impl fmt::Display for Report {
         let Report {
             keys, operations, ..
         } = self;
+        let keys = count_of(keys, "key");
         match &self.verdict {
             Verdict::Linearizable => {
-                write!(f, "linearizable: {operations} operations on {keys} keys")?;
+                let operations = count_of(operations, "operation");
+                write!(f, "linearizable: {operations} on {keys}")?;
             }
             Verdict::Violation(violation) => {
                 let violated = self.violated.len();
-                write!(
-                    f,
-                    "NOT linearizable: {violated} of {keys} keys; {violation}"
-                )?;
+                write!(f, "NOT linearizable: {violated} of {keys}; {violation}")?;
                 if violated > 1 {
                     write!(f, "\nviolated keys: {}", names(&self.violated))?;
                 }
@@ -239,7 +239,7 @@ impl fmt::Display for Contradiction {
         writeln!(f, "these operations cannot all be true:")?;
         let hidden = self.operations.len().saturating_sub(SHOWN_MAX);
         if hidden > 0 {
-            writeln!(f, "  ({hidden} operations before)")?;
+            writeln!(f, "  ({} before)", count_of(hidden, "operation"))?;
         }
         for (number, operation) in (1..).zip(&self.operations).skip(hidden) {
             write!(f, "  {number}. ")?;
@@ -275,7 +275,9 @@ impl fmt::Display for Undecided {
         )?;
         write!(
             f,
-            "Up to {concurrent} of them were in progress at once, and {writes} writes stored {values} different values"
+            "Up to {concurrent} of them were in progress at once, and {} stored {}",
+            count_of(writes, "write"),
+            count_of(values, "different value")
         )?;
         match values < writes {
             true => write!(

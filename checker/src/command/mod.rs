@@ -202,21 +202,27 @@ fn judge(
         let (history, facts) = file
             .registers_with_facts(options)
             .map_err(|error| error.to_string())?;
-        require_success(
-            history
-                .operations
-                .iter()
-                .map(|operation| operation.completed()),
-        )?;
+        let unjudged = reading::unjudged(&facts);
+        let completions = history.operations.iter().map(|it| it.completed());
+        require_success(completions).map_err(|problem| match &unjudged {
+            Some(note) => format!("nothing is left to judge. {note}"),
+            None => problem,
+        })?;
         if args.model.is_none() && facts.is_jepsen && facts.initial.is_none() {
             refuse_bare_collections(&history)?;
         }
         let account = reading::account(REGISTERS, &reason, &facts, history.failed);
-        return Ok((Box::new(JudgedRegisters::of(history, resources())), account));
+        return Ok((
+            Box::new(JudgedRegisters::of(history, unjudged, resources())),
+            account,
+        ));
     }
     let (actions, facts) = file
         .actions_with_facts(options)
         .map_err(|error| error.to_string())?;
+    if !facts.unrecorded.is_empty() {
+        return Err("has marks of unrecorded writes, which only registers can have".to_owned());
+    }
     require_success(actions.rows().iter().map(|row| row.completed))?;
     let (system, reason) = chosen.map_or_else(|| guess(&functions, &actions), Ok)?;
     refuse_foreign_options(system, options)?;

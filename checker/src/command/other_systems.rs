@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 
 use serde_json::json;
+use sisyphus_input::count_of;
 
 use super::{
     Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED,
@@ -129,7 +130,7 @@ impl Judged for JudgedSystem {
             .flat_map(|found| &found.operations);
         let contradiction: Vec<String> = places.map(|at| describe(&actions.get(*at))).collect();
         let text = match &self.judgement {
-            Judgement::Linearizable => format!("linearizable: {count} operations"),
+            Judgement::Linearizable => format!("linearizable: {}", count_of(count, "operation")),
             Judgement::Violation(partition, found) => violation(partition, found, &contradiction),
             Judgement::Undecided(partition, limit, checked) => {
                 let (key, limit) = (of_key(partition), format!("{limit:?}").to_lowercase());
@@ -245,7 +246,10 @@ fn violation(partition: &str, found: &Refutation, operations: &[String]) -> Stri
         .then(|| operations.len().saturating_sub(SHOWN_MAX));
     let skipped = skipped.unwrap_or_default();
     if skipped > 0 {
-        text += &format!("\n  ({skipped} operations before, which --output json lists)");
+        text += &format!(
+            "\n  ({} before, which --output json lists)",
+            count_of(skipped, "operation")
+        );
     }
     for (number, operation) in (1..).zip(operations).skip(skipped) {
         text += &format!("\n  {number}. {operation}");

@@ -21,12 +21,18 @@ const ASSUMED_ABSENT: &str = "This holds if no key existed before the recording.
 pub(super) struct JudgedRegisters {
     history: History,
     report: Report,
+    /// The note on the operations that were left out for unrecorded writes.
+    unjudged: Option<String>,
     resources: CheckResources,
 }
 
 impl JudgedRegisters {
     /// Judges a history.
-    pub fn of(history: History, resources: CheckResources) -> JudgedRegisters {
+    pub fn of(
+        history: History,
+        unjudged: Option<String>,
+        resources: CheckResources,
+    ) -> JudgedRegisters {
         let bar = ProgressBar::new(history.len() as u64);
         if let Ok(style) = ProgressStyle::with_template("{wide_bar} {pos} of {len} operations") {
             bar.set_style(style);
@@ -37,6 +43,7 @@ impl JudgedRegisters {
         JudgedRegisters {
             history,
             report,
+            unjudged,
             resources,
         }
     }
@@ -79,6 +86,9 @@ impl Judged for JudgedRegisters {
         };
         if self.history.truncated {
             answer.note(TRUNCATED);
+        }
+        if let Some(note) = &self.unjudged {
+            answer.note(note);
         }
         answer
     }

@@ -36,6 +36,21 @@ pub(super) fn encode_fault(
     write!(out, "{line}")
 }
 
+/// Writes the mark of an unrecorded write as a line, without the line feed.
+pub(super) fn encode_unrecorded(
+    out: &mut (impl io::Write + ?Sized),
+    time_us: u64,
+    [key, range_end]: [&Bytes; 2],
+    reason: &str,
+) -> io::Result<()> {
+    let mut line =
+        json!({ "time_us": time_us, "kind": "unrecorded", "key": Text(key), "reason": reason });
+    if !range_end.is_empty() {
+        line["range_end"] = json!(Text(range_end));
+    }
+    write!(out, "{line}")
+}
+
 /// Writes an event of a transaction as a line, without the line feed.
 pub(super) fn encode_lists(
     out: &mut (impl io::Write + ?Sized),

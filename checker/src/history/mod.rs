@@ -18,7 +18,7 @@
 //! ```
 //!
 //! Bytes that are UTF-8 are written as a JSON string, others as `{"base64":"…"}`. `null` stands for no value.
-//! Numbers are accepted as well and mean their text. The reader ignores unknown fields. `time_us` may be missing.
+//! Numbers are accepted as well and mean their text. The reader names unknown fields, and ignores them. `time_us` may be missing.
 //!
 //! The first line may state whether the keys existed before: `{"kind":"begin","initial":"unknown"}`. Without it
 //! every key is absent at the beginning.

@@ -2,6 +2,7 @@
 
 use std::{fmt, io, sync::Arc};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{
@@ -100,6 +101,13 @@ impl Recorder {
             .lock()
             .sink
             .write(|out| line::encode_fault(out, time_us, name, detail));
+    }
+
+    /// Records in a file that a write which the history cannot express is about to be sent. The checker judges its keys only up to
+    /// here. They are a range as in etcd: an empty `range_end` stands for `key` alone, and a zero byte for all keys from there on.
+    pub fn unrecorded(&self, time_us: u64, key: &Bytes, range_end: &Bytes, reason: &str) {
+        let sink = &mut self.shared.lock().sink;
+        sink.write(|out| line::encode_unrecorded(out, time_us, [key, range_end], reason));
     }
 
     fn complete(&self, process: u64, op: OpId, time_us: u64, kind: EventKind) {

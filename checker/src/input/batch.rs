@@ -1,16 +1,18 @@
 //! The reader of all models: blocks are parsed on several threads, and their events are assembled in order.
 
 use std::{
+    collections::BTreeSet,
     sync::mpsc::{Receiver, SyncSender, sync_channel},
     thread,
 };
 
 use super::{
     HistoryFile, ReadError, ReadOptions,
-    fields::Fields,
+    fields::{Fields, UNREAD_MAX},
     layout::{BlockEnd, Layout, read_events},
     roles::{self, ClientNames, EventRole},
     source::{TextBlock, position},
+    unrecorded::{Unjudged, UnrecordedKeys},
 };
 use crate::history::{EventClock, EventHead, FaultMark, InitialState, PairError, TextBuffer};
 
@@ -79,6 +81,12 @@ pub(crate) struct FileFacts {
     pub is_jepsen: bool,
     /// The numbers of the clients that have names.
     pub names: ClientNames,
+    /// The names of the fields that have no meaning for the checker.
+    pub unread_fields: BTreeSet<String>,
+    /// The marks of writes that the file lacks, each with the index of the event after it.
+    pub unrecorded: Vec<(u32, UnrecordedKeys)>,
+    /// What those marks have taken from the history.
+    pub unjudged: Unjudged,
 }
 
 /// The events of a block.
@@ -92,6 +100,9 @@ struct EventBatch<B> {
     faults: Vec<FaultMark>,
     /// The stated beginnings, with their positions in the block.
     beginnings: Vec<(usize, InitialState)>,
+    /// The marks of unrecorded writes, with the indexes of the events after them.
+    unrecorded: Vec<(usize, UnrecordedKeys)>,
+    unread_fields: Vec<String>,
     end: BlockEnd,
 }
 
@@ -182,15 +193,21 @@ fn parse<S: OperationSink>(
     let expected = block.text.len().min(1 << 20) / EVENT_BYTES;
     let (mut events, mut names) = (Vec::with_capacity(expected), Vec::new());
     let (mut faults, mut beginnings) = (Vec::new(), Vec::new());
+    let mut unrecorded = Vec::new();
+    let mut unread_fields = Vec::new();
     let parsed = read_events(&block.text, layout, |fields| {
         match roles::classify(fields)? {
             EventRole::Begin(initial) => beginnings.push((fields.at, initial)),
+            EventRole::Unrecorded(keys) => unrecorded.push((events.len(), keys)),
             EventRole::Fault(fault) => faults.push(fault),
             EventRole::Client(head, name) => {
                 roles::split_key(fields, is_independent)?;
                 names.extend(name.map(|name| (events.len(), name)));
                 events.push((fields.at, head, S::parse(fields, options, &mut texts)?));
             }
+        }
+        if fields.unread.len() > unread_fields.len() {
+            unread_fields.clone_from(&fields.unread);
         }
         Ok(())
     });
@@ -202,6 +219,8 @@ fn parse<S: OperationSink>(
         names,
         faults,
         beginnings,
+        unrecorded,
+        unread_fields,
         end,
     })
 }
@@ -233,9 +252,14 @@ impl<S: OperationSink> Assembly<'_, S> {
             begun.map_err(|problem| ReadError::syntax(block.position(*at), problem))?;
         }
         self.facts.events += batch.events.len() + batch.faults.len() + batch.beginnings.len();
+        self.facts.events += batch.unrecorded.len();
+        let mut unrecorded = batch.unrecorded.into_iter().peekable();
         let mut names = batch.names.into_iter().peekable();
         let (mut line, mut counted) = (block.lines_before + 1, 0);
         for (index, (at, mut head, body)) in batch.events.into_iter().enumerate() {
+            while let Some((_, keys)) = unrecorded.next_if(|(before, _)| *before == index) {
+                self.mark(keys);
+            }
             let name = names.next_if(|(named, _)| *named == index);
             let numbered = self
                 .facts
@@ -258,6 +282,10 @@ impl<S: OperationSink> Assembly<'_, S> {
                     Mismatch::Other(problem) => ReadError::syntax(block.position(at), problem),
                 })?;
         }
+        unrecorded.for_each(|(_, keys)| self.mark(keys));
+        let room = UNREAD_MAX.saturating_sub(self.facts.unread_fields.len());
+        let unread_fields = batch.unread_fields.into_iter().take(room);
+        self.facts.unread_fields.extend(unread_fields);
         self.facts.faults.extend(batch.faults);
         self.facts.other_lines += batch.end.other_lines;
         self.facts.truncated = batch.end.is_truncated;
@@ -265,6 +293,13 @@ impl<S: OperationSink> Assembly<'_, S> {
             true => Err(ReadError::split_event(block.position(usize::MAX))),
             false => Ok(()),
         }
+    }
+
+    /// Notes the mark of an unrecorded write. In joined logs its line says nothing about its time, so it counts from the beginning.
+    fn mark(&mut self, keys: UnrecordedKeys) {
+        let clock = self.sink.clock();
+        let event = if clock.joined { 0 } else { clock.events };
+        self.facts.unrecorded.push((event, keys));
     }
 
     /// Notes a `begin` line. Joined logs may have one each, and keys are absent only if all of them say so.

@@ -77,7 +77,8 @@ impl<'a> Datum<'a> {
 
     /// Returns an integer, which may be written as a string.
     pub(crate) fn integer(&self) -> Option<i64> {
-        self.canonical().parse().ok()
+        let text = self.canonical();
+        text.parse().ok().or_else(|| number(&text)?.parse().ok())
     }
 
     /// Returns the value of a map's entry.
@@ -107,7 +108,8 @@ fn number(text: &str) -> Option<String> {
     }
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let all = Some(format!("{whole}{fraction}")).filter(|all| is_digits(all))?;
+    let all = Some(format!("{whole}{fraction}"));
+    let all = all.filter(|all| !all.is_empty() && is_digits(all))?;
     let digits = all.trim_matches('0');
     let trailing = all.len() - all.trim_end_matches('0').len();
     let exponent =

@@ -5,7 +5,8 @@
 //! 3,invoke,cas,"[1, 4]"
 //! ```
 //!
-//! An empty cell is a missing field, or `nil` where that is a value. A list or map is written as JSON or EDN.
+//! An empty cell is a missing field, or `nil` where that is a value. A list or map is written as JSON or EDN. A cell has
+//! no type, so keys and values that are spelt differently are different: `1.10` is not `1.1`.
 
 use std::borrow::Cow;
 
@@ -36,6 +37,7 @@ pub(super) fn read<'a>(
 ) -> Result<BlockEnd, SyntaxError> {
     let mut rows = Rows::new(text, separator);
     let mut names = Vec::new();
+    let mut fields = Fields::default();
     while rows.skip_blank_lines() {
         let at = text.len() - rows.rest.len();
         let error = |problem| SyntaxError {
@@ -63,10 +65,7 @@ pub(super) fn read<'a>(
                 "{found} cells, but the header has {expected}; quote cells that contain {separator:?}"
             )));
         }
-        let mut fields = Fields {
-            at,
-            ..Fields::default()
-        };
+        fields.clear(at);
         for (name, cell) in names.iter().zip(cells) {
             match value(cell, name) {
                 Datum::Nil if !matches!(&name[..], "value" | "expected") => {}
@@ -88,17 +87,33 @@ pub(super) fn read<'a>(
 fn value<'a>(cell: Cow<'a, str>, column: &str) -> Datum<'a> {
     let text = &cell[..];
     let is_name = matches!(column, "process" | "type" | "kind" | "f" | "call");
+    let is_data = matches!(column, "key" | "value" | "expected" | "new" | "range_end");
     match Datum::of_whole(text) {
         _ if text.is_empty() => Datum::Nil,
+        Some(Datum::Keyword(_)) if !is_name => Datum::Text(cell),
+        Some(value) if is_data => as_spelt(value).into_owned(),
         // Digits with a leading zero are a string.
         Some(Datum::Number(_))
             if text.len() > 1 && text.starts_with('0') && !text.starts_with("0.") =>
         {
             Datum::Text(cell)
         }
-        Some(Datum::Keyword(_)) if !is_name => Datum::Text(cell),
         Some(value) => value.into_owned(),
         None => Datum::Text(cell),
+    }
+}
+
+/// Returns a value in which each number that is not in its shortest form is a string.
+fn as_spelt(value: Datum<'_>) -> Datum<'_> {
+    let is_shortest = matches!(&value, Datum::Number(text) if *text == value.canonical());
+    match value {
+        Datum::Number(text) if !is_shortest => Datum::Text(text),
+        Datum::List(elements) => Datum::List(elements.into_iter().map(as_spelt).collect()),
+        Datum::Map(entries) => {
+            let entry = |(key, value)| (as_spelt(key), as_spelt(value));
+            Datum::Map(entries.into_iter().map(entry).collect())
+        }
+        other => other,
     }
 }
 

@@ -11,8 +11,8 @@
 //! | `op` | | the operation; if it is missing, each process has one operation at a time |
 //! | `reason` | `error` | the reason of a failure |
 //!
-//! `expected`, `new`, `deleted`, `succeeded`, `revision` and `mod_revision` exist under our names only. Other fields are
-//! ignored.
+//! `expected`, `new`, `deleted`, `succeeded`, `revision` and `mod_revision` exist under our names only. Of other fields only the
+//! names are kept.
 
 use std::borrow::Cow;
 
@@ -21,11 +21,16 @@ use super::{
     scanner::{Scanner, SyntaxError},
 };
 
+/// The greatest number of unknown fields whose names are kept.
+pub(super) const UNREAD_MAX: usize = 16;
+
 /// The kind of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EventPhase {
     /// The first line of a recording.
     Begin,
+    /// The mark of a write that the file lacks.
+    Unrecorded,
     Invoke,
     Ok,
     Fail,
@@ -54,6 +59,9 @@ pub(super) struct Fields<'a> {
     pub revision: Option<u64>,
     pub mod_revision: Option<u64>,
     pub initial: Option<Cow<'a, str>>,
+    pub range_end: Option<Datum<'a>>,
+    /// The names of the unknown fields of this event, and of earlier ones in its place.
+    pub unread: Vec<String>,
     /// The event has Jepsen's names.
     pub is_jepsen: bool,
 }
@@ -67,10 +75,7 @@ impl<'a> Fields<'a> {
             scanner.skip_tag();
             scanner.skip_space()?;
         }
-        *self = Fields {
-            at: scanner.at,
-            ..Fields::default()
-        };
+        self.clear(scanner.at);
         if scanner.peek() != Some(b'{') {
             return Err(scanner.error(scanner.at, "expected an event, `{…}`"));
         }
@@ -89,6 +94,16 @@ impl<'a> Fields<'a> {
             })?;
         }
         Ok(())
+    }
+
+    /// Makes room for the event at a position.
+    #[inline]
+    pub fn clear(&mut self, at: usize) {
+        *self = Fields {
+            at,
+            unread: std::mem::take(&mut self.unread),
+            ..Fields::default()
+        };
     }
 
     /// Sets a field by its name. Errors: the value has the wrong type.
@@ -123,9 +138,17 @@ impl<'a> Fields<'a> {
             "revision" => self.revision = Some(whole(&value)?),
             "mod_revision" => self.mod_revision = Some(whole(&value)?),
             "initial" => self.initial = Some(value.into_text()),
-            _ => {}
+            "range_end" => self.range_end = Some(value),
+            _ => self.note_unread(name),
         }
         Ok(())
+    }
+
+    /// Keeps the name of a field that has no meaning here.
+    pub fn note_unread(&mut self, name: &str) {
+        if self.unread.len() < UNREAD_MAX && !self.unread.iter().any(|known| known == name) {
+            self.unread.push(name.to_owned());
+        }
     }
 }
 
@@ -153,6 +176,7 @@ pub(super) fn phase(value: &Datum<'_>) -> Result<EventPhase, String> {
         "fail" => EventPhase::Fail,
         "unknown" | "info" => EventPhase::Unknown,
         "begin" => EventPhase::Begin,
+        "unrecorded" => EventPhase::Unrecorded,
         _ => {
             return Err(format!(
                 "{value} is none of invoke, ok, fail, info, unknown"

@@ -23,7 +23,7 @@
 //! * Any bytes give a history or an error that names the line, the column and the problem. Input that was not understood
 //!   is never an empty history.
 //! * Only an incomplete last event is left out, as a recorder leaves it when it is killed, and the history says so.
-//! * Every event is part of an operation, or is counted as ignored.
+//! * Every event is part of an operation, or is counted as ignored. Fields that are not read are named.
 //! * Memory is limited: an input that needs more is refused.
 //!
 //! # Several logs in one file
@@ -49,6 +49,7 @@ mod scanner;
 mod source;
 mod survey;
 mod table;
+mod unrecorded;
 
 #[cfg(test)]
 mod recordings;

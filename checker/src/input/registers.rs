@@ -9,6 +9,7 @@ use super::{
     batch::{self, FileFacts, Mismatch, OperationSink},
     datum::Datum,
     fields::{EventPhase, Fields},
+    unrecorded,
 };
 use crate::history::{
     COMPOSED, Call, EventClock, EventHead, EventKind, History, HistoryBuilder, InitialState,
@@ -25,7 +26,7 @@ impl HistoryFile<'_> {
         options: &ReadOptions,
     ) -> Result<(History, FileFacts), ReadError> {
         let mut reader = RegisterReader::default();
-        let facts = batch::read(self, options, &mut reader)?;
+        let mut facts = batch::read(self, options, &mut reader)?;
         let mut history = History {
             faults: facts.faults.clone(),
             initial: facts.initial.clone().unwrap_or_default(),
@@ -33,6 +34,7 @@ impl HistoryFile<'_> {
             truncated: facts.truncated,
             ..reader.builder.finish(options.clock_error_us)
         };
+        facts.unjudged = unrecorded::cut(&mut history, &facts.unrecorded);
         if let Some(value) = written_initial(&history) {
             history.initial = InitialState::Value(value.into());
         }
@@ -302,7 +304,7 @@ fn optional<'a>(name: &str, value: Datum<'a>) -> Result<Option<Bytes<'a>>, Strin
 }
 
 /// Converts a key. A list or map is named by its canonical text.
-fn key_bytes(key: Datum<'_>) -> Result<Bytes<'_>, String> {
+pub(super) fn key_bytes(key: Datum<'_>) -> Result<Bytes<'_>, String> {
     let is_composed = key.is_composed();
     let key = bytes("key", key)?;
     Ok(match key.strip_prefix(COMPOSED) {

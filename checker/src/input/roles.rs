@@ -5,6 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 use super::{
     datum::Datum,
     fields::{EventPhase, Fields},
+    unrecorded::UnrecordedKeys,
 };
 use crate::history::{EventHead, FaultMark, InitialState};
 
@@ -36,6 +37,8 @@ const WITH_ARGUMENT: [&str; 12] = [
 pub(super) enum EventRole {
     /// The first line of a recording.
     Begin(InitialState),
+    /// The mark of a write that the file lacks.
+    Unrecorded(UnrecordedKeys),
     /// A report of a process that injects faults.
     Fault(FaultMark),
     /// An event of a client, and the client's name if it has no number.
@@ -48,6 +51,12 @@ pub(super) fn classify(fields: &mut Fields<'_>) -> Result<EventRole, String> {
     let phase = fields.phase.ok_or("field `kind`: is missing")?;
     if phase == EventPhase::Begin {
         return initial_state(fields).map(EventRole::Begin);
+    }
+    if phase == EventPhase::Unrecorded {
+        return UnrecordedKeys::of(fields).map(EventRole::Unrecorded);
+    }
+    if fields.range_end.is_some() {
+        fields.note_unread("range_end");
     }
     // Elle's examples have one client, and do not name it.
     let only = fields

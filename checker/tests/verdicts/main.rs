@@ -10,6 +10,7 @@ mod pages;
 mod random;
 mod scale;
 mod tables;
+mod unrecorded;
 
 use std::{fs, path::Path};
 

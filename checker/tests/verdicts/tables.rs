@@ -56,3 +56,23 @@ fn whole_numbers_may_have_a_point_or_an_exponent() {
     assert_code(0, rows, "");
     assert_refused("whole number", &rows.replace("1.0", "1.5"), "");
 }
+
+#[test]
+fn cells_that_are_spelt_differently_are_different() {
+    for (written, other) in [("1.10", "1.1"), ("1e3", "1000"), ("0x1", "1"), ("-0", "0")] {
+        let header = "process,kind,call,key,value\n";
+        let rows = |[key, value]: [&str; 2]| {
+            format!(
+                "{header}1,invoke,put,{written},{written}\n1,ok,put,,\n1,invoke,get,{key},\n1,ok,get,,{value}\n"
+            )
+        };
+        assert_code(0, &rows([written, written]), "");
+        assert_code(1, &rows([written, other]), "");
+        assert_code(0, &rows([other, ""]), "");
+    }
+    let header = "process,type,f,value\n";
+    let set = "0,invoke,add,1.10\n0,ok,add,1.10\n0,invoke,read,\n0,ok,read,[1.10]\n";
+    assert_code(0, &format!("{header}{set}"), "");
+    let counter = "0,invoke,add,4.0\n0,ok,add,4.0\n0,invoke,read,\n0,ok,read,4\n";
+    assert_code(0, &format!("{header}{counter}"), "");
+}
