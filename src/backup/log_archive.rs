@@ -120,7 +120,7 @@ impl BackupStore {
         let implied = |segment: &SegmentName| LogMark {
             at: segment.end(),
             time_ms: segment.time_ms,
-            clocks: None,
+            ..LogMark::default()
         };
         let proofs = match stored.is_some() || files.iter().any(|file| file == LOG_MARK) {
             true => Vec::from_iter(stored),

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{BackupError, BackupStore, LogSegment, manifest::sha256, names::LOG_MARK};
 use crate::{
     node::AppliedEntries,
-    types::{LogPosition, Term},
+    types::{LogPosition, Revision, Term},
 };
 
 /// The extent of an archived log.
@@ -21,6 +21,9 @@ pub struct LogMark {
     pub at: LogPosition,
     /// No write that was acknowledged before this time is after `at`. In milliseconds since 1970; 0 if no such time is known.
     pub time_ms: u64,
+    /// A revision that the store had reached at `at`; 0 if none is known, as in the marks of release 0.3.
+    #[serde(default)]
+    pub revision: Revision,
     /// The clocks of the last leader that has archived.
     pub clocks: Option<LeaderClocks>,
 }
@@ -62,6 +65,7 @@ impl LogMark {
     pub(super) fn absorb(&mut self, other: LogMark) {
         if other.at <= self.at {
             self.time_ms = self.time_ms.max(other.time_ms);
+            self.revision = self.revision.max(other.revision);
         }
         let term = |mark: &LogMark| mark.clocks.map(|clocks| clocks.term);
         if term(&other) > term(self) {

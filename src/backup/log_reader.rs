@@ -54,6 +54,25 @@ impl BackupStore {
         }
     }
 
+    /// Returns the last revision, and the last time in milliseconds since 1970, that a backup and its log are known to restore. The
+    /// log may have later writes than its mark.
+    #[doc(hidden)]
+    pub async fn last_restorable(
+        &self,
+        backup: &str,
+        manifest: &BackupManifest,
+    ) -> Result<(Revision, u64), BackupError> {
+        let own = (manifest.contents.revision, manifest.time_ms());
+        let log = match self.log(backup, manifest.contents.at).await {
+            Err(BackupError::Damaged { .. }) => return Ok(own),
+            log => log?,
+        };
+        let later = |(revision, time_ms): (Revision, u64), mark: &LogMark| {
+            (revision.max(mark.revision), time_ms.max(mark.time_ms))
+        };
+        Ok(log.reached_marks().fold(own, later))
+    }
+
     /// Reads the log of a backup at `at`.
     pub async fn log<'a>(
         &'a self,
@@ -91,6 +110,7 @@ impl BackupStore {
         log.proofs.extend(later.chain([manifest]).map(|it| LogMark {
             at: it.contents.at,
             time_ms: it.time_ms(),
+            revision: it.contents.revision,
             clocks: None,
         }));
         let earlier = series.partition_point(|it| (it.at(), &it.name[..]) < (at, backup));
@@ -128,10 +148,14 @@ impl ArchivedLog<'_> {
     /// Returns the time until which marks prove the log complete, in milliseconds since 1970.
     #[doc(hidden)]
     pub fn proven_ms(&self) -> Option<u64> {
-        let end = self.end();
-        let is_reached = |mark: &&LogMark| mark.at <= end && mark.at.index <= end.index;
-        let times = self.proofs.iter().filter(is_reached).map(|it| it.time_ms);
+        let times = self.reached_marks().map(|it| it.time_ms);
         times.max().filter(|time_ms| *time_ms > 0)
+    }
+
+    fn reached_marks(&self) -> impl Iterator<Item = &LogMark> {
+        let end = self.end();
+        let is_reached = move |mark: &&LogMark| mark.at <= end && mark.at.index <= end.index;
+        self.proofs.iter().filter(is_reached)
     }
 
     /// Returns the position up to which the log has no hole.

@@ -217,11 +217,10 @@ fn a_wrong_or_missing_segment_is_an_error() {
 }
 
 async fn mark(store: &BackupStore, backup: &str, at: LogPosition, time_ms: u64) {
-    let clocks = None;
     let mark = LogMark {
         at,
         time_ms,
-        clocks,
+        ..LogMark::default()
     };
     store.advance_mark(backup, mark).await.unwrap();
 }

@@ -28,7 +28,7 @@ use crate::{
     env::{Clock, rare, task::timeout},
     gateway::Gateway,
     node::RaftStatus,
-    types::Index,
+    types::{Index, Revision},
 };
 
 /// The size of the log entries in a segment, in bytes.
@@ -79,6 +79,8 @@ struct StepEnd {
     index: Index,
     /// A time before which no later entry was acknowledged, in milliseconds since 1970. `None` without a quorum.
     time_ms: Option<u64>,
+    /// A revision that the store had reached at that entry.
+    revision: Revision,
 }
 
 impl LogArchiver {
@@ -180,6 +182,9 @@ impl LogArchiver {
 
     async fn step_end(&self) -> StepEnd {
         let time_ms = self.clock.wall_ms();
+        // Read before the index, so that it is no later one.
+        let shards = self.gateway.status().shards;
+        let revision = shards.first().map_or(0, |shard| shard.revision);
         let least = Duration::from_millis(100);
         let within = rare::interval("confirmation of an archive", CONFIRM_TIMEOUT, least);
         let context = self.gateway.context(within);
@@ -187,6 +192,7 @@ impl LogArchiver {
         StepEnd {
             index: self.raft().map_or(0, |raft| raft.applied),
             time_ms: is_current.then_some(time_ms),
+            revision,
         }
     }
 
@@ -225,6 +231,7 @@ impl LogArchiver {
             }
         };
         log.mark.time_ms = end.time_ms.unwrap_or(log.mark.time_ms);
+        log.mark.revision = log.mark.revision.max(end.revision);
         log.mark.clocks = clocks.or(log.mark.clocks);
         self.store.advance_mark(&log.backup, log.mark).await?;
         log.is_marked = true;
