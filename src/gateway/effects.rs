@@ -6,7 +6,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 
-use super::{Consistency, Gateway, RequestContext, SHARD, validate};
+use super::{Consistency, Gateway, RequestContext, SHARD, prefixes::KeyAccess, validate};
 use crate::{
     env::{rare, task::timeout},
     machine::{
@@ -67,6 +67,9 @@ impl Gateway {
         context: &RequestContext,
         admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<KeysAtRevision, RequestError> {
+        for (key, _) in keys {
+            self.traffic.count(key, KeyAccess::Read);
+        }
         let mut found = self.read_stored(keys, consistency, context, admit).await?;
         if !found.has_deadlines {
             return Ok(found);
@@ -224,6 +227,7 @@ impl Gateway {
     ) -> Result<bool, RequestError> {
         if let Request::Txn(txn) | Request::Sequence(txn) = &request {
             validate::txn(txn, &self.limits)?;
+            self.traffic.count_txn(txn);
             if txn.has_durations() && !self.host.stale(SHARD)?.has_deadlines() {
                 Box::pin(self.enable_deadlines(context)).await?;
             }

@@ -17,6 +17,7 @@
 //! * `leader`: the absence of a leader.
 //! * `readiness`: the rule of the probes.
 //! * `health`: the report of what is wrong.
+//! * `prefixes`: the largest and the busiest prefixes of keys.
 //! * `backup`: the whole state of this node.
 //! * `leases`: leases, whose times only the leader knows.
 //! * `settings`: users, roles and alarms.
@@ -42,6 +43,7 @@ mod leases;
 mod local_state;
 mod log_time;
 mod placement;
+mod prefixes;
 mod queue;
 mod read;
 mod readiness;
@@ -83,11 +85,15 @@ pub use self::{
     write::WriteReply,
 };
 use self::{
-    large_writes::LargeWrites, log_time::LogTimeCheck, slow_requests::SlowRequests,
-    whole_range::WholeRanges,
+    large_writes::LargeWrites, log_time::LogTimeCheck, prefixes::TrafficSample,
+    slow_requests::SlowRequests, whole_range::WholeRanges,
 };
 #[doc(hidden)]
-pub use self::{placement::PlacementCommand, recovery::ShardRecovery};
+pub use self::{
+    placement::PlacementCommand,
+    prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
+    recovery::ShardRecovery,
+};
 use crate::{
     cluster::Members,
     config::Limits,
@@ -121,6 +127,7 @@ pub struct Gateway {
     /// The right to look for the absence of a leader.
     leader_lookout: Arc<Semaphore>,
     log_time: LogTimeCheck,
+    traffic: Arc<TrafficSample>,
     /// The time of its creation, in microseconds.
     started_us: u64,
 }
@@ -139,6 +146,7 @@ impl Gateway {
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
             leader_lookout: Arc::new(Semaphore::new(1)),
             log_time: LogTimeCheck::default(),
+            traffic: Arc::new(TrafficSample::new(clock.clone())),
             started_us: clock.now_us(),
             clock,
             limits,

@@ -5,7 +5,7 @@
 
 use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
-use super::{Gateway, RequestContext, SHARD, WriteReply, validate};
+use super::{Gateway, RequestContext, SHARD, WriteReply, prefixes::KeyAccess, validate};
 use crate::{
     env::{rare, task::timeout},
     machine::{
@@ -89,6 +89,7 @@ impl Gateway {
         // A probe waits for each election and each start, and reports its own failure.
         if context.caller != Caller::Cluster {
             self.report_slow_read(began_us, ready_us, page.count);
+            self.traffic.count(&query.keys.start, KeyAccess::Read);
         }
         self.has_replied(revision);
         Ok(ReadReply {

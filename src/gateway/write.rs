@@ -31,6 +31,7 @@ impl Gateway {
     ) -> Result<WriteReply, RequestError> {
         validate::operation_counts(&txn, self.operations_max)?;
         validate::txn(&txn, &self.limits)?;
+        self.traffic.count_txn(&txn);
         if !txn.writes() {
             return Box::pin(self.read_txn(txn, context)).await;
         }
