@@ -72,6 +72,8 @@ pub mod since {
     pub const STANDBYS: u32 = 5;
     /// A data shard can be recovered from one replica.
     pub const EPOCHS: u32 = 5;
+    /// A data directory has a file with events. Earlier releases refuse a directory with that name in it.
+    pub const EVENTS_FILE: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -130,6 +130,15 @@ use sisyphus_wire as rpc;
 pub use claims::Contender;
 #[doc(hidden)]
 pub use data_dir::force_new_cluster::former_data_dirs;
+#[doc(hidden)]
+pub use data_dir::{
+    EVENTS_FILES, SCRATCH_FILE,
+    force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
+    identity::write_identity,
+    is_own_name,
+    salvage::salvage,
+    survivor::{SurvivingState, SurvivorsError, read_survivor, read_survivors},
+};
 pub use data_dir::{
     LOG_DIR,
     force_new_cluster::{Recovery, force_new_cluster},
@@ -138,15 +147,6 @@ pub use data_dir::{
     look,
     removal::{discard, must_return},
     restore::{DataDirRestore, RestoredDataDir},
-};
-#[doc(hidden)]
-pub use data_dir::{
-    SCRATCH_FILE,
-    force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
-    identity::write_identity,
-    is_own_name,
-    salvage::salvage,
-    survivor::{SurvivingState, SurvivorsError, read_survivor, read_survivors},
 };
 pub use disk_space::SpaceStatus;
 pub use error::{RequestError, StartError};

@@ -66,7 +66,7 @@ impl Ports<'_> {
             self.certificates.client.clone(),
         )
         .with_settings(self.settings)
-        .with_health(self.health.clone())
+        .with_health(self.health.clone(), self.timeline.clone())
     }
 
     /// Returns the handler of all requests of clients.

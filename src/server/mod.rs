@@ -16,6 +16,7 @@
 //! | `json` | etcd's protocol as JSON over HTTP |
 //! | [`metrics`] | Prometheus metrics |
 //! | `process_health` | certificates and backups, for the health report |
+//! | [`timeline`] | the charts and events that a node remembers |
 //! | `console` | a page for operators |
 
 mod certificates;
@@ -41,6 +42,7 @@ mod process_health;
 mod repair;
 mod server;
 mod shards;
+pub mod timeline;
 mod unary;
 
 // The names by which the files of this crate import other layers.

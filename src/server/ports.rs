@@ -24,6 +24,7 @@ use super::{
     options::Settings,
     process_health::ProcessHealth,
     server::ListenerGroup,
+    timeline::NodeTimeline,
 };
 use crate::{
     api::{
@@ -64,6 +65,7 @@ pub(super) struct Ports<'a> {
     pub certificates: Certificates,
     pub tokens: Tokens,
     pub health: ProcessHealth,
+    pub timeline: NodeTimeline,
     pub clock: Clock,
 }
 

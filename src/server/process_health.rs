@@ -15,7 +15,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The sources of these facts.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ProcessHealth {
+pub(crate) struct ProcessHealth {
     ports: Vec<TlsContext>,
     /// The results of the scheduled backups, and their interval in seconds.
     backups: Option<(BackupMetrics, u64)>,
@@ -56,6 +56,11 @@ impl ProcessHealth {
                     interval_s: *interval_s,
                 }),
         }
+    }
+
+    /// Returns the number of failed attempts to save a backup or its log.
+    pub fn backup_failures(&self) -> u64 {
+        (self.backups.as_ref()).map_or(0, |(metrics, _)| metrics.failures.get())
     }
 
     /// Keeps the certificates current. Peers seldom open a connection, so their port would not notice a renewal.

@@ -9,6 +9,7 @@ use super::{
     options::{SecurityOptions, Settings},
     ports::{OtherPeers, Ports, ask_peer},
     process_health::ProcessHealth,
+    timeline::{NodeTimeline, ObservedNode},
 };
 use crate::{
     api::auth::Tokens,
@@ -210,6 +211,15 @@ impl Server {
             health.clone(),
         );
         (running.tasks).spawn(health.clone().follow_renewals(clock.clone()));
+        let timeline = NodeTimeline::load(own_disk.as_ref()).await;
+        (running.tasks).spawn(timeline.clone().observe(ObservedNode {
+            host: running.host.clone(),
+            gateway: running.gateway.clone(),
+            metrics: metrics.clone(),
+            process: health.clone(),
+            disk: own_disk.clone(),
+            clock: clock.clone(),
+        }));
         let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
         let resp_address = further.resp.as_ref().and_then(|it| it.local_addr().ok());
         let ports = Ports {
@@ -224,6 +234,7 @@ impl Server {
             certificates,
             tokens,
             health,
+            timeline,
             clock: clock.clone(),
         };
         let (clients, peers) = ports.serve(listeners, further, &mut running.tasks);
@@ -249,6 +260,12 @@ impl Server {
     /// The addresses that the node listens on.
     pub fn addresses(&self) -> Addresses {
         self.addresses
+    }
+
+    /// The addresses that it listens on beside those.
+    #[doc(hidden)]
+    pub fn further_addresses(&self) -> &[SocketAddr] {
+        &self.further_addresses
     }
 
     /// Describes all addresses that the node listens on.

@@ -110,7 +110,7 @@ impl CheckResult {
 
     fn of_health(finding: &HealthFinding) -> CheckResult {
         let warning = format!("{}: {}", finding.cause, finding.remedy);
-        CheckResult::new("health".to_owned(), finding.severity.name(), Some(warning))
+        CheckResult::new("health".to_owned(), finding.severity, Some(warning))
     }
 
     fn row(&self) -> Vec<String> {

@@ -86,7 +86,7 @@ impl ClusterHealth {
 
     /// Describes a finding in one line, without its remedy.
     pub fn describe(&self, SharedFinding { finding, seen_by }: &SharedFinding) -> String {
-        let mut text = format!("{}: {}", finding.severity.name(), finding.cause);
+        let mut text = format!("{}: {}", finding.severity, finding.cause);
         if let Some(seconds) = finding.for_seconds {
             text += &format!(" (for {})", format_age(seconds));
         }

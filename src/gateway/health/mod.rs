@@ -6,9 +6,10 @@
 //! | `rules` | the pure function from facts to findings |
 //! | `report` | the result |
 //!
-//! A node asks no other one for its view. Every member already reports its free space to all others twice a second, so each
-//! knows who is silent and who is full, and has the voters of all shards from its own state. So the report needs no quorum, and
-//! costs nothing while nobody asks. Only for the leader of a shard that the node lacks does it ask the replicas.
+//! Every member already reports its free space to all others twice a second. So each node knows who is silent and who is full, and
+//! has the voters of all shards from its own state. The report needs no quorum. For the leader of a shard that the node lacks it asks
+//! the replicas. Certificates, disks and repairs are known only to their own node; [`HealthReport::complete`] adds them from the
+//! reports of the others.
 //!
 //! # Invariants
 //! * An election is no finding, and neither is a move, or a cluster that is too small to have spare voters.

@@ -1,6 +1,11 @@
 //! The report, as it is sent in JSON.
 
+use std::{cmp::Reverse, fmt};
+
 use serde::{Deserialize, Serialize};
+
+/// The part of [`HealthReport::unknown`] that [`HealthReport::complete`] resolves.
+pub(super) const OTHERS_UNKNOWN: &str = "the certificates, disks and repairs of the other members";
 
 /// The health of a cluster as one node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,52 +111,70 @@ pub struct ShardQuorum {
 }
 
 impl FindingKind {
-    /// All kinds of this release, with their names and their urgency.
-    pub const ALL: [(FindingKind, &str, Severity); 15] = [
-        (Self::NodeFailed, "node-failed", Severity::Critical),
-        (Self::NoLeader, "no-leader", Severity::Critical),
-        (Self::Corrupt, "corrupt", Severity::Critical),
-        (Self::Disputed, "disputed", Severity::Critical),
-        (Self::LogConflict, "log-conflict", Severity::Critical),
-        (
-            Self::CertificateExpired,
-            "certificate-expired",
-            Severity::Critical,
-        ),
-        (Self::MemberSilent, "member-silent", Severity::Warning),
-        (Self::AtRisk, "at-risk", Severity::Warning),
-        (Self::NoSpace, "no-space", Severity::Warning),
-        (Self::DiskFilling, "disk-filling", Severity::Warning),
-        (Self::Repair, "repair", Severity::Warning),
-        (Self::Stalled, "stalled", Severity::Warning),
-        (Self::Lag, "lag", Severity::Warning),
-        (
-            Self::CertificateExpiring,
-            "certificate-expiring",
-            Severity::Warning,
-        ),
-        (Self::BackupOverdue, "backup-overdue", Severity::Warning),
+    /// The kinds of this release that are critical.
+    const CRITICAL: [FindingKind; 6] = [
+        Self::NodeFailed,
+        Self::NoLeader,
+        Self::Corrupt,
+        Self::Disputed,
+        Self::LogConflict,
+        Self::CertificateExpired,
     ];
+
+    /// Those that are warnings.
+    const WARNINGS: [FindingKind; 9] = [
+        Self::MemberSilent,
+        Self::AtRisk,
+        Self::NoSpace,
+        Self::DiskFilling,
+        Self::Repair,
+        Self::Stalled,
+        Self::Lag,
+        Self::CertificateExpiring,
+        Self::BackupOverdue,
+    ];
+
+    /// Returns all kinds of this release.
+    pub fn all() -> impl Iterator<Item = FindingKind> {
+        Self::CRITICAL.into_iter().chain(Self::WARNINGS)
+    }
+
+    /// Returns its urgency.
+    pub fn severity(self) -> Severity {
+        if Self::CRITICAL.contains(&self) {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        }
+    }
+
+    /// Returns true if each node finds it by itself, from the state of the cluster. The others concern one node's disk, files or links.
+    fn is_known_to_all(self) -> bool {
+        use FindingKind::{AtRisk, BackupOverdue, Corrupt, NoLeader, NoSpace};
+        matches!(self, NoLeader | Corrupt | AtRisk | NoSpace | BackupOverdue)
+    }
 }
 
-impl Severity {
-    /// Returns its name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Severity::Ok => "ok",
-            Severity::Warning => "warning",
-            Severity::Critical => "critical",
-        }
+/// Its name in JSON.
+impl fmt::Display for FindingKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// Its name in JSON.
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
     }
 }
 
 impl HealthFinding {
     /// Creates a finding about no particular member or shard.
     pub(super) fn new(kind: FindingKind, cause: String, remedy: impl Into<String>) -> Self {
-        let row = FindingKind::ALL.iter().find(|(known, ..)| *known == kind);
         HealthFinding {
             kind,
-            severity: row.map_or(Severity::Warning, |(.., severity)| *severity),
+            severity: kind.severity(),
             member: None,
             shard: None,
             for_seconds: None,
@@ -159,11 +182,50 @@ impl HealthFinding {
             remedy: remedy.into(),
         }
     }
+
+    /// Returns true if two findings are about the same fault, whoever reports them and whenever.
+    pub fn is_same(&self, other: &HealthFinding) -> bool {
+        let subject = |it: &HealthFinding| (it.kind, it.member, it.shard);
+        subject(self) == subject(other)
+    }
 }
 
 impl HealthReport {
     /// Returns the findings of a kind.
     pub fn of_kind(&self, kind: FindingKind) -> impl Iterator<Item = &HealthFinding> {
         self.findings.iter().filter(move |it| it.kind == kind)
+    }
+
+    /// Adds those findings of another node that this report lacks.
+    pub fn add_findings(&mut self, others: impl IntoIterator<Item = HealthFinding>) {
+        // A node may have several certificates that expire, so its own findings are not compared with each other.
+        let is_new = |other: &HealthFinding| !self.findings.iter().any(|it| it.is_same(other));
+        let new = Vec::from_iter(others.into_iter().filter(is_new));
+        self.findings.extend(new);
+        (self.findings).sort_by_key(|it| (Reverse(it.severity), it.kind));
+        self.severity = self.findings.first().map_or(Severity::Ok, |it| it.severity);
+    }
+
+    /// Completes the report with what only the other members know. Each comes with its name, and with its own report or the reason
+    /// why there is none. A member that this node does not hear may be cut off, so whom it misses does not count.
+    pub fn complete(&mut self, others: Vec<(String, Result<HealthReport, String>)>) {
+        self.unknown.retain(|text| text != OTHERS_UNKNOWN);
+        let silent = Vec::from_iter(self.of_kind(FindingKind::MemberSilent).map(|it| it.member));
+        for (name, report) in others {
+            let report = match report {
+                Ok(report) => report,
+                Err(reason) => {
+                    let what = format!("the certificates, disk and repairs of {name}: {reason}");
+                    self.unknown.push(what);
+                    continue;
+                }
+            };
+            let is_heard = !silent.contains(&Some(report.member));
+            let counts = |it: &HealthFinding| match it.kind {
+                FindingKind::MemberSilent => is_heard,
+                kind => !kind.is_known_to_all(),
+            };
+            self.add_findings(report.findings.into_iter().filter(counts));
+        }
     }
 }

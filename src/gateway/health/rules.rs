@@ -1,10 +1,11 @@
 //! The findings that follow from the facts.
 
-use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    CertificateExpiry, FindingKind, HealthFinding, HealthReport, Severity, ShardQuorum,
+    CertificateExpiry, FindingKind, HealthFinding, HealthReport, ShardQuorum,
     facts::{HealthFacts, LeaderKnowledge, MemberFacts, ShardFacts},
+    report::OTHERS_UNKNOWN,
 };
 use crate::{
     SHARD,
@@ -52,9 +53,7 @@ impl HealthFacts {
                 report.unknown = self.unknown();
             }
         }
-        findings.sort_by_key(|it| (Reverse(it.severity), it.kind));
-        report.severity = findings.first().map_or(Severity::Ok, |it| it.severity);
-        report.findings = findings;
+        report.add_findings(findings);
         report
     }
 
@@ -256,8 +255,7 @@ impl HealthFacts {
         let mut unknown = Vec::new();
         let others = || self.members.iter().filter(|it| it.id != self.node);
         if others().next().is_some() {
-            unknown
-                .push("the certificates and repairs of the other members: ask them too".to_owned());
+            unknown.push(OTHERS_UNKNOWN.to_owned());
         }
         for member in others().filter(|it| it.heard.is_none() && self.uptime < self.silence) {
             let name = self.name(member.id);
@@ -287,7 +285,9 @@ impl HealthFacts {
 fn state_of(own: &ShardStatus, replica: &str) -> Option<HealthFinding> {
     let raft = &own.raft;
     let waiting = "keep the other nodes running until that is complete";
-    Some(if raft.conflict.is_some() {
+    // A leader remembers a conflict for its whole term. The follower counts as unreachable only until it is repaired.
+    let is_repaired = !own.followers.is_empty() && own.followers.values().all(|it| it.is_reachable);
+    Some(if raft.conflict.is_some() && !is_repaired {
         let cause = format!(
             "{replica} and another one disagree on a committed entry: a disk has lost data"
         );

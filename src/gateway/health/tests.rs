@@ -163,11 +163,39 @@ fn a_backup_is_overdue_after_two_intervals() {
 }
 
 #[test]
-fn metrics_and_json_name_the_kinds_alike() {
-    for (kind, name, severity) in FindingKind::ALL {
-        assert_eq!(serde_json::to_value(kind).unwrap(), name);
-        assert_eq!(serde_json::to_value(severity).unwrap(), severity.name());
-    }
+fn a_report_takes_from_others_only_what_it_cannot_know() {
+    let view_of = |node, down: &[u64]| {
+        let mut facts = five_nodes(down);
+        facts.node = NodeId(node);
+        facts.disk.reserve_bytes = 100;
+        facts.disk.free_bytes = Some(199);
+        (format!("node-{node}"), Ok(facts.judge()))
+    };
+    let mut report = five_nodes(&[2]).judge();
+    report.complete(vec![
+        // Node 2 is cut off from all, and node 3 from node 5.
+        view_of(2, &[1, 3, 4, 5]),
+        view_of(3, &[2, 5]),
+        ("node-4".to_owned(), Err("no response".to_owned())),
+    ]);
+    let found = Vec::from_iter(report.findings.iter().map(|it| (it.kind, it.member)));
+    let expected = [
+        (MemberSilent, Some(2)),
+        (MemberSilent, Some(5)),
+        (DiskFilling, Some(2)),
+        (DiskFilling, Some(3)),
+    ];
+    assert_eq!(found, expected);
+    let about_others = (report.unknown.iter()).filter(|it| it.contains("certificates"));
+    assert_eq!(
+        Vec::from_iter(about_others),
+        ["the certificates, disk and repairs of node-4: no response"]
+    );
+}
+
+#[test]
+fn kinds_have_their_names_in_json_and_later_ones_are_read() {
+    assert_eq!(format!("{NoLeader} {}", Severity::Ok), "no-leader ok");
     let later: FindingKind = serde_json::from_str("\"of-a-later-release\"").unwrap();
     assert_eq!(later, Other);
 }

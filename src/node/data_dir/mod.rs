@@ -41,6 +41,9 @@ pub const LOG_DIR: &str = "log";
 /// The name of a temporary file, which is removed as soon as it is open.
 pub const SCRATCH_FILE: &str = "SCRATCH";
 
+/// The names of the file with the node's list of events, and of its next version. They exist from cluster version 5 on.
+pub const EVENTS_FILES: [&str; 2] = ["EVENTS", "EVENTS.new"];
+
 /// Returns the directory of a shard's state machine.
 pub(super) fn shard_dir(shard: ShardId) -> String {
     format!("shard-{}", shard.0)
@@ -175,5 +178,6 @@ fn names() -> Vec<String> {
             ]
             .map(str::to_owned),
         )
+        .chain(EVENTS_FILES.map(str::to_owned))
         .collect()
 }

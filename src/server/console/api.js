@@ -6,8 +6,25 @@ const REQUEST_TIMEOUT_MS = 15_000;
 /** The gRPC codes that the page distinguishes. */
 const CODES = { cancelled: 1, unknown: 2, timeout: 4, denied: 7, outOfRange: 11, internal: 13, unauthenticated: 16 };
 
-/** The name and the token of the user; null if nobody has logged in. Both are gone when the page is closed. */
-let session = null;
+/** The name of the session in the storage of the tab. */
+const SESSION_ITEM = "sisyphus-session";
+
+/** The name and the token of the user; null if nobody has logged in. Both are gone when the tab is closed. */
+let session = withStorage((storage) => JSON.parse(storage.getItem(SESSION_ITEM)));
+
+/** Uses the storage of the tab. Returns null if the browser denies it. */
+function withStorage(use) {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return null;
+  }
+}
+
+function setSession(changed) {
+  session = changed;
+  withStorage((storage) => storage.setItem(SESSION_ITEM, JSON.stringify(changed)));
+}
 
 /** True once a request has shown that the cluster has users. */
 let hasUsers = false;
@@ -81,10 +98,10 @@ function call(method, message = {}, headers = {}) {
 
 /** Requests a report: text, or JSON. */
 async function report(path) {
-  const response = await send(path, {});
+  const response = await send(path, { headers: session ? { authorization: session.token } : {} });
   const isJson = response.headers.get("content-type")?.includes("json");
   const body = isJson ? await response.json() : await response.text();
-  if (!response.ok) throw new ApiError(body.error ?? response.statusText, null);
+  if (!response.ok) throw new ApiError(body.error ?? response.statusText, { 401: CODES.unauthenticated, 403: CODES.denied }[response.status] ?? null);
   return body;
 }
 
@@ -126,9 +143,9 @@ function openLogin(reason) {
   const password = h("input", { type: "password", autocomplete: "current-password" });
   const run = async () => {
     const credentials = JSON.stringify({ name: name.value, password: password.value });
-    session = null;
+    setSession(null);
     const response = await post("auth/authenticate", credentials);
-    session = { name: name.value, token: (await response.json()).token };
+    setSession({ name: name.value, token: (await response.json()).token });
     showAccount();
   };
   const content = [h("p", {}, reason), field("Name", name), field("Password", password)];
@@ -136,7 +153,10 @@ function openLogin(reason) {
 }
 
 /** Forgets the session and everything that was read with it. */
-const logOut = () => location.reload();
+function logOut() {
+  setSession(null);
+  location.reload();
+}
 
 /** Shows who is logged in. */
 function showAccount() {
@@ -149,9 +169,11 @@ function showAccount() {
   );
 }
 
-/** Determines whether the cluster has users, without a dialog. */
+/** Determines whether the cluster has users, and whether a stored session is still valid, without a dialog. */
 async function detectUsers() {
+  const used = session;
   const error = await post("auth/status", "{}").then(() => null, (cause) => cause);
-  hasUsers = error?.needsLogin ?? false;
+  if (error?.needsLogin && used === session) setSession(null);
+  hasUsers = session !== null || (error?.needsLogin ?? false);
   showAccount();
 }

@@ -1,4 +1,4 @@
-// Figures with a line of their last minutes.
+// Figures with a line of their last hour.
 
 /** The size of a line, and the least time that it covers in seconds. */
 const CHART = { width: 240, height: 44, seconds: 30 };

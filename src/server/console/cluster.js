@@ -5,7 +5,8 @@ function showCluster() {
   show(byId("problems"), problems().map(({ level, text }) => notice(level, text)));
   show(byId("figures"), figures());
   show(byId("nodes"), nodeTable());
-  const shards = Math.max(...cluster.nodes.map((node) => node.status?.shards.at(-1).shard ?? 0), 0);
+  const lastShards = [cluster.health, ...cluster.nodes.map((node) => node.status)].map((report) => report?.shards.at(-1)?.shard ?? 0);
+  const shards = Math.max(...lastShards);
   byId("sharding").hidden = shards === 0;
   show(byId("shards"), shards > 0 && shardTable(shards));
   show(byId("storage"), storageTable());
@@ -90,19 +91,19 @@ function describeBackup() {
   return latest === 0 ? "No backup yet" : `Latest backup ${formatSeconds(Math.max(Math.round(Date.now() / 1000) - latest, 0))} ago`;
 }
 
-/** Shows which node leads each of so many data shards, and the size and revision of each replica. */
+/** Shows which node leads each of so many data shards, the size and revision of each replica, and those that do not respond. */
 function shardTable(shards) {
-  const nodes = cluster.nodes.filter((node) => node.shard);
-  const cell = (replica) => {
-    if (!replica) return h("span", { class: "role" }, "–");
+  const { nodes } = cluster;
+  const cell = (node, shard) => {
+    const replica = node.status?.shards.find((replica) => replica.shard === shard);
+    const votes = cluster.health?.shards.find((quorum) => quorum.shard === shard)?.voters.includes(Number(node.id));
+    if (!replica) return votes ? h("span", { class: "role bad" }, "no response") : h("span", { class: "role" }, "–");
     const kind = replica.role === "leader" ? "leader" : isPresent(replica.leader) ? "good" : "bad";
     const bytes = total(replica.lsm.level_bytes) + replica.lsm.memtable_bytes;
     return [h("span", { class: `role ${kind}` }, replica.role.replace("-", " ")), h("small", {}, ` ${formatBytes(bytes)} · revision ${formatCount(replica.revision)}`)];
   };
-  const rows = Array.from({ length: shards }, (_, at) => {
-    const replicas = nodes.map((node) => node.status.shards.find((replica) => replica.shard === at + 1));
-    return h("tr", {}, h("th", {}, `Shard ${at + 1}`), replicas.map((replica) => h("td", {}, cell(replica))));
-  });
+  const row = (shard) => h("tr", {}, h("th", {}, `Shard ${shard}`), nodes.map((node) => h("td", {}, cell(node, shard))));
+  const rows = Array.from({ length: shards }, (_, at) => row(at + 1));
   return h("table", {}, h("thead", {}, h("tr", {}, h("th", {}), nodes.map((node) => h("th", {}, node.name)))), h("tbody", {}, rows));
 }
 

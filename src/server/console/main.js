@@ -4,7 +4,7 @@
 let refreshSoon = () => {};
 
 /** The views that are read when they are opened, with the functions that return their content. */
-const REPORTS = { leases: leaseTable, users: userTables };
+const REPORTS = { prefixes: prefixTables, leases: leaseTable, users: userTables };
 
 const VIEWS = ["cluster", "keys", ...Object.keys(REPORTS)];
 
@@ -34,7 +34,7 @@ function navigate() {
 async function poll() {
   for (;;) {
     if (!document.hidden) {
-      await Promise.all([refresh().then(showCluster), followPage()]);
+      await Promise.all([refresh().then(recallCharts).then(showCluster), showEvents(), followPage()]);
       document.documentElement.dataset.state = "ready";
     }
     await new Promise((resolve) => {

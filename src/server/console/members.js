@@ -32,14 +32,46 @@ async function addMember() {
   }
 }
 
+/** Returns the flags with which a node is admitted as this one is: its certificates, its secret, and a user. */
+function securityFlags({ tls, security, cluster_secret_file: secret, join_user_file: user }) {
+  const values = {
+    "cert-file": tls.client.cert_file,
+    "key-file": tls.client.key_file,
+    "trusted-ca-file": tls.client.trusted_ca_file,
+    "client-cert-file": security.client_cert_file,
+    "client-key-file": security.client_key_file,
+    "peer-cert-file": tls.peer.cert_file,
+    "peer-key-file": tls.peer.key_file,
+    "peer-trusted-ca-file": tls.peer.trusted_ca_file,
+    "peer-client-cert-file": security.peer_client_cert_file,
+    "peer-client-key-file": security.peer_client_key_file,
+    "cluster-secret-file": secret,
+    "join-user-file": user ?? (hasUsers ? "/etc/sisyphus/join-user" : null),
+  };
+  return Object.entries(values).filter(([, value]) => isPresent(value));
+}
+
+/** Returns a text as one word of a shell. */
+const shellWord = (text) => (/^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
 /** Shows the command that starts an added node. */
-function showStartCommand(name, peer) {
-  const client = peer.replace(/:\d+$/, ":2379");
-  const clients = cluster.nodes.map((node) => node.client?.replace(/^.*:\/\//, "")).filter(isPresent);
-  const command = `sisyphus serve --cluster ${clusterName() ?? "NAME"} --name ${name} --data-dir /var/lib/sisyphus --advertise ${peer},${client} --join ${clients.join(",")}`;
+async function showStartCommand(name, peer) {
+  const config = await report("/v1/config").catch(() => null);
+  const secured = config ? securityFlags(config) : [];
+  const flags = [
+    ["cluster", clusterName() ?? "NAME"],
+    ["name", name],
+    ["data-dir", "/var/lib/sisyphus"],
+    ["advertise", `${peer},${peer.replace(/:\d+$/, ":2379")}`],
+    ["join", cluster.nodes.map((node) => node.client?.replace(/^.*:\/\//, "")).filter(isPresent).join(",")],
+    ...secured,
+  ];
   const content = [
     h("p", {}, `Start ${name} on its machine with an empty data directory. Clients will use the second address: change it if necessary.`),
-    h("pre", {}, command),
+    h("pre", {}, `sisyphus serve ${flags.map(([flag, value]) => `--${flag} ${shellWord(value)}`).join(" ")}`),
+    !config && notice("warn", "The settings of this node cannot be read. Add its flags for certificates and secrets."),
+    secured.length > 0 && h("p", {}, `The paths are those of this node. Certificates must be valid for the host of ${name}.`),
+    hasUsers && h("p", {}, "The file of --join-user-file has NAME:PASSWORD of a user with the role root."),
   ];
   return openDialog({ title: `${name} was added`, content });
 }

@@ -2,7 +2,7 @@
 //!
 //! It is a single page without external resources, assembled from the files in this folder. Its script uses the HTTP API
 //! and etcd's JSON API of the node that served it, so it can do nothing that a client cannot do, with the
-//! permissions of the user who logs in. The token stays in the memory of the page.
+//! permissions of the user who logs in. The token stays in the storage of the browser's tab, so it outlasts a reload.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -11,9 +11,11 @@
 //! | `api.js` | requests, the login, and streams of watches |
 //! | `metrics.js`, `chart.js` | rates and latencies, from two reports of a node; their charts |
 //! | `state.js` | the reports of all members, and the problems that they show |
+//! | `timeline.js` | the charts and the events that the nodes remember |
 //! | `cluster.js`, `members.js` | nodes and storage; changes of members |
 //! | `keys.js`, `folders.js`, `value.js`, `editor.js`, `history.js`, `diff.js` | the list of keys; a key with its value, its history and its changes |
 //! | `leases.js`, `users.js` | the leases with their keys; the users, and the roles with their permissions |
+//! | `prefixes.js` | the largest and the busiest prefixes |
 //! | `main.js` | navigation |
 //!
 //! Invariants:
@@ -30,13 +32,14 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use ring::digest::{SHA256, digest};
 
 /// The files of the script, in the order in which they define what the next ones use.
-const SCRIPT: [&str; 17] = [
+const SCRIPT: [&str; 19] = [
     include_str!("dom.js"),
     include_str!("format.js"),
     include_str!("api.js"),
     include_str!("metrics.js"),
     include_str!("chart.js"),
     include_str!("state.js"),
+    include_str!("timeline.js"),
     include_str!("members.js"),
     include_str!("cluster.js"),
     include_str!("history.js"),
@@ -47,6 +50,7 @@ const SCRIPT: [&str; 17] = [
     include_str!("keys.js"),
     include_str!("leases.js"),
     include_str!("users.js"),
+    include_str!("prefixes.js"),
     include_str!("main.js"),
 ];
 

@@ -4,19 +4,21 @@
 const POLL_MS = 2000;
 
 /** The time that the charts cover, in seconds. */
-const SAMPLES_SECONDS = 300;
+const SAMPLES_SECONDS = 3600;
 
 /** The latest state of the cluster as the page knows it. */
 const cluster = {
-  /** The members, each with its latest `status`, `health`, `counters` and `recent` ones, or the `error` why there are none. */
+  /** The members, each with its latest `status`, `counters` and `recent` ones, or the `error` why there are none. */
   nodes: [],
   /** The id of the node that served this page. */
   own: null,
   /** The node that the others follow; it may not respond to this page. Null if there is no leader. */
   leader: null,
+  /** The health report of the cluster; null if the node has sent none. */
+  health: null,
   /** Log entries per second. */
   entryRate: 0,
-  /** Figures of the last minutes, the latest one at the end. */
+  /** Figures of the last hour, the latest one at the end. */
   samples: [],
   /** The reason why there is no state, or null. */
   error: null,
@@ -32,7 +34,8 @@ async function refresh() {
     const response = await send("/v3/cluster/member/list", { method: "POST", body: "{}" });
     const { header, members = [] } = await response.json();
     cluster.own = header.member_id;
-    cluster.nodes = await Promise.all(members.map((member) => inspect(member, before.get(member.ID))));
+    const nodes = Promise.all(members.map((member) => inspect(member, before.get(member.ID))));
+    [cluster.nodes, cluster.health] = await Promise.all([nodes, report("/v1/health").catch(() => null)]);
     cluster.error = null;
   } catch (error) {
     cluster.error = error.message;
@@ -57,8 +60,6 @@ async function inspect(member, before) {
   const place = node.id === cluster.own ? "/v1/status /metrics" : `/v1/members/${node.id}/status /v1/members/${node.id}/metrics`;
   if (!node.hasStarted) return { ...node, error: "has never started" };
   try {
-    // Releases before 0.4 have no health report.
-    const health = report(`/v1/members/${node.id}/health`).catch(() => null);
     const [{ status, version }, metrics] = await Promise.all(place.split(" ").map(report));
     const counters = parseMetrics(metrics);
     const previous = before?.counters;
@@ -69,7 +70,7 @@ async function inspect(member, before) {
       writes: since(previous.writes, counters.writes),
       fsyncs: since(previous.fsyncs, counters.fsyncs),
     };
-    return { ...node, health: await health, status, shard: status.shards[0], version, counters, recent };
+    return { ...node, status, shard: status.shards[0], version, counters, recent };
   } catch (error) {
     return { ...node, error: "does not respond", reason: error.message };
   }
@@ -81,24 +82,29 @@ function sample(before) {
   const recent = cluster.nodes.map((node) => node.recent).filter(isPresent);
   const previous = cluster.leader && before.get(cluster.leader.id);
   if (recent.length === 0) return;
-  const rate = (kind, name) => recent.reduce((total, node) => total + node[kind][name] / node.seconds, 0);
-  const latencies = (kind) => {
-    const all = sum(recent.map((node) => node[kind]));
-    return { p50: quantile(all, 0.5), p99: quantile(all, 0.99) };
-  };
   if (previous?.shard && cluster.leader.recent) {
     const entries = cluster.leader.shard.commit - previous.shard.commit;
     cluster.entryRate = entries / cluster.leader.recent.seconds;
   }
-  cluster.samples.push({
+  cluster.samples.push(sampleOf(time, recent));
+  cluster.samples = cluster.samples.filter((sample) => time - sample.time <= SAMPLES_SECONDS);
+}
+
+/** Returns the figures of the cluster at a time, from each node's requests in the `seconds` before it. */
+function sampleOf(time, intervals) {
+  const rate = (kind, name) => intervals.reduce((total, node) => total + node[kind][name] / node.seconds, 0);
+  const latencies = (kind) => {
+    const all = sum(intervals.map((node) => node[kind]));
+    return { p50: quantile(all, 0.5), p99: quantile(all, 0.99) };
+  };
+  return {
     time,
     reads: rate("reads", "count"),
     writes: rate("writes", "count"),
     failed: rate("reads", "failed") + rate("writes", "failed"),
     readLatency: latencies("reads"),
     writeLatency: latencies("writes"),
-  });
-  cluster.samples = cluster.samples.filter((sample) => time - sample.time <= SAMPLES_SECONDS);
+  };
 }
 
 /** Returns the entries that a node has not applied yet, and the time in which the leader received them, in seconds. */
@@ -125,30 +131,24 @@ const majorityOf = (voters) => Math.floor(voters / 2) + 1;
 
 /** Returns the number of voters of shard 0, of those that respond, and of failures that it can still tolerate. */
 function quorum() {
-  const ids = cluster.nodes.find((node) => node.health?.shards[0]?.voters.length > 0)?.health.shards[0].voters;
-  const voters = cluster.nodes.filter((node) => ids?.includes(Number(node.id)) ?? !node.isLearner);
+  const ids = cluster.health?.shards[0]?.voters ?? [];
+  const voters = cluster.nodes.filter((node) => (ids.length > 0 ? ids.includes(Number(node.id)) : !node.isLearner));
   const present = voters.filter((node) => node.shard && !node.status.failure).length;
   return { voters: voters.length, present, spare: present - majorityOf(voters.length) };
-}
-
-/** Returns the findings in the health reports of all members. One that several of them report is listed once. */
-function findings() {
-  const all = cluster.nodes.flatMap((node) => node.health?.findings ?? []);
-  const subject = ({ kind, member, shard, cause }) => [kind, member, shard, kind.startsWith("certificate") && cause].join();
-  return Array.from(Map.groupBy(all, subject).values(), ([first]) => first);
 }
 
 /** Returns the problems of the cluster, the most serious ones first, each with its level and a text. */
 function problems() {
   if (cluster.error) return [{ level: "bad", text: `${cluster.error}${cluster.nodes.length > 0 ? " The statistics below are old." : ""}` }];
-  const reported = findings();
+  const reported = cluster.health?.findings ?? [];
   const found = reported.map(({ severity, cause, remedy, for_seconds: seconds }) => ({
     level: severity === "critical" ? "bad" : "warn",
     text: `${cause}${seconds > 0 ? ` (for ${formatSeconds(seconds)})` : ""}. Remedy: ${remedy}.`,
   }));
-  for (const node of cluster.nodes.filter((node) => !node.health)) {
+  if (!cluster.health) found.push({ level: "warn", text: "The node sends no health report." });
+  for (const node of cluster.nodes.filter((node) => node.error)) {
     const isReported = reported.some(({ kind, member }) => kind === "member-silent" && member === Number(node.id));
-    if (!isReported) found.push({ level: node.shard ? "info" : "warn", text: `${node.name} ${node.error ?? "sends no health report"}. ${node.reason ?? ""}` });
+    if (!isReported) found.push({ level: "warn", text: `${node.name} ${node.error}. ${node.reason ?? ""}` });
   }
   const versions = Map.groupBy(cluster.nodes.filter((node) => node.version), (node) => node.version);
   if (versions.size > 1) {

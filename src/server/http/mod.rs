@@ -8,9 +8,10 @@
 //! | `GET /v1/kv?prefix=&limit=` | streams keys and values of one revision as JSON lines |
 //! | `/put?key=&val=` `/get?key=` `/delete?key=` | the same for simple clients, with any method; `HEAD`, `OPTIONS` and `TRACE` never write |
 //! | `GET /livez /readyz /startupz` `GET /livez/{check} /readyz/{check}` | probes, see `checks` |
-//! | `GET /metrics` `GET /v1/status` `GET /v1/health` | Prometheus metrics; the node's state, and its health report, as JSON |
-//! | `GET /v1/members/{id}/metrics` `GET /v1/members/{id}/status` `GET /v1/members/{id}/health` | the same of another member, see `members` |
-//! | `GET /v1/config` | the configuration with which the node runs, as JSON; for administrators |
+//! | `GET /metrics` `GET /v1/status` | Prometheus metrics; the node's state as JSON |
+//! | `GET /v1/health` `GET /v1/events` | the health and the latest events of the cluster, see `overview` |
+//! | `GET /v1/config` `GET /v1/prefixes` | the configuration with which the node runs; the largest prefixes; for administrators |
+//! | `GET /v1/members/{id}/…` | the metrics, status, health, events, charts, configuration or traffic of any member, see `members` |
 //! | `GET /health` `GET /version` | health and version as etcd reports them |
 //! | `POST /v3/…` | etcd's JSON API, see [`json`](super::json) |
 //! | `GET /ui` | the console, see [`console`](super::console) |
@@ -55,6 +56,8 @@ mod lines;
 mod list;
 mod members;
 mod memory;
+mod overview;
+mod prefixes;
 mod probes;
 mod request;
 mod simple;
@@ -70,7 +73,9 @@ use axum::{
 
 pub(super) use self::request::asked_timeout;
 use self::{browser::OwnNames, members::MemberReports};
-use super::{metrics::Metrics, options::Settings, process_health::ProcessHealth};
+use super::{
+    metrics::Metrics, options::Settings, process_health::ProcessHealth, timeline::NodeTimeline,
+};
 use crate::{
     api::auth::Authenticator, config::Config, gateway::Gateway, tls::TlsContext, types::Endpoint,
 };
@@ -89,6 +94,7 @@ pub struct App {
     names: Arc<OwnNames>,
     reports: MemberReports,
     health: ProcessHealth,
+    timeline: NodeTimeline,
 }
 
 impl App {
@@ -115,6 +121,7 @@ impl App {
             }),
             reports: MemberReports::new(tls),
             health: ProcessHealth::default(),
+            timeline: NodeTimeline::default(),
         }
     }
 
@@ -125,9 +132,13 @@ impl App {
         self
     }
 
-    /// Also reports the health of the process.
-    pub(super) fn with_health(self, health: ProcessHealth) -> Self {
-        App { health, ..self }
+    /// Also reports the health of the process, and what it remembers.
+    pub(super) fn with_health(self, health: ProcessHealth, timeline: NodeTimeline) -> Self {
+        App {
+            health,
+            timeline,
+            ..self
+        }
     }
 
     /// Returns what identifies the callers of requests.
@@ -146,7 +157,13 @@ impl App {
             .route("/get", any(simple::get))
             .route("/delete", writing(simple::delete))
             .route("/v1/config", get(config::show))
+            .route("/v1/prefixes", get(prefixes::sizes))
+            .route("/v1/events", get(overview::events))
             .merge(probe_routes())
+            .route("/v1/members/{id}/events", get(members::events))
+            .route("/v1/members/{id}/charts", get(members::charts))
+            .route("/v1/members/{id}/config", get(members::config))
+            .route("/v1/members/{id}/traffic", get(members::traffic))
             .route("/v1/members/{id}/status", get(members::status))
             .route("/v1/members/{id}/health", get(members::health))
             .route("/v1/members/{id}/metrics", get(members::metrics))
@@ -192,7 +209,7 @@ fn probe_routes() -> Router<App> {
         .route("/startupz", get(probes::startupz))
         .route("/metrics", get(probes::metrics))
         .route("/v1/status", get(probes::status))
-        .route("/v1/health", get(probes::health_report))
+        .route("/v1/health", get(overview::health))
         .route("/health", get(probes::health))
         .route("/version", get(probes::version))
 }

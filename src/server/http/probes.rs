@@ -61,11 +61,6 @@ pub(super) async fn status(State(app): State<App>) -> impl IntoResponse {
     Json(json!({ "version": version, "status": app.gateway.status() }))
 }
 
-/// Returns the health report. Its status is 200 whatever it says: it is no probe.
-pub(super) async fn health_report(State(app): State<App>) -> impl IntoResponse {
-    Json(app.gateway.health(app.health.facts()).await)
-}
-
 pub(super) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {
     exposition::respond(&headers, app.metrics.render())
 }

@@ -140,6 +140,16 @@ impl GrpcMetrics {
     }
 }
 
+impl Metrics {
+    /// Returns the number of snapshots that clients have received whole.
+    pub(crate) fn snapshots_sent(&self) -> u64 {
+        let method = grpc_method("/etcdserverpb.Maintenance/Snapshot");
+        let method = method.and_then(|at| self.grpc.methods[at].get());
+        let handled = method.and_then(|it| it.handled[Code::Ok as usize].get());
+        handled.map_or(0, Counter::get)
+    }
+}
+
 impl GrpcCall {
     /// Begins a call of the method with this path.
     pub fn begin(metrics: &Arc<Metrics>, path: &str) -> GrpcCall {

@@ -19,9 +19,13 @@ pub(super) fn encode(
     let help = "Findings of each kind in this node's health report";
     let mut metric =
         encoder.encode_descriptor("sisyphus_health_findings", help, None, MetricType::Gauge)?;
-    for (kind, name, severity) in FindingKind::ALL {
+    for kind in FindingKind::all() {
+        let labels = [
+            ("kind", kind.to_string()),
+            ("level", kind.severity().to_string()),
+        ];
         let count = ConstGauge::new(report.of_kind(kind).count() as u64);
-        count.encode(metric.encode_family(&[("kind", name), ("level", severity.name())])?)?;
+        count.encode(metric.encode_family(&labels)?)?;
     }
     gauges(
         encoder,

@@ -36,6 +36,7 @@ mod process;
 mod requests;
 mod shards;
 mod state;
+mod tally;
 
 use std::sync::Arc;
 
@@ -45,6 +46,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
+pub(crate) use self::tally::RequestCounts;
 pub use self::{backups::BackupMetrics, grpc::GrpcCall};
 use self::{
     disk::{FsyncDurations, MeasuredDisk},
@@ -52,6 +54,7 @@ use self::{
     network::{ClientCollector, PeerCollector},
     process::ProcessCollector,
     requests::{HttpDurationLabels, HttpLabels, RequestLabels},
+    tally::RequestTally,
 };
 use super::{connections::ConnectionLimits, process_health::ProcessHealth};
 use crate::{
@@ -61,7 +64,7 @@ use crate::{
 };
 
 /// Upper bounds of the latency buckets, in seconds: from a read served from memory to a deadline.
-const LATENCY_BUCKETS: [f64; 16] = [
+pub(crate) const LATENCY_BUCKETS: [f64; 16] = [
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.015, 0.03, 0.06, 0.12, 0.25, 0.5,
     1.0, 2.5, 5.0,
 ];
@@ -73,6 +76,8 @@ pub struct Metrics {
     clock: Clock,
     requests: Family<RequestLabels, Counter>,
     request_duration: Family<RequestLabels, Histogram, fn() -> Histogram>,
+    reads: Arc<RequestTally>,
+    writes: Arc<RequestTally>,
     grpc: GrpcMetrics,
     http_requests: Family<HttpLabels, Counter>,
     http_duration: Family<HttpDurationLabels, Histogram, fn() -> Histogram>,
@@ -87,6 +92,8 @@ impl Metrics {
             clock,
             requests: Family::default(),
             request_duration: Family::new_with_constructor(latencies),
+            reads: Arc::default(),
+            writes: Arc::default(),
             grpc: GrpcMetrics::new(&mut registry),
             http_requests: Family::default(),
             http_duration: Family::new_with_constructor(latencies),

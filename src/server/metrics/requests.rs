@@ -13,7 +13,7 @@ use prometheus_client::{
     metrics::{counter::Counter, histogram::Histogram},
 };
 
-use super::Metrics;
+use super::{Metrics, RequestCounts, tally::RequestTally};
 
 /// Labels of a request through any protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -32,6 +32,9 @@ pub(super) struct RequestLabels {
 pub(super) struct RequestMetrics {
     count: Counter,
     duration: Histogram,
+    /// `None` if they neither read nor write keys.
+    tally: Option<Arc<RequestTally>>,
+    have_failed: bool,
 }
 
 /// Labels of an HTTP request.
@@ -108,7 +111,22 @@ impl Metrics {
         };
         let count = self.requests.get_or_create(&labels).clone();
         let duration = self.request_duration.get_or_create(&labels).clone();
-        RequestMetrics { count, duration }
+        let tally = match operation {
+            "range" => Some(self.reads.clone()),
+            "put" | "delete" | "txn" => Some(self.writes.clone()),
+            _ => None,
+        };
+        RequestMetrics {
+            count,
+            duration,
+            tally,
+            have_failed: result == "failed",
+        }
+    }
+
+    /// Returns the reads and the writes so far.
+    pub(crate) fn request_counts(&self) -> [RequestCounts; 2] {
+        [self.reads.read(), self.writes.read()]
     }
 }
 
@@ -117,6 +135,9 @@ impl RequestMetrics {
     pub(super) fn record(&self, seconds: f64) {
         self.count.inc();
         self.duration.observe(seconds);
+        if let Some(tally) = &self.tally {
+            tally.add(seconds, self.have_failed);
+        }
     }
 }
 

@@ -62,6 +62,13 @@ impl Page {
 
     /// Executes a method of the DevTools protocol.
     async fn request(&mut self, method: &str, params: Value) -> Value {
+        let mut response = self.exchange(method, params).await;
+        assert!(response["error"].is_null(), "{method}: {response}");
+        response["result"].take()
+    }
+
+    /// Does the same, and returns the response even if it is an error.
+    async fn exchange(&mut self, method: &str, params: Value) -> Value {
         self.last_id += 1;
         let mut request = json!({ "id": self.last_id, "method": method, "params": params });
         if !self.session.is_null() {
@@ -75,10 +82,9 @@ impl Page {
             let read = timeout(TIMEOUT, read).await.expect("the browser responds");
             assert!(read.unwrap() > 0, "the browser has ended");
             response.pop();
-            let mut response: Value = serde_json::from_slice(&response).unwrap();
+            let response: Value = serde_json::from_slice(&response).unwrap();
             if response["id"] == self.last_id {
-                assert!(response["error"].is_null(), "{method}: {response}");
-                return response["result"].take();
+                return response;
             }
         }
     }
@@ -107,9 +113,16 @@ impl Page {
         }
     }
 
-    /// The visible text of the page.
+    /// Loads the page again, and waits until the former one is gone.
+    pub async fn reload(&mut self) {
+        self.evaluate("document.body.replaceChildren()").await;
+        self.request("Page.reload", json!({})).await;
+    }
+
+    /// The visible text of the page; none while it is being replaced.
     pub async fn text(&mut self) -> String {
-        let text = self.evaluate("document.body?.innerText ?? ''").await;
+        let params = json!({ "expression": "document.body?.innerText" });
+        let text = &self.exchange("Runtime.evaluate", params).await["result"]["result"]["value"];
         text.as_str().unwrap_or_default().to_owned()
     }
 

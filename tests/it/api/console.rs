@@ -9,20 +9,20 @@ use crate::api::{
     users::with_users,
 };
 
-async fn put(to: SocketAddr, key: &str, value: &str) {
+pub async fn put(to: SocketAddr, key: &str, value: &str) {
     let line = format!("PUT /v1/kv/{key}");
     let put = send(to, &line, &[], value.as_bytes()).await;
     assert_eq!(put.status, 200, "{put:?}");
 }
 
 /// Returns the number of elements that a selector finds.
-async fn count(page: &mut Page, selector: &str) -> u64 {
+pub async fn count(page: &mut Page, selector: &str) -> u64 {
     let found = format!("document.querySelectorAll({selector:?}).length");
     page.evaluate(&found).await.as_u64().expect("a number")
 }
 
 /// Panics if the page has reported an error.
-async fn assert_no_error(page: &mut Page) {
+pub async fn assert_no_error(page: &mut Page) {
     let error = page
         .evaluate("document.documentElement.dataset.error ?? ''")
         .await;

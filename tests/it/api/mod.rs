@@ -7,6 +7,7 @@ pub mod client;
 mod client_package;
 pub mod compression;
 mod console;
+mod console_memory;
 mod deployed;
 mod framing;
 mod grpc;

@@ -14,7 +14,7 @@ use crate::api::{
 const METHODS: [&str; 4] = ["get", "put", "post", "delete"];
 
 /// Requests with their expected status, in an order in which they work: request line, header, body.
-const REQUESTS: [(&str, &str, &str, u16); 40] = [
+const REQUESTS: [(&str, &str, &str, u16); 46] = [
     ("PUT /v1/kv/a%2Fb", "", "value", 200),
     ("PUT /v1/kv/%FF", "if-none-match: *", "\0", 200),
     ("PUT /v1/kv/%FF", "if-none-match: *", "", 412),
@@ -49,7 +49,13 @@ const REQUESTS: [(&str, &str, &str, u16); 40] = [
     ("GET /v1/status", "", "", 200),
     ("GET /v1/health", "", "", 200),
     ("GET /v1/config", "", "", 200),
+    ("GET /v1/events?limit=5", "", "", 200),
+    ("GET /v1/prefixes", "", "", 200),
     ("GET /v1/members/1/health", "", "", 200),
+    ("GET /v1/members/1/events", "", "", 200),
+    ("GET /v1/members/1/charts", "", "", 200),
+    ("GET /v1/members/1/config", "", "", 200),
+    ("GET /v1/members/1/traffic", "", "", 200),
     ("GET /v1/members/1/status", "", "", 200),
     ("GET /v1/members/1/metrics", "", "", 200),
     ("GET /v1/members/9/status", "", "", 404),

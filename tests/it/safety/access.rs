@@ -5,6 +5,8 @@
     reason = "a test reads the description of the API"
 )]
 
+mod permissions;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use prost_reflect::DescriptorPool;
@@ -26,108 +28,12 @@ use tokio::io::AsyncReadExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, transport::Endpoint};
 
+use self::permissions::{METHODS, Open, ROUTES};
 use super::{CHEAP_HASHES, Caller, b64, eventually, soon, with};
 use crate::{
     api::node::{TempDir, three_nodes},
     support::Cluster,
 };
-
-/// The callers for whom a request succeeds: all, all users, or root alone, since joe has no role.
-#[derive(Clone, Copy, PartialEq)]
-enum Open {
-    All,
-    Users,
-    Root,
-}
-
-/// Every gRPC method with its path in the JSON API.
-const METHODS: &[(&str, &str, Open)] = &[
-    ("Range", "kv/range", Open::Root),
-    ("Put", "kv/put", Open::Root),
-    ("DeleteRange", "kv/deleterange", Open::Root),
-    ("Txn", "kv/txn", Open::Root),
-    ("Compact", "kv/compaction", Open::Root),
-    ("Watch", "watch", Open::Root),
-    ("LeaseGrant", "lease/grant", Open::Users),
-    ("LeaseRevoke", "lease/revoke", Open::Root),
-    ("LeaseKeepAlive", "lease/keepalive", Open::Root),
-    ("LeaseTimeToLive", "lease/timetolive", Open::Users),
-    ("LeaseLeases", "lease/leases", Open::Users),
-    ("MemberAdd", "cluster/member/add", Open::Root),
-    ("MemberRemove", "cluster/member/remove", Open::Root),
-    ("MemberUpdate", "cluster/member/update", Open::Root),
-    ("MemberList", "cluster/member/list", Open::All),
-    ("MemberPromote", "cluster/member/promote", Open::Root),
-    ("Alarm", "maintenance/alarm", Open::Users),
-    ("Status", "maintenance/status", Open::All),
-    ("Defragment", "maintenance/defragment", Open::Root),
-    ("Hash", "maintenance/hash", Open::Root),
-    ("HashKV", "maintenance/hashkv", Open::Root),
-    ("Snapshot", "maintenance/snapshot", Open::Root),
-    ("MoveLeader", "maintenance/transfer-leadership", Open::Root),
-    ("Authenticate", "auth/authenticate", Open::All),
-    ("AuthEnable", "auth/enable", Open::Root),
-    ("AuthDisable", "auth/disable", Open::Root),
-    ("AuthStatus", "auth/status", Open::Users),
-    ("UserAdd", "auth/user/add", Open::Root),
-    ("UserGet", "auth/user/get", Open::Root),
-    ("UserList", "auth/user/list", Open::Root),
-    ("UserDelete", "auth/user/delete", Open::Root),
-    ("UserChangePassword", "auth/user/changepw", Open::Root),
-    ("UserGrantRole", "auth/user/grant", Open::Root),
-    ("UserRevokeRole", "auth/user/revoke", Open::Root),
-    ("RoleAdd", "auth/role/add", Open::Root),
-    ("RoleGet", "auth/role/get", Open::Root),
-    ("RoleList", "auth/role/list", Open::Root),
-    ("RoleDelete", "auth/role/delete", Open::Root),
-    ("RoleGrantPermission", "auth/role/grant", Open::Root),
-    ("RoleRevokePermission", "auth/role/revoke", Open::Root),
-    ("Lock", "lock/lock", Open::Root),
-    ("Unlock", "lock/unlock", Open::Root),
-    ("Campaign", "election/campaign", Open::Root),
-    ("Proclaim", "election/proclaim", Open::Root),
-    ("Leader", "election/leader", Open::Root),
-    ("Observe", "election/observe", Open::Root),
-    ("Resign", "election/resign", Open::Root),
-];
-
-/// Every HTTP route with a request.
-const ROUTES: &[(&str, &str, Open)] = &[
-    ("/v1/kv/{key}", "GET /v1/kv/k", Open::Root),
-    ("/v1/kv/{key}", "PUT /v1/kv/k", Open::Root),
-    ("/v1/kv/{key}", "DELETE /v1/kv/k", Open::Root),
-    ("/v1/kv", "GET /v1/kv?stale", Open::Root),
-    ("/put", "GET /put?key=k&val=1", Open::Root),
-    ("/get", "GET /get?key=k&stale", Open::Root),
-    ("/delete", "GET /delete?key=k", Open::Root),
-    ("/v1/config", "GET /v1/config", Open::Root),
-    ("/livez", "GET /livez", Open::All),
-    ("/readyz", "GET /readyz", Open::All),
-    ("/livez/{check}", "GET /livez/serializable_read", Open::All),
-    ("/readyz/{check}", "GET /readyz/non_learner", Open::All),
-    ("/startupz", "GET /startupz", Open::All),
-    ("/health", "GET /health", Open::All),
-    ("/version", "GET /version", Open::All),
-    ("/metrics", "GET /metrics", Open::All),
-    ("/v1/status", "GET /v1/status", Open::All),
-    ("/v1/health", "GET /v1/health", Open::All),
-    (
-        "/v1/members/{id}/health",
-        "GET /v1/members/1/health",
-        Open::All,
-    ),
-    (
-        "/v1/members/{id}/status",
-        "GET /v1/members/1/status",
-        Open::All,
-    ),
-    (
-        "/v1/members/{id}/metrics",
-        "GET /v1/members/1/metrics",
-        Open::All,
-    ),
-    ("/ui", "GET /ui", Open::All),
-];
 
 /// Returns a valid request for any method. Unknown fields are ignored.
 fn request_for(path: &str) -> Value {

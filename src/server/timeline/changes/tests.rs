@@ -1,0 +1,96 @@
+//! The events of each kind of change.
+
+use super::*;
+
+fn view() -> ObservedCluster {
+    let member = |id| {
+        let name = format!("node-{id}");
+        let is_learner = id == 3;
+        (NodeId(id), MemberView { name, is_learner })
+    };
+    ObservedCluster {
+        node: 1,
+        time_ms: 100_000,
+        is_current: true,
+        members: (1..=3).map(member).collect(),
+        leaders: [(SHARD, (5, NodeId(2)))].into(),
+        places: [(ShardId(1), place([1, 2], true))].into(),
+        backup_ms: 50_000,
+        ..ObservedCluster::default()
+    }
+}
+
+fn place(nodes: [u64; 2], is_reached: bool) -> PlaceView {
+    let nodes = nodes.map(NodeId).into();
+    PlaceView { nodes, is_reached }
+}
+
+/// A finder that has seen a view, which a test then changes.
+struct Story(ChangeFinder, ObservedCluster);
+
+impl Story {
+    fn begin(view: ObservedCluster) -> Story {
+        let mut story = Story(ChangeFinder::default(), view);
+        let events = story.after(|_| ());
+        assert!(events.len() == 1 && events[0].starts_with("node-1 has started"));
+        story
+    }
+
+    fn after(&mut self, change: impl FnOnce(&mut ObservedCluster)) -> Vec<String> {
+        change(&mut self.1);
+        let events = self.0.observe(self.1.clone()).into_iter();
+        events.map(|event| event.text).collect()
+    }
+}
+
+#[test]
+fn only_a_later_term_is_an_election() {
+    let mut story = Story::begin(view());
+    let mut lead = |leader: Option<(Term, u64)>| {
+        let leaders = leader.map(|(term, id)| (SHARD, (term, NodeId(id))));
+        story.after(|view| view.leaders = leaders.into_iter().collect())
+    };
+    assert!(lead(None).is_empty() && lead(Some((5, 2))).is_empty() && lead(None).is_empty());
+    assert_eq!(lead(Some((6, 2))), ["node-2 is the leader, in term 6"]);
+}
+
+#[test]
+fn changes_of_members_and_places_are_events() {
+    let mut story = Story::begin(view());
+    let replaced = story.after(|view| {
+        view.members.get_mut(&NodeId(3)).unwrap().is_learner = false;
+        view.members.remove(&NodeId(2));
+        view.places.insert(ShardId(1), place([1, 3], false));
+    });
+    let expected = [
+        "node-3 is a full member",
+        "node-2 was removed",
+        "shard 1 moves from node-1, node-2 to node-1, node-3",
+    ];
+    assert_eq!(replaced, expected);
+    let moved = story.after(|view| _ = view.places.insert(ShardId(1), place([1, 3], true)));
+    assert_eq!(moved, ["shard 1 is on node-1, node-3"]);
+}
+
+#[test]
+fn what_a_node_applies_while_it_catches_up_is_no_event() {
+    let mut story = Story::begin(ObservedCluster {
+        is_current: false,
+        ..view()
+    });
+    let caught_up = story.after(|view| {
+        view.members.remove(&NodeId(3));
+        view.is_current = true;
+    });
+    assert!(caught_up.is_empty());
+}
+
+#[test]
+fn a_series_of_failed_backups_is_one_event() {
+    let mut story = Story::begin(view());
+    assert_eq!(story.after(|view| view.backup_failures = 1).len(), 1);
+    assert!(story.after(|view| view.backup_failures = 2).is_empty());
+    let saved = story.after(|view| view.backup_ms = 100_000);
+    assert_eq!(saved, ["a scheduled backup is complete"]);
+    assert_eq!(story.after(|view| view.backup_failures = 3).len(), 1);
+}
