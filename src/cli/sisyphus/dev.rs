@@ -87,7 +87,6 @@ impl Dev {
         self.check_size()?;
         let mut servers = Vec::new();
         for (config, listeners) in bound {
-            let dir = config.data_dir.display().to_string();
             let former = self.former_addresses(config.node.0);
             let resp_port = RESP_PORT + self.port_offset + config.node.0 as u16 - 1;
             let mut settings = Settings::from(config);
@@ -99,17 +98,36 @@ impl Dev {
                 ..RespOptions::default()
             };
             let server = Server::start_with_optional(settings, listeners, former).await?;
-            let (node, addresses) = (server.node().0, server.describe_addresses());
-            servers.push((node, server));
-            announce(format_args!("node {node}: {addresses} data {dir}"));
+            servers.push((server.node().0, server));
         }
-        let console = self.member(1).client;
-        announce(format_args!("console: http://{console}/ui"));
-        let resp = servers.iter().flat_map(|(_, server)| server.resp_address());
-        let resp = Vec::from_iter(resp.map(|address| address.to_string()));
-        announce(format_args!("redis: {}", resp.join(" ")));
+        self.summary(&servers).iter().for_each(announce);
         announce("ready; try `sicli put hello world` and `sicli get hello`; stop with Ctrl-C");
         Ok(servers)
+    }
+
+    /// Returns the lines with the addresses of the nodes, in columns.
+    fn summary(&self, servers: &[RunningNode]) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (node, server) in servers {
+            let addresses = server.addresses();
+            let [client, peer] = [addresses.client, addresses.peer].map(|it| it.to_string());
+            let redis = server.resp_address().map(|it| format!("redis {it}"));
+            let redis = redis.unwrap_or_default();
+            lines.push(format!(
+                "node {node}:  clients {client:15}  peers {peer:15}  {redis}"
+            ));
+        }
+        let former = servers.iter().flat_map(|(_, it)| it.further_addresses());
+        let former = Vec::from_iter(former.map(|it| it.port().to_string()));
+        if !former.is_empty() {
+            lines.push(format!(
+                "also:    the ports of release 0.1, {}",
+                former.join(" ")
+            ));
+        }
+        lines.push(format!("data:    {}", self.data_dir.display()));
+        lines.push(format!("console: http://{}/ui", self.member(1).client));
+        lines
     }
 
     /// Records the number of nodes of a new cluster. Errors: an existing one cannot serve with this number.

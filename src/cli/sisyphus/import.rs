@@ -3,6 +3,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use clap::Args;
+use sisyphus_input::count_of;
 
 use super::{ProgramError, run::say, serve::ConfigSource};
 use crate::{
@@ -81,7 +82,10 @@ fn describe(summary: &ImportSummary, config: &Config, took_us: u64) -> String {
         ),
     };
     format!(
-        "imported {keys} keys, {leases} leases, {users} users and the revisions {compacted} to {revision} in {:.1} s\n{next}",
+        "imported {}, {}, {} and the revisions {compacted} to {revision} in {:.1} s\n{next}",
+        count_of(keys, "key"),
+        count_of(leases, "lease"),
+        count_of(users, "user"),
         took_us as f64 / 1e6
     )
 }

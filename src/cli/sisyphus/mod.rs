@@ -59,6 +59,18 @@ use crate::{
     migration::{ImportError, MigrateError},
 };
 
+const SERVE_EXAMPLES: &str = "\
+Examples:
+  sisyphus serve --node 1 --member 1=db1:2380,db1:2379 --member 2=db2:2380,db2:2379 \\
+    --member 3=db3:2380,db3:2379
+  sisyphus serve --name db4 --advertise db4:2380,db4:2379 --join db1:2379
+  sisyphus serve --config node.toml --check";
+
+const DEV_EXAMPLES: &str = "\
+Examples:
+  sisyphus dev
+  sisyphus dev --nodes 5 --shards 4 --data-dir five --port-offset 100";
+
 /// A distributed, strongly consistent key-value store
 #[derive(Debug, Parser)]
 #[command(name = "sisyphus", version, about, max_term_width = 100)]
@@ -72,6 +84,7 @@ enum ServerCommand {
     /// Run one node of a cluster
     ///
     /// Flags override SISYPHUS_* environment variables, which override the configuration file.
+    #[command(after_help = SERVE_EXAMPLES)]
     Serve(Box<serve::Serve>),
     /// Bootstrap a cluster with the data of an etcd
     ///
@@ -90,6 +103,7 @@ enum ServerCommand {
     /// voter; the data directory is not changed.
     Salvage(Box<salvage::SalvageArguments>),
     /// Run a local cluster in one process, for development
+    #[command(after_help = DEV_EXAMPLES)]
     Dev(dev::Dev),
     /// Print the reference of etcd's settings, as the manual has it
     #[command(hide = true)]

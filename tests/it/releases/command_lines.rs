@@ -176,13 +176,11 @@ async fn dev_serves_the_ports_of_its_offset() {
         let dir = TempDir::new();
         let mut dev = sisyphus("dev", dir.path());
         dev.args(["--nodes", "1", "--port-offset", &offset.to_string()]);
-        let (_dev, lines) = Running::start(&mut dev, 1);
+        let (_dev, lines) = Running::start(&mut dev, 2);
         let [grpc, http] = [9_001, 8_001].map(|port| format!("127.0.0.1:{}", port + offset));
         // A port that another program has is left out, and must not receive the requests.
-        assert!(
-            lines[0].contains(&grpc) && lines[0].contains(&http),
-            "{lines:?}"
-        );
+        let is_listed = |port: u16| lines.concat().contains(&(port + offset).to_string());
+        assert!(is_listed(9_001) && is_listed(8_001), "{lines:?}");
         assert_serves([&grpc, &http]).await;
     }
 }
