@@ -35,6 +35,9 @@ fn transactions_on_lists_are_linearizable_while_nodes_fail() {
     let answer = last_json(&output);
     assert_eq!(answer["verdict"], "linearizable", "{output:?}");
     assert_eq!(answer["reading"]["model"], "transactions");
+    let first = &answer["faults"][0];
+    assert!(first["fault"] == "kill" && first["write_pause_ms"].as_u64() > Some(0));
+    assert!(dir.join("run-2/report.html").is_file());
     let history = fs::read_to_string(dir.join("run-2/history.jsonl")).unwrap();
     let first_fault = history.lines().find(|line| line.contains("nemesis"));
     assert!(first_fault.unwrap().contains("kill"), "{first_fault:?}");
@@ -103,5 +106,21 @@ async fn a_recorded_history_of_lists_shows_a_lost_append() {
             .output()
             .unwrap();
         assert_eq!(output.status.code(), Some(2), "{output:?}");
+    }
+}
+
+#[test]
+fn a_chaos_test_tells_what_it_did() {
+    let place = Cluster::reserve("chaos-story", 1);
+    let mut chaos = place.sicli();
+    chaos.args(["test", "chaos", "--duration=4s", "--clients=4"]);
+    let text = crate::robustness::run(chaos.arg(place.dir().join("chaos")));
+    for part in [
+        "s: killed  node",
+        "writes paused for at most",
+        "was lost; every key was read again",
+        "\nlinearizable: ",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
     }
 }

@@ -3,6 +3,8 @@
 //!
 //! At most one node is down at a time, so a majority always exists and the clients make progress.
 
+mod story;
+
 use std::{
     net::TcpListener,
     path::{Path, PathBuf},
@@ -16,13 +18,16 @@ use sisyphus_checker::{
     command,
     history::{InitialState, Recorder},
 };
+use sisyphus_input::count_of;
 
+use self::story::ChaosFault;
+pub(super) use self::story::WritePauses;
 use super::{
     CommandError, CommandResult,
     args::{Api, WorkloadArgs},
     files,
     output::Output,
-    workload::{self, LoadKind},
+    workload::{self, LoadKind, LoadObservers, LoadResult},
 };
 use crate::{
     client::{Client, Connections},
@@ -41,11 +46,14 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of distinct keys: few, so that clients meet.
 const KEYS: u64 = 50;
 
-/// The faults, by their names in the history.
-const FAULTS: [(&str, Signal); 3] = [
-    ("kill", Signal::KILL),
-    ("terminate", Signal::TERM),
-    ("pause", Signal::STOP),
+/// The time in which a node must say whether it leads.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The faults, by their names in the history and in the report.
+const FAULTS: [(&str, &str, Signal); 3] = [
+    ("kill", "killed", Signal::KILL),
+    ("terminate", "stopped", Signal::TERM),
+    ("pause", "paused", Signal::STOP),
 ];
 
 #[derive(Debug, Args)]
@@ -87,6 +95,9 @@ struct ChaosCluster {
     /// The addresses for Redis clients; empty if they are not served.
     resp: Vec<String>,
     nodes: Vec<ChaosNode>,
+    /// The faults so far.
+    faults: Vec<ChaosFault>,
+    pauses: WritePauses,
 }
 
 impl Drop for ChaosCluster {
@@ -123,6 +134,8 @@ pub(super) async fn run(
             .map(address)
             .collect(),
         nodes: Vec::new(),
+        faults: Vec::new(),
+        pauses: WritePauses::default(),
     };
     for number in 1..=NODES {
         let process = cluster.start(number)?;
@@ -131,35 +144,49 @@ pub(super) async fn run(
     let endpoints: Vec<String> = (0..NODES).map(|at| address(at + NODES)).collect();
     let connections = Connections::new(&endpoints).map_err(CommandError::usage)?;
     wait_until_ready(&connections).await?;
-    let connections = match args.resp {
+    let loaded = match args.resp {
         true => Connections::new(&cluster.resp).map_err(CommandError::usage)?,
-        false => connections,
+        false => connections.clone(),
     };
     let history = dir.join("history.jsonl");
     let recorder = files::create(&history).map_err(|error| in_dir(&args.dir, &error))?;
     let recorder = Recorder::to_writer(recorder, InitialState::Absent);
     let clock = Clock::system();
-    let load = workload::run_recorded(
-        connections,
-        call_timeout,
-        load(args),
-        (Some(recorder.clone()), clock.clone()),
-        output,
-    );
-    select! {
+    let observers = LoadObservers {
+        recorder: Some(recorder.clone()),
+        pauses: Some(cluster.pauses.clone()),
+    };
+    let observers = (observers, clock.clone());
+    let load = workload::run_observed(loaded, call_timeout, load(args), observers, output);
+    let result = select! {
         biased;
-        loaded = load => drop(loaded?),
-        failed = cluster.torment(&recorder, &clock, args.duration) => return Err(failed),
-    }
+        result = load => result?,
+        failed = cluster.torment(&connections, &recorder, &clock, args.duration) => return Err(failed),
+    };
+    // The clients have stopped writing, so the time since then is no pause.
+    cluster.end_fault(0);
+    let faults = std::mem::take(&mut cluster.faults);
     drop(cluster);
     let page = dir.join("report.html");
     let answer = command::run(&command::CheckArgs::of_file(history, page.clone()));
-    let answer = answer.map_err(CommandError::unknown)?;
-    output.answer(
-        &format!("{}\npicture: {}", answer.text, page.display()),
-        &answer.json,
-    )?;
+    let mut answer = answer.map_err(CommandError::unknown)?;
+    let mut lines = Vec::from_iter(faults.iter().map(ChaosFault::text));
+    lines.extend((answer.code == 0).then(|| fate_of_writes(&result)));
+    lines.push(answer.text);
+    lines.push(format!("picture: {}", page.display()));
+    answer.json["faults"] = faults.iter().map(ChaosFault::json).collect();
+    answer.json["acknowledged_writes"] = result.writes.into();
+    output.answer(&lines.join("\n"), &answer.json)?;
     Ok(answer.code)
+}
+
+/// Returns what a linearizable history proves about the writes.
+fn fate_of_writes(result: &LoadResult) -> String {
+    let writes = count_of(result.writes, "acknowledged write");
+    if result.is_read_back {
+        return format!("none of {writes} was lost; every key was read again at the end");
+    }
+    format!("no later read found one of {writes} lost")
 }
 
 /// Creates a directory, or else the first of `run-2`, `run-3`, … in it that does not exist. Returns its path.
@@ -249,10 +276,19 @@ impl ChaosCluster {
         started.map_err(|error| CommandError::usage(format!("{}: {error}", self.server.display())))
     }
 
-    /// Injects one fault after another. The first is a kill, within a third of the `duration`. Returns only if a node cannot be
-    /// started again.
+    /// Gives the last fault the longest pause of writes until a time.
+    fn end_fault(&mut self, now_us: u64) {
+        let pause = self.pauses.take_longest(now_us);
+        if let Some(fault) = self.faults.last_mut() {
+            fault.pause = pause;
+        }
+    }
+
+    /// Injects one fault after another while the load lasts. The first kills the leader, within a third of the `duration`. Returns only
+    /// if a node cannot be started again.
     async fn torment(
         &mut self,
+        connections: &Connections,
         recorder: &Recorder,
         clock: &Clock,
         duration: Duration,
@@ -260,11 +296,27 @@ impl ChaosCluster {
         let (mut rng, mut faults, mut pause_max) = (machine_rng(), &FAULTS[..1], duration / 3);
         loop {
             sleep(Duration::from_millis(rng.between(1_000, 4_000)).min(pause_max)).await;
-            let at = rng.below(NODES as u64) as usize;
+            let leader = leader(connections).await;
+            let now = Duration::from_micros(clock.now_us());
+            if now >= duration {
+                return std::future::pending().await;
+            }
+            let any = rng.below(NODES as u64) as usize;
+            let at = leader.filter(|_| self.faults.is_empty()).unwrap_or(any);
             let outage = Duration::from_millis(rng.between(200, 3_000));
-            let (name, signal) = *rng.pick(faults);
+            let (name, verb, signal) = *rng.pick(faults);
             (faults, pause_max) = (&FAULTS, Duration::MAX);
             let number = self.nodes[at].number;
+            self.end_fault(clock.now_us());
+            self.faults.push(ChaosFault {
+                name,
+                verb,
+                node: number,
+                was_leader: leader == Some(at),
+                at: now,
+                outage,
+                pause: Duration::ZERO,
+            });
             let detail = format!("node {number}");
             recorder.fault(clock.now_us(), name, &detail);
             send(&self.nodes[at].process, signal);
@@ -283,6 +335,16 @@ impl ChaosCluster {
             recorder.fault(clock.now_us(), "recovered", &detail);
         }
     }
+}
+
+/// Returns the index of the node that leads shard 0, if the first one that answers knows it.
+async fn leader(connections: &Connections) -> Option<usize> {
+    for at in 0..NODES {
+        if let Ok(status) = connections.status(at, STATUS_TIMEOUT).await {
+            return (1..=NODES).position(|number| number as u64 == status.leader);
+        }
+    }
+    None
 }
 
 fn send(process: &Child, signal: Signal) {

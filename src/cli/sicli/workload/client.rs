@@ -53,13 +53,20 @@ impl LoadClient {
     /// Issues operations until the test ends.
     pub async fn run(mut self) {
         while !self.load.over.load(Ordering::Relaxed) {
-            self.execute_next().await;
+            let call = self.draw();
+            self.execute(call).await;
             self.load.done.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    async fn execute_next(&mut self) {
-        let call = self.draw();
+    /// Reads the key with this number. Returns false if that fails.
+    pub async fn read(&mut self, number: u64) -> bool {
+        let key = key(&self.load.prefix, number);
+        self.execute(Call::Get { key }).await
+    }
+
+    /// Makes and records a call. Returns false if it fails.
+    async fn execute(&mut self, call: Call) -> bool {
         let load = self.load.clone();
         let began_us = load.clock.now_us();
         let op = load.recorder.as_ref().map(|recorder| {
@@ -76,14 +83,16 @@ impl LoadClient {
                 Err(error) => record_error(recorder, self.number, op, now_us, error),
             }
         }
+        let has_succeeded = result.is_ok();
         match result {
             Ok(outcome) => {
                 self.remember(&call, &outcome);
                 let is_read = matches!(call, Call::Get { .. });
-                load.stats.lock().success(is_read, now_us - began_us);
+                load.succeeded(is_read, began_us, now_us);
             }
             Err(error) => load.stats.lock().error(error),
         }
+        has_succeeded
     }
 
     fn draw(&mut self) -> Call {

@@ -57,7 +57,7 @@ impl ListClient {
             }
             let is_read = steps.iter().all(|step| matches!(step, ListStep::Read(..)));
             match result {
-                Ok(true) => load.stats.lock().success(is_read, now_us - began_us),
+                Ok(true) => load.succeeded(is_read, began_us, now_us),
                 Ok(false) => load.stats.lock().conflict(),
                 Err(error) => load.stats.lock().error(error),
             }

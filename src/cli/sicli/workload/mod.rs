@@ -39,6 +39,7 @@ use self::{
 use super::{
     CommandError, CommandResult,
     args::{Api, WorkloadArgs},
+    chaos::WritePauses,
     files,
     output::Output,
 };
@@ -65,6 +66,22 @@ pub(super) enum LoadKind {
     ListAppend,
 }
 
+/// Who observes a load test.
+#[derive(Default)]
+pub(super) struct LoadObservers {
+    pub recorder: Option<Recorder>,
+    /// With these, the test also reads every key at its end.
+    pub pauses: Option<WritePauses>,
+}
+
+/// What a load test has done.
+pub(super) struct LoadResult {
+    /// The number of acknowledged writes.
+    pub writes: u64,
+    /// True if every key was read after the last write.
+    pub is_read_back: bool,
+}
+
 /// State shared by all clients of a load test.
 struct Load {
     args: WorkloadArgs,
@@ -72,6 +89,7 @@ struct Load {
     prefix: String,
     clock: Clock,
     recorder: Option<Recorder>,
+    pauses: Option<WritePauses>,
     /// Operations completed so far, for the progress bar.
     done: AtomicU64,
     /// The number of elements that the clients have drawn for their lists.
@@ -107,24 +125,23 @@ pub(super) async fn run(
     };
     let record = args.record.as_deref();
     let recorder = record.map(|path| record_to(path, initial)).transpose()?;
-    run_recorded(
-        connections,
-        call_timeout,
-        args,
-        (recorder, Clock::system()),
-        output,
-    )
-    .await
+    let observers = LoadObservers {
+        recorder,
+        ..LoadObservers::default()
+    };
+    let clock = Clock::system();
+    run_observed(connections, call_timeout, args, (observers, clock), output).await?;
+    Ok(0)
 }
 
-/// Runs a load test that records to `recorder`, with times of `clock`.
-pub(super) async fn run_recorded(
+/// Runs a load test whose observers get the times of `clock`.
+pub(super) async fn run_observed(
     connections: Connections,
     call_timeout: Duration,
     args: WorkloadArgs,
-    (recorder, clock): (Option<Recorder>, Clock),
+    (observers, clock): (LoadObservers, Clock),
     output: &Output,
-) -> CommandResult {
+) -> Result<LoadResult, CommandError> {
     let bare = match args.api {
         Api::Bare => connect_bare(&connections, call_timeout, &args).await?,
         _ => Vec::new(),
@@ -140,14 +157,15 @@ pub(super) async fn run_recorded(
     let load = Arc::new(Load {
         prefix,
         clock,
-        recorder,
+        recorder: observers.recorder,
+        pauses: observers.pauses,
         done: AtomicU64::new(0),
         elements: AtomicU64::new(0),
         over: AtomicBool::new(false),
         stats: Mutex::default(),
         args,
     });
-    let clients = (0..load.args.clients).map(|number| {
+    let client_of = |number: u64| {
         let rng = rng.fork(&format!("client {number}"));
         let clock = load.clock.clone();
         let client = Client::new(
@@ -166,6 +184,10 @@ pub(super) async fn run_recorded(
                 StoreClient::Redis(RedisClient::new(address.to_owned(), call_timeout))
             }
         };
+        (client, rng)
+    };
+    let clients = (0..load.args.clients).map(|number| {
+        let (client, rng) = client_of(number);
         let load = load.clone();
         match (client, load.args.workload) {
             (StoreClient::Etcd(client), LoadKind::ListAppend) => {
@@ -188,7 +210,46 @@ pub(super) async fn run_recorded(
     load.over.store(true, Ordering::Relaxed);
     join(clients).await?;
     let took = Duration::from_micros(load.clock.now_us());
-    finish(&load, took, output)
+    let mut is_read_back = load.pauses.is_some() && load.args.workload == LoadKind::Registers;
+    if is_read_back {
+        // One for each endpoint, since a node may be down.
+        let numbers = (load.args.clients..).take(connections.len());
+        let readers = numbers.map(|number| {
+            let (client, rng) = client_of(number);
+            LoadClient::new(load.clone(), client, number, rng)
+        });
+        is_read_back = read_back(readers.collect(), load.args.keys).await;
+    }
+    let writes = finish(&load, took, output)?;
+    Ok(LoadResult {
+        writes,
+        is_read_back,
+    })
+}
+
+/// Reads so many keys, each with the first client that can. Returns false if none can.
+async fn read_back(mut readers: Vec<LoadClient>, keys: u64) -> bool {
+    let mut failures = 0;
+    for number in 0..keys {
+        while !readers[0].read(number).await {
+            readers.rotate_left(1);
+            failures += 1;
+            if failures > 2 * readers.len() {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+impl Load {
+    /// Records an operation that has succeeded between two times.
+    fn succeeded(&self, is_read: bool, began_us: u64, now_us: u64) {
+        self.stats.lock().success(is_read, now_us - began_us);
+        if let Some(pauses) = self.pauses.as_ref().filter(|_| !is_read) {
+            pauses.written(now_us);
+        }
+    }
 }
 
 /// Opens one connection to each endpoint.
@@ -259,7 +320,8 @@ async fn join(clients: Vec<JoinHandle<()>>) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn finish(load: &Load, took: Duration, output: &Output) -> CommandResult {
+/// Prints the report. Returns the number of acknowledged writes.
+fn finish(load: &Load, took: Duration, output: &Output) -> Result<u64, CommandError> {
     if let Some(recorder) = &load.recorder {
         let written = recorder.finish();
         written.map_err(|error| CommandError::unknown(format!("the history: {error}")))?;
@@ -268,6 +330,6 @@ fn finish(load: &Load, took: Duration, output: &Output) -> CommandResult {
     output.answer(&stats.text(took), &stats.json(took))?;
     match stats.succeeded() {
         0 => Err(CommandError::unknown(stats.no_success_message())),
-        _ => Ok(0),
+        _ => Ok(stats.writes()),
     }
 }

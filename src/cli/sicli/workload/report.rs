@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
+use sisyphus_input::count_of;
 
 use crate::client::ClientError;
 
@@ -73,6 +74,11 @@ impl LoadStats {
         self.reads.len() + self.writes.len()
     }
 
+    /// Number of acknowledged writes.
+    pub fn writes(&self) -> u64 {
+        self.writes.len()
+    }
+
     /// The error message of a test without a successful operation.
     pub fn no_success_message(&self) -> String {
         match &self.error {
@@ -84,8 +90,8 @@ impl LoadStats {
     /// The report as text.
     pub fn text(&self, took: Duration) -> String {
         let mut lines = vec![format!(
-            "{} operations in {:.1} s: {:.0} ops/s",
-            self.succeeded(),
+            "{} in {:.1} s: {:.0} ops/s",
+            count_of(self.succeeded(), "operation"),
             took.as_secs_f64(),
             self.succeeded() as f64 / took.as_secs_f64()
         )];
