@@ -1,49 +1,157 @@
 //! `sicli record`: a proxy between clients and a server, whose history `sicli check` judges.
 
-use std::process::{Child, Command, Stdio};
+#![expect(clippy::disallowed_methods, reason = "the tests read histories")]
 
-use crate::support::{Cluster, free_addresses, signal};
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    path::PathBuf,
+    process::{Child, Command, Stdio},
+};
 
-fn sicli(endpoint: &str, arguments: &[&str]) -> Option<i32> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sicli"));
-    command
-        .args(["--endpoints", endpoint, "--timeout", "1s"])
-        .args(arguments);
-    command.output().unwrap().status.code()
+use crate::{
+    resp::client::Redis,
+    robustness::run,
+    support::{Cluster, free_addresses, signal},
+};
+
+/// A running proxy.
+struct Proxy {
+    process: Child,
+    address: String,
+    file: PathBuf,
 }
 
-fn stop(mut proxy: Child) {
-    signal(proxy.id(), "-INT");
-    assert!(proxy.wait().unwrap().success());
+impl Proxy {
+    /// Starts one in the directory of a test, and waits until it listens.
+    fn start(cluster: &Cluster, flags: &str) -> Proxy {
+        let address = free_addresses(1).remove(0);
+        let mut process = Command::new(env!("CARGO_BIN_EXE_sicli"))
+            .args(["record", "history.jsonl", "--listen", &address])
+            .args(flags.split(' '))
+            .current_dir(cluster.dir())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut first = String::new();
+        let mut messages = BufReader::new(process.stderr.as_mut().unwrap());
+        messages.read_line(&mut first).unwrap();
+        assert!(first.contains("recording"), "{first}");
+        let file = cluster.dir().join("history.jsonl");
+        Proxy {
+            process,
+            address,
+            file,
+        }
+    }
+
+    /// Runs `sicli` through it. Returns the exit code.
+    fn sicli(&self, words: &str) -> Option<i32> {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sicli"));
+        command.args(["--endpoints", &self.address]);
+        let command = command.current_dir(self.file.parent().unwrap());
+        command
+            .args(words.split(' '))
+            .output()
+            .unwrap()
+            .status
+            .code()
+    }
+
+    /// Stops it. Returns the history, and the verdict, which must be positive.
+    fn judge(mut self) -> (String, String) {
+        signal(self.process.id(), "-INT");
+        assert!(self.process.wait().unwrap().success());
+        let mut check = Command::new(env!("CARGO_BIN_EXE_sicli"));
+        let verdict = run(check.arg("check").arg(&self.file));
+        (fs::read_to_string(&self.file).unwrap(), verdict)
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Starts a node with a certificate, which also serves plain clients.
+async fn with_certificate(name: &str) -> Cluster {
+    let mut cluster = Cluster::reserve(name, 1).serving_redis();
+    run(cluster.sicli().arg("cert").arg(cluster.dir()));
+    cluster.launch.prepare = format!("cd '{}'", cluster.dir().display());
+    let flags = "--allow-plain --cert-file=server.pem --key-file=server-key.pem";
+    cluster.launch.arguments = flags.split(' ').map(str::to_owned).collect();
+    cluster.restart(0);
+    cluster.leader().await;
+    cluster
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_records_the_operations_of_its_clients() {
+async fn a_proxy_records_the_operations_of_its_clients_and_marks_other_writes() {
     let cluster = Cluster::start("record", 1);
     cluster.leader().await;
-    let file = cluster.dir().join("history.jsonl").display().to_string();
-    let address = free_addresses(1).remove(0);
-    let proxy = Command::new(env!("CARGO_BIN_EXE_sicli"))
-        .args([
-            "record",
-            "--listen",
-            &address,
-            "--to",
-            cluster.address(0),
-            &file,
-        ])
-        .stdout(Stdio::null())
-        .spawn()
-        .unwrap();
-    let mut attempts = 0..50;
-    while sicli(&address, &["put", "k", "v"]) != Some(0) {
-        assert!(attempts.next().is_some(), "the proxy does not answer");
+    let proxy = Proxy::start(&cluster, &format!("--to {}", cluster.address(0)));
+    for (words, code) in [
+        ("put k v", 0),
+        ("get k", 0),
+        ("delete k", 0),
+        ("get k", 1),
+        ("put dir/a v", 0),
+        ("delete dir/ --prefix", 0),
+        ("get dir/a", 1),
+        ("put leased v --ttl 60", 0),
+    ] {
+        assert_eq!(proxy.sicli(words), Some(code), "{words}");
     }
-    assert_eq!(sicli(&address, &["get", "k"]), Some(0));
-    assert_eq!(sicli(&address, &["delete", "k"]), Some(0));
-    assert_eq!(sicli(&address, &["get", "k"]), Some(1));
-    stop(proxy);
-    let history = std::fs::read_to_string(&file).unwrap();
-    assert_eq!(history.matches("\"kind\":\"ok\"").count(), 4, "{history}");
-    assert_eq!(sicli(&address, &["check", &file]), Some(0));
+    let (history, verdict) = proxy.judge();
+    assert_eq!(history.matches("\"kind\":\"ok\"").count(), 6, "{history}");
+    assert_eq!(history.matches("unrecorded").count(), 2, "{history}");
+    assert!(
+        verdict.contains("writes to 1 key as unrecorded"),
+        "{verdict}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_speaks_tls_on_both_sides() {
+    let cluster = with_certificate("record-tls").await;
+    let own = "--listen-cert server.pem --listen-key server-key.pem";
+    let to = format!("--to https://{} --cacert ca.pem", cluster.address(0));
+    let proxy = Proxy::start(&cluster, &format!("{own} {to}"));
+    assert_eq!(proxy.sicli("--cacert ca.pem put k v"), Some(0));
+    assert_eq!(proxy.sicli("--timeout 1s get k"), Some(3));
+    let (_, verdict) = proxy.judge();
+    assert!(verdict.starts_with("linearizable: 1 operation on 1 key\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_follows_the_databases_transactions_and_versions_of_redis() {
+    let cluster = with_certificate("record-redis").await;
+    let to = format!("--to rediss://{} --cacert ca.pem", cluster.redis_address(0));
+    let proxy = Proxy::start(&cluster, &format!("--protocol redis {to}"));
+    let mut redis = Redis::connect(&proxy.address);
+    let pipeline = "SET|m|0 SELECT|1 GET|m SET|m|1 SELECT|99999 GET|m SELECT|0 GET|m";
+    let pipeline = Vec::from_iter(pipeline.split(' '));
+    redis.send(&pipeline);
+    let replies = Vec::from_iter(pipeline.iter().map(|_| redis.reply()));
+    assert_eq!([&replies[5], &replies[7]], ["$1", "$0"]);
+    let others = "SET|n|1 INCR|n GET|n SET|t|1 MULTI SET|t|2 EXEC GET|t HELLO|3 GET|m";
+    for command in others.split(' ') {
+        redis.call(command);
+    }
+    assert_eq!(redis.call("GET|absent"), "_");
+    redis.send_bytes(b"SET inline 1\r\n");
+    assert_eq!(redis.reply(), "+OK");
+    let (history, verdict) = proxy.judge();
+    assert!(history.contains("\"key\":\"[1] m\""), "{history}");
+    assert!(
+        verdict.starts_with("linearizable: 10 operations on 6 keys"),
+        "{verdict}"
+    );
+    assert!(
+        verdict.contains("leaves out 2 later operations"),
+        "{verdict}"
+    );
 }

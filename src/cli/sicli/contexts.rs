@@ -16,10 +16,10 @@ use serde_json::json;
 use super::{
     CommandError, CommandResult,
     common::Common,
+    connect::with_ports,
     files,
     output::{Output, table},
     users::report,
-    with_ports,
 };
 use crate::client::Connections;
 

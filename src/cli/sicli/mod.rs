@@ -15,7 +15,7 @@
 //! * Standard output contains results only, so that it can be piped; with `--output json` every line
 //!   is a JSON value.
 //! * Keys and values are bytes. On the command line they are taken verbatim; in the output, bytes that
-//!   are not UTF-8 are escaped in text and base64-encoded in JSON.
+//!   are not UTF-8 are escaped in text and base64-encoded in JSON. A terminal receives no control characters.
 //! * Every command terminates: requests after `--timeout`, a load test after its duration. Only `watch`, `lock`, `elect`,
 //!   `shard split`, `edit`, `repl` and `lease keep-alive` run until they are stopped, or the command that they started has ended.
 //! * `get` writes the value alone into a pipe, without a newline, so that a file comes back as it was stored.
@@ -28,6 +28,7 @@ mod check;
 mod cluster;
 mod common;
 mod completions;
+mod connect;
 mod contexts;
 mod doctor;
 mod edit;
@@ -80,7 +81,7 @@ use sisyphus_server as server;
 use sisyphus_server_cli as server_cli;
 use sisyphus_tls as tls;
 
-use std::{path::PathBuf, pin::Pin, process::ExitCode, time::Duration};
+use std::{pin::Pin, process::ExitCode, time::Duration};
 
 use clap::{CommandFactory, FromArgMatches};
 
@@ -88,15 +89,14 @@ use self::{
     args::{ClientArguments, ClientCommand, ClusterCommand, TestCommand},
     backup::BackupCommand,
     common::Common,
+    connect::open_connections,
     contexts::ConfigCommand,
-    output::Output,
+    output::{Output, print_error},
 };
 use crate::{
     cli::runtime,
-    client::{Client, ClientError, ClientSecurity, Connections, Login},
-    config::{ConfigError, TlsFiles},
+    client::{Client, ClientError, Connections},
     env::{Clock, machine_rng},
-    tls::{TlsContext, with_ca_name},
 };
 
 /// Exit code of a negative result.
@@ -137,9 +137,13 @@ impl From<ClientError> for CommandError {
     fn from(error: ClientError) -> CommandError {
         match error {
             ClientError::Refused { .. } => CommandError::usage(error.to_string()),
-            ClientError::Unavailable { .. } | ClientError::Unknown { .. } => {
-                CommandError::unknown(error.to_string())
+            // Its remedy depends on the failures.
+            ClientError::Unavailable { failures } => {
+                CommandError::unknown(format!("{failures}; the request had no effect"))
             }
+            ClientError::Unknown { failures } => CommandError::unknown(format!(
+                "{failures}; the outcome is unknown: look at the result before you repeat it"
+            )),
         }
     }
 }
@@ -182,13 +186,8 @@ fn report(ended: CommandResult, place: &str) -> u8 {
     match ended {
         Ok(code) => code,
         Err(CommandError { code, message }) => {
-            // etcd's clients rely on that text, so the server cannot improve it.
-            let remedy = match message.contains("user name is empty") {
-                true => "; the cluster has users: log in with --user NAME",
-                false => "",
-            };
             if !message.is_empty() {
-                eprintln!("sicli: {place}{message}{remedy}");
+                print_error(&format!("{place}{message}"));
             }
             code
         }
@@ -200,6 +199,8 @@ struct ClusterSession {
     connections: Connections,
     /// Timeout of each request.
     timeout: Duration,
+    /// The options with which it was opened.
+    common: Common,
 }
 
 impl ClusterSession {
@@ -218,6 +219,7 @@ impl ClusterSession {
             connections: open_connections(["--endpoints", "--"], endpoints, &login, certificates)
                 .await?,
             timeout: common.timeout,
+            common,
         })
     }
 
@@ -237,7 +239,7 @@ async fn run(args: ClientArguments) -> CommandResult {
         ClientCommand::Config(command) if !matches!(command, ConfigCommand::Show) => {
             contexts::run(command, common, &output)
         }
-        command if is_local(&command) => execute_locally(command, common.timeout, &output).await,
+        command if is_local(&command) => execute_locally(command, &common, &output).await,
         ClientCommand::Repl => {
             repl::run(&ClusterSession::open(common, &command).await?, format).await
         }
@@ -262,20 +264,20 @@ fn is_local(command: &ClientCommand) -> bool {
 }
 
 #[inline]
-fn execute_locally(
+fn execute_locally<'a>(
     command: ClientCommand,
-    timeout: Duration,
-    output: &Output,
-) -> Pin<Box<dyn Future<Output = CommandResult> + '_>> {
+    common: &'a Common,
+    output: &'a Output,
+) -> Pin<Box<dyn Future<Output = CommandResult> + 'a>> {
     Box::pin(async move {
         match command {
             ClientCommand::Check(args) => check::run(&args, output),
             ClientCommand::Cert(args) => cert::run(&args, output),
             ClientCommand::Completions(args) => completions::run(&args),
             ClientCommand::PrepareRollout(args) => rollout::run(args, output).await,
-            ClientCommand::Record(args) => record::run(&args, output).await,
+            ClientCommand::Record(args) => record::run(&args, common, output).await,
             ClientCommand::Test(TestCommand::Chaos(args)) => {
-                chaos::run(&args, timeout, output).await
+                chaos::run(&args, common.timeout, output).await
             }
             ClientCommand::Repl => Err(CommandError::usage("this is the shell already")),
             _ => unreachable!("the command needs a cluster"),
@@ -293,7 +295,7 @@ fn uses_endpoints(command: &ClientCommand) -> bool {
     !is_offline && !is_local(command)
 }
 
-/// Executes a command. An error says so if an endpoint is not a node, or one of another release.
+/// Executes a command. An error gets its remedy, and says so if an endpoint is not a node, or one of another release.
 #[inline]
 fn execute<'a>(
     command: ClientCommand,
@@ -320,6 +322,7 @@ async fn execute_remotely(
     let ClusterSession {
         connections,
         timeout,
+        common,
     } = session;
     let (client, timeout) = (|| session.client(), *timeout);
     match command {
@@ -366,53 +369,6 @@ async fn execute_remotely(
         ClientCommand::Workload(args) => {
             workload::run(connections.clone(), timeout, args, output).await
         }
-        local => execute_locally(local, timeout, output).await,
+        local => execute_locally(local, common, output).await,
     }
-}
-
-/// Returns the connections to the endpoints of a flag, as a user, with the certificate, private key and authorities in
-/// these files. The flags of the files begin with `prefix`.
-async fn open_connections(
-    [flag, prefix]: [&str; 2],
-    endpoints: &[String],
-    login: &Option<Login>,
-    [cert, key, cacert]: [&Option<PathBuf>; 3],
-) -> Result<Connections, CommandError> {
-    let files = TlsFiles {
-        cert_file: cert.clone(),
-        key_file: key.clone(),
-        trusted_ca_file: cacert.clone(),
-        ..TlsFiles::default()
-    };
-    let tls = match files == TlsFiles::default() {
-        true => None,
-        false => {
-            let loaded = TlsContext::load("client", &files, Vec::new(), Clock::system()).await;
-            let loaded = loaded.map_err(|error| unusable_file(prefix, &error))?;
-            Some(with_ca_name(loaded, &format!("the file of {prefix}cacert")))
-        }
-    };
-    let login = login.clone();
-    let security = ClientSecurity { tls, login };
-    Connections::secured(&with_ports(endpoints), security)
-        .map_err(|reason| CommandError::usage(format!("{flag}: {reason}")))
-}
-
-/// Returns the error about a file for TLS, with its flag instead of the field of a configuration.
-fn unusable_file(prefix: &str, error: &ConfigError) -> CommandError {
-    let flag = match &error.field[..] {
-        "client.cert_file" => "cert",
-        "client.key_file" => "key",
-        "client.trusted_ca_file" => "cacert",
-        _ => return CommandError::usage(error.to_string()),
-    };
-    let (file, problem, remedy) = (&error.value, &error.problem, &error.remedy);
-    CommandError::usage(format!("{prefix}{flag} {file} {problem}; {remedy}"))
-}
-
-/// Adds the usual port to the endpoints that have none.
-fn with_ports(endpoints: &[String]) -> Vec<String> {
-    let complete =
-        |endpoint: &String| sisyphus_input::with_port(endpoint, sisyphus_input::CLIENT_PORT);
-    endpoints.iter().map(complete).collect()
 }

@@ -187,7 +187,7 @@ pub(super) async fn run(
                 async move { service.role_list(request).await }
             });
             for name in roles.await?.roles {
-                output.answer(&name, &json!({ "name": name }))?;
+                output.answer(&format_bytes(name.as_bytes()), &json!({ "name": name }))?;
             }
             return Ok(0);
         }

@@ -3,7 +3,10 @@
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
 
-use super::{CommandError, CommandResult, input, output::Output};
+use super::{
+    CommandError, CommandResult, input,
+    output::{Output, format_bytes},
+};
 use crate::{
     client::Client,
     proto::{
@@ -158,7 +161,7 @@ pub(super) async fn run(
                 async move { service.user_list(request).await }
             });
             for name in users.await?.users {
-                output.answer(&name, &json!({ "name": name }))?;
+                output.answer(&format_bytes(name.as_bytes()), &json!({ "name": name }))?;
             }
             return Ok(0);
         }

@@ -76,11 +76,16 @@ impl Service<Uri> for TlsDialer {
 
     fn call(&mut self, _: Uri) -> Self::Future {
         let TlsDialer { tls, endpoint } = self.clone();
-        Box::pin(async move {
-            let address = endpoint.authority();
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            Ok(TokioIo::new(tls.secure(endpoint.host(), stream).await?))
-        })
+        Box::pin(async move { connect_stream(&endpoint, &tls).await.map(TokioIo::new) })
     }
+}
+
+/// Opens an encrypted connection.
+pub async fn connect_stream(
+    endpoint: &Endpoint,
+    tls: &TlsContext,
+) -> io::Result<TlsStream<TcpStream>> {
+    let stream = TcpStream::connect(endpoint.authority()).await?;
+    stream.set_nodelay(true)?;
+    tls.secure(endpoint.host(), stream).await
 }

@@ -5,31 +5,78 @@ use sisyphus_checker::history::{Call, Outcome, Revision, Seen};
 
 use crate::{
     framing::decode,
+    kv::prefix_range,
     proto::etcdserverpb::{
         Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
         RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
         compare::{CompareResult, CompareTarget, TargetUnion},
         request_op::Request,
     },
+    proto::v3electionpb::CampaignRequest,
+    proto::v3lockpb::LockRequest,
 };
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
 const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
 const TXN: &str = "/etcdserverpb.KV/Txn";
+const LOCK: &str = "/v3lockpb.Lock/Lock";
+const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
 
 /// The status codes of requests that a server rejects before it executes them: invalid argument, not found, already exists,
 /// permission denied, resource exhausted, failed precondition, out of range, unimplemented, unauthenticated.
 const NO_EFFECT: [&str; 9] = ["3", "5", "6", "7", "8", "9", "11", "12", "16"];
 
-/// Returns whether requests to a path may be recorded.
-pub(super) fn is_recordable(path: &str) -> bool {
-    path == RANGE || writes(path)
+/// Returns whether requests to a path are recorded, or may create keys. The end of a lease deletes only keys that are marked already.
+pub(super) fn concerns_keys(path: &str) -> bool {
+    [RANGE, PUT, DELETE, TXN, LOCK, CAMPAIGN].contains(&path)
 }
 
-/// Returns whether requests to a path may write.
-pub(super) fn writes(path: &str) -> bool {
-    [PUT, DELETE, TXN].contains(&path)
+/// Returns the range of all keys.
+pub(super) fn all_keys() -> (Bytes, Bytes) {
+    (Bytes::new(), Bytes::from_static(&[0]))
+}
+
+/// Returns the ranges that a request may change; all keys if it cannot be read.
+pub(super) fn changed_keys(path: &str, frame: &Bytes) -> Vec<(Bytes, Bytes)> {
+    let request = match path {
+        PUT => decode(frame).map(Request::RequestPut),
+        DELETE => decode(frame).map(Request::RequestDeleteRange),
+        TXN => decode(frame).map(Request::RequestTxn),
+        LOCK => decode(frame).map(|it: LockRequest| in_queue(&it.name)),
+        CAMPAIGN => decode(frame).map(|it: CampaignRequest| in_queue(&it.name)),
+        _ => return Vec::new(),
+    };
+    request.map_or_else(|| vec![all_keys()], ranges_of)
+}
+
+/// Returns a request that changes the keys of a lock or an election.
+fn in_queue(name: &[u8]) -> Request {
+    let (key, range_end) = prefix_range([name, b"/"].concat().into());
+    Request::RequestDeleteRange(DeleteRangeRequest {
+        key,
+        range_end,
+        prev_kv: false,
+    })
+}
+
+fn ranges_of(request: Request) -> Vec<(Bytes, Bytes)> {
+    match request {
+        Request::RequestRange(_) => Vec::new(),
+        Request::RequestPut(put) => vec![(put.key, Bytes::new())],
+        Request::RequestDeleteRange(delete) => vec![(delete.key, delete.range_end)],
+        Request::RequestTxn(txn) => {
+            let operations = txn.success.into_iter().chain(txn.failure);
+            let requests = operations.filter_map(|operation| operation.request);
+            requests.flat_map(ranges_of).collect()
+        }
+    }
+}
+
+/// Returns whether the response to a call shows that its key has a lease, and so may vanish unseen.
+pub(super) fn shows_lease(call: &Call, frame: &Bytes) -> bool {
+    let is_leased = |response: RangeResponse| response.kvs.iter().any(|kv| kv.lease != 0);
+    matches!(call, Call::Get { .. }) && decode(frame).is_some_and(is_leased)
 }
 
 /// Returns whether a request that ended with this status certainly had no effect.
@@ -37,7 +84,7 @@ pub(super) fn had_no_effect(status: &str) -> bool {
     NO_EFFECT.contains(&status)
 }
 
-/// Interprets a request; `None` if it concerns several keys, or an old revision.
+/// Interprets a request; `None` if it concerns several keys, a lease, or an old revision.
 pub(super) fn call(path: &str, frame: &Bytes) -> Option<Call> {
     match path {
         RANGE => range(decode(frame)?),
@@ -90,13 +137,16 @@ fn range(request: RangeRequest) -> Option<Call> {
         && request.revision == 0
         && !request.serializable
         && !request.keys_only
-        && !request.count_only;
+        && !request.count_only
+        && request.min_mod_revision | request.max_mod_revision == 0
+        && request.min_create_revision | request.max_create_revision == 0;
     is_plain.then_some(Call::Get { key: request.key })
 }
 
 fn put(request: PutRequest) -> Option<Call> {
     let (key, value) = (request.key, request.value);
-    (!request.ignore_value).then_some(Call::Put { key, value })
+    let is_plain = !request.ignore_value && !request.ignore_lease && request.lease == 0;
+    is_plain.then_some(Call::Put { key, value })
 }
 
 fn delete(request: &DeleteRangeRequest) -> Option<Call> {
@@ -200,6 +250,17 @@ mod tests {
         range.range_end = "l".into();
         assert_eq!(call(RANGE, &frame(&range)), None);
         assert_eq!(call(RANGE, &Bytes::from_static(b"\x01\0")), None);
+    }
+
+    #[test]
+    fn the_keys_of_other_writes_are_known() {
+        let mut request = compare_and_set(None, "other");
+        let queue = Some(in_queue(b"lock"));
+        request.failure.push(RequestOp { request: queue });
+        let changed = [("k".into(), "".into()), ("lock/".into(), "lock0".into())];
+        assert_eq!(changed_keys(TXN, &frame(&request)), changed);
+        let compressed = Bytes::from_static(b"\x01\0");
+        assert_eq!(changed_keys(PUT, &compressed), [all_keys()]);
     }
 
     #[test]

@@ -10,26 +10,27 @@ use hyper_util::{
     server::conn::auto::Builder,
 };
 use sisyphus_checker::history::{Call, OpId};
-use tokio::net::TcpStream;
-use tonic::{
-    body::Body,
-    codegen::Service,
-    transport::{Channel, Endpoint, Error},
-};
+use tokio::sync::OnceCell;
+use tonic::{body::Body, codegen::Service, transport::Channel};
 
-use super::{Recording, calls};
+use super::{
+    Recording, calls,
+    links::{ProxyLinks, ProxyStream},
+};
+use crate::tls::connect;
 
 /// gRPC's status code for a server that does not answer.
 const UNAVAILABLE: &str = "14";
 
 /// The connection to the server, which all clients share.
 pub(super) struct EtcdProxy {
-    server: Channel,
+    server: OnceCell<Channel>,
+    links: Arc<ProxyLinks>,
     recording: Arc<Recording>,
 }
 
 /// Serves a client until it closes the connection.
-pub(super) async fn serve(proxy: Arc<EtcdProxy>, client: u64, stream: TcpStream) {
+pub(super) async fn serve(proxy: Arc<EtcdProxy>, client: u64, stream: ProxyStream) {
     let service = service_fn(move |request| {
         let proxy = proxy.clone();
         async move { Ok::<_, Infallible>(proxy.pass(client, request).await) }
@@ -42,16 +43,23 @@ pub(super) async fn serve(proxy: Arc<EtcdProxy>, client: u64, stream: TcpStream)
 }
 
 impl EtcdProxy {
-    /// Creates the proxy. It connects with the first request. Errors: the address is invalid.
-    pub fn new(recording: Arc<Recording>, server: &str) -> Result<EtcdProxy, Error> {
-        let server = Endpoint::from_shared(format!("http://{server}"))?.connect_lazy();
-        Ok(EtcdProxy { server, recording })
+    /// Creates the proxy. It connects with the first request.
+    pub fn new(recording: Arc<Recording>, links: Arc<ProxyLinks>) -> EtcdProxy {
+        EtcdProxy {
+            server: OnceCell::new(),
+            links,
+            recording,
+        }
     }
 
     /// Forwards a request and returns the response.
     async fn pass(&self, client: u64, request: Request<Incoming>) -> Response<Body> {
         let path = request.uri().path().to_owned();
-        if !calls::is_recordable(&path) {
+        if !calls::concerns_keys(&path) {
+            if may_write_over_http(&request) {
+                self.recording
+                    .skip_all(&format!("{} over HTTP", request.method()));
+            }
             let response = self.forward(request.map(Body::new)).await;
             return response.unwrap_or_else(|problem| unavailable(&problem));
         }
@@ -60,8 +68,9 @@ impl EtcdProxy {
             return unavailable("the request ended early");
         };
         let call = calls::call(&path, &body);
-        if call.is_none() && calls::writes(&path) {
-            self.recording.skip();
+        let changed = call.is_none().then(|| calls::changed_keys(&path, &body));
+        if let Some(changed) = changed.filter(|ranges| !ranges.is_empty()) {
+            self.recording.skip(changed, &path);
         }
         let operation = call.map(|call| (self.recording.invoke(client, &call), call));
         let request = Request::from_parts(parts, Body::new(Full::new(body)));
@@ -99,7 +108,9 @@ impl EtcdProxy {
     }
 
     async fn forward(&self, request: Request<Body>) -> Result<Response<Body>, String> {
-        let mut server = self.server.clone();
+        let tls = self.links.to_server.as_ref();
+        let connect = || connect(&self.links.server, tls, |settings| settings);
+        let mut server = self.server.get_or_try_init(connect).await?.clone();
         let ready = std::future::poll_fn(|context| server.poll_ready(context)).await;
         ready.map_err(|error| error.to_string())?;
         server
@@ -109,6 +120,10 @@ impl EtcdProxy {
     }
 
     fn complete(&self, client: u64, op: OpId, call: &Call, status: Option<&str>, message: &Bytes) {
+        if calls::shows_lease(call, message) {
+            let key = (call.key().clone(), Bytes::new());
+            self.recording.skip([key], "the key has a lease");
+        }
         match (status, calls::outcome(call, message)) {
             (None | Some("0"), Some(outcome)) => self.recording.complete(client, op, outcome),
             (Some(code), _) if calls::had_no_effect(code) => {
@@ -120,6 +135,22 @@ impl EtcdProxy {
             }
         }
     }
+}
+
+/// Returns true if a request may write through etcd's JSON API, or through the HTTP API of SisyphusDB.
+fn may_write_over_http(request: &Request<Incoming>) -> bool {
+    let path = request.uri().path();
+    let is_under = |paths: &[&str]| paths.iter().any(|known| path.contains(known));
+    let is_json_write = path.starts_with("/v3")
+        && is_under(&[
+            "/kv/put",
+            "/kv/deleterange",
+            "/kv/txn",
+            "/lock/",
+            "/election/",
+        ]);
+    let is_own_write = path.starts_with("/v1/kv") && !request.method().is_safe();
+    is_json_write || is_own_write || matches!(path, "/put" | "/delete")
 }
 
 /// Returns gRPC's status in headers or trailers.

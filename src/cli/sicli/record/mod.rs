@@ -7,22 +7,24 @@
 //! ```
 //!
 //! Every request passes unchanged. Requests to a single key are recorded: reads, writes, deletions, and compare-and-sets, of
-//! etcd's protocol (`etcd.rs`, `calls.rs`) or of Redis' (`redis.rs`). The invocation is written to the file before the
-//! request is forwarded, and the completion before the response is. So the history is valid even if the proxy is killed.
+//! etcd's protocol (`etcd.rs`, `calls.rs`) or of Redis' (`redis.rs`, `redis_keys.rs`). The invocation is written to the file before
+//! the request is forwarded, and the completion before the response is. So the history is valid even if the proxy is killed.
 //!
 //! # Unknown outcomes
 //!
 //! If the connection to the server breaks, or the client goes away, the outcome of a write cannot be known. The history says
 //! so, or it has no completion, which means the same.
 //!
-//! # Left out
-//! * Requests to several keys, and values that expire. They are forwarded, but the checker's registers cannot express them.
-//!   Writes of that kind change keys unseen, so the proxy reports their number at the end.
-//! * Encrypted connections.
+//! # Invariant
+//!
+//! No write passes without a line in the file. The checker's registers cannot express those to several keys, nor values that expire.
+//! So their keys are marked as unrecorded, and all keys if the proxy cannot tell which.
 
 mod calls;
 mod etcd;
+mod links;
 mod redis;
+mod redis_keys;
 
 use std::{
     io::LineWriter,
@@ -33,13 +35,15 @@ use std::{
     },
 };
 
+use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use sisyphus_checker::history::{Call, InitialState, OpId, Outcome, Recorder};
+use sisyphus_input::count_of;
 use tokio::net::TcpListener;
 
-use self::etcd::EtcdProxy;
-use super::{CommandError, CommandResult, files, output::Output};
+use self::{etcd::EtcdProxy, links::ProxyLinks};
+use super::{CommandError, CommandResult, common::Common, files, output::Output};
 use crate::env::{
     Clock,
     task::{select, spawn},
@@ -53,9 +57,18 @@ pub(super) struct RecordArgs {
     /// Address for the clients
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2378")]
     pub listen: String,
-    /// Address of the server
+    /// Address of the server; with https:// or rediss://, the connection uses --cacert, --cert and --key
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379")]
     pub to: String,
+    /// Certificate with which the proxy serves its clients over TLS (PEM)
+    #[arg(long, value_name = "FILE", requires = "listen_key")]
+    pub listen_cert: Option<PathBuf>,
+    /// Private key of that certificate
+    #[arg(long, value_name = "FILE", requires = "listen_cert")]
+    pub listen_key: Option<PathBuf>,
+    /// CA certificates by which those of the clients must be signed
+    #[arg(long, value_name = "FILE", requires = "listen_cert")]
+    pub listen_cacert: Option<PathBuf>,
     /// History file to write; an existing one is replaced
     pub file: PathBuf,
 }
@@ -65,7 +78,7 @@ pub(super) struct RecordArgs {
 pub(super) enum RecordedProtocol {
     /// etcd's gRPC API, version 3
     Etcd,
-    /// Redis' protocol, RESP2
+    /// Redis' protocol
     Redis,
 }
 
@@ -78,12 +91,8 @@ struct Recording {
     skipped: AtomicU64,
 }
 
-pub(super) async fn run(args: &RecordArgs, output: &Output) -> CommandResult {
-    if args.to.starts_with("https://") {
-        return Err(CommandError::usage(
-            "the proxy has no TLS: give --to a port without it",
-        ));
-    }
+pub(super) async fn run(args: &RecordArgs, common: &Common, output: &Output) -> CommandResult {
+    let links = Arc::new(ProxyLinks::load(args, common).await?);
     // Before the file is emptied, which another proxy at this address may be writing.
     let listener = TcpListener::bind(&args.listen)
         .await
@@ -104,45 +113,50 @@ pub(super) async fn run(args: &RecordArgs, output: &Output) -> CommandResult {
     select! {
         biased;
         _ = tokio::signal::ctrl_c() => {}
-        failed = accept(args, &recording, listener) => failed?,
+        () = accept(args.protocol, links, &recording, listener) => {}
     }
     let written = recording.recorder.finish();
     written.map_err(|error| CommandError::unknown(format!("{place}: {error}")))?;
     let recorded = recording.recorded.load(Ordering::Relaxed);
     let skipped = recording.skipped.load(Ordering::Relaxed);
-    let mut text = format!("{recorded} operations recorded; judge them with: sicli check {place}");
+    let operations = count_of(recorded, "operation");
+    let mut text = format!("{operations} recorded; judge them with: sicli check {place}");
     if skipped > 0 {
-        text += &format!(
-            "\n{skipped} requests could not be recorded: the verdict holds only for keys that they did not change"
-        );
+        let requests = count_of(skipped, "request");
+        text += &format!("\n{requests} could not be recorded: the file marks their keys");
     }
     output.answer(&text, &json!({ "recorded": recorded, "skipped": skipped }))?;
     Ok(0)
 }
 
-/// Serves clients. Returns only if the server's address is invalid.
+/// Serves clients without end.
 async fn accept(
-    args: &RecordArgs,
+    protocol: RecordedProtocol,
+    links: Arc<ProxyLinks>,
     recording: &Arc<Recording>,
     listener: TcpListener,
-) -> Result<(), CommandError> {
-    let etcd = EtcdProxy::new(recording.clone(), &args.to)
-        .map_err(|error| CommandError::usage(format!("--to {}: {error}", args.to)))?;
-    let etcd = Arc::new(etcd);
+) {
+    let etcd = Arc::new(EtcdProxy::new(recording.clone(), links.clone()));
     for client in 0.. {
         // A connection that fails at once concerns its client alone.
         let Ok((stream, _)) = listener.accept().await else {
             continue;
         };
-        match args.protocol {
-            RecordedProtocol::Etcd => drop(spawn(etcd::serve(etcd.clone(), client, stream))),
-            RecordedProtocol::Redis => {
-                let (recording, server) = (recording.clone(), args.to.clone());
-                spawn(async move { redis::serve(recording, client, stream, &server).await });
+        let (links, recording, etcd) = (links.clone(), recording.clone(), etcd.clone());
+        spawn(async move {
+            let stream = match links.accept(stream).await {
+                Ok(stream) => stream,
+                Err(error) => return eprintln!("sicli: a client was refused: {error}"),
+            };
+            match protocol {
+                RecordedProtocol::Etcd => etcd::serve(etcd, client, stream).await,
+                RecordedProtocol::Redis => match links.connect().await {
+                    Ok(server) => redis::serve(recording, client, stream, server).await,
+                    Err(reason) => eprintln!("sicli: {}: {reason}", links.server.authority()),
+                },
             }
-        }
+        });
     }
-    Ok(())
 }
 
 impl Recording {
@@ -173,12 +187,21 @@ impl Recording {
         }
     }
 
-    /// Counts a request that may have written and that the history cannot express.
-    fn skip(&self) {
+    /// Marks the keys that a request may change and that the history cannot express. They are ranges as in etcd.
+    fn skip(&self, ranges: impl IntoIterator<Item = (Bytes, Bytes)>, reason: &str) {
+        for (key, range_end) in ranges {
+            (self.recorder).unrecorded(self.clock.now_us(), &key, &range_end, reason);
+        }
         if self.skipped.fetch_add(1, Ordering::Relaxed) == 0 {
+            let reason = reason.escape_debug();
             eprintln!(
-                "sicli: a request that may write cannot be recorded: the checker may find its keys not linearizable"
+                "sicli: a request cannot be recorded ({reason}): the checker will judge its keys only up to here"
             );
         }
+    }
+
+    /// Does the same for all keys.
+    fn skip_all(&self, reason: &str) {
+        self.skip([calls::all_keys()], reason);
     }
 }
