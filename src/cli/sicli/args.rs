@@ -17,6 +17,7 @@ use super::{
     elect::ElectArgs,
     export::ExportArgs,
     inspect::MetricsArgs,
+    key_lines::ImportArgs,
     lease::{LeaseCommand, lease_id},
     lock::LockArgs,
     record::RecordArgs,
@@ -99,6 +100,8 @@ pub(super) enum ClientCommand {
     Backup(BackupCommand),
     /// Print the keys with a prefix as JSON Lines, or copy all keys and leases into an etcd
     Export(ExportArgs),
+    /// Store the keys of a file of JSON Lines
+    Import(ImportArgs),
     /// Show the cluster's state, change its members, transfer leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -143,6 +146,9 @@ pub(super) struct PutArgs {
     /// Lease to attach the key to, which is deleted with it
     #[arg(long, value_name = "ID", value_parser = lease_id)]
     pub lease: Option<i64>,
+    /// Delete the key after this time, such as 30s or 1h, by a new lease
+    #[arg(long, value_name = "DURATION", value_parser = sisyphus_input::seconds, conflicts_with = "lease")]
+    pub ttl: Option<i64>,
 }
 
 #[derive(Debug, ClapArgs)]

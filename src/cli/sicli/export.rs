@@ -1,4 +1,4 @@
-//! `sicli export`: copies all keys and leases into an etcd.
+//! `sicli export --to`: copies all keys and leases into an etcd.
 //!
 //! It is an ordinary client of both, so everything is written anew: revisions and versions begin from 1 there. All keys are
 //! read at one revision. A lease keeps its id and gets its whole duration again, as after the election of a leader, so that
@@ -7,43 +7,37 @@
 //!
 //! An export that was interrupted is repeated with `--overwrite`.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, ffi::OsString, path::PathBuf};
 
 use bytes::Bytes;
 use clap::Args as ClapArgs;
 use serde_json::json;
+use sisyphus_input::count_of;
 
-use super::{CommandError, CommandResult, NO, args::login, output::Output};
+use super::{
+    CommandError, CommandResult, NO, args::login, kv::ScanPages, output::Output,
+    put_batch::PutBatch,
+};
 use crate::{
     client::{Client, Login, ScanRequest},
     machine::{Expiry, exported_lease_id},
-    proto::{
-        etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op},
-        mvccpb::KeyValue,
-    },
-    types::key_after,
+    proto::{etcdserverpb::PutRequest, mvccpb::KeyValue},
 };
-
-/// The most puts in a transaction, which is etcd's default limit.
-const PUTS_MAX: usize = 128;
-
-/// The size of keys and values in bytes at which a transaction is sent. etcd accepts requests of 1.5 MiB.
-const TXN_BYTES: usize = 512 << 10;
-
-/// The number of keys that are read at a time.
-const PAGE_KEYS: u64 = 1_000;
 
 /// The end of a range that has none, and the first key.
 const ALL: Bytes = Bytes::from_static(&[0]);
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct ExportArgs {
+    /// Print the keys with this prefix, one JSON object on each line, for `sicli import`
+    #[arg(conflicts_with_all = ["to", "to_cacert", "to_cert", "to_key", "to_user", "overwrite"])]
+    pub prefix: Option<OsString>,
     /// Endpoints of the etcd
     #[arg(
         long,
         value_delimiter = ',',
         value_name = "HOST:PORT,..",
-        required = true
+        required_unless_present = "prefix"
     )]
     pub to: Vec<String>,
     /// Its CA certificates (PEM)
@@ -71,11 +65,7 @@ struct Export {
     leases: BTreeMap<i64, bool>,
     /// The leases that stand for deadlines, by the ids of those.
     deadlines: BTreeMap<i64, i64>,
-    /// The next transaction, and the size of its keys and values in bytes.
-    puts: Vec<PutRequest>,
-    bytes: usize,
-    /// The number of keys that were written.
-    keys: usize,
+    batch: PutBatch,
 }
 
 pub(super) async fn run(
@@ -89,19 +79,19 @@ pub(super) async fn run(
         target: target.without_identity(),
         leases: BTreeMap::new(),
         deadlines: BTreeMap::new(),
-        puts: Vec::new(),
-        bytes: 0,
-        keys: 0,
+        batch: PutBatch::default(),
     };
     if !args.overwrite {
         export.check_empty().await?;
     }
     let revision = export.copy().await?;
-    let (keys, leases) = (export.keys, export.leases.values());
+    let (keys, leases) = (export.batch.written, export.leases.values());
     let leases = leases.filter(|exists| **exists).count();
     let text = format!(
-        "copied {keys} keys and {leases} leases as of revision {revision}; revisions begin anew in etcd, so clients must \
-         read their keys before they watch them"
+        "copied {} and {} as of revision {revision}; revisions begin anew in etcd, so clients must \
+         read their keys before they watch them",
+        count_of(keys, "key"),
+        count_of(leases, "lease")
     );
     let value = json!({ "keys": keys, "leases": leases, "revision": revision });
     output.answer(&text, &value)?;
@@ -133,29 +123,18 @@ impl Export {
         for id in self.source.leases().await? {
             self.copy_lease(id).await?;
         }
-        let mut scan = ScanRequest {
-            limit: PAGE_KEYS,
+        let scan = ScanRequest {
             skip_count: true,
             ..everything()
         };
-        loop {
-            let page = self.source.scan(&scan).await?;
-            // The first page determines the revision of all.
-            scan.revision = match scan.revision {
-                0 => page.revision,
-                pinned => pinned,
-            };
-            let last = page.kvs.last().map(|last| key_after(&last.key).into());
-            for kv in page.kvs {
+        let mut pages = ScanPages::new(scan, u64::MAX);
+        while let Some(kvs) = pages.next(&mut self.source).await? {
+            for kv in kvs {
                 self.copy_key(kv).await?;
             }
-            match last.filter(|_| page.more) {
-                Some(next) => scan.start = next,
-                None => break,
-            }
         }
-        self.send().await?;
-        Ok(scan.revision)
+        self.batch.send(&mut self.target).await?;
+        Ok(pages.revision())
     }
 
     async fn copy_key(&mut self, kv: KeyValue) -> Result<(), CommandError> {
@@ -169,18 +148,13 @@ impl Export {
             // The lease has ended since the revision that is read, and the key with it.
             return Ok(());
         };
-        let bytes = kv.key.len() + kv.value.len();
-        if self.puts.len() == PUTS_MAX || self.bytes + bytes > TXN_BYTES {
-            self.send().await?;
-        }
-        self.bytes += bytes;
-        self.puts.push(PutRequest {
+        let put = PutRequest {
             key: kv.key,
             value: kv.value,
             lease,
             ..PutRequest::default()
-        });
-        Ok(())
+        };
+        self.batch.add(&mut self.target, put).await
     }
 
     /// Creates a lease with the time of one in the source, unless it exists. Returns false if that has ended.
@@ -217,24 +191,6 @@ impl Export {
         self.leases.insert(id, true);
         self.deadlines.insert(deadline, id);
         Ok(Some(id))
-    }
-
-    /// Sends the next transaction.
-    async fn send(&mut self) -> Result<(), CommandError> {
-        let puts = std::mem::take(&mut self.puts);
-        self.bytes = 0;
-        if puts.is_empty() {
-            return Ok(());
-        }
-        self.keys += puts.len();
-        let puts = puts.into_iter().map(request_op::Request::RequestPut);
-        let success = puts.map(|put| RequestOp { request: Some(put) });
-        let txn = TxnRequest {
-            success: success.collect(),
-            ..TxnRequest::default()
-        };
-        self.target.txn(txn).await?;
-        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@
 
 use std::{
     fs::{DirBuilder, File, OpenOptions},
-    io::{self, BufWriter, Write},
+    io::{self, BufWriter, Read, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
@@ -49,6 +49,17 @@ pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 /// Reads a file.
 pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
     std::fs::read(path)
+}
+
+/// Does the same. Errors: it has more than `most` bytes.
+pub(super) fn read_at_most(path: &Path, most: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if File::open(path)?.take(most + 1).read_to_end(&mut bytes)? as u64 > most {
+        return Err(io::Error::other(format!(
+            "at most {most} bytes are allowed"
+        )));
+    }
+    Ok(bytes)
 }
 
 /// Removes a file.

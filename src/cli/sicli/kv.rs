@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use sisyphus_input::count_of;
 
 use super::{
     CommandError, CommandResult, NO,
@@ -10,7 +11,7 @@ use super::{
     output::{Output, format_bytes, json_bytes},
 };
 use crate::{
-    client::{Client, ScanRequest},
+    client::{Client, ClientError, ScanRequest},
     proto::{
         etcdserverpb::{
             DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request, response_op::Response,
@@ -30,11 +31,28 @@ pub(super) async fn put(mut client: Client, args: PutArgs, output: &Output) -> C
         Some(value) => bytes(value),
         None => input::bytes(INPUT_BYTES_MAX)?.into(),
     };
-    let stored = client
-        .put_leased(bytes(args.key), value, args.lease.unwrap_or(0))
-        .await?;
-    let text = format!("stored at revision {}", stored.revision);
-    output.answer(&text, &json!({ "revision": stored.revision }))?;
+    let granted = match args.ttl {
+        Some(seconds) => Some(client.grant_lease(seconds, 0).await?),
+        None => None,
+    };
+    let lease = granted.map(|(id, _)| id).or(args.lease).unwrap_or(0);
+    let stored = client.put_leased(bytes(args.key), value, lease).await;
+    if granted.is_some() && matches!(stored, Err(ClientError::Refused { .. })) {
+        // Otherwise it ends by itself.
+        let _ = client.revoke_lease(lease).await;
+    }
+    let revision = stored?.revision;
+    let mut text = format!("stored at revision {revision}");
+    let mut value = json!({ "revision": revision });
+    if let Some((id, seconds)) = granted {
+        let name = lease::name(id);
+        text += &format!(
+            " for {}, with the lease {name}",
+            count_of(seconds, "second")
+        );
+        value = json!({ "revision": revision, "lease": name, "seconds": seconds });
+    }
+    output.answer(&text, &value)?;
     Ok(0)
 }
 
@@ -134,7 +152,7 @@ async fn delete_prefix(mut client: Client, prefix: Bytes, output: &Output) -> Co
     Ok(0)
 }
 
-fn prefix_not_found(prefix: &[u8]) -> CommandError {
+pub(super) fn prefix_not_found(prefix: &[u8]) -> CommandError {
     let message = format!("no key has the prefix {}", format_bytes(prefix));
     CommandError { code: NO, message }
 }
@@ -162,27 +180,69 @@ pub(super) async fn scan(client: Client, args: ScanArgs, output: &Output) -> Com
 /// Prints up to `limit` keys of a range. Returns their number.
 async fn write_pages(
     mut client: Client,
-    mut scan: ScanRequest,
+    scan: ScanRequest,
     limit: u64,
     output: &Output,
 ) -> Result<u64, CommandError> {
-    let mut written = 0;
-    loop {
-        scan.limit = (limit - written).min(PAGE_KEYS);
-        let page = client.scan(&scan).await?;
-        for kv in &page.kvs {
-            write_row(kv, scan.keys_only, output)?;
+    let keys_only = scan.keys_only;
+    let mut pages = ScanPages::new(scan, limit);
+    while let Some(kvs) = pages.next(&mut client).await? {
+        for kv in &kvs {
+            write_row(kv, keys_only, output)?;
         }
-        written += page.kvs.len() as u64;
-        let Some(last) = page.kvs.last().filter(|_| page.more && written < limit) else {
-            return Ok(written);
-        };
+    }
+    Ok(pages.count)
+}
+
+/// The keys of a range, page by page.
+pub(super) struct ScanPages {
+    /// The request for the next page.
+    scan: ScanRequest,
+    limit: u64,
+    is_complete: bool,
+    /// The number of keys so far.
+    pub count: u64,
+}
+
+impl ScanPages {
+    /// Begins to read up to `limit` keys.
+    pub fn new(scan: ScanRequest, limit: u64) -> ScanPages {
+        ScanPages {
+            scan,
+            limit,
+            is_complete: false,
+            count: 0,
+        }
+    }
+
+    /// Returns the revision at which the pages are read, once there is one; 0 for a stale scan.
+    pub fn revision(&self) -> u64 {
+        self.scan.revision
+    }
+
+    /// Returns the next page; `None` after the last one.
+    pub async fn next(
+        &mut self,
+        client: &mut Client,
+    ) -> Result<Option<Vec<KeyValue>>, ClientError> {
+        if self.is_complete {
+            return Ok(None);
+        }
+        let scan = &mut self.scan;
+        scan.limit = (self.limit - self.count).min(PAGE_KEYS);
+        let page = client.scan(scan).await?;
+        self.count += page.kvs.len() as u64;
         // All pages are read at the revision of the first. A stale scan names none, because it may continue on a node that has
         // not reached that revision yet.
         if scan.revision == 0 && !scan.stale && scan.min_revision == 0 {
             scan.revision = page.revision;
         }
-        scan.start = after(&last.key);
+        let has_more = page.more && self.count < self.limit;
+        match page.kvs.last().filter(|_| has_more) {
+            Some(last) => scan.start = after(&last.key),
+            None => self.is_complete = true,
+        }
+        Ok(Some(page.kvs))
     }
 }
 

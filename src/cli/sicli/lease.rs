@@ -2,6 +2,7 @@
 
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
+use sisyphus_input::count_of;
 
 use super::{
     CommandError, CommandResult, NO,
@@ -81,7 +82,7 @@ pub(super) async fn run(
             if seconds == 0 {
                 return Err(has_ended(id));
             }
-            let text = format!("renewed for {seconds} seconds");
+            let text = format!("renewed for {}", count_of(seconds, "second"));
             output.answer(&text, &json!({ "lease": name(id), "seconds": seconds }))?;
             if !once {
                 let mut lease = HeldLease::hold(client, id, seconds);
@@ -95,8 +96,9 @@ pub(super) async fn run(
             }
             let keys = lease.keys.iter();
             let text = [format!(
-                "{} of {} seconds left",
-                lease.ttl, lease.granted_ttl
+                "{} of {} left",
+                lease.ttl,
+                count_of(lease.granted_ttl, "second")
             )];
             let text = text
                 .into_iter()

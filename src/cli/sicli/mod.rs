@@ -41,6 +41,7 @@ mod held_lease;
 mod identify;
 mod input;
 mod inspect;
+mod key_lines;
 mod kv;
 mod lease;
 mod line_reader;
@@ -48,6 +49,7 @@ mod local_cluster;
 mod lock;
 mod members;
 mod output;
+mod put_batch;
 mod record;
 mod redis;
 mod repl;
@@ -91,6 +93,7 @@ use self::{
     common::Common,
     connect::open_connections,
     contexts::ConfigCommand,
+    export::ExportArgs,
     output::{Output, print_error},
 };
 use crate::{
@@ -343,6 +346,11 @@ async fn execute_remotely(
         ClientCommand::Backup(command) => {
             Box::pin(backup::run(connections, timeout, command, output)).await
         }
+        ClientCommand::Export(ExportArgs {
+            prefix: Some(prefix),
+            ..
+        }) => key_lines::export(client(), args::bytes(prefix)).await,
+        ClientCommand::Import(args) => key_lines::import(client(), args, output).await,
         ClientCommand::Export(args) => {
             let certificates = [&args.to_cert, &args.to_key, &args.to_cacert];
             let target =

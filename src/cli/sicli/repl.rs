@@ -111,6 +111,7 @@ fn missing_argument(command: &ShellCommand) -> Option<&'static str> {
     };
     match &**command {
         ClientCommand::Put(put) if put.value.is_none() => Some("value"),
+        ClientCommand::Import(import) if import.file.is_none() => Some("file"),
         ClientCommand::User(UserCommand::Add(user))
             if user.password.is_none() && !user.no_password =>
         {
