@@ -40,21 +40,12 @@ impl Connections {
         self.page_as(at, path, true, within)
     }
 
-    /// Does the same without a login, which would need a majority.
+    /// Does the same for any path. Unless it `logs_in`, it needs no majority.
     #[doc(hidden)]
-    pub fn public_page(
-        &self,
+    pub fn page_as<'a>(
+        &'a self,
         at: usize,
-        path: &'static str,
-        within: Duration,
-    ) -> impl Future<Output = Result<Bytes, ClientError>> + Send {
-        self.page_as(at, path, false, within)
-    }
-
-    fn page_as(
-        &self,
-        at: usize,
-        path: &'static str,
+        path: &'a str,
         logs_in: bool,
         within: Duration,
     ) -> impl Future<Output = Result<Bytes, ClientError>> + Send {
@@ -79,7 +70,7 @@ impl Connections {
     async fn request_page(
         &self,
         at: usize,
-        path: &'static str,
+        path: &str,
         logs_in: bool,
         within: Duration,
     ) -> Result<(StatusCode, Bytes), String> {
@@ -98,7 +89,7 @@ impl Connections {
     async fn get_page(
         &self,
         channel: &Channel,
-        path: &'static str,
+        path: &str,
         logs_in: bool,
         within: Duration,
     ) -> Result<(StatusCode, Bytes), String> {

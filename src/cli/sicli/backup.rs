@@ -7,7 +7,8 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
-use tonic::{Streaming, metadata::MetadataValue};
+use sisyphus_input::count_of;
+use tonic::{Code, Streaming, metadata::MetadataValue};
 
 use super::{
     CommandError, CommandResult, NO, UNKNOWN, USAGE,
@@ -170,7 +171,10 @@ async fn save(
         bar.finish();
         verified?;
         let deleted = store.prune(&name, keep as usize).await?;
-        text.push_str(&format!("; verified, {deleted} older ones deleted"));
+        text.push_str(&format!(
+            "; verified, {} deleted",
+            count_of(deleted, "older one")
+        ));
     }
     output.answer(&text, &json!({ "name": name, "manifest": manifest }))?;
     Ok(0)
@@ -222,6 +226,8 @@ async fn request_snapshot(
     endpoints: &mut Endpoints<'_>,
 ) -> Result<Streaming<SnapshotResponse>, BackupError> {
     let mut failures = Vec::new();
+    // A node that answers says itself when a survivor is the remedy.
+    let mut is_all_down = true;
     loop {
         let sent = endpoints.call(SnapshotRequest {}, |channel, mut request| async move {
             let (name, format) = (OWN_FORMAT.0, MetadataValue::from_static(OWN_FORMAT.1));
@@ -230,13 +236,16 @@ async fn request_snapshot(
         });
         match sent.await {
             Ok(responses) => return Ok(responses),
-            Err(status) => failures.push(format!("{}: {}", endpoints.address(), status.message())),
+            Err(status) => {
+                is_all_down &= status.code() == Code::Unavailable;
+                failures.push(format!("{}: {}", endpoints.address(), status.message()));
+            }
         }
         if failures.len() == endpoints.len() {
-            let failures = failures.join("; ");
-            return Err(BackupError::Unavailable(format!(
-                "{failures}; if the majority is lost, save the data of one node with --survivor DATA_DIR"
-            )));
+            let last_resort =
+                "if the majority is lost, save the data of one node with --survivor DATA_DIR";
+            failures.extend(is_all_down.then(|| last_resort.to_owned()));
+            return Err(BackupError::Unavailable(failures.join("; ")));
         }
         endpoints.advance().await;
     }
@@ -329,28 +338,40 @@ pub(super) async fn find(
         .await?
     {
         DefaultBackup::One(backup) => Ok((backup.name.clone(), backup.manifest.clone())),
-        DefaultBackup::Several(clusters) => Err(CommandError::usage(ask(store.place(), &clusters))),
+        DefaultBackup::Several(clusters) => Err(CommandError::usage(ask(store, &clusters).await?)),
     }
 }
 
 /// Returns the request to name the backup of one of these clusters.
-fn ask(place: &str, clusters: &[(usize, Arc<CompleteBackup>)]) -> String {
-    let rows = clusters.iter().map(|(backups, latest)| {
-        let contents = &latest.manifest.contents;
-        let numbers = [contents.revision, contents.keys, *backups as u64];
-        [
-            vec![latest.name.clone()],
-            numbers.map(|it| it.to_string()).to_vec(),
-        ]
-        .concat()
-    });
-    let head = ["name", "revision", "keys", "backups of its cluster"];
-    format!(
-        "{place} has backups of {} clusters, for example because one was restored or began on empty disks. Name a backup \
-         after the destination. These are the best of each cluster:\n{}",
+async fn ask(
+    store: &BackupStore,
+    clusters: &[(usize, Arc<CompleteBackup>)],
+) -> Result<String, BackupError> {
+    let mut rows = Vec::new();
+    for (backups, best) in clusters {
+        let contents = &best.manifest.contents;
+        let (revision, time_ms) = store.last_restorable(&best.name, &best.manifest).await?;
+        let numbers = [contents.revision, contents.keys, *backups as u64, revision];
+        let mut row = vec![best.name.clone()];
+        row.extend(numbers.map(|it| it.to_string()));
+        row.push(time_text(time_ms));
+        rows.push(row);
+    }
+    let head = [
+        "name",
+        "revision",
+        "keys",
+        "backups of its cluster",
+        "last revision",
+        "last time",
+    ];
+    Ok(format!(
+        "{} has backups of {} clusters, for example because one was restored or began on empty disks. Name a backup \
+         after the destination. These are the best of each cluster, with the point that --until latest reaches at least:\n{}",
+        store.place(),
         clusters.len(),
-        table(&head, &rows.collect::<Vec<_>>())
-    )
+        table(&head, &rows)
+    ))
 }
 
 /// Returns a further line for the backup of a survivor, and nothing for others.
@@ -378,8 +399,8 @@ fn describe(manifest: &BackupManifest) -> String {
         false => "which the cluster could not confirm, because the revision was compacted",
     };
     format!(
-        "{} keys at revision {} with the checksum {:08x}, {confirmed}; {stored_bytes} bytes, of which {} are new",
-        contents.keys,
+        "{} at revision {} with the checksum {:08x}, {confirmed}; {stored_bytes} bytes, of which {} are new",
+        count_of(contents.keys, "key"),
         contents.revision,
         contents.key_hash,
         stored_bytes - unchanged_bytes

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::{
     CommandResult, NO, UNKNOWN,
     endpoints::ask_all,
-    health::ClusterHealth,
+    health::{ClusterHealth, describe},
     identify::identify,
-    output::{Output, table},
+    output::{Output, print_error, table},
 };
 use crate::{client::Connections, gateway::health::Severity, proto::etcdserverpb::StatusResponse};
 
@@ -44,16 +44,16 @@ pub(super) async fn status(
     output.answer(&table(&HEAD, &rows), &value.collect())?;
     let statuses = all.iter().filter_map(|(_, result)| result.as_ref().ok());
     for alarm in BTreeSet::from_iter(statuses.flat_map(alarms)) {
-        eprintln!("sicli: active alarm: {alarm}; see docs/errors.md");
+        print_error(&format!("active alarm: {alarm}; see docs/errors.md"));
     }
-    for shared in health.findings() {
-        eprintln!(
-            "sicli: {}; see `sicli cluster health`",
-            health.describe(&shared)
-        );
+    for finding in &health.merged.findings {
+        print_error(&format!(
+            "{}; see `sicli cluster health`",
+            describe(finding)
+        ));
     }
     match all.iter().all(|(_, result)| result.is_ok()) {
-        true if health.severity() == Severity::Critical => Ok(NO),
+        true if health.merged.severity == Severity::Critical => Ok(NO),
         true => Ok(0),
         false => Ok(UNKNOWN),
     }

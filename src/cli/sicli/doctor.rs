@@ -11,6 +11,7 @@ use super::{
     CommandResult, NO,
     args::DoctorArgs,
     health::ClusterHealth,
+    identify::identify,
     output::{Output, table},
 };
 use crate::{
@@ -84,8 +85,7 @@ pub(super) async fn run(
             findings.extend(certificates_of(connections, at, within).await);
         }
         let health = ClusterHealth::ask(connections, within).await;
-        let reported = health.findings().into_iter();
-        findings.extend(reported.map(|it| CheckResult::of_health(it.finding)));
+        findings.extend(health.merged.findings.iter().map(CheckResult::of_health));
     }
     if let Some(dir) = &args.data_dir {
         findings.extend(machine(dir, &timeout));
@@ -145,7 +145,7 @@ async fn endpoint(
             Ok(answer) => last = Some(answer),
             Err(reason) => {
                 let remedy = "check that the server runs and --endpoints is correct";
-                let warning = Some(remedy.to_owned());
+                let warning = identify(connections, at).await.or(Some(remedy.to_owned()));
                 return vec![CheckResult::new(subject("state"), reason, warning)];
             }
         }

@@ -4,98 +4,57 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{
-    CommandError, CommandResult, NO, cluster::format_id, endpoints::ask_all, output::Output,
-};
+use super::{CommandError, CommandResult, NO, endpoints::ask_all, output::Output};
 use crate::{
     client::Connections,
-    gateway::health::{HealthFinding, HealthReport, Severity},
+    gateway::health::{HealthFinding, HealthReport},
 };
 
 /// The reports of all endpoints that have one.
+#[derive(Default)]
 pub(super) struct ClusterHealth {
     pub reports: Vec<HealthReport>,
-    /// The reason for each of the others.
+    /// The findings of all of them, and what none of them knows.
+    pub merged: HealthReport,
+    /// The reason for each of the other endpoints.
     failures: Vec<String>,
-}
-
-/// A finding with the members that report it.
-pub(super) struct SharedFinding<'a> {
-    pub finding: &'a HealthFinding,
-    seen_by: Vec<u64>,
 }
 
 impl ClusterHealth {
     /// Asks all endpoints. etcd and releases before 0.4 have no report.
     pub async fn ask(connections: &Connections, within: Duration) -> ClusterHealth {
         let answers = ask_all(connections, move |connections, at| async move {
-            let page = connections.public_page(at, "/v1/health", within).await;
-            let page = page.map_err(|error| error.to_string())?;
+            let page = connections.page_as(at, "/v1/health", false, within).await;
+            let page = page.map_err(|error| CommandError::from(error).message)?;
             let address = connections.address(at);
             serde_json::from_slice(&page)
                 .map_err(|error| format!("{address}: not a health report: {error}"))
         });
-        let mut health = ClusterHealth {
-            reports: Vec::new(),
-            failures: Vec::new(),
-        };
+        let mut health = ClusterHealth::default();
         for answer in answers.await {
             match answer {
-                Ok(report) => health.reports.push(report),
+                Ok(report) => health.add(report),
                 Err(reason) => health.failures.push(reason),
             }
         }
         health
     }
 
-    /// Returns the gravest severity.
-    pub fn severity(&self) -> Severity {
-        let severities = self.reports.iter().map(|report| report.severity);
-        severities.max().unwrap_or_default()
-    }
-
-    /// Returns the findings, the gravest first. One that several nodes report is listed once.
-    pub fn findings(&self) -> Vec<SharedFinding<'_>> {
-        let subject = |it: &HealthFinding| (it.kind, it.member, it.shard);
-        let mut shared = Vec::<SharedFinding>::new();
-        for report in &self.reports {
-            for finding in &report.findings {
-                // A node may have several certificates that expire.
-                let is_same = |it: &&mut SharedFinding| {
-                    subject(it.finding) == subject(finding) && !it.seen_by.contains(&report.member)
-                };
-                match shared.iter_mut().find(is_same) {
-                    Some(known) => known.seen_by.push(report.member),
-                    None => shared.push(SharedFinding {
-                        finding,
-                        seen_by: vec![report.member],
-                    }),
-                }
-            }
+    fn add(&mut self, report: HealthReport) {
+        if self.reports.is_empty() {
+            self.merged = report.clone();
         }
-        shared.sort_by_key(|it| std::cmp::Reverse(it.finding.severity));
-        shared
+        self.merged.add_findings(report.findings.clone());
+        self.merged.unknown.retain(|it| report.unknown.contains(it));
+        self.reports.push(report);
     }
+}
 
-    /// Returns what no endpoint knows.
-    fn unknown(&self) -> Vec<&String> {
-        let first = self.reports.iter().take(1).flat_map(|it| &it.unknown);
-        let is_shared = |text: &&String| self.reports.iter().all(|it| it.unknown.contains(text));
-        first.filter(is_shared).collect()
-    }
-
-    /// Describes a finding in one line, without its remedy.
-    pub fn describe(&self, SharedFinding { finding, seen_by }: &SharedFinding) -> String {
-        let mut text = format!("{}: {}", finding.severity, finding.cause);
-        if let Some(seconds) = finding.for_seconds {
-            text += &format!(" (for {})", format_age(seconds));
-        }
-        if self.reports.len() > 1 {
-            let ids = Vec::from_iter(seen_by.iter().copied().map(format_id));
-            text += &format!(" [seen by {}]", ids.join(","));
-        }
-        text
-    }
+/// Describes a finding in one line, without its remedy.
+pub(super) fn describe(finding: &HealthFinding) -> String {
+    let age = finding.for_seconds.map(format_age);
+    let age = age.map(|it| format!(" (for {it})")).unwrap_or_default();
+    format!("{}: {}{age}", finding.severity, finding.cause)
 }
 
 pub(super) async fn run(
@@ -110,30 +69,22 @@ pub(super) async fn run(
             "no endpoint has sent a health report: {reasons}"
         )));
     }
-    let findings = health.findings();
-    let mut lines = Vec::new();
-    if findings.is_empty() {
-        lines.push("healthy".to_owned());
+    let HealthReport {
+        severity,
+        findings,
+        unknown,
+        ..
+    } = &health.merged;
+    let mut lines = Vec::from_iter(findings.is_empty().then(|| "healthy".to_owned()));
+    for finding in findings {
+        lines.push(describe(finding));
+        lines.push(format!("  remedy: {}", finding.remedy));
     }
-    for shared in &findings {
-        lines.push(health.describe(shared));
-        lines.push(format!("  remedy: {}", shared.finding.remedy));
-    }
-    lines.extend(
-        health
-            .unknown()
-            .iter()
-            .map(|text| format!("unknown: {text}")),
-    );
-    lines.extend(
-        health
-            .failures
-            .iter()
-            .map(|reason| format!("no report: {reason}")),
-    );
+    lines.extend(unknown.iter().map(|text| format!("unknown: {text}")));
+    lines.extend((health.failures.iter()).map(|reason| format!("no report: {reason}")));
     let value = json!({
-        "severity": health.severity(),
-        "findings": Vec::from_iter(findings.iter().map(|it| it.finding)),
+        "severity": severity,
+        "findings": findings,
         "reports": health.reports,
         "errors": health.failures,
     });

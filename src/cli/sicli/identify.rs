@@ -2,7 +2,7 @@
 //! another release.
 //!
 //! After a command has failed, `sicli` asks each endpoint for its version. One that does not understand the question gets
-//! another one, in plain text, and what it answers tells what it is.
+//! the beginning of a TLS handshake and a question in plain text, and what it answers tells what it is.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{CommandError, NO, endpoints::ask_all};
-use crate::{client::Connections, env::task::timeout};
+use crate::{client::Connections, env::task::timeout, tls::examine_server};
 
 /// Time in which an endpoint must say what it is.
 const WITHIN: Duration = Duration::from_secs(1);
@@ -65,7 +65,12 @@ pub(super) async fn identify(connections: &Connections, at: usize) -> Option<Str
     if connections.uses_tls() {
         return None;
     }
-    let asked = timeout(WITHIN, ask(connections.address(at))).await;
+    let address = connections.address(at);
+    let chain = timeout(WITHIN, examine_server(&address.parse().ok()?)).await;
+    if chain.is_ok_and(|chain| !chain.is_empty()) {
+        return Some("this port requires TLS: name the file of its CA with --cacert".to_owned());
+    }
+    let asked = timeout(WITHIN, ask(address)).await;
     describe(&asked.ok()??)
 }
 
@@ -85,7 +90,7 @@ fn describe(answer: &[u8]) -> Option<String> {
     let lower = text.to_lowercase();
     let is = |prefix| text.starts_with(prefix);
     if answer.is_empty() {
-        let remedy = "closes the connection without a response: if it requires TLS, use --cacert";
+        let remedy = "closes the connection without a response: use the address of a node";
         return Some(remedy.to_owned());
     }
     // A node itself, which was too slow for the other question.
@@ -127,7 +132,7 @@ mod tests {
     #[test]
     fn a_server_is_recognised_by_its_answer() {
         for (answer, expected) in [
-            ("", "--cacert"),
+            ("", "closes the connection"),
             ("HTTP/1.0 200 OK\r\ngrpc-status: 12\r\n\r\n", "2379"),
             ("HTTP/1.1 400 Bad Request\r\nServer: nginx\r\n\r\n", "proxy"),
             (

@@ -38,7 +38,7 @@ pub(super) async fn stats(
     output: &Output,
 ) -> CommandResult {
     let pages = ask_all(connections, move |connections, at| async move {
-        match connections.page(at, "/v1/status", within).await {
+        match connections.page_as(at, "/v1/status", false, within).await {
             Ok(page) => Ok(first_shard(&page)),
             Err(error) => Err(reason(error, &connections, at).await),
         }
@@ -117,7 +117,7 @@ pub(super) async fn metrics(
     args: &MetricsArgs,
     output: &Output,
 ) -> CommandResult {
-    let page = first_page(connections, "/metrics", within).await?;
+    let page = first_page(connections, "/metrics", false, within).await?;
     let text = String::from_utf8_lossy(&page);
     for line in text.lines() {
         let (name, value) = match sample(line) {
@@ -154,7 +154,7 @@ pub(super) async fn config(
     within: Duration,
     output: &Output,
 ) -> CommandResult {
-    let page = first_page(connections, "/v1/config", within).await?;
+    let page = first_page(connections, "/v1/config", true, within).await?;
     let invalid =
         |error: &dyn std::fmt::Display| CommandError::unknown(format!("the response: {error}"));
     let config: Value = serde_json::from_slice(&page).map_err(|error| invalid(&error))?;
@@ -183,18 +183,19 @@ fn to_toml(value: &Value) -> Option<toml::Value> {
     })
 }
 
-/// Returns a page of the first endpoint that responds. Errors: the last one.
-async fn first_page(
+/// Returns a page of the first endpoint that responds. Only one that `logs_in` needs a majority. Errors: the last one.
+pub(super) async fn first_page(
     connections: &Connections,
-    path: &'static str,
+    path: &str,
+    logs_in: bool,
     within: Duration,
 ) -> Result<Bytes, ClientError> {
-    let mut page = connections.page(0, path, within).await;
+    let mut page = connections.page_as(0, path, logs_in, within).await;
     for at in 1..connections.len() {
         if !matches!(page, Err(ClientError::Unavailable { .. })) {
             break;
         }
-        page = connections.page(at, path, within).await;
+        page = connections.page_as(at, path, logs_in, within).await;
     }
     page
 }

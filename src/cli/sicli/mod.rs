@@ -52,6 +52,7 @@ mod output;
 mod put_batch;
 mod record;
 mod redis;
+mod remedies;
 mod repl;
 mod restore;
 mod roles;
@@ -310,7 +311,7 @@ fn execute<'a>(
         let uses_endpoints = uses_endpoints(&command);
         match execute_remotely(command, session, output).await {
             Err(error) if uses_endpoints => {
-                Err(identify::explain(error, &session.connections).await)
+                Err(identify::explain(remedies::with_remedy(error), &session.connections).await)
             }
             ended => ended,
         }

@@ -134,3 +134,65 @@ async fn a_fill_needs_a_prefix_and_writes_exactly_the_keys_of_the_load() {
     let lengths = [0, 127, 128, 299, 300].map(|number| run(&format!("get k{number}")).1.len());
     assert_eq!(lengths, [100, 100, 100, 100, 0]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_remedy_follows_from_the_kind_of_error() {
+    let mut cluster = Cluster::reserve("sicli-remedies", 1);
+    crate::robustness::run(cluster.sicli().arg("cert").arg(cluster.dir()));
+    cluster.launch.prepare = format!("cd '{}'", cluster.dir().display());
+    let flags = "--bcrypt-cost=4 --cert-file=server.pem --key-file=server-key.pem";
+    cluster.launch.arguments = flags.split(' ').map(str::to_owned).collect();
+    cluster.restart(0);
+    let run = |line: &str| {
+        let mut sicli = cluster.sicli();
+        let sicli = sicli.args(line.split(' ')).current_dir(cluster.dir());
+        let (code, out, error) = output(sicli.output().unwrap());
+        (code.unwrap(), out + &error)
+    };
+    for words in [
+        "--timeout=30s put k v",
+        "user add root pw",
+        "user add joe pw",
+        "user grant root root",
+        "auth enable",
+    ] {
+        let (code, text) = run(&format!("--cacert=ca.pem {words}"));
+        assert_eq!(code, 0, "{words}: {text}");
+    }
+    let commands = "get k, backup save backups, config show, user list, shard split 2 --confirm";
+    for words in commands.split(", ") {
+        for (flags, code, remedy) in [
+            (
+                "--timeout=500ms",
+                3,
+                "requires TLS: name the file of its CA with --cacert",
+            ),
+            ("--cacert=ca.pem", 2, "log in with --user"),
+            (
+                "--cacert=ca.pem --user=joe:no",
+                2,
+                "check the name and the password",
+            ),
+            ("--cacert=ca.pem --user=joe:pw", 2, "the role root"),
+        ] {
+            let found = run(&format!("{flags} {words}"));
+            let is_right = found.0 == code && found.1.contains(remedy);
+            assert!(
+                is_right && !found.1.contains("--survivor"),
+                "{flags} {words}: {found:?}"
+            );
+        }
+    }
+    let (code, text) = run("--cacert=ca.pem cluster remove 1");
+    assert!(code == 1 && text.contains("log in with --user"), "{text}");
+    for words in [
+        "cluster health",
+        "cluster status",
+        "doctor",
+        "events",
+        "stats",
+    ] {
+        let (_, text) = run(&format!("--timeout=500ms {words}"));
+        assert!(text.contains("requires TLS"), "{words}: {text}");
+    }
+}

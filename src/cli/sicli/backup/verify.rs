@@ -3,6 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use serde_json::json;
+use sisyphus_input::count_of;
 
 use super::{BackupArgs, CommandResult, Output, caveat, check, find};
 use crate::{
@@ -35,8 +36,10 @@ pub(super) async fn run(args: &BackupArgs, output: &Output) -> CommandResult {
         (name, manifest.contents)
     };
     let mut text = format!(
-        "{name} is intact: {} keys at revision {} with the checksum {:08x}",
-        contents.keys, contents.revision, contents.key_hash
+        "{name} is intact: {} at revision {} with the checksum {:08x}",
+        count_of(contents.keys, "key"),
+        contents.revision,
+        contents.key_hash
     );
     if let Some(until) = &changes_until {
         text.push_str(&format!(", and all changes until {until}"));
