@@ -7,6 +7,7 @@ use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
 use super::{
     backup::BackupCommand,
+    bundle::DebugCommand,
     cert::CertArgs,
     chaos::ChaosArgs,
     check::CheckCommand,
@@ -15,6 +16,7 @@ use super::{
     contexts::ConfigCommand,
     edit::EditArgs,
     elect::ElectArgs,
+    events::EventsArgs,
     export::ExportArgs,
     inspect::MetricsArgs,
     key_lines::ImportArgs,
@@ -105,6 +107,8 @@ pub(super) enum ClientCommand {
     /// Show the cluster's state, change its members, transfer leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Print the latest elections, changes of members, moves, repairs, alarms and backups
+    Events(EventsArgs),
     /// List the shards, or split the cluster into several
     #[command(subcommand)]
     Shard(super::shard::ShardAction),
@@ -117,6 +121,9 @@ pub(super) enum ClientCommand {
     Config(ConfigCommand),
     /// Check the cluster's health, and whether clocks, network, disk and limits fit its timeouts
     Doctor(DoctorArgs),
+    /// Collect what a bug report needs
+    #[command(subcommand)]
+    Debug(DebugCommand),
     /// Check a recorded history for linearizability
     Check(CheckCommand),
     /// Record the clients of an etcd or Redis server: a proxy that writes a history file

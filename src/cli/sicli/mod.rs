@@ -22,6 +22,7 @@
 
 mod args;
 mod backup;
+mod bundle;
 mod cert;
 mod chaos;
 mod check;
@@ -34,6 +35,7 @@ mod doctor;
 mod edit;
 mod elect;
 mod endpoints;
+mod events;
 mod export;
 mod files;
 mod health;
@@ -91,6 +93,7 @@ use clap::{CommandFactory, FromArgMatches};
 use self::{
     args::{ClientArguments, ClientCommand, ClusterCommand, TestCommand},
     backup::BackupCommand,
+    bundle::DebugCommand,
     common::Common,
     connect::open_connections,
     contexts::ConfigCommand,
@@ -352,6 +355,10 @@ async fn execute_remotely(
             ..
         }) => key_lines::export(client(), args::bytes(prefix)).await,
         ClientCommand::Import(args) => key_lines::import(client(), args, output).await,
+        ClientCommand::Events(args) => events::run(connections, timeout, &args, output).await,
+        ClientCommand::Debug(DebugCommand::Bundle(args)) => {
+            bundle::run(connections, timeout, &args, output).await
+        }
         ClientCommand::Export(args) => {
             let certificates = [&args.to_cert, &args.to_key, &args.to_cacert];
             let target =

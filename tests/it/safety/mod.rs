@@ -4,7 +4,8 @@
 //! * [`access`]: access is denied by default.
 //! * [`answers`]: an answer is complete and true.
 //! * [`copies`]: a copy of a data directory loses no write of the original.
-//! * [`health`]: commands, metrics and the console agree on what is wrong.
+//! * [`health`]: commands, metrics, alerts and the console agree on what is wrong.
+//! * [`timeline`]: nodes remember their events.
 //! * [`identity`]: a lost disk, file or majority leads to no second cluster and no silent loss.
 //! * [`events`]: an ordinary event fails no request.
 //! * [`reconciliation`]: a shard that has lost writes raises an alarm, and continues after a command.
@@ -24,6 +25,7 @@ mod repair_calls;
 mod restores;
 mod reused_term;
 mod shard_outages;
+mod timeline;
 mod wrong_values;
 
 use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
