@@ -36,6 +36,7 @@ mod edit;
 mod elect;
 mod endpoints;
 mod events;
+mod examples;
 mod export;
 mod files;
 mod health;
@@ -174,7 +175,7 @@ impl From<std::io::Error> for CommandError {
 /// for `sicli` alone, and a build of the server leaves it out.
 #[inline]
 pub fn main() -> ExitCode {
-    let matches = ClientArguments::command().get_matches();
+    let matches = examples::with_examples(ClientArguments::command()).get_matches();
     let mut args = ClientArguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if matches!(args.command, ClientCommand::Config(ConfigCommand::Set)) {
         args.common.forget_variables(&matches);

@@ -4,6 +4,7 @@ mod certificates;
 mod contexts;
 mod errors;
 mod input;
+mod keys;
 mod shell;
 
 use std::{

@@ -41,12 +41,12 @@ async fn the_shell_executes_the_commands_of_a_pipe() {
 }
 
 /// Returns true if [`on_terminal`] works here. Otherwise the test is skipped.
-fn has_terminal() -> bool {
+pub fn has_terminal() -> bool {
     needs::linux("the `script` of util-linux") && needs::tool(&needs::SCRIPT).is_some()
 }
 
 /// Returns a command line that executes a script on a terminal of its own, for a minute at most.
-fn on_terminal(script: &str, state: &Path) -> Command {
+pub fn on_terminal(script: &str, state: &Path) -> Command {
     let mut command = Command::new("timeout");
     command.args(["60", "script", "-qec", script, "/dev/null"]);
     command.env("XDG_STATE_HOME", state).env("TERM", "xterm");
