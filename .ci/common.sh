@@ -119,6 +119,7 @@ need_test_tools() {
   need_rust
   need_debian etcd=etcd-server etcdctl=etcd-client chromium,chromium-browser,google-chrome,chrome=chromium \
     redis-server,valkey-server=redis-server redis-cli=redis-tools curl script=bsdutils mount tar gzip
+  is_present promtool || need_unpacked prometheus
 }
 
 # await COMMAND...: repeats a command until it succeeds, for a minute at most.

@@ -7,7 +7,7 @@
 
 mod kinds;
 mod members;
-mod openssl;
+pub mod openssl;
 mod secret;
 mod settings;
 

@@ -71,7 +71,7 @@ async fn with_value(name: &str, shards: u32) -> Cluster {
 }
 
 /// Returns such a cluster, whose first node is down and has a wrong value.
-async fn falsified(name: &str, shards: u32) -> Cluster {
+pub async fn falsified(name: &str, shards: u32) -> Cluster {
     let mut cluster = with_value(name, shards).await;
     cluster.kill(0);
     falsify(&cluster.data_dir(0));

@@ -70,6 +70,13 @@ pub const CHROMIUM: Tool = Tool {
     package: "chromium",
 };
 
+/// The tool of Prometheus that evaluates alert rules.
+pub const PROMTOOL: Tool = Tool {
+    names: &["promtool"],
+    probe: "--version",
+    package: "prometheus",
+};
+
 /// The program of util-linux that runs a command on a terminal of its own.
 pub const SCRIPT: Tool = Tool {
     names: &["script"],

@@ -55,9 +55,14 @@ groups:
           description: "Its keys, all ranges and all watches are unavailable."
           runbook: "docs/runbooks.md#sisyphusshardnoleader"
 
-      # The findings of the health report that have no alert of their own.
+      # The findings of the health report that have no alert of their own, and silent members that no leader misses.
       - alert: SisyphusHealthFinding
-        expr: max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind=~"at-risk|disputed|no-space|repair|stalled"}) > 0
+        expr: |
+          max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind=~"at-risk|disputed|no-space|repair|stalled"}) > 0
+          or (
+            max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind="member-silent"}) > 0
+            unless on (cluster, namespace, job) sisyphus_member_reachable == 0
+          )
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -157,6 +162,7 @@ groups:
             and sisyphus_disk_free_bytes < 0.5 * sisyphus_disk_total_bytes
             and sisyphus_disk_free_bytes offset 30m
           )
+          or max without (kind, level) (sisyphus_health_findings{kind="disk-filling"}) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
