@@ -1,7 +1,5 @@
 //! `sicli record`: a proxy between clients and a server, whose history `sicli check` judges.
 
-#![expect(clippy::disallowed_methods, reason = "the tests read histories")]
-
 use std::{
     fs,
     io::{BufRead, BufReader},

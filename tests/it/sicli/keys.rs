@@ -1,5 +1,7 @@
 //! Tests of keys that expire, of keys in files, and of keys on a terminal.
 
+#![expect(clippy::disallowed_methods, reason = "a test waits for a lease")]
+
 use std::time::Duration;
 
 use serde_json::Value;

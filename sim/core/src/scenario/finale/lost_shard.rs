@@ -97,7 +97,7 @@ impl World {
         let shards = 2 * self.data_shards().len() as u32;
         let split =
             move |gateway: Gateway, context| async move { gateway.split(shards, &context).await };
-        if !self.ask(nodes[0], split).await.is_some_and(|it| it.is_ok()) {
+        if self.ask(nodes[0], split).await.is_none_or(|it| it.is_err()) {
             // The cluster version or the number of shards does not permit it.
             return Ok(());
         }
