@@ -1,6 +1,6 @@
 //! The drive of one node. It survives the node's processes.
 
-use std::{collections::BTreeSet, future::pending, io, ops::Range, sync::Arc};
+use std::{collections::BTreeSet, future::pending, io, ops::Range, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use sisyphus::{env::Disk, rng::Rng, types::NodeId};
@@ -76,6 +76,8 @@ pub(super) struct DriveInner {
     platter: Mutex<Platter>,
     /// Notified when the drive is no longer stuck.
     unstuck: Notify,
+    /// The sum of the stalls of reads.
+    pub read_stalls: Mutex<Duration>,
 }
 
 /// The duration of operations.
@@ -105,8 +107,14 @@ impl Drive {
                 hook,
                 platter: Mutex::new(platter),
                 unstuck: Notify::new(),
+                read_stalls: Mutex::default(),
             }),
         }
+    }
+
+    /// Returns the time for which reads have stalled so far.
+    pub fn read_stalls(&self) -> Duration {
+        *self.inner.read_stalls.lock()
     }
 
     /// Returns the disk for a new process. The handles of earlier processes are dead.

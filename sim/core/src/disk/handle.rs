@@ -85,13 +85,16 @@ impl DriveSession {
         }
     }
 
-    /// Waits for the page cache: usually not at all.
-    async fn wait_for_cache(&self) {
+    /// Waits for the page cache: usually not at all. Returns the duration of the stall.
+    async fn wait_for_cache(&self) -> Duration {
         let (mut rng, model) = self.drive.next_operation();
-        if rng.below(1_000_000) < u64::from(model.stall_ppm) {
-            wait(rng.between(1, model.stall_us_max.max(1))).await;
-        }
+        let stall_us = match rng.below(1_000_000) < u64::from(model.stall_ppm) {
+            true => rng.between(1, model.stall_us_max.max(1)),
+            false => 0,
+        };
+        wait(stall_us).await;
         self.drive.wait_while_stuck(self.generation, false).await;
+        Duration::from_micros(stall_us)
     }
 
     /// Waits for the medium.
@@ -269,7 +272,8 @@ impl Drop for SimFile {
 #[async_trait]
 impl File for SimFile {
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
-        self.session.wait_for_cache().await;
+        let stall = self.session.wait_for_cache().await;
+        *self.session.drive.read_stalls.lock() += stall;
         if self
             .session
             .fails(&self.path, |faults| faults.failed_read_ppm)

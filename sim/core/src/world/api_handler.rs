@@ -238,15 +238,18 @@ impl CallHandler {
             }
             _ => None,
         };
+        let drive = world.drive(self.node);
         // Healing may stop or cut off a node.
         while let Some(delay_max) = delay_max.filter(|_| !world.is_healed()) {
             let leader_term = || gateway.has_leader().then(|| gateway.term());
-            let term = leader_term();
+            let (term, stalls) = (leader_term(), drive.read_stalls());
             self.tell(CallEvent::Waits);
             if let Ok(response) = timeout(delay_max, responses.next()).await {
                 return response;
             }
-            if term.is_some() && term == leader_term() && !world.is_healed() {
+            // A watch that catches up may read many events that its filter leaves out.
+            let was_reading = drive.read_stalls() - stalls > delay_max / 2;
+            if term.is_some() && term == leader_term() && !world.is_healed() && !was_reading {
                 self.tell(CallEvent::Silent);
             }
         }
