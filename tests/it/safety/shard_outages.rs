@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use sisyphus::{
+    env::Clock,
     machine::{owner_of, slot_of},
     rpc::proto::shards::ShardMap,
 };
@@ -240,4 +241,26 @@ async fn the_survivors_that_have_all_shards_yield_a_backup() {
     restored.restart(0);
     let node = Caller::of(&restored, 0).await.ready().await;
     assert_eq!(node.count("data").await, 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_keeps_its_leader_while_shard_0_has_none() {
+    let (mut cluster, map) = placed("shard-0-down", &[]).await;
+    let kept = &map.groups[1].voters[..2];
+    for id in (1..=5).filter(|id| !kept.contains(id)) {
+        cluster.kill(id as usize - 1);
+    }
+    let at = kept[0] as usize - 1;
+    let clock = Clock::system();
+    let (mut elections, mut since_us) = (0, 0);
+    eventually("no election for three seconds", async || {
+        let events = sicli(&cluster, at, "events --limit=0").1;
+        let count = events.matches("leads shard 1,").count();
+        if count != elections {
+            (elections, since_us) = (count, clock.now_us());
+        }
+        clock.now_us() > since_us + 3_000_000
+    })
+    .await;
+    assert!(elections < 20, "{elections} elections");
 }

@@ -48,6 +48,12 @@ pub(crate) struct SystemLink {
     pub relay: Arc<Relay>,
 }
 
+/// The number of times that a leader without the system group gives its shard up promptly.
+const PROMPT_HANDOVERS: u32 = 2;
+
+/// The number of times that its patience doubles afterwards.
+const DOUBLINGS_MAX: u32 = 5;
+
 /// The state of these duties in one replica.
 pub(super) struct DataDuties {
     pub sequencer: Sequencer,
@@ -60,7 +66,9 @@ pub(super) struct DataDuties {
     report: Option<(oneshot::Receiver<LeaderResult>, u32)>,
     /// The number of ticks for which this replica has led without an attempt to hand over.
     led_ticks: usize,
-    /// The receiver of those attempts, and their number.
+    /// The number of times that it has given the shard up since this node last knew a leader of the system group.
+    vain_handovers: u32,
+    /// The receiver of its attempts to hand over for balance, and their number.
     handovers: (NodeId, u32),
     /// The last term in which it has tried to hand over because it is to leave the shard.
     yielded: Term,
@@ -93,6 +101,7 @@ impl DataDuties {
             roster,
             report: None,
             led_ticks: 0,
+            vain_handovers: 0,
             handovers: (NodeId(0), 0),
             yielded: 0,
         }
@@ -138,6 +147,9 @@ impl DataDuties {
     /// Performs the duties that are due, if this replica leads a part of the keyspace.
     pub fn tick(&mut self, group: &mut RaftGroup) {
         self.follow_epoch(group);
+        if self.system.status.leaderless_since_us().is_none() {
+            self.vain_handovers = 0;
+        }
         let Some(proposed) = self.sequencer.proposed() else {
             (self.report, self.led_ticks) = (None, 0);
             return;
@@ -145,7 +157,9 @@ impl DataDuties {
         self.led_ticks += 1;
         if self.is_cut_off(group) {
             rare::probe("a leader gave its shard up, for lack of the system group");
-            let _ = group.raft.transfer_leadership(None);
+            let is_new = !group.raft.is_transferring_leadership();
+            let has_begun = group.raft.transfer_leadership(None).is_ok() && is_new;
+            self.vain_handovers += u32::from(has_begun);
             return;
         }
         self.report_progress(group);
@@ -187,14 +201,18 @@ impl DataDuties {
         }
     }
 
-    /// Returns true if this node has not reached the system group for a while, although another voter may.
+    /// Returns true if this node has not reached the system group for a while, although another voter may. A shard that
+    /// keeps coming back is kept ever longer, since the system group then probably has no leader at all.
     fn is_cut_off(&mut self, group: &RaftGroup) -> bool {
         let ticks = u64::from(SYSTEM_TIMEOUTS * group.limits.election_ticks);
         let patience_us = ticks * group.limits.tick_ms * 1_000;
         let leaderless_since_us = self.system.status.leaderless_since_us();
         let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
         let lacks_leader = lacks_leader || self.system.relay.is_cut_off();
-        self.sequencer.take_timeout() || lacks_leader && self.led_ticks as u64 >= ticks
+        let doublings = self.vain_handovers.saturating_sub(PROMPT_HANDOVERS);
+        let has_led_long = self.led_ticks as u64 >= ticks << doublings.min(DOUBLINGS_MAX);
+        let has_timed_out = self.sequencer.take_timeout() && doublings == 0;
+        has_timed_out || lacks_leader && has_led_long
     }
 
     /// Tells the system group what it needs to know of the applied state.
