@@ -127,10 +127,9 @@ impl Node {
     }
 
     /// Returns the time since the last of the reports that each member sends twice a second; `None` if this process has had none.
+    /// The time in which this process was paused does not count.
     pub fn heard_from(&self, member: NodeId) -> Option<Duration> {
-        let heard_us = self.resources().ok()?.space_reports.heard_us(member)?;
-        let now_us = self.inner.clock.now_us();
-        Some(Duration::from_micros(now_us.saturating_sub(heard_us)))
+        self.resources().ok()?.space_reports.silence(member)
     }
 
     /// Returns true while the state of the system group has come in a snapshot, and is about to be compared with the others.

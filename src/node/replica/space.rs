@@ -15,6 +15,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -66,13 +67,21 @@ impl SpaceReports {
         self.0.lock().get(&id).copied()
     }
 
-    /// Returns the time of a node's last report, in microseconds.
-    pub fn heard_us(&self, id: NodeId) -> Option<u64> {
-        self.get(id).map(|report| report.at_us)
+    /// Returns the time for which this node has run since the last report of another one.
+    pub fn silence(&self, id: NodeId) -> Option<Duration> {
+        self.get(id).map(|report| report.age)
     }
 
-    fn insert(&self, id: NodeId, report: SpaceReport) {
-        self.0.lock().insert(id, report);
+    /// Counts a tick of this length. A process that is paused has none, so it takes no other for silent afterwards.
+    fn tick(&self, length: Duration) {
+        for report in self.0.lock().values_mut() {
+            report.age += length;
+        }
+    }
+
+    fn insert(&self, id: NodeId, is_low: bool, at_us: u64) {
+        let age = Duration::ZERO;
+        self.0.lock().insert(id, SpaceReport { is_low, at_us, age });
     }
 
     /// Forgets the nodes that have left the cluster.
@@ -86,6 +95,8 @@ impl SpaceReports {
 struct SpaceReport {
     is_low: bool,
     at_us: u64,
+    /// The sum of the ticks since then.
+    age: Duration,
 }
 
 impl ClusterSpace {
@@ -154,7 +165,7 @@ impl ClusterSpace {
     pub(super) fn refuses(&mut self, group: &mut RaftGroup, command: &Bytes) -> bool {
         if self.own.borrow().is_low != self.reported_low {
             // Many puts can arrive before the next tick.
-            self.tick(group);
+            self.report(group);
         }
         let lacks_space = self.is_short && group.is_leader() && stores_values(command);
         if lacks_space {
@@ -174,14 +185,23 @@ impl ClusterSpace {
     pub(super) fn receive(&mut self, group: &RaftGroup, from: NodeId, is_low: bool) {
         let at_us = group.now_us();
         if group.speaks_for_node() {
-            self.others.insert(from, SpaceReport { is_low, at_us });
+            self.others.insert(from, is_low, at_us);
             self.others.retain(group.raft.membership());
         }
         self.update(group.raft.membership(), at_us);
     }
 
-    /// Reports this node's space when it is time to, and acts on a lack of it.
+    /// Counts a tick.
     pub(super) fn tick(&mut self, group: &mut RaftGroup) {
+        if group.speaks_for_node() {
+            self.others
+                .tick(Duration::from_millis(group.limits.tick_ms));
+        }
+        self.report(group);
+    }
+
+    /// Reports this node's space when it is time to, and acts on a lack of it.
+    fn report(&mut self, group: &mut RaftGroup) {
         let now_us = group.now_us();
         let SpaceStatus {
             is_low,
@@ -245,7 +265,7 @@ mod tests {
         for (id, is_low) in (2..).map(NodeId).zip(&nodes[1..]) {
             let at_us = if is_low.is_some() { NOW_US } else { 0 };
             let is_low = is_low.unwrap_or(false);
-            space.others.insert(id, SpaceReport { is_low, at_us });
+            space.others.insert(id, is_low, at_us);
         }
         space.update(&Membership::of_voters((1..=3).map(NodeId)), NOW_US);
         space.is_short
@@ -267,11 +287,7 @@ mod tests {
     fn members_that_have_not_reported_yet_are_not_silent_after_a_start() {
         let (_status, own) = watch::channel(SpaceStatus::default());
         let mut space = ClusterSpace::new(NodeId(1), own, SpaceReports::default(), NOW_US);
-        let report = SpaceReport {
-            is_low: true,
-            at_us: NOW_US,
-        };
-        space.others.insert(NodeId(2), report);
+        space.others.insert(NodeId(2), true, NOW_US);
         let membership = Membership::of_voters((1..=3).map(NodeId));
         space.update(&membership, NOW_US + REPORT_INTERVAL_US);
         assert!(!space.is_short);

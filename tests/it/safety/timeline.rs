@@ -81,6 +81,30 @@ async fn events_are_listed_once_and_outlast_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_does_not_take_its_own_pause_for_the_silence_of_others() {
+    let cluster = Cluster::start("events-pause", 3);
+    introduced(&cluster).await;
+    eventually("all hear each other", async || {
+        let (is_healthy, text) = sicli(&cluster, 2, "cluster health");
+        is_healthy && !text.contains("unknown")
+    })
+    .await;
+    let before = events(&cluster, 0).len();
+    cluster.signal(2, "-STOP");
+    eventually("a node is silent", async || {
+        let health = sicli(&cluster, 0, "cluster health").1;
+        health.contains("node-3 is down")
+    })
+    .await;
+    cluster.signal(2, "-CONT");
+    event(&cluster, "over: node-3 is down").await;
+    for event in &events(&cluster, 0)[before..] {
+        let is_of_others = event["kind"] == "member-silent" && event["member"] != 3;
+        assert!(!is_of_others || event["is_end"] == true, "{event}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_bundle_has_the_reports_of_all_nodes_and_nothing_private() {
     let mut cluster = Cluster::reserve("bundle", 3);
     let secret = cluster.dir().join("secret");
