@@ -83,10 +83,12 @@ impl HealthFacts {
             true => format!("{name} is down, or does not reach {}", self.name(self.node)),
             false => format!("{name} is a member, but has never started"),
         };
-        let remedy = format!(
-            "start it, or look for `not connected` in its log; if it is gone for good, run `sicli cluster remove {}`",
-            member.id.0
-        );
+        let mut remedy = "start it, or look for `not connected` in its log".to_owned();
+        // A removal needs the majority of each shard.
+        if self.shards.iter().all(|it| self.quorum(it).spare >= 0) {
+            let id = member.id.0;
+            remedy += &format!("; if it is gone for good, run `sicli cluster remove {id}`");
+        }
         let finding = HealthFinding::new(FindingKind::MemberSilent, cause, remedy);
         Some(finding.on(member.id).lasting(time))
     }
@@ -135,6 +137,10 @@ impl HealthFacts {
         }
     }
 
+    fn has_system_majority(&self) -> bool {
+        (self.shards.iter()).any(|it| it.id == SHARD && self.quorum(it).spare >= 0)
+    }
+
     fn of_quorum(&self, shard: &ShardFacts, quorum: &ShardQuorum) -> Option<HealthFinding> {
         let subject = match shard.id {
             SHARD => "the cluster".to_owned(),
@@ -160,12 +166,13 @@ impl HealthFacts {
                     "look in the voters' logs for `not connected`, a damaged replica or a slow disk"
                         .to_owned()
                 }
-                SHARD => format!(
-                    "start {silent}; if they are lost, see docs/recovery.md#permanent-loss-of-the-majority"
-                ),
-                ShardId(id) => {
+                // That command needs a replica, and a majority in shard 0.
+                ShardId(id @ 1..) if heard > 0 && self.has_system_majority() => {
                     format!("start {silent}; if they are lost, see `sicli shard recover {id}`")
                 }
+                _ => format!(
+                    "start {silent}; if they are lost, see docs/recovery.md#permanent-loss-of-the-majority"
+                ),
             };
             HealthFinding::new(FindingKind::NoLeader, cause, remedy)
         } else if quorum.spare <= 0 && heard < voters {
@@ -220,7 +227,10 @@ impl HealthFacts {
         let certificates = certificates.filter_map(|it| it.finding(self.now_s));
         let mut found = Vec::from_iter(certificates.map(|it| it.on(self.node)));
         let reserve = self.disk.reserve_bytes;
-        let free = self.disk.free_bytes.filter(|_| !self.disk.is_low);
+        let free = self
+            .disk
+            .free_bytes
+            .filter(|_| !self.full.contains(&self.node));
         if let Some(free) = free.filter(|free| *free < reserve.saturating_mul(2)) {
             let cause = format!(
                 "{} has {} MiB of free disk space, and refuses puts below {} MiB",

@@ -78,6 +78,18 @@ fn each_shard_is_judged_by_its_own_voters() {
 }
 
 #[test]
+fn a_remedy_names_only_commands_that_can_succeed() {
+    let commands = |down| {
+        let findings = five_nodes(down).judge().findings;
+        ["cluster remove", "shard recover"]
+            .map(|command| findings.iter().any(|it| it.remedy.contains(command)))
+    };
+    assert_eq!(commands(&[3]), [true, false]);
+    assert_eq!(commands(&[3, 4]), [false, true]);
+    assert_eq!(commands(&[2, 3, 4]), [false, false]);
+}
+
+#[test]
 fn a_leader_that_answers_outweighs_silent_voters() {
     let mut facts = five_nodes(&[3, 4]);
     facts.shards[1].leader = LeaderKnowledge::Present;

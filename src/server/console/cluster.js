@@ -88,7 +88,7 @@ function describeBackup() {
   const times = cluster.nodes.map((node) => node.counters?.latestBackup).filter(isPresent);
   if (times.length === 0) return "";
   const latest = Math.max(...times);
-  return latest === 0 ? "No backup yet" : `Latest backup ${formatSeconds(Math.max(Math.round(Date.now() / 1000) - latest, 0))} ago`;
+  return latest === 0 ? "This node knows of no backup yet" : `Latest backup ${formatSeconds(Math.max(Math.round(Date.now() / 1000) - latest, 0))} ago`;
 }
 
 /** Shows which node leads each of so many data shards, the size and revision of each replica, and those that do not respond. */

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ClusterEvent, ObservedNode};
 use crate::{
-    gateway::{SHARD, health::HealthFinding},
+    gateway::{
+        SHARD,
+        health::{FindingKind, HealthFinding},
+    },
     types::{NodeId, ShardId, Term},
 };
 
@@ -247,7 +250,9 @@ impl ChangeFinder {
     }
 
     fn changed_findings(&mut self, view: &ObservedCluster) -> Vec<ClusterEvent> {
-        let lasts = |known: &HealthFinding| view.findings.iter().any(|it| it.is_same(known));
+        let lasts = |known: &HealthFinding| {
+            (view.findings.iter()).any(|it| it.is_same(known) || has_escalated(known, it))
+        };
         let ended = self.findings.extract_if(.., |(known, _)| !lasts(known));
         let mut events = Vec::from_iter(ended.map(|(it, _)| view.finding_event(&it, true)));
         for finding in &view.findings {
@@ -281,6 +286,20 @@ impl ChangeFinder {
         let what = "has failed to save a backup or its log: its own log says why";
         Some(view.member_event("backup-failed", NodeId(view.node), what))
     }
+}
+
+/// Returns true if a warning has given way to the failure that it warned of. Then it is not over.
+fn has_escalated(warning: &HealthFinding, later: &HealthFinding) -> bool {
+    let is_escalation = matches!(
+        (warning.kind, later.kind),
+        (FindingKind::AtRisk, FindingKind::NoLeader)
+            | (FindingKind::DiskFilling, FindingKind::NoSpace)
+            | (
+                FindingKind::CertificateExpiring,
+                FindingKind::CertificateExpired
+            )
+    );
+    is_escalation && (warning.member, warning.shard) == (later.member, later.shard)
 }
 
 #[cfg(test)]

@@ -94,3 +94,21 @@ fn a_series_of_failed_backups_is_one_event() {
     assert_eq!(saved, ["a scheduled backup is complete"]);
     assert_eq!(story.after(|view| view.backup_failures = 3).len(), 1);
 }
+
+#[test]
+fn a_warning_is_not_over_while_its_failure_lasts() {
+    let mut story = Story::begin(view());
+    let mut find = |kinds: &[&str]| {
+        let findings = kinds.iter().map(|kind| {
+            let fields = serde_json::json!({
+                "kind": kind, "severity": "warning", "shard": 0, "cause": kind, "remedy": "",
+            });
+            serde_json::from_value(fields).unwrap()
+        });
+        story.after(|view| view.findings = findings.collect())
+    };
+    assert_eq!(find(&["at-risk"]), ["warning: at-risk"]);
+    assert_eq!(find(&["no-leader"]), ["warning: no-leader"]);
+    assert_eq!(find(&["at-risk"]), ["over: no-leader"]);
+    assert_eq!(find(&[]), ["over: at-risk"]);
+}
