@@ -119,6 +119,12 @@ impl Connections {
         self.security.tls.is_some()
     }
 
+    /// Returns the certificates for encrypted endpoints.
+    #[doc(hidden)]
+    pub fn tls(&self) -> Option<&TlsContext> {
+        self.security.tls.as_ref()
+    }
+
     /// Returns true if there is no user, and no endpoint is encrypted.
     pub fn is_anonymous_and_plain(&self) -> bool {
         let is_plain = |to: &ClientEndpoint| to.endpoint.scheme == Scheme::Http;

@@ -4,7 +4,7 @@
 //! After a command has failed, `sicli` asks each endpoint for its version. One that does not understand the question gets
 //! the beginning of a TLS handshake and a question in plain text, and what it answers tells what it is.
 
-use std::time::Duration;
+use std::{io::ErrorKind, time::Duration};
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -12,7 +12,12 @@ use tokio::{
 };
 
 use super::{CommandError, NO, endpoints::ask_all};
-use crate::{client::Connections, env::task::timeout, tls::examine_server};
+use crate::{
+    client::Connections,
+    env::task::timeout,
+    tls::{self, TlsContext, connect_stream, examine_server},
+    types::Endpoint,
+};
 
 /// Time in which an endpoint must say what it is.
 const WITHIN: Duration = Duration::from_secs(1);
@@ -61,17 +66,34 @@ pub(super) async fn explain(error: CommandError, connections: &Connections) -> C
 /// Returns what an endpoint is that does not respond as a node does; `None` if that is unknown, or it does not respond at
 /// all.
 pub(super) async fn identify(connections: &Connections, at: usize) -> Option<String> {
-    // The errors of TLS explain themselves.
-    if connections.uses_tls() {
-        return None;
-    }
     let address = connections.address(at);
-    let chain = timeout(WITHIN, examine_server(&address.parse().ok()?)).await;
-    if chain.is_ok_and(|chain| !chain.is_empty()) {
-        return Some("this port requires TLS: name the file of its CA with --cacert".to_owned());
+    let endpoint = address.parse().ok()?;
+    let chain = timeout(WITHIN, examine_server(&endpoint)).await;
+    let is_encrypted = chain.is_ok_and(|chain| !chain.is_empty());
+    match (connections.tls(), is_encrypted) {
+        (Some(tls), true) => timeout(WITHIN, refusal(&endpoint, tls)).await.ok()?,
+        (None, true) => {
+            Some("this port requires TLS: name the file of its CA with --cacert".to_owned())
+        }
+        (Some(_), false) => {
+            let answer = timeout(WITHIN, ask(address)).await.ok()??;
+            let is_plain = answer.starts_with(b"HTTP/") && !address.starts_with("http://");
+            is_plain.then(|| "this port has no TLS: leave out --cacert".to_owned())
+        }
+        (None, false) => describe(&timeout(WITHIN, ask(address)).await.ok()??),
     }
-    let asked = timeout(WITHIN, ask(address)).await;
-    describe(&asked.ok()??)
+}
+
+/// Returns the reason why a server refuses this client's certificate. With TLS 1.3 it says so only after the handshake, where
+/// the client of gRPC loses it. The errors of the handshake itself explain themselves.
+async fn refusal(endpoint: &Endpoint, tls: &TlsContext) -> Option<String> {
+    let mut stream = connect_stream(endpoint, tls).await.ok()?;
+    let error = stream.read_u8().await.err();
+    let alert = error.filter(|it| it.kind() == ErrorKind::InvalidData)?;
+    let reason = tls::explain(&alert);
+    Some(format!(
+        "{reason}: name a certificate of the server's CA with --cert and --key"
+    ))
 }
 
 /// Returns the answer to the question; `None` if the endpoint cannot be reached.

@@ -66,7 +66,8 @@ fn explain_tls(error: &rustls::Error, ca_name: &str) -> String {
         rustls::Error::AlertReceived(alert) => {
             let reason = match alert {
                 AlertDescription::CertificateExpired => "it has expired",
-                AlertDescription::UnknownCA => {
+                // A bad signature means another authority of the same name.
+                AlertDescription::UnknownCA | AlertDescription::DecryptError => {
                     "its CA certificate is not in the other side's trusted_ca_file"
                 }
                 AlertDescription::CertificateRequired => "there is none, and it is required",

@@ -196,3 +196,35 @@ async fn the_remedy_follows_from_the_kind_of_error() {
         assert!(text.contains("requires TLS"), "{words}: {text}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mistake_about_certificates_names_the_flag() {
+    let mut secure = Cluster::reserve("sicli-certificates", 1);
+    let plain = Cluster::start("sicli-no-certificates", 1);
+    for cluster in [&secure, &plain] {
+        crate::robustness::run(cluster.sicli().arg("cert").arg(cluster.dir()));
+    }
+    secure.launch.prepare = format!("cd '{}'", secure.dir().display());
+    let flags = "--cert-file=server.pem --key-file=server-key.pem --trusted-ca-file=ca.pem";
+    secure.launch.arguments = flags.split(' ').map(str::to_owned).collect();
+    secure.restart(0);
+    let put = |cluster: &Cluster, flags: &str| {
+        let mut sicli = cluster.sicli();
+        let line = format!("--cacert=ca.pem put k v {flags}");
+        let sicli = sicli.args(line.split(' ')).current_dir(cluster.dir());
+        output(sicli.output().unwrap())
+    };
+    let own = "--timeout=30s --cert=server.pem --key=server-key.pem";
+    assert_eq!(put(&secure, own).0, Some(0));
+    plain.leader().await;
+    let other = plain.dir().display();
+    let foreign = format!("--timeout=500ms --cert={other}/server.pem --key={other}/server-key.pem");
+    for (cluster, flags, remedy) in [
+        (&secure, "--timeout=500ms", "with --cert and --key"),
+        (&secure, &foreign, "with --cert and --key"),
+        (&plain, "--timeout=500ms", "leave out --cacert"),
+    ] {
+        let (_, _, error) = put(cluster, flags);
+        assert!(error.contains(remedy), "{flags}: {error}");
+    }
+}
