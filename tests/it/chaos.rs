@@ -5,11 +5,16 @@
     reason = "a test reads and edits a history"
 )]
 
-use std::{fs, process::Output};
+use std::{
+    fs,
+    process::{Output, Stdio},
+    time::Duration,
+};
 
 use serde_json::Value;
+use sisyphus::env::task::{sleep, timeout};
 
-use crate::support::Cluster;
+use crate::support::{Cluster, PATIENCE, signal};
 
 fn last_json(output: &Output) -> Value {
     let text = String::from_utf8_lossy(&output.stdout);
@@ -41,6 +46,25 @@ fn transactions_on_lists_are_linearizable_while_nodes_fail() {
     let history = fs::read_to_string(dir.join("run-2/history.jsonl")).unwrap();
     let first_fault = history.lines().find(|line| line.contains("nemesis"));
     assert!(first_fault.unwrap().contains("kill"), "{first_fault:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_test_that_is_terminated_ends_with_its_verdict() {
+    let place = Cluster::reserve("chaos-terminated", 1);
+    let dir = place.dir().join("chaos");
+    let mut chaos = place.sicli();
+    chaos.args("--output=json test chaos --duration=10m --clients=2".split(' '));
+    let chaos = chaos.arg(&dir).stdout(Stdio::piped()).spawn().unwrap();
+    let has_begun = async {
+        while !fs::read(dir.join("history.jsonl")).is_ok_and(|it| it.len() > 4_000) {
+            sleep(Duration::from_millis(30)).await;
+        }
+    };
+    let has_begun = timeout(PATIENCE, has_begun).await;
+    signal(chaos.id(), "-TERM");
+    let output = chaos.wait_with_output().unwrap();
+    assert!(has_begun.is_ok(), "{output:?}");
+    assert_eq!(last_json(&output)["verdict"], "linearizable", "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,11 +8,13 @@ mod story;
 use std::{
     net::TcpListener,
     path::{Path, PathBuf},
+    pin::pin,
     process::{Child, Command, Stdio},
     time::Duration,
 };
 
 use clap::Args;
+use futures_util::{FutureExt, future::FusedFuture};
 use rustix::process::{Pid, Signal, kill_process};
 use sisyphus_checker::{
     command,
@@ -27,13 +29,14 @@ use super::{
     args::{Api, WorkloadArgs},
     files,
     output::Output,
+    signals::stop_requested,
     workload::{self, LoadKind, LoadObservers, LoadResult},
 };
 use crate::{
     client::{Client, Connections},
     env::{
         Clock, machine_rng,
-        task::{select, sleep},
+        task::{select, timeout},
     },
 };
 
@@ -143,7 +146,11 @@ pub(super) async fn run(
     }
     let endpoints: Vec<String> = (0..NODES).map(|at| address(at + NODES)).collect();
     let connections = Connections::new(&endpoints).map_err(CommandError::usage)?;
-    wait_until_ready(&connections).await?;
+    select! {
+        biased;
+        () = stop_requested() => return Err(CommandError::unknown("stopped before the cluster was ready")),
+        ready = wait_until_ready(&connections) => ready?,
+    }
     let loaded = match args.resp {
         true => Connections::new(&cluster.resp).map_err(CommandError::usage)?,
         false => connections.clone(),
@@ -294,11 +301,13 @@ impl ChaosCluster {
         duration: Duration,
     ) -> CommandError {
         let (mut rng, mut faults, mut pause_max) = (machine_rng(), &FAULTS[..1], duration / 3);
+        let mut stop = pin!(stop_requested().fuse());
         loop {
-            sleep(Duration::from_millis(rng.between(1_000, 4_000)).min(pause_max)).await;
+            let pause = Duration::from_millis(rng.between(1_000, 4_000)).min(pause_max);
+            let _ = timeout(pause, &mut stop).await;
             let leader = leader(connections).await;
             let now = Duration::from_micros(clock.now_us());
-            if now >= duration {
+            if now >= duration || stop.is_terminated() {
                 return std::future::pending().await;
             }
             let any = rng.below(NODES as u64) as usize;
@@ -320,7 +329,7 @@ impl ChaosCluster {
             let detail = format!("node {number}");
             recorder.fault(clock.now_us(), name, &detail);
             send(&self.nodes[at].process, signal);
-            sleep(outage).await;
+            let _ = timeout(outage, &mut stop).await;
             if signal == Signal::STOP {
                 send(&self.nodes[at].process, Signal::CONT);
             } else {

@@ -62,6 +62,7 @@ mod roles;
 mod rollout;
 mod shard;
 mod shard_recovery;
+mod signals;
 mod timestamp;
 mod txn;
 mod users;

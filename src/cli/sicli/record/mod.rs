@@ -43,7 +43,9 @@ use sisyphus_input::count_of;
 use tokio::net::TcpListener;
 
 use self::{etcd::EtcdProxy, links::ProxyLinks};
-use super::{CommandError, CommandResult, common::Common, files, output::Output};
+use super::{
+    CommandError, CommandResult, common::Common, files, output::Output, signals::stop_requested,
+};
 use crate::env::{
     Clock,
     task::{select, spawn},
@@ -112,7 +114,7 @@ pub(super) async fn run(args: &RecordArgs, common: &Common, output: &Output) -> 
     );
     select! {
         biased;
-        _ = tokio::signal::ctrl_c() => {}
+        () = stop_requested() => {}
         () = accept(args.protocol, links, &recording, listener) => {}
     }
     let written = recording.recorder.finish();
@@ -120,7 +122,7 @@ pub(super) async fn run(args: &RecordArgs, common: &Common, output: &Output) -> 
     let recorded = recording.recorded.load(Ordering::Relaxed);
     let skipped = recording.skipped.load(Ordering::Relaxed);
     let operations = count_of(recorded, "operation");
-    let mut text = format!("{operations} recorded; judge them with: sicli check {place}");
+    let mut text = format!("{operations} recorded; for the verdict, run: sicli check {place}");
     if skipped > 0 {
         let requests = count_of(skipped, "request");
         text += &format!("\n{requests} could not be recorded: the file marks their keys");

@@ -42,6 +42,7 @@ use super::{
     chaos::WritePauses,
     files,
     output::Output,
+    signals::stop_requested,
 };
 use crate::{
     cli::progress::ForegroundBar,
@@ -297,15 +298,9 @@ async fn wait_with_progress(load: &Load) {
             load.clock.sleep(left.min(PROGRESS_EVERY)).await;
         }
     };
-    let interrupted = async {
-        // If the handler cannot be installed, an interrupt ends the process as usual.
-        if tokio::signal::ctrl_c().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    };
     select! {
         biased;
-        () = interrupted => {}
+        () = stop_requested() => {}
         () = tick => {}
     }
     bar.finish();
