@@ -10,7 +10,7 @@
 use std::{collections::BTreeMap, ffi::OsString, path::PathBuf};
 
 use bytes::Bytes;
-use clap::Args as ClapArgs;
+use clap::{ArgGroup, Args as ClapArgs};
 use serde_json::json;
 use sisyphus_input::count_of;
 
@@ -28,17 +28,13 @@ use crate::{
 const ALL: Bytes = Bytes::from_static(&[0]);
 
 #[derive(Debug, ClapArgs)]
+#[command(group = ArgGroup::new("destination").args(["prefix", "to"]).required(true))]
 pub(super) struct ExportArgs {
     /// Print the keys with this prefix, one JSON object on each line, for `sicli import`
     #[arg(conflicts_with_all = ["to", "to_cacert", "to_cert", "to_key", "to_user", "overwrite"])]
     pub prefix: Option<OsString>,
     /// Endpoints of the etcd
-    #[arg(
-        long,
-        value_delimiter = ',',
-        value_name = "HOST:PORT,..",
-        required_unless_present = "prefix"
-    )]
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,..")]
     pub to: Vec<String>,
     /// Its CA certificates (PEM)
     #[arg(long, value_name = "FILE")]

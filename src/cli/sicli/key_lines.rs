@@ -24,14 +24,31 @@ use super::{
     lease,
     output::{Output, format_bytes, json_bytes},
     put_batch::{OPERATIONS_MAX, PutBatch, transaction_of},
+    signals::stop_requested,
 };
 use crate::{
     client::{Client, ScanRequest},
+    env::task::select,
+    gateway::LEASE_TTL_MAX,
     proto::etcdserverpb::{PutRequest, RangeRequest, request_op::Request, response_op::Response},
 };
 
 /// The largest input, in bytes. It is kept in memory; whole stores are moved by a backup.
 const INPUT_BYTES_MAX: u64 = 1 << 30;
+
+/// The fields of a line. The last three, which other commands print, have no effect.
+const FIELDS: [&str; 7] = [
+    "key",
+    "value",
+    "ttl",
+    "lease",
+    "create_revision",
+    "mod_revision",
+    "version",
+];
+
+/// The most bytes of a key in an error.
+const SHOWN_KEY_BYTES: usize = 100;
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct ImportArgs {
@@ -96,11 +113,20 @@ pub(super) async fn import(mut client: Client, args: ImportArgs, output: &Output
     }
     let mut batch = PutBatch::default();
     let total = lines.len();
-    if let Err(mut error) = write(&mut client, lines, &mut batch).await {
-        let written = batch.written;
+    let written = select! {
+        biased;
+        () = stop_requested() => Err(CommandError::unknown("it was interrupted")),
+        written = write(&mut client, &lines, &mut batch) => written,
+    };
+    if let Err(mut error) = written {
+        let next = lines
+            .get(batch.written)
+            .map(|it| it.key.slice(..it.key.len().min(SHOWN_KEY_BYTES)));
         error.message = format!(
-            "the import ended after {written} of {}, and --overwrite repeats it: {}",
+            "the import ended after {} of {}, in the transaction that begins with {}: {}; without that cause, --overwrite repeats it",
+            batch.written,
             count_of(total, "key"),
+            format_bytes(&next.unwrap_or_default()),
             error.message
         );
         return Err(error);
@@ -143,6 +169,12 @@ fn read(args: &ImportArgs) -> Result<Vec<KeyLine>, CommandError> {
 fn parse(line: &str) -> Result<KeyLine, String> {
     let example = r#"expected an object such as {"key":"k","value":"v"}"#;
     let fields: Value = serde_json::from_str(line).map_err(|_| example.to_owned())?;
+    let mut names = fields.as_object().into_iter().flat_map(|it| it.keys());
+    if let Some(name) = names.find(|name| !FIELDS.contains(&name.as_str())) {
+        return Err(format!(
+            "the field {name:?} is unknown: use `key`, `value`, `ttl` and `lease`"
+        ));
+    }
     let bytes = |name: &str| match (&fields[name], fields[name]["base64"].as_str()) {
         (Value::String(text), _) => Ok(Bytes::from(text.clone())),
         (_, Some(encoded)) => (STANDARD.decode(encoded).map(Bytes::from))
@@ -160,8 +192,12 @@ fn parse(line: &str) -> Result<KeyLine, String> {
             return Err("`lease` needs `ttl`, which `sicli export PREFIX` prints".to_owned());
         }
         (ttl, name) => {
-            let ttl = ttl.as_i64().filter(|seconds| *seconds > 0);
-            let ttl = ttl.ok_or("`ttl` must be a whole number of seconds, from 1")?;
+            let ttl = ttl
+                .as_i64()
+                .filter(|seconds| (1..=LEASE_TTL_MAX as i64).contains(seconds));
+            let ttl = ttl.ok_or_else(|| {
+                format!("`ttl` must be a whole number of seconds, from 1 to {LEASE_TTL_MAX}")
+            })?;
             Some((ttl, name.to_string()))
         }
     };
@@ -194,18 +230,18 @@ async fn refuse_existing(client: &mut Client, lines: &[KeyLine]) -> Result<(), C
 
 async fn write(
     client: &mut Client,
-    lines: Vec<KeyLine>,
+    lines: &[KeyLine],
     batch: &mut PutBatch,
 ) -> Result<(), CommandError> {
     let mut leases = BTreeMap::new();
     for KeyLine { key, value, lease } in lines {
         let mut put = PutRequest {
-            key,
-            value,
+            key: key.clone(),
+            value: value.clone(),
             ..PutRequest::default()
         };
         if let Some(lease) = lease {
-            put.lease = match leases.get(&lease) {
+            put.lease = match leases.get(lease) {
                 Some(id) => *id,
                 None => {
                     // The keys of short leases must not wait for a full batch.
@@ -235,6 +271,8 @@ mod tests {
             (r#"{"key":"k","value":1.10}"#, "must be a string"),
             (r#"{"key":"k","value":"v","lease":"7"}"#, "needs `ttl`"),
             (r#"{"key":"k","value":"v","ttl":0}"#, "from 1"),
+            (r#"{"key":"k","value":"v","ttl":100000000000000}"#, "from 1"),
+            (r#"{"key":"k","value":"v","tll":5}"#, "is unknown"),
         ] {
             let error = parse(line).unwrap_err();
             assert!(error.contains(problem), "{line}: {error}");
