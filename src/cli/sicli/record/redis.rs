@@ -21,6 +21,7 @@ use super::{
     redis_keys::{changed_keys, recorded_key},
 };
 use crate::env::task::{select, watch};
+use crate::tls::explain;
 
 /// Commands after which replies do not follow the order of the commands.
 const REORDERING: [&str; 7] = [
@@ -58,6 +59,8 @@ struct ProxiedSession {
     is_in_transaction: bool,
     /// False once replies cannot be matched with commands.
     is_in_order: bool,
+    /// True once the server has sent a reply.
+    has_replies: bool,
 }
 
 /// Connects a client to the server until one of them closes the connection.
@@ -75,6 +78,7 @@ pub(super) async fn serve(
             database: Some(0),
             is_in_transaction: false,
             is_in_order: true,
+            has_replies: false,
         }),
         is_selecting: watch::Sender::new(false),
     };
@@ -83,7 +87,15 @@ pub(super) async fn serve(
     select! {
         biased;
         _ = connection.pass_commands(from_client, to_server) => {}
-        _ = connection.pass_replies(from_server, to_client) => {}
+        ended = connection.pass_replies(from_server, to_client) => {
+            if !connection.state.lock().has_replies {
+                let cause = ended.err().map(|it| format!(" ({})", explain(&it)));
+                eprintln!(
+                    "sicli: the server has closed a connection without a reply{}: check whether it needs rediss:// or --cert",
+                    cause.unwrap_or_default()
+                );
+            }
+        }
     }
     connection.give_up("the connection was closed");
 }
@@ -212,6 +224,7 @@ impl RedisConnection {
     /// Records the completion of the oldest command without a reply.
     fn complete(&self, reply: &OwnedFrame) {
         let mut state = self.state.lock();
+        state.has_replies = true;
         match state.pending.pop_front() {
             Some(PendingReply::Operation(op, call)) => match outcome(&call, reply) {
                 Some(outcome) => self.recording.complete(self.client, op, outcome),

@@ -22,6 +22,7 @@ pub(super) fn changed_keys(name: &str, arguments: &[Bytes]) -> Option<Vec<Bytes>
     let is_among = |names: &str| names.split(' ').any(|known| known == name);
     let arguments_from = |first, count| arguments.iter().skip(first).take(count).cloned();
     Some(match name {
+        "EVAL" | "SCRIPT" | "FUNCTION" if arguments.iter().any(selects_database) => return None,
         _ if name.is_empty() || is_among(HARMLESS) => Vec::new(),
         _ if is_among(OF_FIRST_KEY) => arguments_from(0, 1).collect(),
         "DEL" | "UNLINK" | "BLPOP" | "BRPOP" => arguments.to_vec(),
@@ -35,6 +36,12 @@ pub(super) fn changed_keys(name: &str, arguments: &[Bytes]) -> Option<Vec<Bytes>
         }
         _ => return None,
     })
+}
+
+/// Returns true if a script has the name of the command SELECT in quotes.
+fn selects_database(script: &Bytes) -> bool {
+    let names = [b"'select'", b"\"select\""];
+    (script.windows(8)).any(|part| names.iter().any(|name| part.eq_ignore_ascii_case(*name)))
 }
 
 /// Returns the name of a key of a database in the history: `[2] key`. Those of database 0 keep theirs, unless it could be mistaken.
@@ -62,6 +69,8 @@ mod tests {
             ("MSET a 1 b 2", Some("a b")),
             ("EVAL script 2 a b c", Some("a b")),
             ("EVAL script 0", None),
+            ("EVAL redis.call('SELECT',1) 1 a", None),
+            ("SCRIPT LOAD redis.call(\"select\",1)", None),
             ("SWAPDB 0 1", None),
             ("OF-A-MODULE a", None),
         ] {
