@@ -26,7 +26,7 @@ pub struct BackupManifest {
     pub time: String,
     /// The contents.
     pub contents: SnapshotSummary,
-    /// True if the cluster has computed the same checksum of all keys. It cannot if the revision was compacted meanwhile.
+    /// True if the cluster has computed the same checksum of all keys. It cannot without a shard, or if the revision was compacted meanwhile.
     pub confirmed: bool,
     /// The node from whose data directory the backup was read, without a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]

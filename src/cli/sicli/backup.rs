@@ -396,7 +396,9 @@ fn describe(manifest: &BackupManifest) -> String {
     let confirmed = match confirmed {
         true => "as the cluster confirms",
         false if manifest.survivor().is_some() => "which no cluster has confirmed",
-        false => "which the cluster could not confirm, because the revision was compacted",
+        false => {
+            "which the cluster could not confirm, because a shard did not answer or the revision was compacted"
+        }
     };
     format!(
         "{} at revision {} with the checksum {:08x}, {confirmed}; {stored_bytes} bytes, of which {} are new",

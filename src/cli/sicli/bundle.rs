@@ -91,7 +91,11 @@ pub(super) async fn run(
         print_error(&format!("missing: {reason}"));
     }
     let members = count_of(members.len(), "member");
-    let text = format!("wrote {file} for {members}; it has no keys, values or secrets");
+    let gaps = match missing.len() {
+        0 => String::new(),
+        count => format!(", with {} missing", count_of(count, "report")),
+    };
+    let text = format!("wrote {file} for {members}{gaps}; it has no keys, values or secrets");
     output.answer(&text, &json!({ "file": file, "missing": missing }))?;
     Ok(0)
 }

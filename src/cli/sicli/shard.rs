@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     ClusterSession, CommandError, CommandResult,
     cluster::format_id,
-    health::ClusterHealth,
+    health::{ClusterHealth, describe},
     members,
     output::{Output, table},
     shard_recovery::{reconcile, recover},
@@ -172,6 +172,9 @@ pub(super) async fn run(
     if map.splitting_into > 0 {
         let (into, mib) = (map.splitting_into, map.copied_bytes >> 20);
         text += &format!("\nsplitting into {into} shards; this endpoint has copied {mib} MiB");
+    }
+    for finding in (health.merged.findings.iter()).filter(|it| it.shard.is_some()) {
+        text += &format!("\n{}", describe(finding));
     }
     let value = json!({
         "shards": map.shards,
