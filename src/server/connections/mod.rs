@@ -23,6 +23,7 @@
 //! A port with one rejects plain connections unless the configuration allows them. Refused handshakes are logged,
 //! ten a minute for each port. A connection that just ends, as that of a probe does, is not refused.
 
+mod authority;
 mod budget;
 mod coalescing;
 mod files;
@@ -58,6 +59,16 @@ use tokio::{
 };
 use tonic::{body::Body, codegen::http::header};
 
+use self::{
+    authority::ValidAuthority,
+    budget::{ConnectionBudget, UsedMemory},
+    coalescing::Coalescing,
+    oversized::OversizedResponses,
+    reservation::Reservations,
+    response_body::ResponseBody,
+    slots::{Activity, ConnectionSlot},
+    unread::UnreadResponses,
+};
 pub use self::{
     budget::MemoryBudget,
     files::{RESERVED_FILES, divide_files_among},
@@ -74,15 +85,6 @@ pub(super) use self::{
     reservation::{HeldResponse, RequestMemory},
     resp::RespPort,
     response_body::{NO_MEMORY, is_plain_read, no_memory_for_response},
-};
-use self::{
-    budget::{ConnectionBudget, UsedMemory},
-    coalescing::Coalescing,
-    oversized::OversizedResponses,
-    reservation::Reservations,
-    response_body::ResponseBody,
-    slots::{Activity, ConnectionSlot},
-    unread::UnreadResponses,
 };
 use crate::{
     api::auth::{CommonName, common_name},
@@ -355,7 +357,8 @@ impl<H: Handler> ServerPort<H> {
         let (port, state) = (self.clone(), connection.clone());
         let requests = service_fn(move |request| port.execute(request, &state));
         let stream = Coalescing::new(stream);
-        let mut served = pin!(protocol.serve_connection(TokioIo::new(stream.clone()), requests));
+        let both = tokio::io::join(ValidAuthority::new(stream.clone()), stream.clone());
+        let mut served = pin!(protocol.serve_connection(TokioIo::new(both), requests));
         let mut stopping = connection.stopping.clone();
         let serve = async {
             select! {
