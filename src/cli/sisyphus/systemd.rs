@@ -1,10 +1,21 @@
 //! The messages to systemd, for a service of `Type=notify`. Without `NOTIFY_SOCKET` nothing is sent.
 
-use std::time::Duration;
+use std::{
+    ffi::OsStr,
+    io,
+    os::unix::{
+        ffi::OsStrExt,
+        net::{SocketAddr, UnixDatagram},
+    },
+    time::Duration,
+};
 
-use sd_notify::NotifyState;
+use sisyphus_env::platform::abstract_socket;
 
 use crate::{env::task::sleep, gateway::Gateway};
+
+/// The variable with the socket of the service manager.
+const SOCKET: &str = "NOTIFY_SOCKET";
 
 /// The interval at which the node's state is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -19,7 +30,7 @@ const LEADERLESS_POLLS_MAX: u32 = 250;
 /// Reports that the start is complete, once the node has caught up with a leader. So `systemctl restart` on one machine
 /// after the other keeps the majority. The unit's `TimeoutStartSec` bounds the wait for a leader's data.
 pub(super) async fn report_ready(gateway: &Gateway) {
-    if std::env::var_os("NOTIFY_SOCKET").is_none() {
+    if std::env::var_os(SOCKET).is_none() {
         return;
     }
     let mut leaderless = 0;
@@ -30,7 +41,7 @@ pub(super) async fn report_ready(gateway: &Gateway) {
     if leaderless == LEADERLESS_POLLS_MAX {
         tracing::info!("reporting the start to systemd without a leader");
     }
-    notify(NotifyState::Ready);
+    notify("READY=1\n");
 }
 
 async fn has_caught_up(gateway: &Gateway) -> bool {
@@ -42,11 +53,23 @@ async fn has_caught_up(gateway: &Gateway) -> bool {
 
 /// Reports that the process is going to end.
 pub(super) fn report_stopping() {
-    notify(NotifyState::Stopping);
+    notify("STOPPING=1\n");
 }
 
-fn notify(state: NotifyState<'_>) {
-    if let Err(error) = sd_notify::notify(false, &[state]) {
-        tracing::warn!("cannot notify systemd at NOTIFY_SOCKET: {error}");
+fn notify(state: &str) {
+    if let Some(socket) = std::env::var_os(SOCKET)
+        && let Err(error) = send(&socket, state)
+    {
+        tracing::warn!("cannot notify systemd at {SOCKET}: {error}");
     }
+}
+
+/// Sends a datagram to a path, or to the abstract name behind an `@`. The crate `sd-notify` knows paths only.
+fn send(socket: &OsStr, state: &str) -> io::Result<()> {
+    let address = match socket.as_bytes().strip_prefix(b"@") {
+        Some(name) => abstract_socket(name)?,
+        None => SocketAddr::from_pathname(socket)?,
+    };
+    let sent = UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address);
+    sent.map(drop)
 }

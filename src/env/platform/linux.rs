@@ -6,6 +6,7 @@ use std::{
     fs::File,
     io::{self, IoSliceMut},
     num::NonZero,
+    os::{linux::net::SocketAddrExt, unix::net::SocketAddr},
 };
 
 use rustix::{
@@ -51,6 +52,11 @@ pub fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> Option<usize>
 /// Returns the control groups of this process, one line for each hierarchy.
 pub fn control_groups() -> Option<String> {
     std::fs::read_to_string("/proc/self/cgroup").ok()
+}
+
+/// Returns the address of a Unix socket that has a name but no file.
+pub fn abstract_socket(name: &[u8]) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(name)
 }
 
 /// Sets the nice value of the calling thread alone. If it is not permitted, the priority stays.

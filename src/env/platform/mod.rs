@@ -8,6 +8,7 @@
 //! | [`lower_thread_priority`] | `setpriority` | nothing: there it would apply to the whole process |
 //! | [`process_usage`] | `/proc` | the crate `sysinfo` |
 //! | [`control_groups`] | `/proc` | none |
+//! | [`abstract_socket`] | the abstract namespace of Unix sockets | an error |
 //! | [`MAPPING_ADVICE`] | huge pages, faulted in at once | none |
 //!
 //! The feature `portable` selects the second variant on Linux too, so that it can be tested there.

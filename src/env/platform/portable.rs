@@ -1,6 +1,6 @@
 //! The variant for macOS and other kinds of Unix.
 
-use std::{fs::File, io};
+use std::{fs::File, io, os::unix::net::SocketAddr};
 
 use rustix::mm::Advice;
 use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
@@ -40,6 +40,11 @@ pub fn read_cached(_: &File, _buffer: &mut [u8], _offset: u64) -> Option<usize> 
 /// Returns `None`: there are no control groups.
 pub fn control_groups() -> Option<String> {
     None
+}
+
+/// Errors: every Unix socket has a file here.
+pub fn abstract_socket(_name: &[u8]) -> io::Result<SocketAddr> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Does nothing: by POSIX a nice value belongs to the whole process, so clients would be served later too.

@@ -37,6 +37,21 @@ fn a_node_reports_that_it_is_ready_and_that_it_stops() {
     assert_eq!(process.end().0, Some(0));
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn the_socket_may_be_an_abstract_one() {
+    use std::os::{linux::net::SocketAddrExt, unix::net::SocketAddr};
+
+    let (site, a) = (Site::new("notify-abstract"), Place::new("a"));
+    let name = format!("sisyphus-{}", a.client);
+    let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    let _process = site.start(&format!("NOTIFY_SOCKET=@{name} etcd {}", a.flags("http")));
+    let mut message = [0; 256];
+    let length = socket.recv(&mut message).unwrap();
+    assert_eq!(&message[..length], b"READY=1\n");
+}
+
 #[test]
 fn the_first_node_of_a_cluster_starts_without_a_leader() {
     let (site, a, b) = (Site::new("notify-alone"), Place::new("a"), Place::new("b"));
