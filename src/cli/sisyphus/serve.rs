@@ -2,6 +2,7 @@
 
 use std::{
     cell::Cell,
+    io::{self, Read},
     path::{Path, PathBuf},
 };
 
@@ -19,6 +20,9 @@ use crate::{
     env::memory_limit,
     server::{Server, options::Settings},
 };
+
+/// The size of the largest configuration file, in bytes.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The configuration file that is read if it exists and `--config` is not given.
 const DEFAULT_FILE: &str = "/etc/sisyphus/sisyphus.toml";
@@ -162,18 +166,28 @@ fn warn_of_two_ports(config: &Config) {
 /// Reads the configuration file that the setting `field` names.
 #[expect(
     clippy::disallowed_methods,
+    clippy::disallowed_types,
     reason = "the configuration file is read once, at startup"
 )]
 pub(super) fn read_text(field: &str, file: &Path) -> Result<String, ConfigError> {
-    let text = std::fs::read(file);
-    let text = text.and_then(|bytes| sisyphus_input::text(&bytes).map_err(std::io::Error::other));
+    let read = || {
+        let mut bytes = Vec::new();
+        let file = std::fs::File::open(file)?;
+        file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 > FILE_BYTES_MAX {
+            let most = FILE_BYTES_MAX >> 20;
+            return Err(io::Error::other(format!("it has more than {most} MiB")));
+        }
+        sisyphus_input::text(&bytes).map_err(io::Error::other)
+    };
+    let text = read();
     text.map_err(|error| {
         let problem = format!("cannot be read: {error}");
         ConfigError::new(
             field,
             file.display(),
             &problem,
-            "use a file that this user can read",
+            "use a file of settings that this user can read",
         )
     })
 }

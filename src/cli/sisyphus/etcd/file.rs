@@ -11,6 +11,7 @@ use super::{
     sources::{Notices, RawSetting, SettingSource},
     table::EtcdSetting,
     value::ValueKind,
+    yaml,
 };
 use crate::{config::ConfigError, serve::read_text};
 
@@ -56,11 +57,7 @@ pub(super) fn read(
         let remedy = "use etcd's YAML, with a line `KEY: VALUE` for each setting; our own TOML file belongs to --config";
         ConfigError::new(&field, path, &format!("is invalid: {problem}"), remedy)
     };
-    let mut document: Value =
-        serde_norway::from_str(&text).map_err(|error| invalid(error.to_string()))?;
-    document
-        .apply_merge()
-        .map_err(|error| invalid(error.to_string()))?;
+    let document = yaml::parse(&text).map_err(invalid)?;
     let mut raw = Vec::new();
     for (key, value) in entries(&document).ok_or_else(|| invalid("it has no keys".to_owned()))? {
         let Some((_, prefix)) = SECTIONS.iter().find(|(section, _)| *section == key) else {

@@ -22,6 +22,7 @@ mod sources;
 mod table;
 mod translate;
 mod value;
+mod yaml;
 
 use toml::{Table, Value};
 
