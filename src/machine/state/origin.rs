@@ -5,8 +5,7 @@
 //!
 //! A restored cluster must continue above all revisions that clients have seen, also in earlier restores of the same
 //! backup. Only a clock can tell such a revision, and the founders' clocks differ. So their state is *sealed*: it serves
-//! nothing until the first leader has committed the revision. That is its time in microseconds since 1970, which rises
-//! faster than any cluster writes, and which JavaScript still represents exactly.
+//! nothing until the first leader has committed the revision, which follows from its clock.
 
 use super::State;
 use crate::{

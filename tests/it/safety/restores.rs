@@ -60,6 +60,10 @@ async fn no_restore_lowers_revisions_or_shares_tokens() {
             save(&copy, &second);
         }
         highest = own.put("k", "lost").await;
+        assert!(
+            highest < 100_000_000_000_000,
+            "Lua's cjson rounds {highest}"
+        );
         for (token, node) in [(&own, &root), (&root, &own)] {
             let foreign = node.with_header(&token.headers[0]);
             assert_eq!(

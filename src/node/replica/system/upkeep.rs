@@ -20,6 +20,11 @@ const COMPACTION_INTERVAL_MS: u64 = 1_000;
 /// The time between two attempts to raise the cluster version, in milliseconds.
 const VERSION_INTERVAL_MS: u64 = 500;
 
+/// The beginning of the year 2020, in milliseconds since 1970.
+const REVISION_EPOCH_MS: u64 = 1_577_836_800_000;
+/// The revisions that a restore skips for each millisecond since then.
+const REVISIONS_PER_MS: u64 = 100;
+
 /// The times at which these duties are due.
 pub(super) struct Upkeep {
     /// Reads the applied state.
@@ -73,7 +78,7 @@ impl Upkeep {
     fn unseal(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, now_ms: u64) {
         if now_ms >= self.next_version_ms {
             self.next_version_ms = now_ms + VERSION_INTERVAL_MS;
-            let revision = group.clock.wall_ms().saturating_mul(1_000);
+            let revision = first_revision(group.clock.wall_ms());
             proposer.propose(
                 group,
                 Command::anonymous(Request::Unseal(revision)).encode(),
@@ -127,6 +132,13 @@ impl Upkeep {
             .applier
             .offer(ApplierJob::FindCompaction { log_time_ms });
     }
+}
+
+/// Returns the first revision of a cluster that is restored at this time. It rises faster than a cluster writes on average. Until
+/// 2051 it has at most 14 digits, which is as many as Lua's `cjson` writes exactly.
+fn first_revision(wall_ms: u64) -> Revision {
+    let elapsed_ms = wall_ms.saturating_sub(REVISION_EPOCH_MS);
+    elapsed_ms.saturating_mul(REVISIONS_PER_MS)
 }
 
 /// Proposes to compact the history before `revision`.
