@@ -14,7 +14,7 @@ use crate::{
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The last resort of an operator.
-const SURVIVOR_REMEDY: &str = ", or save the data of a lone survivor with `sicli backup save DESTINATION --survivor DATA_DIR`";
+pub const SURVIVOR_REMEDY: &str = ", or save the data of a lone survivor with `sicli backup save DESTINATION --survivor DATA_DIR`";
 
 impl Gateway {
     /// Returns the state of this node, with every write that was acknowledged before. Errors: no quorum confirms that.

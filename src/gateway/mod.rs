@@ -76,6 +76,13 @@ use std::{
     time::Duration,
 };
 
+#[doc(hidden)]
+pub use self::{
+    backup::SURVIVOR_REMEDY,
+    placement::PlacementCommand,
+    prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
+    recovery::ShardRecovery,
+};
 pub use self::{
     context::RequestContext,
     leases::LEASE_TTL_MAX,
@@ -87,12 +94,6 @@ pub use self::{
 use self::{
     large_writes::LargeWrites, log_time::LogTimeCheck, prefixes::TrafficSample,
     slow_requests::SlowRequests, whole_range::WholeRanges,
-};
-#[doc(hidden)]
-pub use self::{
-    placement::PlacementCommand,
-    prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
-    recovery::ShardRecovery,
 };
 use crate::{
     cluster::Members,

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ring::digest::{Context, SHA256};
-use tonic::{Status, metadata::MetadataMap};
+use tonic::{Code, Status, metadata::MetadataMap};
 
 use super::{Frontend, MaintenanceService, errors};
 use crate::{
@@ -22,6 +22,7 @@ use crate::{
         rare,
         task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
     },
+    gateway::SURVIVOR_REMEDY,
     machine::{Caller, Snapshot},
     migration::{ExportError, ScratchSpace, SortingExport},
     node::RequestError,
@@ -62,10 +63,7 @@ impl BackupFormat {
     ) -> Result<Receiver<Part>, Status> {
         let snapshot = frontend.gateway.snapshot().await;
         let snapshot = snapshot.map_err(|error| match error {
-            // etcd's client repeats a call that is unavailable without end, and never shows the remedy.
-            RequestError::Unavailable(reason) => {
-                not_done(Status::failed_precondition(format!("etcdserver: {reason}")))
-            }
+            RequestError::Unavailable(reason) => not_repeated(format!("etcdserver: {reason}")),
             error => errors::of_request(error),
         })?;
         let (parts, stream) = channel(2);
@@ -91,6 +89,19 @@ impl BackupFormat {
         });
         Ok(stream)
     }
+}
+
+/// Converts the error of a node that cannot tell yet whether the caller may have a backup.
+pub(super) fn refused_for_good(status: Status) -> Status {
+    match status.code() {
+        Code::Unavailable => not_repeated(format!("{}{SURVIVOR_REMEDY}", status.message())),
+        _ => status,
+    }
+}
+
+/// Returns an error that etcd's client shows. It repeats a call that is unavailable without end.
+fn not_repeated(message: String) -> Status {
+    not_done(Status::failed_precondition(message))
 }
 
 /// A backup in progress.

@@ -4,7 +4,11 @@ use std::sync::Arc;
 
 use tonic::{Request, Response, Status, codegen::tokio_stream::wrappers::ReceiverStream};
 
-use super::{Frontend, backup::BackupFormat, errors};
+use super::{
+    Frontend,
+    backup::{BackupFormat, refused_for_good},
+    errors,
+};
 use crate::{
     api::etcd::{
         ETCD_VERSION, InvalidRequest, WALL_MS, corruption_alarm, not_done, signed, space_alarm,
@@ -195,10 +199,8 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let context = self
-            .frontend
-            .admit("Maintenance/Snapshot", &request)
-            .await?;
+        let admitted = self.frontend.admit("Maintenance/Snapshot", &request).await;
+        let context = admitted.map_err(refused_for_good)?;
         let Ok(permit) = self.backups.clone().try_acquire_owned() else {
             let reason =
                 format!("etcdserver: {BACKUPS_MAX} backups are in progress: wait for them");
