@@ -51,6 +51,8 @@ pub struct NodeAssembly {
     pub peer_ports: Option<Arc<dyn PeerPorts>>,
     /// The maximum number of operations of a transaction, if it is not the usual one.
     pub operations_max: Option<NonZero<usize>>,
+    /// The time between two automatic compactions in milliseconds, if it does not follow from the history.
+    pub compaction_interval_ms: Option<NonZero<u64>>,
     /// The zone of the node; empty if it is unknown.
     pub zone: String,
     /// The place of the backups that the configuration schedules.
@@ -103,8 +105,12 @@ impl NodeAssembly {
         let (config, clock) = (self.config, self.environment.clock.clone());
         let former_dirs = node::former_data_dirs(&self.environment.disk).await?;
         self.directory.set_former_dirs(former_dirs);
-        let host = Node::start(self.node_config, self.environment).await;
-        let host = host.map_err(|error| {
+        let host = Node::start_with(
+            self.node_config,
+            self.environment,
+            self.compaction_interval_ms,
+        );
+        let host = host.await.map_err(|error| {
             let dir = config.data_dir.display().to_string();
             StartError::Node { dir, error }
         })?;

@@ -1,6 +1,9 @@
 //! The resources that the replicas of a node share. The node's limits hold for all of them together.
 
-use std::sync::{Arc, OnceLock, Weak, atomic::AtomicU64};
+use std::{
+    num::NonZero,
+    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
+};
 
 use crate::{
     env::task::{WeakSender, watch},
@@ -23,6 +26,8 @@ use crate::{
 /// Everything that a replica needs from its node.
 pub(super) struct NodeResources {
     pub config: NodeConfig,
+    /// The time between two automatic compactions in milliseconds, if it does not follow from the history.
+    pub compaction_interval_ms: Option<NonZero<u64>>,
     pub environment: Environment,
     pub failure: Failure,
     pub findings: Arc<Findings>,
@@ -93,6 +98,7 @@ impl NodeResources {
             calls: Arc::new(Calls::new(config.cluster, config.node, relay.clone(), seed)),
             relay,
             config,
+            compaction_interval_ms: None,
             environment,
             failure: Failure::default(),
             findings: Arc::default(),

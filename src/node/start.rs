@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    num::NonZero,
     sync::{Arc, OnceLock},
 };
 
@@ -29,8 +30,18 @@ use crate::{
 impl Node {
     /// Starts a node on its data directory, which may be empty.
     pub fn start(
+        config: NodeConfig,
+        environment: Environment,
+    ) -> impl Future<Output = Result<Node, StartError>> + Send {
+        Node::start_with(config, environment, None)
+    }
+
+    /// Does the same, with the time between two automatic compactions if it does not follow from the history.
+    #[doc(hidden)]
+    pub fn start_with(
         mut config: NodeConfig,
         environment: Environment,
+        compaction_interval_ms: Option<NonZero<u64>>,
     ) -> impl Future<Output = Result<Node, StartError>> + Send {
         boxed(async move {
             if let Some(space) = environment.disk.space().await {
@@ -41,7 +52,10 @@ impl Node {
             let (log, jobs) = channel(QUEUE_JOBS);
             let (disk, clock) = (environment.disk.clone(), environment.clock.clone());
             let space = SpaceMonitor::new(disk, clock, config.limits.disk_reserve_bytes).await;
-            let node = NodeResources::new(config, environment, log.downgrade(), space.status());
+            let node = NodeResources {
+                compaction_interval_ms,
+                ..NodeResources::new(config, environment, log.downgrade(), space.status())
+            };
             logs.entry(SYSTEM).or_default();
             let mut pipelines = Vec::new();
             for (shard, restored) in logs {

@@ -191,6 +191,7 @@ impl Server {
             listed_url: initial.map(|initial| initial.client_url.clone()),
             peer_ports: Some(Arc::new(OtherPeers(certificates.peer.clone()))),
             operations_max: startup.max_txn_ops,
+            compaction_interval_ms: startup.compaction_interval_ms,
             zone: startup.zone.clone(),
             backups: backups
                 .zip(backup_metrics)

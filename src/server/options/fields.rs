@@ -168,6 +168,7 @@ pub const FIELDS: &[(&str, &[SettingField])] = &[
         field("startup.listen_metrics_urls", List, "URLs to listen on for probes and metrics, instead of `listen.metrics`"),
         field("startup.host_whitelist", List, "Host names that HTTP requests without TLS may have [default: all]"),
         field("startup.max_txn_ops", Number, "Maximum number of conditions, and of operations in each branch, of a transaction [default: 128]"),
+        field("startup.compaction_interval_ms", Number, "Milliseconds before the first automatic compaction, and between two [default: by `history`]"),
         field("startup.json_api", Switch, "Serve the JSON API under `/v3/`, as etcd's --enable-grpc-gateway [default: true]"),
         field("startup.ignore_common_name", Switch, "Take no user from a client's certificate, as etcd's --trusted-ca-file without --client-cert-auth [default: false]"),
         field("startup.initial_cluster.existing", Switch, "Follow etcd's rules for members: an empty data directory becomes an added member (true), or bootstraps the cluster (false)"),

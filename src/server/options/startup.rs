@@ -37,6 +37,8 @@ pub struct StartupOptions {
     pub host_whitelist: Vec<String>,
     /// The maximum number of conditions, and of operations in each branch, of a transaction, if it is not 128.
     pub max_txn_ops: Option<NonZero<usize>>,
+    /// The time between two automatic compactions in milliseconds, if it does not follow from `history`.
+    pub compaction_interval_ms: Option<NonZero<u64>>,
     /// The number of shards that a cluster with one is split into.
     pub shards: Option<u32>,
     /// The size of the store from which on it is split, in bytes.

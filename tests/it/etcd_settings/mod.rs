@@ -7,6 +7,7 @@
 )]
 
 mod addresses;
+mod effects;
 mod members;
 mod shown;
 mod sources;

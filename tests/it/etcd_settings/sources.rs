@@ -98,6 +98,8 @@ fn flags_have_the_syntax_of_go_and_the_meanings_of_etcd() {
             "/history",
             json!(8),
         ),
+        ("--bcrypt-cost=31", "/auth/bcrypt_cost", json!(20)),
+        ("--bcrypt-cost=32", "/auth/bcrypt_cost", json!(10)),
         (
             "--heartbeat-interval 20 --election-timeout=0x96 --pre-vote=F --cert-file=",
             "/limits/election_ticks",

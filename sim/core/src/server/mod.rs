@@ -124,6 +124,7 @@ impl EnteredNode {
             listed_url: self.listed_url,
             peer_ports: None,
             operations_max: None,
+            compaction_interval_ms: None,
             zone: String::new(),
             backups: None,
             orchestrator: None,

@@ -140,7 +140,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
     ("Clients", &[
         setting("auth-token", Text, To("auth.token"), "`simple`, or `jwt` with its options"),
         setting("auth-token-ttl", Number, To("auth.token_ttl_s"), "seconds after which an unused simple token expires"),
-        setting("bcrypt-cost", Number, To("auth.bcrypt_cost"), "effort to hash a password, from 4 to 20"),
+        setting("bcrypt-cost", Number, Translated, "effort to hash a password, from 4 to 31; above 20 it counts as 20"),
         setting("host-whitelist", List, To("startup.host_whitelist"), "host names that HTTP requests without TLS may have"),
         setting("cors", List, Warned, "pages of other origins are always refused"),
         setting("enable-grpc-gateway", Switch, To("startup.json_api"), "false turns the JSON API under `/v3/` off"),
@@ -155,7 +155,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("raft-write-timeout", Duration, Ignored, "pings detect a broken connection to a peer within 4 s"),
     ]),
     ("Storage", &[
-        setting("auto-compaction-mode", Choice(&["periodic", "revision"]), Translated, "unit of the retention"),
+        setting("auto-compaction-mode", Choice(&["periodic", "revision"]), Translated, "unit of the retention; `revision` compacts every five minutes"),
         setting("auto-compaction-retention", Text, Translated, "old revisions to keep: hours, a duration, or a number of revisions; 0 keeps all"),
         graduated("snapshot-catchup-entries", Number, To("limits.log_entries_kept"), "entries that the log keeps for a slow follower"),
         setting("quota-backend-bytes", Integer, Ignored, "there is no quota; puts are refused when the disk is nearly full"),

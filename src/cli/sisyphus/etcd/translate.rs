@@ -1,5 +1,7 @@
 //! The conversion of etcd's settings to fields of our configuration, apart from the members.
 
+use std::ops::RangeInclusive;
+
 use toml::Value;
 
 use super::{
@@ -29,6 +31,15 @@ const ELECTION_MS_MAX: i64 = 50_000;
 /// The fewest heartbeats in an election timeout that etcd accepts.
 const ELECTION_HEARTBEATS_MIN: i64 = 5;
 
+/// The time between two of etcd's compactions by revision.
+const REVISION_COMPACTION_MS: i64 = 300_000;
+
+/// The values of `--bcrypt-cost` that etcd uses. It replaces any other by the default.
+const BCRYPT_COSTS: RangeInclusive<i64> = 4..=31;
+
+/// The highest value of `auth.bcrypt_cost`.
+const BCRYPT_COST_MAX: i64 = 20;
+
 /// The highest value of `limits.value_bytes_max`.
 const VALUE_BYTES_MAX: i64 = 32 << 20;
 
@@ -46,6 +57,13 @@ pub(super) fn paths(settings: &GivenSettings, notices: &mut Notices) -> Result<P
     }
     paths.extend(timing(settings)?);
     paths.extend(history(settings)?.map(|history| ("history", history.into())));
+    if counts_revisions(settings) {
+        paths.push((
+            "startup.compaction_interval_ms",
+            REVISION_COMPACTION_MS.into(),
+        ));
+    }
+    paths.extend(bcrypt_cost(settings, notices).map(|cost| ("auth.bcrypt_cost", cost.into())));
     paths.extend(
         value_bytes(settings, notices).map(|bytes| ("limits.value_bytes_max", bytes.into())),
     );
@@ -127,13 +145,17 @@ fn timing(settings: &GivenSettings) -> Result<Vec<(&'static str, Value)>, Config
     ])
 }
 
+fn counts_revisions(settings: &GivenSettings) -> bool {
+    settings.text("auto-compaction-mode") == Some("revision")
+}
+
 /// Returns the value of `history`, if a retention is given.
 fn history(settings: &GivenSettings) -> Result<Option<String>, ConfigError> {
     let Some(given) = settings.get("auto-compaction-retention") else {
         return Ok(None);
     };
     let text = given.value.as_str().unwrap_or_default();
-    let counts_revisions = settings.text("auto-compaction-mode") == Some("revision");
+    let counts_revisions = counts_revisions(settings);
     Ok(Some(match (text.parse::<u32>(), milliseconds(text)) {
         (Ok(0), _) | (_, Some(0)) => "forever".to_owned(),
         (Ok(revisions), _) if counts_revisions => revisions.to_string(),
@@ -146,6 +168,23 @@ fn history(settings: &GivenSettings) -> Result<Option<String>, ConfigError> {
             return Err(given.error("is invalid", remedy));
         }
     }))
+}
+
+fn bcrypt_cost(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
+    let given = settings.get("bcrypt-cost")?;
+    let (source, cost) = (&given.source, given.value.as_integer()?);
+    if !BCRYPT_COSTS.contains(&cost) {
+        let (least, most) = BCRYPT_COSTS.into_inner();
+        let warning = format!("{source} is ignored: bcrypt has the costs {least} to {most}");
+        notices.warnings.push(warning);
+        return None;
+    }
+    if cost > BCRYPT_COST_MAX {
+        notices.warnings.push(format!(
+            "{source} is lowered to {BCRYPT_COST_MAX}, at which a login takes about a minute"
+        ));
+    }
+    Some(cost.min(BCRYPT_COST_MAX))
 }
 
 fn value_bytes(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {

@@ -77,7 +77,7 @@ impl SystemDuties {
             admin: Admin::new(machine.reader(), roster.clone()),
             timers: LeaseTimers::new(machine.take_lease_changes()),
             lease_requests: LeaseRequests::default(),
-            upkeep: Upkeep::new(machine.reader(), roster, node.config.history),
+            upkeep: Upkeep::new(machine.reader(), roster, node),
             coordinator: Coordinator::new(machine.reader(), node.link.clone()),
             placer: Placer::new(machine.reader(), space.low_members()),
             reader: machine.reader(),

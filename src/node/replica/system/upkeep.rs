@@ -1,12 +1,17 @@
 //! Duties of a leader that no client asks for: the compaction of old revisions, the cluster version, and the first revision
 //! after a restore.
 
+use std::num::NonZero;
+
 use crate::{
     cluster::Roster,
     config::HistoryLimit,
     env::{rare, task::watch},
     machine::{Command, Reader, Request, permitted_version},
-    node::replica::{applier::ApplierJob, group::RaftGroup, proposer::Proposer},
+    node::{
+        replica::{applier::ApplierJob, group::RaftGroup, proposer::Proposer},
+        resources::NodeResources,
+    },
     types::Revision,
 };
 
@@ -32,6 +37,8 @@ pub(super) struct Upkeep {
     /// The applied membership.
     roster: watch::Receiver<Roster>,
     history: HistoryLimit,
+    /// The configured time between two compactions, in milliseconds.
+    compaction_interval_ms: Option<u64>,
     /// The time of the node's clock at which history may be compacted again, in milliseconds.
     next_compaction_ms: u64,
     /// The time at which the cluster version or the first revision may be proposed again, in milliseconds.
@@ -41,17 +48,20 @@ pub(super) struct Upkeep {
 }
 
 impl Upkeep {
-    /// Creates the duties of a replica that starts. All are due.
+    /// Creates the duties of a replica that starts. All are due, except for a compaction with a configured interval.
     pub(super) fn new(
         reader: Reader,
         roster: watch::Receiver<Roster>,
-        history: HistoryLimit,
+        node: &NodeResources,
     ) -> Self {
+        let compaction_interval_ms = node.compaction_interval_ms.map(NonZero::get);
+        let after = |ms: u64| ms.saturating_add(node.environment.clock.now_us() / 1_000);
         Upkeep {
             reader,
             roster,
-            history,
-            next_compaction_ms: 0,
+            history: node.config.history,
+            compaction_interval_ms,
+            next_compaction_ms: compaction_interval_ms.map_or(0, after),
             next_version_ms: 0,
             may_be_sealed: true,
         }
@@ -115,18 +125,19 @@ impl Upkeep {
         if now_ms < self.next_compaction_ms {
             return;
         }
-        let interval_ms = match self.history {
-            HistoryLimit::Forever => return,
-            HistoryLimit::Revisions(_) => rare::bound(
+        let interval_ms = match (self.history, self.compaction_interval_ms) {
+            (HistoryLimit::Forever, _) => return,
+            (_, Some(configured)) => configured,
+            (HistoryLimit::Revisions(_), None) => rare::bound(
                 "the interval of compactions",
                 COMPACTION_INTERVAL_MS as usize,
                 20,
             ) as u64,
-            HistoryLimit::Duration { ms } => {
+            (HistoryLimit::Duration { ms }, None) => {
                 (ms / COMPACTION_STEPS).min(COMPACTION_INTERVAL_MS_MAX)
             }
         };
-        self.next_compaction_ms = now_ms + interval_ms;
+        self.next_compaction_ms = now_ms.saturating_add(interval_ms);
         let log_time_ms = proposer.log_time_ms(group);
         group
             .applier
