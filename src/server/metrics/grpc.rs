@@ -1,6 +1,7 @@
 //! Metrics of gRPC calls under the names that etcd's servers use, so that its dashboards and alerts apply.
 //!
-//! The counters of a method are looked up once, when it is first called. Later calls take no lock for them.
+//! All counters exist from the start: a dashboard subtracts one from another, and a rate misses the first value of a series.
+//! A call takes no lock for them.
 
 use std::{
     pin::Pin,
@@ -46,20 +47,18 @@ struct CodeLabels {
 /// The metrics of all methods.
 #[derive(Debug)]
 pub(super) struct GrpcMetrics {
-    started: Family<MethodLabels, Counter>,
-    handled: Family<CodeLabels, Counter>,
     durations: Family<MethodLabels, Histogram, fn() -> Histogram>,
-    /// The metrics of the methods that were called, in the order of [`METHODS`].
-    methods: Vec<OnceLock<MethodMetrics>>,
+    /// The metrics of each method, in the order of [`METHODS`].
+    methods: Vec<MethodMetrics>,
 }
 
 /// The metrics of a method.
 #[derive(Debug)]
 struct MethodMetrics {
     started: Counter,
-    duration: Histogram,
     /// The handled calls by code.
-    handled: [OnceLock<Counter>; CODES],
+    handled: [Counter; CODES],
+    duration: OnceLock<Histogram>,
     /// The metrics of successful calls under the names that all protocols share.
     succeeded: OnceLock<RequestMetrics>,
 }
@@ -83,21 +82,26 @@ struct StreamBody {
 
 impl GrpcMetrics {
     pub(super) fn new(registry: &mut Registry) -> GrpcMetrics {
+        let started = Family::<MethodLabels, Counter>::default();
+        let handled = Family::<CodeLabels, Counter>::default();
+        let methods = (0..METHODS.len()).map(|at| MethodMetrics {
+            started: started.get_or_create(&method_labels(at)).clone(),
+            handled: std::array::from_fn(|code| {
+                let labels = code_labels(at, Code::from_i32(code as i32));
+                handled.get_or_create(&labels).clone()
+            }),
+            duration: OnceLock::new(),
+            succeeded: OnceLock::new(),
+        });
         let metrics = GrpcMetrics {
-            started: Family::default(),
-            handled: Family::default(),
             durations: Family::new_with_constructor(latencies),
-            methods: METHODS.iter().map(|_| OnceLock::new()).collect(),
+            methods: methods.collect(),
         };
-        registry.register(
-            "grpc_server_started",
-            "gRPC calls that have begun",
-            metrics.started.clone(),
-        );
+        registry.register("grpc_server_started", "gRPC calls that have begun", started);
         registry.register(
             "grpc_server_handled",
             "gRPC calls that have ended, by code",
-            metrics.handled.clone(),
+            handled,
         );
         registry.register(
             "grpc_server_handling_seconds",
@@ -107,36 +111,13 @@ impl GrpcMetrics {
         metrics
     }
 
-    fn method(&self, at: usize) -> &MethodMetrics {
-        self.methods[at].get_or_init(|| {
-            let labels = method_labels(at);
-            MethodMetrics {
-                started: self.started.get_or_create(&labels).clone(),
-                duration: self.durations.get_or_create(&labels).clone(),
-                handled: [const { OnceLock::new() }; CODES],
-                succeeded: OnceLock::new(),
-            }
-        })
-    }
-
     fn handled(&self, at: usize, code: Code, seconds: f64) {
-        let method = self.method(at);
-        method.duration.observe(seconds);
-        let counter = method.handled[code as usize].get_or_init(|| {
-            let MethodLabels {
-                grpc_type,
-                grpc_service,
-                grpc_method,
-            } = method_labels(at);
-            let labels = CodeLabels {
-                grpc_type,
-                grpc_service,
-                grpc_method,
-                grpc_code: code_name(code),
-            };
-            self.handled.get_or_create(&labels).clone()
-        });
-        counter.inc();
+        let method = &self.methods[at];
+        method.handled[code as usize].inc();
+        if !waits_for_other_clients(at) {
+            let look_up = || self.durations.get_or_create(&method_labels(at)).clone();
+            method.duration.get_or_init(look_up).observe(seconds);
+        }
     }
 }
 
@@ -144,9 +125,9 @@ impl Metrics {
     /// Returns the number of snapshots that clients have received whole.
     pub(crate) fn snapshots_sent(&self) -> u64 {
         let method = grpc_method("/etcdserverpb.Maintenance/Snapshot");
-        let method = method.and_then(|at| self.grpc.methods[at].get());
-        let handled = method.and_then(|it| it.handled[Code::Ok as usize].get());
-        handled.map_or(0, Counter::get)
+        method.map_or(0, |at| {
+            self.grpc.methods[at].handled[Code::Ok as usize].get()
+        })
     }
 }
 
@@ -155,7 +136,7 @@ impl GrpcCall {
     pub fn begin(metrics: &Arc<Metrics>, path: &str) -> GrpcCall {
         let method = grpc_method(path);
         if let Some(method) = method {
-            metrics.grpc.method(method).started.inc();
+            metrics.grpc.methods[method].started.inc();
         }
         GrpcCall {
             metrics: metrics.clone(),
@@ -174,7 +155,7 @@ impl GrpcCall {
         let look_up = || metrics.of_requests("grpc", self.operation(), grpc_result(code));
         match self.method.filter(|_| code == Code::Ok) {
             Some(at) => {
-                let succeeded = &metrics.grpc.method(at).succeeded;
+                let succeeded = &metrics.grpc.methods[at].succeeded;
                 succeeded.get_or_init(look_up).record(seconds);
             }
             None => look_up().record(seconds),
@@ -256,6 +237,21 @@ fn method_labels(method: usize) -> MethodLabels {
         grpc_service,
         grpc_method: name,
     }
+}
+
+fn code_labels(method: usize, code: Code) -> CodeLabels {
+    let (_, grpc_service, name) = METHODS[method];
+    CodeLabels {
+        grpc_type: grpc_type(method),
+        grpc_service,
+        grpc_method: name,
+        grpc_code: code_name(code),
+    }
+}
+
+/// Returns true if other clients decide how long a method takes. etcd's alert would take that time for a slow request.
+fn waits_for_other_clients(method: usize) -> bool {
+    matches!(METHODS[method].2, "Lock" | "Campaign")
 }
 
 /// Returns the code in headers or trailers. A unary call has it in the headers if it failed, else in the trailers.

@@ -1,6 +1,8 @@
 //! The formats of metrics.
 
-use super::ready;
+use serde_json::json;
+
+use super::{KEY, get, must, ready};
 use crate::{api::client::send, support::Cluster};
 
 #[tokio::test]
@@ -71,4 +73,22 @@ async fn every_classic_sample_follows_the_description_of_its_own_name() {
             .text()
             .contains("# TYPE http_requests_total counter\n")
     );
+}
+
+#[tokio::test]
+async fn counters_of_calls_exist_from_the_start_and_a_lock_has_no_duration() {
+    let cluster = Cluster::start("call-metrics", 1);
+    let to = ready(&cluster, 0).await;
+    must(to, "lease/grant", &[], json!({ "ID": 1, "TTL": 60 })).await;
+    must(to, "lock/lock", &[], json!({ "name": KEY, "lease": 1 })).await;
+    let response = get(to, "/metrics").await;
+    let series = |name: &str, method: &str| {
+        let (text, method) = (response.text(), format!("grpc_method=\"{method}\""));
+        let is_wanted = |line: &&str| line.starts_with(name) && line.contains(&method);
+        text.lines().filter(is_wanted).count()
+    };
+    assert_eq!(series("grpc_server_started_total", "Watch"), 1);
+    assert_eq!(series("grpc_server_handled_total", "Watch"), 17);
+    assert_eq!(series("grpc_server_handling_seconds_sum", "LeaseGrant"), 1);
+    assert_eq!(series("grpc_server_handling_seconds_sum", "Lock"), 0);
 }
