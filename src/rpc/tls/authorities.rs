@@ -148,6 +148,10 @@ impl Authorities {
             Err("was issued by a certificate that is not a CA: that needs CA:TRUE and keyCertSign")
         } else if root.is_early(now) || root.is_expired(now) {
             Err("was issued by a CA that has expired or is not valid yet: renew the CA certificate")
+        } else if root.has_unknown_critical_extension {
+            Err(
+                "was issued by a CA with an unknown critical extension: issue the CA certificate without it",
+            )
         } else if !root.permits(usage) {
             Err("was issued by a CA whose extended key usage excludes this use")
         } else if root
@@ -204,6 +208,10 @@ fn check_leaf(
         Err(CertificateError::NotValidYet)
     } else if !leaf.permits(usage) {
         Err(CertificateError::InvalidPurpose)
+    } else if leaf.has_unknown_critical_extension {
+        Err(refusal(
+            "has an unknown critical extension: issue it without that",
+        ))
     } else {
         Ok(())
     }

@@ -32,6 +32,8 @@ pub(super) struct Certificate {
     pub is_authority: bool,
     /// The maximum number of intermediate authorities below it.
     pub path_length_max: Option<u32>,
+    /// True if an extension is critical, and has a meaning that Go does not know.
+    pub has_unknown_critical_extension: bool,
     /// The first and the last second of its validity, since 1970.
     validity_s: (i64, i64),
     is_for_servers: bool,
@@ -67,6 +69,8 @@ impl Certificate {
             addresses: names.iter().filter_map(address).collect(),
             is_authority: is_authority && may_sign,
             path_length_max: constraints.and_then(|found| found.path_len_constraint),
+            has_unknown_critical_extension: (parsed.extensions().iter())
+                .any(|extension| extension.critical && !is_known(extension.oid.as_bytes())),
             validity_s: (
                 validity.not_before.timestamp(),
                 validity.not_after.timestamp(),
@@ -123,6 +127,15 @@ impl Certificate {
         let hosts: Vec<String> = self.dns_names.iter().cloned().chain(addresses).collect();
         format!("common name {:?}, hosts {hosts:?}", self.common_name)
     }
+}
+
+/// Returns true for the extensions that may be critical in Go. They are below 2.5.29: key usage, alternative names, basic and
+/// name constraints, the places of revocation lists, the extended key usage, and the four about policies.
+fn is_known(oid: &[u8]) -> bool {
+    matches!(
+        oid,
+        [85, 29, 15 | 17 | 19 | 30 | 31 | 37 | 32 | 33 | 36 | 54]
+    )
 }
 
 fn dns_name(name: &GeneralName<'_>) -> Option<String> {

@@ -52,8 +52,10 @@ issue old-root old-root $AUTHORITY -days -1; below old-root
 issue mail-root mail-root ${AUTHORITY}extendedKeyUsage=emailProtection; below mail-root
 issue short short basicConstraints=CA:TRUE,pathlen:0; issue deep short $AUTHORITY; below deep
 issue fenced fenced ${AUTHORITY}'nameConstraints=permitted;IP:10.0.0.0/255.0.0.0'; below fenced
-issue sha1 ca $HOST -sha1; issue critical ca ${HOST}1.2.3.4=critical,DER:05:00
-cat ca.crt expired-self.crt self.crt mail-self.crt pinned.crt old-root.crt mail-root.crt short.crt fenced.crt >all.crt"#;
+issue sha1 ca $HOST -sha1
+CRITICAL=1.2.3.4=critical,DER:05:00; issue critical ca $HOST$CRITICAL; issue critical-self critical-self $HOST$CRITICAL
+issue critical-root critical-root $AUTHORITY$CRITICAL; below critical-root
+cat critical-self.crt critical-root.crt ca.crt expired-self.crt self.crt mail-self.crt pinned.crt old-root.crt mail-root.crt short.crt fenced.crt >all.crt"#;
 
 const REASONS: [(&str, &str); 19] = [
     ("expired", "has expired"),
@@ -130,14 +132,10 @@ async fn the_certificates_that_etcd_refuses_are_refused_with_the_reason() {
         let reason = reason.replace("trusted_ca_file", "the file of --cacert");
         assert!(text.contains(&reason), "{name}: {text}");
     }
-    let reason = "UnsupportedCriticalExtension";
-    assert_refused(
-        &cluster,
-        cluster.address(0),
-        &presenting("critical"),
-        reason,
-    )
-    .await;
+    for name in ["critical", "critical-self", "of-critical-root"] {
+        let reason = "unknown critical extension";
+        assert_refused(&cluster, cluster.address(0), &presenting(name), reason).await;
+    }
     let other_key = "--cert-file v1.crt --key-file node.key";
     assert_invalid(&mut cluster, other_key, "KeyMismatch").await;
 }
