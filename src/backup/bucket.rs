@@ -135,7 +135,10 @@ fn configured(variables: &Variables) -> Result<AmazonS3Builder, String> {
         .with_allow_http(true)
         .with_timeout(REQUEST_TIMEOUT)
         .with_connect_timeout(CONNECT_TIMEOUT);
-    let mut builder = AmazonS3Builder::new().with_client_options(trusting(options, variables)?);
+    // Files are deleted one at a time, and some stores, such as Google's, lack the call for many.
+    let mut builder = AmazonS3Builder::new()
+        .with_disable_bulk_delete(true)
+        .with_client_options(trusting(options, variables)?);
     let names = variables.0.keys().filter_map(|name| name.to_str());
     for name in names.filter(|name| name.starts_with("AWS_")) {
         if let Ok(key) = name.to_ascii_lowercase().parse()
@@ -219,6 +222,13 @@ mod tests {
             let found = with(name, value).unwrap().get_config_value(&key);
             assert_eq!(found.as_deref(), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn files_are_deleted_without_the_bulk_call() {
+        let builder = with("AWS_REGION", "eu-1").unwrap();
+        let is_disabled = builder.get_config_value(&AmazonS3ConfigKey::DisableBulkDelete);
+        assert_eq!(is_disabled.as_deref(), Some("true"));
     }
 
     #[test]
