@@ -58,7 +58,8 @@ pub fn open_files_max() -> u64 {
     getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)
 }
 
-/// Returns the memory limit of this process's control group in bytes, or `None` without one.
+/// Returns the memory limit of this process's control group in bytes, or `None` without one. The limit at which the kernel
+/// throttles counts like that at which it kills.
 pub fn memory_limit() -> Option<u64> {
     let groups = platform::control_groups()?;
     memory_limit_below(Path::new("/sys/fs/cgroup"), &groups)
@@ -69,16 +70,16 @@ fn memory_limit_below(root: &Path, groups: &str) -> Option<u64> {
     let hierarchies = groups.lines().filter_map(|line| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
         match controllers {
-            "" => Some((root.to_owned(), group, "memory.max")),
+            "" => Some((root.to_owned(), group, &["memory.max", "memory.high"][..])),
             _ if controllers.split(',').any(|name| name == "memory") => {
-                Some((root.join("memory"), group, "memory.limit_in_bytes"))
+                Some((root.join("memory"), group, &["memory.limit_in_bytes"]))
             }
             _ => None,
         }
     });
-    let files = hierarchies.flat_map(|(mount, group, file)| {
-        let groups = Path::new(group).ancestors();
-        groups.map(move |group| mount.join(group).join(file))
+    let files = hierarchies.flat_map(|(mount, group, files)| {
+        let groups = Path::new(group).ancestors().map(move |it| mount.join(it));
+        groups.flat_map(|group| files.iter().map(move |file| group.join(file)))
     });
     let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
     // The older interface shows a very high number instead of none.
@@ -97,6 +98,9 @@ mod tests {
             ("system.slice/memory.max", "2000\n"),
             ("system.slice/sisyphus.service/memory.max", "max\n"),
             ("system.slice/other.service/memory.max", "1000\n"),
+            ("system.slice/other.service/memory.high", "max\n"),
+            ("system.slice/throttled.service/memory.max", "1000\n"),
+            ("system.slice/throttled.service/memory.high", "500\n"),
             ("memory/memory.limit_in_bytes", "3000\n"),
             ("memory/free/memory.limit_in_bytes", "9223372036854771712\n"),
         ] {
@@ -106,6 +110,7 @@ mod tests {
         for (groups, limit) in [
             ("0::/system.slice/sisyphus.service\n", Some(2000)),
             ("0::/system.slice/other.service\n", Some(1000)),
+            ("0::/system.slice/throttled.service\n", Some(500)),
             ("0::/\n", None),
             ("5:cpu:/\n4:memory:/free\n0::/\n", Some(3000)),
             ("4:memory:/docker/unseen\n", Some(3000)),
