@@ -94,7 +94,12 @@ impl BackupFormat {
 /// Converts the error of a node that cannot tell yet whether the caller may have a backup.
 pub(super) fn refused_for_good(status: Status) -> Status {
     match status.code() {
-        Code::Unavailable => not_repeated(format!("{}{SURVIVOR_REMEDY}", status.message())),
+        Code::Unavailable => {
+            let reason = status.message();
+            not_repeated(format!(
+                "{reason}; repeat this with a majority{SURVIVOR_REMEDY}"
+            ))
+        }
         _ => status,
     }
 }

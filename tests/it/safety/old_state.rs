@@ -32,7 +32,6 @@ async fn a_node_that_restarts_alone_shows_nothing_of_its_last_flush() {
             "watch",
             json!({ "create_request": { "key": b64("old"), "start_revision": 1 } }),
         ),
-        ("maintenance/snapshot", json!({})),
         ("maintenance/hashkv", json!({})),
         ("maintenance/defragment", json!({})),
         ("maintenance/alarm", json!({})),
@@ -41,6 +40,9 @@ async fn a_node_that_restarts_alone_shows_nothing_of_its_last_flush() {
     ] {
         assert_eq!(nobody.call(method, body).await.status, 503, "{method}");
     }
+    // With 503, etcd's client would repeat it without end.
+    let snapshot = nobody.call("maintenance/snapshot", json!({})).await;
+    assert!(snapshot.status == 400 && snapshot.text().contains("--survivor"));
     for target in [
         "/v1/kv/old?stale=true",
         "/v1/kv?min_revision=1",
