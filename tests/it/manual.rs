@@ -156,7 +156,7 @@ fn the_pages_for_operators_work() {
     check("docs/tls.md", "true");
     check(
         "docs/backup.md",
-        "dev && sicli put greeting hello >/dev/null",
+        "dev && sicli put greeting hello >/dev/null && sicli put name world >/dev/null",
     );
     check("docs/sharding.md", "dev");
 }

@@ -50,7 +50,7 @@ async fn the_console_opens_with_charts_events_prefixes_and_dead_replicas() {
     assert_eq!(count(&mut page, "#shards td:last-child .role.bad").await, 2);
 
     page.click("Prefixes").await;
-    page.wait_for("large/\t1\t").await;
+    page.wait_for("\t300\t").await;
     let firsts = "[...document.querySelectorAll('#prefixes tbody tr:first-child code')]";
     let firsts = format!("{firsts}.map((it) => it.textContent).join()");
     assert_eq!(page.evaluate(&firsts).await, "busy:,large/");

@@ -91,7 +91,7 @@ async fn a_watch_is_in_progress_until_its_client_has_gone() {
         "{},grpc_code=\"Canceled\"}}",
         of_watch("grpc_server_handled_total")
     );
-    assert_eq!(value(to, &cancelled).await, None);
+    assert_eq!(value(to, &cancelled).await, Some(0.0));
     drop(watch);
     wait_for(to, &cancelled, 1.0).await;
 }

@@ -78,7 +78,7 @@ async fn a_forced_cluster_keeps_the_backup_with_the_writes_that_it_has_lost() {
     }
     eventually("the new cluster prunes", || {
         let save = ["backup", "save", "--keep=1", &place];
-        run(cluster.sicli_at(0).args(save)).contains("1 older ones deleted")
+        run(cluster.sicli_at(0).args(save)).contains("1 older one deleted")
     })
     .await;
     assert_eq!(good, complete(&cluster, &place)[0]);

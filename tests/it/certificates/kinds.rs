@@ -132,8 +132,11 @@ async fn the_certificates_that_etcd_refuses_are_refused_with_the_reason() {
         let reason = reason.replace("trusted_ca_file", "the file of --cacert");
         assert!(text.contains(&reason), "{name}: {text}");
     }
-    for name in ["critical", "critical-self", "of-critical-root"] {
-        let reason = "unknown critical extension";
+    for (name, reason) in [
+        ("critical", "unknown critical extension"),
+        ("critical-self", "unknown critical extension"),
+        ("of-critical-root", "UnsupportedCriticalExtension"),
+    ] {
         assert_refused(&cluster, cluster.address(0), &presenting(name), reason).await;
     }
     let other_key = "--cert-file v1.crt --key-file node.key";

@@ -61,7 +61,7 @@ fn the_exit_code_of_check_is_its_verdict() {
     let (code, out, _) = output(sicli(&["check", &good]));
     assert_eq!(
         (code, out.trim()),
-        (Some(0), "linearizable: 2 operations on 1 keys")
+        (Some(0), "linearizable: 2 operations on 1 key")
     );
 
     let bad = history("bad.jsonl", &[PUT, PUT_OK, GET, GET_NOTHING]);
