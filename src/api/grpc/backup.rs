@@ -94,7 +94,8 @@ impl BackupFormat {
 /// Converts the error of a node that cannot tell yet whether the caller may have a backup.
 pub(super) fn refused_for_good(status: Status) -> Status {
     match status.code() {
-        Code::Unavailable => {
+        // A caller that requires a leader has asked for this error.
+        Code::Unavailable if status.message() != errors::no_leader().message() => {
             let reason = status.message();
             not_repeated(format!(
                 "{reason}; repeat this with a majority{SURVIVOR_REMEDY}"

@@ -98,7 +98,7 @@ impl ApiOracles {
                 self.may_be_full && says("space") || says("backups are in progress")
             }
             Code::FailedPrecondition => {
-                says("needs cluster version") || says("so this node may lack writes")
+                says("needs cluster version") || says("the data of a lone survivor")
             }
             _ => false,
         }
