@@ -15,7 +15,7 @@ use crate::{
 /// Each kind of finding, with the alerts of which one must fire.
 pub const ALERTS: [(&str, &[&str]); 15] = [
     ("node-failed", &["SisyphusNodeFailed"]),
-    ("no-leader", &["SisyphusNoLeader"]),
+    ("no-leader", &["SisyphusNoLeader", "SisyphusShardNoLeader"]),
     ("corrupt", &["SisyphusReplicasDiverged"]),
     ("disputed", &["SisyphusHealthFinding"]),
     ("log-conflict", &["SisyphusDataDamaged"]),
