@@ -168,9 +168,10 @@ impl World {
     /// Ends the process of a pod, and empties its volume.
     pub(crate) fn lose_volume(&self, ordinal: usize) {
         let node = self.pod_node(ordinal);
+        let roster = self.agreed_roster();
         let mut tenures = self.kubernetes.tenures.lock();
         tenures.record_serving(self);
-        tenures.lose_volume(ordinal);
+        tenures.lose_volume(ordinal, &roster);
         drop(tenures);
         self.restart_after(node, || self.wipe(node));
     }

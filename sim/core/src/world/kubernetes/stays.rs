@@ -30,6 +30,10 @@ struct MemberTenure {
     was_listed: bool,
     has_served: bool,
     has_lost_volume: bool,
+    /// True if the cluster did not know that volume. Then the member keeps its id on the next one.
+    may_return: bool,
+    /// True once it has served on that.
+    has_returned: bool,
 }
 
 impl MemberTenures {
@@ -81,26 +85,26 @@ impl MemberTenures {
     pub fn record_serving(&mut self, world: &World) {
         for ordinal in 0..PODS_MAX {
             if let Some(server) = world.server(world.pod_node(ordinal)) {
-                self.tenure(server.id(), ordinal, world.now_ms()).has_served = true;
+                let tenure = self.tenure(server.id(), ordinal, world.now_ms());
+                (tenure.has_served, tenure.has_returned) = (true, tenure.may_return);
             }
         }
     }
 
-    /// Records that the volume of a pod is lost.
-    pub fn lose_volume(&mut self, ordinal: usize) {
-        for tenure in self
-            .members
-            .values_mut()
-            .filter(|tenure| tenure.ordinal == ordinal)
-        {
-            tenure.has_lost_volume = true;
+    /// Records that the volume of a pod is lost, under this membership.
+    pub fn lose_volume(&mut self, ordinal: usize, roster: &Roster) {
+        let tenures = self.members.iter_mut();
+        for (id, tenure) in tenures.filter(|(_, tenure)| tenure.ordinal == ordinal) {
+            let member = roster.members.get(*id);
+            tenure.may_return = member.is_some_and(|it| it.data_dir_id == 0);
+            (tenure.has_lost_volume, tenure.has_returned) = (true, false);
         }
     }
 
-    /// Returns true if no member has lost its volume.
+    /// Returns true if each member has a volume of its own.
     pub fn have_volumes(&self, roster: &Roster) -> bool {
         let mut tenures = (roster.members.iter()).filter_map(|member| self.members.get(&member.id));
-        tenures.all(|tenure| !tenure.has_lost_volume)
+        tenures.all(|tenure| !tenure.has_lost_volume || tenure.has_returned)
     }
 
     /// Returns the pod of a member that has served, and still has its volume.
