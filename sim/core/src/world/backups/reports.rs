@@ -78,10 +78,15 @@ impl BackupObserver for BackupReports {
         let (world, text) = (self.world(), error.to_string());
         self.note("backup-failed", || text.clone());
         let what = format!("the backup of {} fails: {text}", self.node);
+        // When shard 0 has lost entries that a shard has applied, a revision has two meanings. The backup must then be refused.
+        let do_shards_disagree = matches!(error, BackupError::Differs { .. })
+            && matches!(world.plan.finale, Some(Finale::Disagreement))
+            && world.is_beyond();
         if text.starts_with(CONTAINED_PANIC) {
             world.report(Violation::new("PAN", what));
         } else if let BackupError::Differs { .. } | BackupError::Snapshot(_) = error
             && world.is_sound(self.node)
+            && !do_shards_disagree
         {
             world.report(Violation::new("BAK", what));
         } else if let BackupError::Damaged { .. } = error {
