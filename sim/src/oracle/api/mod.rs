@@ -44,7 +44,7 @@ use sisyphus_sim_core::{
         OracleResult, Violation,
         calls::{CallEvent, CallFacts, CallId, LiveLease},
     },
-    plan::{FaultKind, Plan},
+    plan::{FaultKind, PartialOutage, Plan},
 };
 use tonic::Status;
 
@@ -123,10 +123,9 @@ impl ApiOracles {
             retention: RetainedHistory::new(plan),
             is_calm: plan.faults.is_empty() && !plan.small_bounds,
             has_alarm_fault: plan.faults.iter().any(|it| it.what == FaultKind::Alarm),
-            may_be_full: plan
-                .faults
-                .iter()
-                .any(|fault| matches!(fault.what, FaultKind::Failing { .. })),
+            may_be_full: plan.outage == Some(PartialOutage::Space)
+                || (plan.faults.iter())
+                    .any(|fault| matches!(fault.what, FaultKind::Failing { .. })),
         }
     }
 
