@@ -113,6 +113,18 @@ impl Page {
         }
     }
 
+    /// Waits until an expression of JavaScript is truthy.
+    pub async fn wait_until(&mut self, condition: &str) {
+        let wait = async {
+            while self.evaluate(&format!("Boolean({condition})")).await != true {
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        if timeout(TIMEOUT, wait).await.is_err() {
+            panic!("{condition} does not hold in: {}", self.text().await);
+        }
+    }
+
     /// Loads the page again, and waits until the former one is gone.
     pub async fn reload(&mut self) {
         self.evaluate("document.body.replaceChildren()").await;

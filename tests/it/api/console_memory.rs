@@ -2,13 +2,15 @@
 
 #![expect(clippy::disallowed_methods, reason = "a test writes a password file")]
 
-use std::process::Command;
+use std::{process::Command, time::Duration};
+
+use sisyphus::env::task::sleep;
 
 use crate::{
     api::{
         browser::Page,
         client::send,
-        console::{assert_no_error, count, put},
+        console::{assert_no_error, put},
         node::{TIMEOUT, TempDir, three_nodes},
         users::with_users,
     },
@@ -29,11 +31,12 @@ async fn log_in(page: &mut Page, name: &str) {
 async fn the_console_opens_with_charts_events_prefixes_and_dead_replicas() {
     let dir = TempDir::new();
     let mut servers = three_nodes(&dir).await;
-    let (to, gateway) = (servers[0].addresses().client, servers[0].gateway());
+    let to = servers[0].addresses().client;
+    let gateway = servers[0].gateway();
     put(to, "large/a", &"x".repeat(9_000)).await;
     gateway.split(2, &gateway.context(TIMEOUT)).await.unwrap();
     while gateway.placement().is_none_or(|it| !it.is_settled()) {
-        put(to, "split", "").await;
+        sleep(Duration::from_millis(10)).await;
     }
     for number in 0..300 {
         put(servers[1].addresses().client, &format!("busy:{number}"), "").await;
@@ -45,9 +48,10 @@ async fn the_console_opens_with_charts_events_prefixes_and_dead_replicas() {
     page.wait_for("2 of 3 voters").await;
     page.wait_for("node-2 has started").await;
     // No write has come since the page was opened, so only remembered ones give the chart a scale.
-    let scale = "document.querySelector('.figure .axis.values small').textContent";
-    assert_ne!(page.evaluate(scale).await, "");
-    assert_eq!(count(&mut page, "#shards td:last-child .role.bad").await, 2);
+    let scale = "document.querySelector('.figure .axis.values small')?.textContent";
+    page.wait_until(scale).await;
+    let dead = "document.querySelectorAll('#shards td:last-child .role.bad')";
+    page.wait_until(&format!("{dead}.length === 2")).await;
 
     page.click("Prefixes").await;
     page.wait_for("\t300\t").await;
