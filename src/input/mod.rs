@@ -17,12 +17,14 @@
 //! deterministic.
 
 mod address;
+mod bounded;
 mod encoding;
 mod plural;
 mod quantity;
 
 pub use self::{
     address::{CLIENT_PORT, with_host, with_port},
+    bounded::read_at_most,
     encoding::{has_byte_order_mark, is_utf16, text, to_utf8},
     plural::count_of,
     quantity::{boolean, duration, seconds, size},

@@ -9,7 +9,7 @@
 
 use std::{
     fs::{DirBuilder, File, OpenOptions},
-    io::{self, BufWriter, Read, Write},
+    io::{self, BufWriter, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
@@ -53,13 +53,7 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Does the same. Errors: it has more than `most` bytes.
 pub(super) fn read_at_most(path: &Path, most: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if File::open(path)?.take(most + 1).read_to_end(&mut bytes)? as u64 > most {
-        return Err(io::Error::other(format!(
-            "at most {most} bytes are allowed"
-        )));
-    }
-    Ok(bytes)
+    sisyphus_input::read_at_most(File::open(path)?, most)
 }
 
 /// Removes a file.

@@ -8,7 +8,7 @@
 
 use std::{
     fs::File,
-    io::{self, BufRead, BufReader, IsTerminal, Read, Write, stderr, stdin},
+    io::{self, BufRead, BufReader, IsTerminal, Write, stderr, stdin},
     os::fd::AsFd,
 };
 
@@ -21,12 +21,7 @@ const PASSWORD_BYTES_MAX: u64 = 1_024;
 
 /// Reads standard input to its end. Errors: it has more than `most` bytes.
 pub(super) fn bytes(most: u64) -> Result<Vec<u8>, CommandError> {
-    let mut bytes = Vec::new();
-    let read = stdin().lock().take(most + 1).read_to_end(&mut bytes);
-    match read.map_err(unreadable)? as u64 > most {
-        true => Err(unreadable(format!("at most {most} bytes are allowed"))),
-        false => Ok(bytes),
-    }
+    sisyphus_input::read_at_most(stdin().lock(), most).map_err(unreadable)
 }
 
 /// Does the same for a text.

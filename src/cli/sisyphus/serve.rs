@@ -2,7 +2,7 @@
 
 use std::{
     cell::Cell,
-    io::{self, Read},
+    io,
     path::{Path, PathBuf},
 };
 
@@ -171,13 +171,7 @@ fn warn_of_two_ports(config: &Config) {
 )]
 pub(super) fn read_text(field: &str, file: &Path) -> Result<String, ConfigError> {
     let read = || {
-        let mut bytes = Vec::new();
-        let file = std::fs::File::open(file)?;
-        file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > FILE_BYTES_MAX {
-            let most = FILE_BYTES_MAX >> 20;
-            return Err(io::Error::other(format!("it has more than {most} MiB")));
-        }
+        let bytes = sisyphus_input::read_at_most(std::fs::File::open(file)?, FILE_BYTES_MAX)?;
         sisyphus_input::text(&bytes).map_err(io::Error::other)
     };
     let text = read();

@@ -178,7 +178,7 @@ fn invalid_and_unsupported_settings_are_refused() {
         ("--config-file=names.yaml", "allowed-cn"),
         ("--config-file=broken.yaml", "is invalid"),
         ("--config-file=own.toml", "belongs to --config"),
-        ("--config-file=/dev/zero", "more than 1 MiB"),
+        ("--config-file=/dev/zero", "at most 1048576 bytes"),
         ("--config-file=absent.yaml", "cannot be read"),
     ] {
         site.assert_refused(&format!("etcd {} {flags}", a.flags("http")), expected);
