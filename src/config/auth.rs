@@ -1,10 +1,13 @@
 //! Authentication of clients.
 
-use std::path::PathBuf;
+use std::{ops::RangeInclusive, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigError, go_duration_ns};
+
+/// The values of `auth.bcrypt_cost`. At the highest one a login takes about a minute.
+pub const BCRYPT_COSTS: RangeInclusive<u32> = 4..=20;
 
 /// The flag that sets the kind of tokens.
 const TOKEN_REMEDY: &str =
@@ -60,7 +63,12 @@ impl Auth {
                 "seconds",
             ),
             // The range of the algorithm, up to what takes a minute.
-            ("auth.bcrypt_cost", self.bcrypt_cost.into(), 4..=20, "steps"),
+            (
+                "auth.bcrypt_cost",
+                self.bcrypt_cost.into(),
+                u64::from(*BCRYPT_COSTS.start())..=u64::from(*BCRYPT_COSTS.end()),
+                "steps",
+            ),
         ] {
             if !range.contains(&value) {
                 let remedy = format!("use {} to {} {unit}", range.start(), range.end());

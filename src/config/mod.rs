@@ -43,7 +43,7 @@ mod typed;
 use sisyphus_base::{rng, types};
 
 pub use address::{ADDRESS_BYTES_MAX, NAME_BYTES_MAX};
-pub use auth::{Auth, JwtOptions};
+pub use auth::{Auth, BCRYPT_COSTS, JwtOptions};
 pub use backup::BackupSchedule;
 #[doc(hidden)]
 pub use duration::go_duration_ns;

@@ -1,6 +1,6 @@
 //! Hashes of passwords.
 
-use std::{ops::RangeInclusive, sync::Arc};
+use std::sync::Arc;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
@@ -8,13 +8,13 @@ use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
 
 use super::hashing;
-use crate::env::{rare, run_blocking, task::Semaphore};
+use crate::{
+    config::BCRYPT_COSTS,
+    env::{rare, run_blocking, task::Semaphore},
+};
 
 /// The number of hashes that are computed at a time, so that logins leave processors to others.
 const CONCURRENT_MAX: usize = 2;
-
-/// The costs of hashes that clients may send: those of `auth.bcrypt_cost`.
-const COSTS: RangeInclusive<u32> = 4..=20;
 
 /// The number of passwords that need not be hashed again.
 const KNOWN_MAX: usize = 4_096;
@@ -60,8 +60,8 @@ impl Passwords {
             .ok()
             .and_then(|hash| String::from_utf8(hash).ok());
         let is_usable =
-            |hash: &String| hashing::cost(hash).is_some_and(|cost| COSTS.contains(&cost));
-        let (least, most) = COSTS.into_inner();
+            |hash: &String| hashing::cost(hash).is_some_and(|cost| BCRYPT_COSTS.contains(&cost));
+        let (least, most) = BCRYPT_COSTS.into_inner();
         let invalid = || {
             format!(
                 "hashedPassword is invalid: use a bcrypt hash of cost {least} to {most}, in base64"

@@ -11,7 +11,7 @@ use super::{
     table::Treatment,
     value::milliseconds,
 };
-use crate::config::ConfigError;
+use crate::config::{BCRYPT_COSTS, ConfigError};
 
 /// etcd's default of `--heartbeat-interval`.
 pub(super) const HEARTBEAT_MS: i64 = 100;
@@ -35,10 +35,7 @@ const ELECTION_HEARTBEATS_MIN: i64 = 5;
 const REVISION_COMPACTION_MS: i64 = 300_000;
 
 /// The values of `--bcrypt-cost` that etcd uses. It replaces any other by the default.
-const BCRYPT_COSTS: RangeInclusive<i64> = 4..=31;
-
-/// The highest value of `auth.bcrypt_cost`.
-const BCRYPT_COST_MAX: i64 = 20;
+const ETCD_BCRYPT_COSTS: RangeInclusive<i64> = 4..=31;
 
 /// The highest value of `limits.value_bytes_max`.
 const VALUE_BYTES_MAX: i64 = 32 << 20;
@@ -172,19 +169,21 @@ fn history(settings: &GivenSettings) -> Result<Option<String>, ConfigError> {
 
 fn bcrypt_cost(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
     let given = settings.get("bcrypt-cost")?;
-    let (source, cost) = (&given.source, given.value.as_integer()?);
-    if !BCRYPT_COSTS.contains(&cost) {
-        let (least, most) = BCRYPT_COSTS.into_inner();
+    let source = &given.source;
+    let cost = given.value.as_integer()?;
+    if !ETCD_BCRYPT_COSTS.contains(&cost) {
+        let (least, most) = ETCD_BCRYPT_COSTS.into_inner();
         let warning = format!("{source} is ignored: bcrypt has the costs {least} to {most}");
         notices.warnings.push(warning);
         return None;
     }
-    if cost > BCRYPT_COST_MAX {
+    let most = i64::from(*BCRYPT_COSTS.end());
+    if cost > most {
         notices.warnings.push(format!(
-            "{source} is lowered to {BCRYPT_COST_MAX}, at which a login takes about a minute"
+            "{source} is lowered to {most}, at which a login takes about a minute"
         ));
     }
-    Some(cost.min(BCRYPT_COST_MAX))
+    Some(cost.min(most))
 }
 
 fn value_bytes(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
