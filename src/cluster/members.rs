@@ -55,6 +55,14 @@ pub struct Member {
     pub supported_version: u32,
 }
 
+/// Returns the words by which a message names a member: its name, which is safe for a terminal, or else its id.
+pub fn member_label(id: NodeId, name: &str) -> String {
+    if name.is_empty() {
+        return format!("member {}", id.0);
+    }
+    name.escape_debug().to_string()
+}
+
 /// The members of a cluster by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Members {

@@ -79,7 +79,7 @@ pub use announcements::Announcements;
 pub use directory::{AcceptedStream, Directory};
 #[doc(hidden)]
 pub use identity::{IdentityReports, StatedIds};
-pub use members::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Member, Members, MembersError};
+pub use members::{CERTIFICATE_REQUIRED, MEMBERS_MAX, Member, Members, MembersError, member_label};
 #[doc(hidden)]
 pub use origin::{ClusterOrigin, StatedOrigin};
 pub use plan::{LeaderView, MembershipPlan, plan};

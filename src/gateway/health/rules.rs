@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     SHARD,
+    cluster::member_label,
     node::ShardStatus,
     types::{NodeId, ShardId},
 };
@@ -66,10 +67,7 @@ impl HealthFacts {
 
     fn name(&self, id: NodeId) -> String {
         let member = self.members.iter().find(|it| it.id == id);
-        match member.filter(|it| !it.name.is_empty()) {
-            Some(member) => member.name.escape_debug().to_string(),
-            None => format!("member {}", id.0),
-        }
+        member_label(id, member.map_or("", |it| &it.name))
     }
 
     fn names(&self, ids: &[u64]) -> String {

@@ -23,6 +23,7 @@ use super::{
     exposition, overview, prefixes, probes,
 };
 use crate::{
+    cluster::member_label,
     env::task::{Semaphore, timeout},
     tls::{TlsContext, connect, explain},
     types::{Endpoint, NodeId, Scheme},
@@ -152,7 +153,7 @@ impl App {
                 let json = self.reports.within(OVERVIEW_TIMEOUT, client, &path, None);
                 let json = json.await;
                 let parse = |json: Bytes| serde_json::from_slice(&json).map_err(|it| explain(&it));
-                (member.name.escape_debug().to_string(), json.and_then(parse))
+                (member_label(member.id, &member.name), json.and_then(parse))
             })
         });
         join_all(questions).await

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ClusterEvent, ObservedNode};
 use crate::{
+    cluster::member_label,
     gateway::{
         SHARD,
         health::{FindingKind, HealthFinding},
@@ -64,7 +65,7 @@ impl ObservedCluster {
         let roster = host.roster(SHARD).map(|it| it.borrow().clone());
         let roster = roster.unwrap_or_default();
         let members = roster.members.iter().map(|member| {
-            let name = member.name.escape_debug().to_string();
+            let name = member.name.clone();
             let is_learner = roster.membership.learners.contains_key(&member.id);
             (member.id, MemberView { name, is_learner })
         });
@@ -98,8 +99,7 @@ impl ObservedCluster {
     }
 
     fn name(&self, id: NodeId) -> String {
-        let member = self.members.get(&id).filter(|it| !it.name.is_empty());
-        member.map_or_else(|| format!("member {}", id.0), |it| it.name.clone())
+        member_label(id, self.members.get(&id).map_or("", |it| &it.name))
     }
 
     fn has_replica(&self, shard: ShardId) -> bool {
