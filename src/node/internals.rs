@@ -129,7 +129,7 @@ impl Node {
     /// Returns the time since the last of the reports that each member sends twice a second; `None` if this process has had none.
     /// The time in which this process was paused does not count.
     pub fn heard_from(&self, member: NodeId) -> Option<Duration> {
-        self.resources().ok()?.space_reports.silence(member)
+        self.resources().ok()?.relay.silence_of(member)
     }
 
     /// Returns true while the state of the system group has come in a snapshot, and is about to be compared with the others.

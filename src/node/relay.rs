@@ -46,8 +46,10 @@ struct LinkTable {
 
 #[derive(Default)]
 struct PeerLink {
-    /// The time of the peer's last report.
+    /// The time of the peer's last report, or at which it became known.
     heard: Duration,
+    /// True once the peer has reported.
+    has_reported: bool,
     /// The time at which it was last told that this node does not hear it.
     told: Duration,
     /// The time until which it is taken not to hear this node.
@@ -64,7 +66,8 @@ impl Relay {
         }
     }
 
-    /// Counts a tick of this length, and follows the leader and the other members of the system group.
+    /// Counts a tick of this length, and follows the leader and the other members of the system group. Without a leader nothing
+    /// is relayed.
     pub fn tick(&self, length: Duration, leader: Option<NodeId>, others: Vec<NodeId>) {
         let mut links = self.links.write();
         let mut unheard = Vec::new();
@@ -102,7 +105,15 @@ impl Relay {
         let links = &mut *self.links.write();
         if let Some(link) = links.peers.get_mut(&peer) {
             link.heard = links.now;
+            link.has_reported = true;
         }
+    }
+
+    /// Returns the time since the last report of a peer; `None` if there was none.
+    pub fn silence_of(&self, peer: NodeId) -> Option<Duration> {
+        let links = self.links.read();
+        let link = links.peers.get(&peer).filter(|link| link.has_reported)?;
+        Some(links.now - link.heard)
     }
 
     /// Takes a relayed frame that `from` has sent as these bytes. Passes it on if it is for another node, and

@@ -15,7 +15,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
 use bytes::Bytes;
@@ -67,21 +66,8 @@ impl SpaceReports {
         self.0.lock().get(&id).copied()
     }
 
-    /// Returns the time for which this node has run since the last report of another one.
-    pub fn silence(&self, id: NodeId) -> Option<Duration> {
-        self.get(id).map(|report| report.age)
-    }
-
-    /// Counts a tick of this length. A process that is paused has none, so it takes no other for silent afterwards.
-    fn tick(&self, length: Duration) {
-        for report in self.0.lock().values_mut() {
-            report.age += length;
-        }
-    }
-
     fn insert(&self, id: NodeId, is_low: bool, at_us: u64) {
-        let age = Duration::ZERO;
-        self.0.lock().insert(id, SpaceReport { is_low, at_us, age });
+        self.0.lock().insert(id, SpaceReport { is_low, at_us });
     }
 
     /// Forgets the nodes that have left the cluster.
@@ -95,8 +81,6 @@ impl SpaceReports {
 struct SpaceReport {
     is_low: bool,
     at_us: u64,
-    /// The sum of the ticks since then.
-    age: Duration,
 }
 
 impl ClusterSpace {
@@ -165,7 +149,7 @@ impl ClusterSpace {
     pub(super) fn refuses(&mut self, group: &mut RaftGroup, command: &Bytes) -> bool {
         if self.own.borrow().is_low != self.reported_low {
             // Many puts can arrive before the next tick.
-            self.report(group);
+            self.tick(group);
         }
         let lacks_space = self.is_short && group.is_leader() && stores_values(command);
         if lacks_space {
@@ -191,17 +175,8 @@ impl ClusterSpace {
         self.update(group.raft.membership(), at_us);
     }
 
-    /// Counts a tick.
-    pub(super) fn tick(&mut self, group: &mut RaftGroup) {
-        if group.speaks_for_node() {
-            self.others
-                .tick(Duration::from_millis(group.limits.tick_ms));
-        }
-        self.report(group);
-    }
-
     /// Reports this node's space when it is time to, and acts on a lack of it.
-    fn report(&mut self, group: &mut RaftGroup) {
+    pub(super) fn tick(&mut self, group: &mut RaftGroup) {
         let now_us = group.now_us();
         let SpaceStatus {
             is_low,

@@ -117,13 +117,11 @@ impl SystemDuties {
             self.calls.tick(group.limits.election_ticks);
             self.remote_writes.tick(group.now_us());
             self.reader.tick_watches(group.limits.election_ticks);
-            if proposer.cluster_version() >= since::RELAYS {
-                let leader = group.raft.leader();
-                let others = group.others().collect();
-                let length = Duration::from_millis(group.limits.tick_ms);
-                self.relay.tick(length, leader, others);
-            }
         }
+        let relays = self.is_sharded() && proposer.cluster_version() >= since::RELAYS;
+        let hub = group.raft.leader().filter(|_| relays);
+        let length = Duration::from_millis(group.limits.tick_ms);
+        self.relay.tick(length, hub, group.others().collect());
     }
 
     /// Returns true if the applied state has data shards.
