@@ -13,8 +13,13 @@ use crate::{
 /// The time that the node has to provide its state or its log.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The last resort of an operator.
-pub const SURVIVOR_REMEDY: &str = ", or save the data of a lone survivor with `sicli backup save DESTINATION --survivor DATA_DIR`";
+/// Adds the remedy to the reason why no quorum confirms a snapshot.
+pub fn with_snapshot_remedy(reason: &str) -> String {
+    format!(
+        "{reason}, so this node may lack writes: ask another one, or save the data of a lone survivor with \
+         `sicli backup save DESTINATION --survivor DATA_DIR`"
+    )
+}
 
 impl Gateway {
     /// Returns the state of this node, with every write that was acknowledged before. Errors: no quorum confirms that.
@@ -26,9 +31,7 @@ impl Gateway {
             if self.host.disputed_shard(ShardSet::default).is_some() {
                 return RequestError::Unavailable(reason);
             }
-            RequestError::Unavailable(format!(
-                "{reason}, so this node may lack writes: ask another one{SURVIVOR_REMEDY}"
-            ))
+            RequestError::Unavailable(with_snapshot_remedy(&reason))
         })
     }
 

@@ -78,7 +78,7 @@ use std::{
 
 #[doc(hidden)]
 pub use self::{
-    backup::SURVIVOR_REMEDY,
+    backup::with_snapshot_remedy,
     placement::PlacementCommand,
     prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
     recovery::ShardRecovery,

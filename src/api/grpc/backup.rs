@@ -14,7 +14,7 @@ use bytes::Bytes;
 use ring::digest::{Context, SHA256};
 use tonic::{Code, Status, metadata::MetadataMap};
 
-use super::{Frontend, MaintenanceService, errors};
+use super::{Frontend, MaintenanceService, errors, frontend::requires_leader};
 use crate::{
     api::etcd::{ETCD_VERSION, not_done},
     backup::{OWN_FORMAT, piece_bytes},
@@ -22,7 +22,7 @@ use crate::{
         rare,
         task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
     },
-    gateway::SURVIVOR_REMEDY,
+    gateway::with_snapshot_remedy,
     machine::{Caller, Snapshot},
     migration::{ExportError, ScratchSpace, SortingExport},
     node::RequestError,
@@ -92,17 +92,12 @@ impl BackupFormat {
 }
 
 /// Converts the error of a node that cannot tell yet whether the caller may have a backup.
-pub(super) fn refused_for_good(status: Status) -> Status {
-    match status.code() {
-        // A caller that requires a leader has asked for this error.
-        Code::Unavailable if status.message() != errors::no_leader().message() => {
-            let reason = status.message();
-            not_repeated(format!(
-                "{reason}; repeat this with a majority{SURVIVOR_REMEDY}"
-            ))
-        }
-        _ => status,
+pub(super) fn refused_for_good(status: Status, request: &MetadataMap) -> Status {
+    // A caller that requires a leader has asked for the usual error.
+    if status.code() != Code::Unavailable || requires_leader(request) {
+        return status;
     }
+    not_repeated(with_snapshot_remedy(status.message()))
 }
 
 /// Returns an error that etcd's client shows. It repeats a call that is unavailable without end.

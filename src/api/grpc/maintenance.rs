@@ -200,7 +200,7 @@ impl Maintenance for MaintenanceService {
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let admitted = self.frontend.admit("Maintenance/Snapshot", &request).await;
-        let context = admitted.map_err(refused_for_good)?;
+        let context = admitted.map_err(|status| refused_for_good(status, request.metadata()))?;
         let Ok(permit) = self.backups.clone().try_acquire_owned() else {
             let reason =
                 format!("etcdserver: {BACKUPS_MAX} backups are in progress: wait for them");
