@@ -21,7 +21,7 @@ use crate::{
         task::{Tasks, timeout},
     },
     gateway::{Gateway, SHARD},
-    node::{self, Environment, Node, NodeConfig},
+    node::{self, Environment, Node, NodeConfig, NodeOptions},
     types::Endpoint,
 };
 
@@ -51,10 +51,8 @@ pub struct NodeAssembly {
     pub peer_ports: Option<Arc<dyn PeerPorts>>,
     /// The maximum number of operations of a transaction, if it is not the usual one.
     pub operations_max: Option<NonZero<usize>>,
-    /// The time between two automatic compactions in milliseconds, if it does not follow from the history.
-    pub compaction_interval_ms: Option<NonZero<u64>>,
-    /// The zone of the node; empty if it is unknown.
-    pub zone: String,
+    /// The further settings of its replicas.
+    pub options: NodeOptions,
     /// The place of the backups that the configuration schedules.
     pub backups: Option<BackupTarget>,
     /// The StatefulSet that starts and stops the node, if it is in one.
@@ -105,16 +103,11 @@ impl NodeAssembly {
         let (config, clock) = (self.config, self.environment.clock.clone());
         let former_dirs = node::former_data_dirs(&self.environment.disk).await?;
         self.directory.set_former_dirs(former_dirs);
-        let host = Node::start_with(
-            self.node_config,
-            self.environment,
-            self.compaction_interval_ms,
-        );
+        let host = Node::start_with(self.node_config, self.environment, self.options);
         let host = host.await.map_err(|error| {
             let dir = config.data_dir.display().to_string();
             StartError::Node { dir, error }
         })?;
-        host.set_zone(&self.zone);
         load_members(&host, &self.directory);
         let mut gateway = Gateway::new(host.clone(), clock.clone(), config.limits.clone());
         if let Some(most) = self.operations_max {

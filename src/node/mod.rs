@@ -160,4 +160,6 @@ pub use replica::applied_log::AppliedEntries;
 #[doc(hidden)]
 pub use replica::open::ROLL_CALL_MS;
 pub use result::{AdminResult, LeaseResult, WriteResult};
+#[doc(hidden)]
+pub use start::NodeOptions;
 pub use status::{Behind, FollowerStatus, RaftStatus, RoundTrips, ShardStatus, Status};

@@ -26,7 +26,7 @@ const SYSTEM_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[doc(hidden)]
 impl Node {
-    /// Sets the zone of this node, so that the replicas of a shard get different ones. To be called right after the start.
+    /// Replaces the zone in the [options](super::NodeOptions), for programs of release 0.3. To be called right after the start.
     pub fn set_zone(&self, zone: &str) {
         zone.clone_into(&mut self.inner.zone.lock());
     }

@@ -1,15 +1,12 @@
 //! The resources that the replicas of a node share. The node's limits hold for all of them together.
 
-use std::{
-    num::NonZero,
-    sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
-};
+use std::sync::{Arc, OnceLock, Weak, atomic::AtomicU64};
 
 use crate::{
     env::task::{WeakSender, watch},
     machine::MachineResources,
     node::{
-        Environment, Failure, Node, NodeConfig, SpaceStatus,
+        Environment, Failure, Node, NodeConfig, NodeOptions, SpaceStatus,
         host::NodeShared,
         log_store::writer::WriterJob,
         pace::ScanPace,
@@ -26,8 +23,7 @@ use crate::{
 /// Everything that a replica needs from its node.
 pub(super) struct NodeResources {
     pub config: NodeConfig,
-    /// The time between two automatic compactions in milliseconds, if it does not follow from the history.
-    pub compaction_interval_ms: Option<NonZero<u64>>,
+    pub options: NodeOptions,
     pub environment: Environment,
     pub failure: Failure,
     pub findings: Arc<Findings>,
@@ -98,7 +94,7 @@ impl NodeResources {
             calls: Arc::new(Calls::new(config.cluster, config.node, relay.clone(), seed)),
             relay,
             config,
-            compaction_interval_ms: None,
+            options: NodeOptions::default(),
             environment,
             failure: Failure::default(),
             findings: Arc::default(),

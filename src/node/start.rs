@@ -27,21 +27,30 @@ use crate::{
     },
 };
 
+/// The settings of a node that are not in [`NodeConfig`], which is a released type.
+#[derive(Clone, Debug, Default)]
+pub struct NodeOptions {
+    /// The time between two automatic compactions in milliseconds, if it does not follow from the history.
+    pub compaction_interval_ms: Option<NonZero<u64>>,
+    /// The zone of the node, so that the replicas of a shard get different ones; empty if it is unknown.
+    pub zone: String,
+}
+
 impl Node {
     /// Starts a node on its data directory, which may be empty.
     pub fn start(
         config: NodeConfig,
         environment: Environment,
     ) -> impl Future<Output = Result<Node, StartError>> + Send {
-        Node::start_with(config, environment, None)
+        Node::start_with(config, environment, NodeOptions::default())
     }
 
-    /// Does the same, with the time between two automatic compactions if it does not follow from the history.
+    /// Does the same, with further settings.
     #[doc(hidden)]
     pub fn start_with(
         mut config: NodeConfig,
         environment: Environment,
-        compaction_interval_ms: Option<NonZero<u64>>,
+        options: NodeOptions,
     ) -> impl Future<Output = Result<Node, StartError>> + Send {
         boxed(async move {
             if let Some(space) = environment.disk.space().await {
@@ -53,7 +62,7 @@ impl Node {
             let (disk, clock) = (environment.disk.clone(), environment.clock.clone());
             let space = SpaceMonitor::new(disk, clock, config.limits.disk_reserve_bytes).await;
             let node = NodeResources {
-                compaction_interval_ms,
+                options,
                 ..NodeResources::new(config, environment, log.downgrade(), space.status())
             };
             logs.entry(SYSTEM).or_default();
@@ -105,7 +114,7 @@ fn start_tasks(
         calls: Arc::downgrade(&node.calls),
         remote_writes: Arc::downgrade(&node.remote_writes),
         claims: ClaimBoard::new(BTreeMap::new()),
-        zone: Mutex::default(),
+        zone: Mutex::new(node.options.zone.clone()),
         half_removed: Mutex::default(),
         copied_bytes: 0.into(),
         tags: (environment.rng.fork("tags").next_u64(), 0.into()),

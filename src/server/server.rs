@@ -25,7 +25,7 @@ use crate::{
         AssembledNode, BackupTarget, DISCOVERY_TIMEOUT, Dialer, NodeAssembly, StartError, enter,
         has_client_address, known_members, node_config, others, stateful_set::StatefulSet,
     },
-    node::{Environment, Failure},
+    node::{Environment, Failure, NodeOptions},
     peers::PeerTransport,
     pod_account,
     types::NodeId,
@@ -191,8 +191,10 @@ impl Server {
             listed_url: initial.map(|initial| initial.client_url.clone()),
             peer_ports: Some(Arc::new(OtherPeers(certificates.peer.clone()))),
             operations_max: startup.max_txn_ops,
-            compaction_interval_ms: startup.compaction_interval_ms,
-            zone: startup.zone.clone(),
+            options: NodeOptions {
+                compaction_interval_ms: startup.compaction_interval_ms,
+                zone: startup.zone.clone(),
+            },
             backups: backups
                 .zip(backup_metrics)
                 .map(|((store, _), metrics)| BackupTarget {

@@ -19,7 +19,7 @@ use sisyphus::{
         Dialer, DirectoryAccess, DirectoryOpening, InitialCluster, LocalMember, NodeAssembly,
         StartError, enter, node_config,
     },
-    node::Environment,
+    node::{Environment, NodeOptions},
     rng::Rng,
     rpc::proto::etcdserverpb::MemberListResponse,
     types::Endpoint,
@@ -124,8 +124,7 @@ impl EnteredNode {
             listed_url: self.listed_url,
             peer_ports: None,
             operations_max: None,
-            compaction_interval_ms: None,
-            zone: String::new(),
+            options: NodeOptions::default(),
             backups: None,
             orchestrator: None,
         }

@@ -215,7 +215,7 @@ impl Process {
         assembly.node_config.supported_version = self.supported_version();
         assembly.environment.observer = Some(Arc::new(observer));
         assembly.peer_ports = Some(Arc::new(PeerPortClient::new(world, Some(node))));
-        assembly.zone = world.zone(node);
+        assembly.options.zone = world.zone(node);
         assembly.backups = Some(world.backup_target(node));
         assembly.orchestrator = world.orchestrator(node, forked(&self.dialer(), "turns"));
         let mut assembled = assembly.start().await?;

@@ -54,7 +54,7 @@ impl Upkeep {
         roster: watch::Receiver<Roster>,
         node: &NodeResources,
     ) -> Self {
-        let compaction_interval_ms = node.compaction_interval_ms.map(NonZero::get);
+        let compaction_interval_ms = node.options.compaction_interval_ms.map(NonZero::get);
         let after = |ms: u64| ms.saturating_add(node.environment.clock.now_us() / 1_000);
         Upkeep {
             reader,
