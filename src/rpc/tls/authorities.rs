@@ -208,10 +208,6 @@ fn check_leaf(
         Err(CertificateError::NotValidYet)
     } else if !leaf.permits(usage) {
         Err(CertificateError::InvalidPurpose)
-    } else if leaf.has_unknown_critical_extension {
-        Err(refusal(
-            "has an unknown critical extension: issue it without that",
-        ))
     } else {
         Ok(())
     }

@@ -22,6 +22,7 @@ use x509_parser::{
 
 use super::{
     Protocols,
+    certificate::Certificate,
     keys::{SUPPORTED_KEYS, signing_key},
     verifier::{ChainRecorder, readable},
 };
@@ -60,6 +61,8 @@ pub(super) fn unverifiable(der: &CertificateDer<'_>, is_trusted: bool) -> Option
             "it is signed with {}; sign it with SHA-256, SHA-384 or SHA-512",
             name(signature)
         ))
+    } else if Certificate::parse(der).is_ok_and(|it| it.has_unknown_critical_extension) {
+        Some("it has an unknown critical extension; issue it without that".to_owned())
     } else {
         let error = EndEntityCert::try_from(&copy).err()?;
         Some(format!(

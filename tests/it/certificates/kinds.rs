@@ -135,7 +135,7 @@ async fn the_certificates_that_etcd_refuses_are_refused_with_the_reason() {
     for (name, reason) in [
         ("critical", "unknown critical extension"),
         ("critical-self", "unknown critical extension"),
-        ("of-critical-root", "UnsupportedCriticalExtension"),
+        ("of-critical-root", "unknown critical extension"),
     ] {
         assert_refused(&cluster, cluster.address(0), &presenting(name), reason).await;
     }
