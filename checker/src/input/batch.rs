@@ -85,7 +85,7 @@ pub(crate) struct FileFacts {
     pub unread_fields: BTreeSet<String>,
     /// The marks of writes that the file lacks, each with the index of the event after it.
     pub unrecorded: Vec<(u32, UnrecordedKeys)>,
-    /// What those marks have taken from the history.
+    /// The parts of the history that those marks have taken out.
     pub unjudged: Unjudged,
 }
 

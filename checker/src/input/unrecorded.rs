@@ -27,7 +27,7 @@ pub(crate) struct UnrecordedKeys {
     end: Bound<Vec<u8>>,
 }
 
-/// What the marks have taken from a history.
+/// The parts of a history that the marks have taken out.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unjudged {
     /// The number of keys that have lost operations.

@@ -13,7 +13,8 @@ fn operation(call: &str, key: &str, value: &str) -> String {
 
 #[test]
 fn a_key_is_judged_until_its_first_mark() {
-    let (put, stale) = (operation("put", "k", "1"), operation("get", "k", "2"));
+    let put = operation("put", "k", "1");
+    let stale = operation("get", "k", "2");
     for (keys, code) in [
         (r#","key":"k""#, 0),
         (r#","key":"j","range_end":"l""#, 0),

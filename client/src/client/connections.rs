@@ -116,7 +116,7 @@ impl Connections {
 
     /// Returns true if endpoints without a scheme are encrypted.
     pub fn uses_tls(&self) -> bool {
-        self.security.tls.is_some()
+        self.tls().is_some()
     }
 
     /// Returns the certificates for encrypted endpoints.

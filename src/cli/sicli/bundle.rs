@@ -68,10 +68,12 @@ pub(super) async fn run(
     let status = first_page(connections, "/v1/status", false, within).await?;
     let members = member_ids(&status);
     let of_members = members.iter().map(|id| {
-        let (path, folder) = (format!("/v1/members/{id}/"), format!("member-{id}/"));
+        let path = format!("/v1/members/{id}/");
+        let folder = format!("member-{id}/");
         collect(connections, within, path, folder, &MEMBER_REPORTS)
     });
-    let (path, folder) = ("/v1/".to_owned(), String::new());
+    let path = "/v1/".to_owned();
+    let folder = String::new();
     let of_cluster = collect(connections, within, path, folder, &CLUSTER_REPORTS);
     let all = join_all([of_cluster].into_iter().chain(of_members)).await;
     let mut present = Vec::new();

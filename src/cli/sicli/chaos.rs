@@ -162,6 +162,7 @@ pub(super) async fn run(
     let observers = LoadObservers {
         recorder: Some(recorder.clone()),
         pauses: Some(cluster.pauses.clone()),
+        reads_back: true,
     };
     let observers = (observers, clock.clone());
     let load = workload::run_observed(loaded, call_timeout, load(args), observers, output);

@@ -55,7 +55,9 @@ fn unusable_file(prefix: &str, error: &ConfigError) -> CommandError {
         "client.trusted_ca_file" => "cacert",
         _ => return CommandError::usage(error.to_string()),
     };
-    let (file, problem, remedy) = (&error.value, &error.problem, &error.remedy);
+    let file = &error.value;
+    let problem = &error.problem;
+    let remedy = &error.remedy;
     CommandError::usage(format!("{prefix}{flag} {file} {problem}; {remedy}"))
 }
 

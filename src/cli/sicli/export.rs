@@ -24,9 +24,6 @@ use crate::{
     proto::{etcdserverpb::PutRequest, mvccpb::KeyValue},
 };
 
-/// The end of a range that has none, and the first key.
-const ALL: Bytes = Bytes::from_static(&[0]);
-
 #[derive(Debug, ClapArgs)]
 #[command(group = ArgGroup::new("destination").args(["prefix", "to"]).required(true))]
 pub(super) struct ExportArgs {
@@ -81,7 +78,8 @@ pub(super) async fn run(
         export.check_empty().await?;
     }
     let revision = export.copy().await?;
-    let (keys, leases) = (export.batch.written, export.leases.values());
+    let keys = export.batch.written;
+    let leases = export.leases.values();
     let leases = leases.filter(|exists| **exists).count();
     let text = format!(
         "copied {} and {} as of revision {revision}; revisions begin anew in etcd, so clients must \
@@ -192,9 +190,10 @@ impl Export {
 
 /// Returns the request for all keys.
 fn everything() -> ScanRequest {
+    let (start, end) = super::kv::prefix_range(Bytes::new());
     ScanRequest {
-        start: ALL,
-        end: ALL,
+        start,
+        end,
         ..ScanRequest::default()
     }
 }

@@ -75,12 +75,14 @@ pub(super) async fn identify(connections: &Connections, at: usize) -> Option<Str
         (None, true) => {
             Some("this port requires TLS: name the file of its CA with --cacert".to_owned())
         }
-        (Some(_), false) => {
+        (tls, false) => {
             let answer = timeout(WITHIN, ask(address)).await.ok()??;
+            if tls.is_none() {
+                return describe(&answer);
+            }
             let is_plain = answer.starts_with(b"HTTP/") && !address.starts_with("http://");
             is_plain.then(|| "this port has no TLS: leave out --cacert".to_owned())
         }
-        (None, false) => describe(&timeout(WITHIN, ask(address)).await.ok()??),
     }
 }
 

@@ -182,7 +182,8 @@ fn parse(line: &str) -> Result<KeyLine, String> {
         (Value::Null, _) => Err(format!("`{name}` is missing: {example}")),
         _ => Err(format!(r#"`{name}` must be a string or {{"base64":"…"}}"#)),
     };
-    let (key, value) = (bytes("key")?, bytes("value")?);
+    let key = bytes("key")?;
+    let value = bytes("value")?;
     if key.is_empty() {
         return Err("`key` is empty".to_owned());
     }

@@ -61,8 +61,15 @@ pub async fn connect(
             ));
         }
     };
-    let ca_name = tls.map_or(CA_SETTING, |tls| &tls.ca_name);
-    channel.map_err(|error| super::explain_with(&error, ca_name))
+    channel.map_err(|error| explain_connection(&error, tls))
+}
+
+/// Returns the cause of a failed connection that was opened with these certificates.
+pub fn explain_connection(
+    error: &(dyn std::error::Error + 'static),
+    tls: Option<&TlsContext>,
+) -> String {
+    super::explain_with(error, tls.map_or(CA_SETTING, |tls| &tls.ca_name))
 }
 
 impl Service<Uri> for TlsDialer {

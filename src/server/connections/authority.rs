@@ -246,7 +246,8 @@ mod tests {
     /// Returns what the library reads if `sent` arrives in pieces of at most `piece` bytes.
     fn received(sent: &[u8], piece: usize) -> Vec<u8> {
         let (mut near, far) = duplex(piece);
-        let (mut far, mut received) = (ValidAuthority::new(far), Vec::new());
+        let mut far = ValidAuthority::new(far);
+        let mut received = Vec::new();
         let write = async move { near.write_all(sent).await.unwrap() };
         block_on(async { tokio::join!(write, far.read_to_end(&mut received)).1 }).unwrap();
         received
@@ -288,7 +289,8 @@ mod tests {
             authority in "(#initially=\\[|)(http|unix)://[ -~]{0,90}",
             piece in 1..200_usize,
         ) {
-            let (block, before) = (headers(&authority), [0; 6]);
+            let block = headers(&authority);
+            let before = [0; 6];
             let data = frame(0, 0, &frame(HEADERS, 0, &block));
             let again = frame(HEADERS, PADDED | PRIORITY, &[&before[..], &block].concat());
             let sent = [PREFACE, &frame(HEADERS, 0, &block), &data, &again].concat();

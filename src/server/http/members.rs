@@ -1,7 +1,8 @@
 //! Reports of other members, for clients that reach only this node.
 //!
 //! `/v1/members/{id}/…` returns one member's own view. This node asks it through its client port, on a new connection, with the
-//! caller's credentials. The member answers for itself and never passes such a request on.
+//! caller's credentials. The member answers for itself and never passes such a request on. Status, settings and metrics are requested
+//! at the member's own routes, which every release has.
 
 use std::{future::poll_fn, sync::Arc, time::Duration};
 
@@ -144,7 +145,8 @@ impl App {
         report: &str,
         query: &str,
     ) -> Vec<(String, Result<T, String>)> {
-        let (own, members) = (self.gateway.status().node, self.gateway.members());
+        let own = self.gateway.status().node;
+        let members = self.gateway.members();
         let others = members.iter().filter(|member| member.id != own);
         let questions = others.filter_map(|member| {
             let client = member.client.as_ref().filter(|_| member.started)?;

@@ -18,7 +18,8 @@ pub(super) async fn health(State(app): State<App>) -> impl IntoResponse {
 
 pub(super) async fn events(State(app): State<App>, uri: Uri) -> HttpResult {
     let limit = events_limit(&uri)?;
-    let (mut all, mut missing) = (app.timeline.events(limit), Vec::new());
+    let mut all = app.timeline.events(limit);
+    let mut missing = Vec::new();
     let query = format!("limit={limit}");
     for (name, events) in app.ask_others::<Vec<ClusterEvent>>("events", &query).await {
         match events {

@@ -240,11 +240,11 @@ fn method_labels(method: usize) -> MethodLabels {
 }
 
 fn code_labels(method: usize, code: Code) -> CodeLabels {
-    let (_, grpc_service, name) = METHODS[method];
+    let labels = method_labels(method);
     CodeLabels {
-        grpc_type: grpc_type(method),
-        grpc_service,
-        grpc_method: name,
+        grpc_type: labels.grpc_type,
+        grpc_service: labels.grpc_service,
+        grpc_method: labels.grpc_method,
         grpc_code: code_name(code),
     }
 }

@@ -1,4 +1,4 @@
-//! What a node remembers for operators: an hour of its charts, and its latest events.
+//! A node's memory for operators: an hour of its charts, and its latest events.
 //!
 //! | module | content |
 //! |---|---|

@@ -36,7 +36,8 @@ fn calls_to_single_members_are_served() {
     if needs::tool(&needs::ETCDCTL).is_none() {
         return;
     }
-    let (site, a) = (Site::new("authority"), Place::new("a"));
+    let site = Site::new("authority");
+    let a = Place::new("a");
     let _process = site.start(&format!("etcd {}", a.flags("http")));
     site.insist(&a.client, "put key value");
     for command in ["endpoint status", "endpoint hashkv", "defrag"] {

@@ -42,7 +42,8 @@ fn a_node_reports_that_it_is_ready_and_that_it_stops() {
 fn the_socket_may_be_an_abstract_one() {
     use std::os::{linux::net::SocketAddrExt, unix::net::SocketAddr};
 
-    let (site, a) = (Site::new("notify-abstract"), Place::new("a"));
+    let site = Site::new("notify-abstract");
+    let a = Place::new("a");
     let name = format!("sisyphus-{}", a.client);
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();

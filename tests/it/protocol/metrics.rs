@@ -83,7 +83,8 @@ async fn counters_of_calls_exist_from_the_start_and_a_lock_has_no_duration() {
     must(to, "lock/lock", &[], json!({ "name": KEY, "lease": 1 })).await;
     let response = get(to, "/metrics").await;
     let series = |name: &str, method: &str| {
-        let (text, method) = (response.text(), format!("grpc_method=\"{method}\""));
+        let text = response.text();
+        let method = format!("grpc_method=\"{method}\"");
         let is_wanted = |line: &&str| line.starts_with(name) && line.contains(&method);
         text.lines().filter(is_wanted).count()
     };

@@ -252,7 +252,8 @@ async fn a_shard_keeps_its_leader_while_shard_0_has_none() {
     }
     let at = kept[0] as usize - 1;
     let clock = Clock::system();
-    let (mut elections, mut since_us) = (0, 0);
+    let mut elections = 0;
+    let mut since_us = 0;
     eventually("no election for three seconds", async || {
         let events = sicli(&cluster, at, "events --limit=0").1;
         let count = events.matches("leads shard 1,").count();

@@ -242,7 +242,8 @@ impl CallHandler {
         // Healing may stop or cut off a node.
         while let Some(delay_max) = delay_max.filter(|_| !world.is_healed()) {
             let leader_term = || gateway.has_leader().then(|| gateway.term());
-            let (term, stalls) = (leader_term(), drive.read_stalls());
+            let term = leader_term();
+            let stalls = drive.read_stalls();
             self.tell(CallEvent::Waits);
             if let Ok(response) = timeout(delay_max, responses.next()).await {
                 return response;

@@ -32,9 +32,10 @@ pub(super) fn concerns_keys(path: &str) -> bool {
     [RANGE, PUT, DELETE, TXN, LOCK, CAMPAIGN].contains(&path)
 }
 
-/// Returns the range of all keys.
+/// Returns the range of all keys, with the empty one that Redis permits.
 pub(super) fn all_keys() -> (Bytes, Bytes) {
-    (Bytes::new(), Bytes::from_static(&[0]))
+    let (_, unbounded) = prefix_range(Bytes::new());
+    (Bytes::new(), unbounded)
 }
 
 /// Returns the ranges that a request may change; all keys if it cannot be read.

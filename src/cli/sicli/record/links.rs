@@ -12,7 +12,7 @@ use crate::{
     CommandError,
     common::Common,
     connect::load_tls,
-    tls::{TlsContext, connect_stream, explain_with},
+    tls::{TlsContext, connect_stream, explain_connection},
     types::{Endpoint, Scheme},
 };
 
@@ -76,6 +76,6 @@ impl ProxyLinks {
                 }
             })
         };
-        (connected.await).map_err(|error| explain_with(&error, "the file of --cacert"))
+        (connected.await).map_err(|error| explain_connection(&error, self.to_server.as_ref()))
     }
 }

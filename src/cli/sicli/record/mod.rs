@@ -144,7 +144,9 @@ async fn accept(
         let Ok((stream, _)) = listener.accept().await else {
             continue;
         };
-        let (links, recording, etcd) = (links.clone(), recording.clone(), etcd.clone());
+        let links = links.clone();
+        let recording = recording.clone();
+        let etcd = etcd.clone();
         spawn(async move {
             let stream = match links.accept(stream).await {
                 Ok(stream) => stream,

@@ -43,7 +43,7 @@ enum PendingReply {
     Selection(u64),
 }
 
-/// What both directions of a connection share.
+/// The state that both directions of a connection share.
 struct RedisConnection {
     recording: Arc<Recording>,
     client: u64,

@@ -23,7 +23,7 @@ pub(super) fn changed_keys(name: &str, arguments: &[Bytes]) -> Option<Vec<Bytes>
     let arguments_from = |first, count| arguments.iter().skip(first).take(count).cloned();
     Some(match name {
         "EVAL" | "SCRIPT" | "FUNCTION" if arguments.iter().any(selects_database) => return None,
-        _ if name.is_empty() || is_among(HARMLESS) => Vec::new(),
+        _ if is_among(HARMLESS) => Vec::new(),
         _ if is_among(OF_FIRST_KEY) => arguments_from(0, 1).collect(),
         "DEL" | "UNLINK" | "BLPOP" | "BRPOP" => arguments.to_vec(),
         "MSET" | "MSETNX" => arguments.iter().step_by(2).cloned().collect(),

@@ -67,15 +67,16 @@ pub(super) enum LoadKind {
     ListAppend,
 }
 
-/// Who observes a load test.
+/// The observers of a load test.
 #[derive(Default)]
 pub(super) struct LoadObservers {
     pub recorder: Option<Recorder>,
-    /// With these, the test also reads every key at its end.
     pub pauses: Option<WritePauses>,
+    /// True if the test reads every register at its end.
+    pub reads_back: bool,
 }
 
-/// What a load test has done.
+/// The result of a load test.
 pub(super) struct LoadResult {
     /// The number of acknowledged writes.
     pub writes: u64,
@@ -91,6 +92,7 @@ struct Load {
     clock: Clock,
     recorder: Option<Recorder>,
     pauses: Option<WritePauses>,
+    reads_back: bool,
     /// Operations completed so far, for the progress bar.
     done: AtomicU64,
     /// The number of elements that the clients have drawn for their lists.
@@ -160,6 +162,7 @@ pub(super) async fn run_observed(
         clock,
         recorder: observers.recorder,
         pauses: observers.pauses,
+        reads_back: observers.reads_back,
         done: AtomicU64::new(0),
         elements: AtomicU64::new(0),
         over: AtomicBool::new(false),
@@ -211,7 +214,7 @@ pub(super) async fn run_observed(
     load.over.store(true, Ordering::Relaxed);
     join(clients).await?;
     let took = Duration::from_micros(load.clock.now_us());
-    let mut is_read_back = load.pauses.is_some() && load.args.workload == LoadKind::Registers;
+    let mut is_read_back = load.reads_back && load.args.workload == LoadKind::Registers;
     if is_read_back {
         // One for each endpoint, since a node may be down.
         let numbers = (load.args.clients..).take(connections.len());

@@ -1,4 +1,4 @@
-//! Who may use each method and each route.
+//! The callers that may use each method and each route.
 
 /// The callers for whom a request succeeds: all, all users, or root alone, since joe has no role.
 #[derive(Clone, Copy, PartialEq)]

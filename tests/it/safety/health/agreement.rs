@@ -61,7 +61,8 @@ impl Nodes {
     /// findings.
     pub async fn assert_shown(&self, kinds: &[&str]) -> Vec<Value> {
         let kinds = BTreeSet::from_iter(kinds.iter().map(|kind| (*kind).to_owned()));
-        let (mut report, mut metrics) = (Value::Null, Vec::new());
+        let mut report = Value::Null;
+        let mut metrics = Vec::new();
         let mut last = None;
         eventually(&format!("the findings are {kinds:?}"), async || {
             let text = get(self.0[0], "/v1/health").await;
