@@ -12,7 +12,10 @@
 //! starts with that, rounded up. The first keep-alive after a record was proposed removes it, by an entry, before it is
 //! answered. A new leader ends no lease until it has applied all such entries.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound::{Excluded, Unbounded},
+};
 
 use crate::{
     env::rare,
@@ -47,6 +50,8 @@ pub(crate) struct LeaseTimers {
     led: Term,
     /// The time of the next record, in microseconds.
     next_checkpoint_us: u64,
+    /// The last lease in the previous record, if that was full. The next tick continues after it.
+    recorded_through: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +65,10 @@ struct LeaseTimer {
 
 fn checkpoint_interval_s() -> u64 {
     rare::bound("the record of remaining times", CHECKPOINT_INTERVAL_S, 1) as u64
+}
+
+fn checkpoint_leases_max() -> usize {
+    rare::bound("leases in a record", CHECKPOINT_LEASES_MAX, 1)
 }
 
 impl LeaseTimers {
@@ -137,6 +146,7 @@ impl LeaseTimers {
             return;
         }
         self.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
+        self.recorded_through = None;
         let leases: Vec<(i64, GrantedLease)> =
             self.leases.iter().map(|(id, t)| (*id, t.lease)).collect();
         for (id, lease) in leases {
@@ -166,11 +176,12 @@ impl LeaseTimers {
         self.due.contains(&(timer.deadline_us, id)).then_some(timer)
     }
 
-    /// Returns the remaining seconds of the leases for which a record is worthwhile.
+    /// Returns the remaining seconds of the next leases for which a record is worthwhile.
     fn to_record(&self, now_us: u64) -> Vec<(i64, u64)> {
         let remaining_s =
             |timer: &LeaseTimer| timer.deadline_us.saturating_sub(now_us).div_ceil(SECOND_US);
-        let long = self.leases.iter().filter(|(_, timer)| {
+        let start = self.recorded_through.map_or(Unbounded, Excluded);
+        let long = self.leases.range((start, Unbounded)).filter(|(_, timer)| {
             let recorded_s = match timer.lease.remaining_s {
                 0 => timer.lease.ttl_s,
                 recorded_s => recorded_s,
@@ -180,7 +191,7 @@ impl LeaseTimers {
         });
         // The rest would be 0, which stands for all of the duration.
         long.map(|(id, timer)| (*id, remaining_s(timer).max(1)))
-            .take(rare::bound("leases in a record", CHECKPOINT_LEASES_MAX, 1))
+            .take(checkpoint_leases_max())
             .collect()
     }
 }
@@ -232,22 +243,31 @@ impl LeaseTimers {
             self.ending(id);
         }
         if now_us >= self.next_checkpoint_us {
-            self.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
             self.record(group, proposer, now_us);
         }
     }
 
-    /// Proposes a record of remaining times. If that is not possible now, the next record contains more.
+    /// Proposes a record of remaining times. If that is not possible now, the next tick repeats it.
     fn record(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, now_us: u64) {
         let remaining = self.to_record(now_us);
-        if remaining.is_empty() {
-            return;
+        if !remaining.is_empty() {
+            let command = Command::anonymous(Request::LeaseCheckpoint(remaining.clone()));
+            let RequestStep::Proposed(_) = proposer.propose(group, command.encode()) else {
+                return;
+            };
         }
-        let command = Command::anonymous(Request::LeaseCheckpoint(remaining.clone()));
-        if let RequestStep::Proposed(_) = proposer.propose(group, command.encode()) {
-            for (id, _) in remaining {
-                self.recording(id, 1);
-            }
+        self.recorded(&remaining, now_us);
+    }
+
+    /// Notes a proposed record. The round ends with the first one that is not full.
+    fn recorded(&mut self, remaining: &[(i64, u64)], now_us: u64) {
+        for (id, _) in remaining {
+            self.recording(*id, 1);
+        }
+        let is_full = remaining.len() == checkpoint_leases_max();
+        self.recorded_through = remaining.last().filter(|_| is_full).map(|(id, _)| *id);
+        if !is_full {
+            self.next_checkpoint_us = now_us + checkpoint_interval_s() * SECOND_US;
         }
     }
 }
@@ -312,6 +332,21 @@ mod tests {
         assert_eq!(ended(&timers, 20), [0; 0]);
         timers.update(vec![LeaseChange::Ended(1)], 0);
         assert!(timers.leases.is_empty());
+    }
+
+    #[test]
+    fn a_round_records_all_leases_however_many_they_are() {
+        let all = (1..=2_500).map(|id| LeaseChange::Set(id, lease(3_600, 0)));
+        let mut timers = LeaseTimers::new(all.collect());
+        timers.lead(1, 0);
+        let now_us = 300 * SECOND_US;
+        let mut ids = Vec::new();
+        while now_us >= timers.next_checkpoint_us {
+            let record = timers.to_record(now_us);
+            ids.extend(record.iter().map(|(id, _)| *id));
+            timers.recorded(&record, now_us);
+        }
+        assert_eq!(ids, Vec::from_iter(1..=2_500));
     }
 
     #[test]
