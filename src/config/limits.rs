@@ -6,13 +6,19 @@ use serde::{Deserialize, Serialize};
 
 use super::ConfigError;
 
+/// The size of the longest key that a store can have, in bytes. `key_bytes_max` restricts new writes further.
+pub const KEY_BYTES_MAX: usize = 64 << 10;
+
+/// The size of the largest value that a store can have, in bytes. `value_bytes_max` restricts new writes further.
+pub const VALUE_BYTES_MAX: usize = 32 << 20;
+
 /// Sizes and timings that a deployment may change. Everything else is a constant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
-    /// Maximum key size in bytes.
+    /// Maximum size in bytes of a key that is written.
     pub key_bytes_max: usize,
-    /// Maximum value size in bytes.
+    /// Maximum size in bytes of a value that is written.
     pub value_bytes_max: usize,
     /// Duration of a Raft tick in milliseconds.
     pub tick_ms: u64,
@@ -135,14 +141,14 @@ const BOUNDS: [Bound; 24] = [
         "key_bytes_max",
         |l| l.key_bytes_max as u64,
         1,
-        64 << 10,
+        KEY_BYTES_MAX as u64,
         "bytes of a key",
     ),
     (
         "value_bytes_max",
         |l| l.value_bytes_max as u64,
         1,
-        32 << 20,
+        VALUE_BYTES_MAX as u64,
         "bytes of a value",
     ),
     ("tick_ms", |l| l.tick_ms, 1, 10_000, "milliseconds"),

@@ -49,6 +49,6 @@ pub use backup::BackupSchedule;
 pub use duration::go_duration_ns;
 pub use error::ConfigError;
 pub use history::HistoryLimit;
-pub use limits::Limits;
+pub use limits::{KEY_BYTES_MAX, Limits, VALUE_BYTES_MAX};
 pub use server::{Advertise, Config, InitialMember, Listen};
 pub use tls::{Tls, TlsFiles};

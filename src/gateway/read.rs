@@ -48,7 +48,7 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<ReadReply, RequestError> {
-        validate::query(&query, &self.limits)?;
+        validate::query(&query)?;
         self.read_valid(query, consistency, context).await
     }
 

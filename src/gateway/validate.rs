@@ -1,10 +1,13 @@
 //! Validation of request sizes. Every error names the limit.
+//!
+//! The configured limits apply to the keys and values that a request writes. It may read, compare and delete whatever a store can
+//! have, since that may stem from a time with higher limits.
 
 use bytes::Bytes;
 
 use crate::{
-    config::Limits,
-    machine::{KeyRange, Op, Query, RangeEnd, Target, Txn},
+    config::{KEY_BYTES_MAX, Limits},
+    machine::{KeyRange, Op, Query, RangeEnd, Txn},
     node::RequestError,
 };
 
@@ -39,10 +42,7 @@ pub(super) fn operation_counts(txn: &Txn, most: usize) -> Result<(), RequestErro
 /// Validates the sizes of the parts of a transaction.
 pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), RequestError> {
     for compare in &txn.compares {
-        bounds(&compare.key, &compare.end, limits)?;
-        if let Target::Value(bytes) = &compare.target {
-            value(bytes, limits)?;
-        }
+        bounds(&compare.key, &compare.end)?;
     }
     txn.success
         .iter()
@@ -51,8 +51,8 @@ pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), RequestError> {
 }
 
 /// Validates a query.
-pub(super) fn query(query: &Query, limits: &Limits) -> Result<(), RequestError> {
-    range(&query.keys, limits)
+pub(super) fn query(query: &Query) -> Result<(), RequestError> {
+    range(&query.keys)
 }
 
 /// Validates the size of an encoded command.
@@ -73,7 +73,7 @@ fn operation(op: &Op, limits: &Limits) -> Result<(), RequestError> {
             value: content,
             ..
         } => {
-            key(bytes, limits)?;
+            key(bytes, limits.key_bytes_max)?;
             value(content, limits)
         }
         Op::PutLeased {
@@ -81,26 +81,26 @@ fn operation(op: &Op, limits: &Limits) -> Result<(), RequestError> {
             value: content,
             ..
         } => {
-            key(bytes, limits)?;
+            key(bytes, limits.key_bytes_max)?;
             content
                 .iter()
                 .try_for_each(|content| value(content, limits))
         }
         Op::Txn(nested) => txn(nested, limits),
-        Op::Delete { keys, .. } => range(keys, limits),
-        Op::Range(read) | Op::Select(read, _) => query(read, limits),
+        Op::Delete { keys, .. } => range(keys),
+        Op::Range(read) | Op::Select(read, _) => query(read),
     }
 }
 
-fn range(keys: &KeyRange, limits: &Limits) -> Result<(), RequestError> {
-    bounds(&keys.start, &keys.end, limits)
+fn range(keys: &KeyRange) -> Result<(), RequestError> {
+    bounds(&keys.start, &keys.end)
 }
 
-fn bounds(start: &Bytes, end: &RangeEnd, limits: &Limits) -> Result<(), RequestError> {
+fn bounds(start: &Bytes, end: &RangeEnd) -> Result<(), RequestError> {
     // Clients continue a range, or end it, at the successor of a key: that key with a zero byte.
     let bound = |what, bound: &Bytes| {
         let bytes = bound.len() - usize::from(bound.ends_with(&[0]));
-        at_most(what, bytes, limits.key_bytes_max, KEY_LIMIT)
+        at_most(what, bytes, KEY_BYTES_MAX, KEY_LIMIT)
     };
     match end {
         RangeEnd::Before(end) => {
@@ -108,22 +108,17 @@ fn bounds(start: &Bytes, end: &RangeEnd, limits: &Limits) -> Result<(), RequestE
             bound("bytes in the key", start)
         }
         RangeEnd::Unbounded => bound("bytes in the key", start),
-        RangeEnd::Single => key(start, limits),
+        RangeEnd::Single => key(start, KEY_BYTES_MAX),
     }
 }
 
 const KEY_LIMIT: &str = "`limits.key_bytes_max`";
 
-fn key(key: &Bytes, limits: &Limits) -> Result<(), RequestError> {
+fn key(key: &Bytes, most: usize) -> Result<(), RequestError> {
     if key.is_empty() {
         return Err(RequestError::Invalid("the key is empty".into()));
     }
-    at_most(
-        "bytes in the key",
-        key.len(),
-        limits.key_bytes_max,
-        KEY_LIMIT,
-    )
+    at_most("bytes in the key", key.len(), most, KEY_LIMIT)
 }
 
 fn value(value: &Bytes, limits: &Limits) -> Result<(), RequestError> {
@@ -178,23 +173,19 @@ mod tests {
 
     #[test]
     fn a_range_may_begin_and_end_right_after_the_longest_key() {
-        let limits = Limits::default();
-        let longest = vec![b'k'; limits.key_bytes_max];
+        let longest = vec![b'k'; KEY_BYTES_MAX];
         let after = |last: &[u8]| Bytes::from([&longest, last].concat());
         for (bound, is_valid) in [
             (after(b"\0"), true),
             (after(b"k"), false),
             (after(b"\0\0"), false),
         ] {
+            assert_eq!(bounds(&bound, &RangeEnd::Unbounded).is_ok(), is_valid);
             assert_eq!(
-                bounds(&bound, &RangeEnd::Unbounded, &limits).is_ok(),
+                bounds(&"a".into(), &RangeEnd::Before(bound.clone())).is_ok(),
                 is_valid
             );
-            assert_eq!(
-                bounds(&"a".into(), &RangeEnd::Before(bound.clone()), &limits).is_ok(),
-                is_valid
-            );
-            assert!(bounds(&bound, &RangeEnd::Single, &limits).is_err());
+            assert!(bounds(&bound, &RangeEnd::Single).is_err());
         }
     }
 

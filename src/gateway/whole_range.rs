@@ -99,7 +99,7 @@ impl Gateway {
     ) -> Result<ReadReply, RequestError> {
         // A later page begins after a stored key, which may be longer than today's limit.
         if !pages.has_begun {
-            validate::query(&pages.query, &self.limits)?;
+            validate::query(&pages.query)?;
         }
         let read = self.read_valid(pages.query.clone(), pages.consistency, context);
         let page = read.await?;

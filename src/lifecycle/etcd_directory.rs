@@ -112,7 +112,7 @@ impl DirectoryOpening<'_> {
             ));
         }
         let rng = self.rng.fork("cluster");
-        let restored = RestoredDirectory::read(disk.as_ref(), &config.limits, rng).await;
+        let restored = RestoredDirectory::read(disk.as_ref(), rng).await;
         restored.map(Some).map_err(|error| explain(config, &error))
     }
 

@@ -11,7 +11,7 @@ use super::{
     users,
 };
 use crate::{
-    config::Limits,
+    config::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
     env::{Disk, File, task::yield_now},
     machine::{ChangeEvent, ExportedLeases, GrantedLease},
     node::{DataDirImport, NodeConfig},
@@ -20,6 +20,9 @@ use crate::{
 
 /// The number of records after which the progress is reported, and other tasks run.
 const RECORDS_PER_REPORT: u64 = 1_024;
+
+/// The length of the beginning by which an error names a key, in bytes.
+const SHOWN_KEY_BYTES: usize = 200;
 
 /// An open database.
 pub(super) struct EtcdDatabase {
@@ -49,8 +52,6 @@ pub struct DatabaseSurvey {
 /// The records of the bucket `key`.
 struct DatabaseChanges<'a> {
     records: Option<BucketEntries<'a>>,
-    /// The limits that keys and values must keep.
-    limits: Option<&'a Limits>,
     /// The revision and the operation of the last record.
     last: (Revision, u32),
     /// The number of changes so far.
@@ -69,10 +70,10 @@ impl EtcdDatabase {
         })
     }
 
-    /// Checks all records, and with `limits` the sizes of keys and values. Writes nothing.
-    pub async fn survey(&self, limits: Option<&Limits>) -> Result<DatabaseSurvey, ImportError> {
+    /// Checks all records. Writes nothing.
+    pub async fn survey(&self) -> Result<DatabaseSurvey, ImportError> {
         let mut hash = Context::new(&SHA256);
-        let mut changes = self.changes(limits).await?;
+        let mut changes = self.changes().await?;
         while changes.next(Some(&mut hash)).await?.is_some() {}
         hash.update(&self.compacted.to_le_bytes());
         for name in ["lease", "auth", "authUsers", "authRoles"] {
@@ -126,14 +127,13 @@ impl EtcdDatabase {
                 needed_bytes: self.bytes,
             });
         }
-        let limits = config.limits.clone();
         let mut import = DataDirImport::begin(config, disk, self.compacted).await?;
         let mut leases = self.leases().await?;
         let deadlines = ExportedLeases::take_from(&mut leases);
         if !deadlines.is_empty() {
             import.enable_deadlines();
         }
-        let mut changes = self.changes(Some(&limits)).await?;
+        let mut changes = self.changes().await?;
         while let Some(mut change) = changes.next(None).await? {
             if let Some(kv) = &mut change.event.kv {
                 kv.lease = deadlines.imported(kv.lease, change.remaining_ms);
@@ -158,14 +158,10 @@ impl EtcdDatabase {
         Ok((import, summary))
     }
 
-    async fn changes<'a>(
-        &'a self,
-        limits: Option<&'a Limits>,
-    ) -> Result<DatabaseChanges<'a>, ImportError> {
+    async fn changes(&self) -> Result<DatabaseChanges<'_>, ImportError> {
         let records = self.store.bucket("key").await?;
         Ok(DatabaseChanges {
             records,
-            limits,
             last: (0, 0),
             count: 0,
         })
@@ -206,9 +202,7 @@ impl DatabaseChanges<'_> {
                 continue;
             }
             let change = records::change(&record.key, record.value).map_err(wrong)?;
-            if let Some(limits) = self.limits {
-                check_size(&change.event, limits).map_err(wrong)?;
-            }
+            check_size(&change.event).map_err(wrong)?;
             self.count += 1;
             if self.count.is_multiple_of(RECORDS_PER_REPORT) {
                 yield_now().await;
@@ -243,17 +237,18 @@ async fn compacted(store: &BboltFile) -> Result<Revision, ImportError> {
     Ok(compacted)
 }
 
-/// Errors: the key or its value is larger than a put may write.
-fn check_size(event: &ChangeEvent, limits: &Limits) -> Result<(), String> {
+/// Errors: the key or its value is larger than any store can have. The configured limits apply to new writes only.
+fn check_size(event: &ChangeEvent) -> Result<(), String> {
     let value_bytes = event.kv.as_ref().map_or(0, |kv| kv.value.len());
-    for (name, bytes, max) in [
-        ("key_bytes_max", event.key.len(), limits.key_bytes_max),
-        ("value_bytes_max", value_bytes, limits.value_bytes_max),
+    for (part, bytes, most) in [
+        ("key", event.key.len(), KEY_BYTES_MAX),
+        ("value", value_bytes, VALUE_BYTES_MAX),
     ] {
-        if bytes > max {
-            let key = event.key.escape_ascii();
+        if bytes > most {
+            let key = event.key[..event.key.len().min(SHOWN_KEY_BYTES)].escape_ascii();
             return Err(format!(
-                "{bytes} bytes for {key} are more than `limits.{name}`, {max}"
+                "{key} has a {part} of {bytes} bytes, and at most {most} can be stored: delete it in etcd, compact, and save \
+                 another snapshot"
             ));
         }
     }

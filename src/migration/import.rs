@@ -70,5 +70,5 @@ pub async fn import_backup(
 pub async fn verify(file: Arc<dyn File>) -> Result<DatabaseSurvey, ImportError> {
     let snapshot = SnapshotFile::verify(file, false, &|_| ()).await?;
     let database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
-    database.survey(None).await
+    database.survey().await
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::{
     commands::integer,
+    config::KEY_BYTES_MAX,
     frame::{Fallible, error},
     machine::{KeyRange, RangeEnd},
 };
@@ -21,6 +22,11 @@ const NUMBERED: &str = "__redis_db/";
 
 /// The longest prefix of database 0, in bytes.
 const PREFIX_BYTES_MAX: usize = 256;
+
+/// Returns true if a store can have this key, whatever the present limit for writes is.
+pub(crate) fn may_be_stored(key: &[u8]) -> bool {
+    (1..=KEY_BYTES_MAX).contains(&key.len())
+}
 
 /// A database.
 #[derive(Clone, Debug, Default)]

@@ -59,6 +59,7 @@ mod workspace;
 
 // The names by which the files of this crate import other layers.
 use sisyphus_base::{rng, types};
+use sisyphus_config as config;
 use sisyphus_env as env;
 use sisyphus_gateway as gateway;
 use sisyphus_machine as machine;

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::{
     RedisDatabase,
+    database::may_be_stored,
     frame::{Fallible, RespFrame, error, unshared_bytes},
     machine::{
         Access, Caller, ClusterSettings, Compare, Expiry, KeyRange, KeyValue, Op, Relation, Target,
@@ -169,7 +170,7 @@ impl Workspace {
             });
             return Ok(value.map(|value| (value, revision)));
         }
-        if (1..=self.loaded.key_bytes_max).contains(&key.len()) {
+        if may_be_stored(key) {
             if !self.missing.contains_key(key) {
                 self.reserve(KEY_ENTRY_BYTES + key.len())?;
             }

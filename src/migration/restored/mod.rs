@@ -16,7 +16,7 @@ use self::log::RestoredLog;
 use super::{ImportError, ImportSummary, database::EtcdDatabase};
 use crate::{
     cluster::MEMBERS_MAX,
-    config::{ADDRESS_BYTES_MAX, Limits, NAME_BYTES_MAX},
+    config::{ADDRESS_BYTES_MAX, NAME_BYTES_MAX},
     env::{Disk, DiskError},
     node::NodeConfig,
     rng::Rng,
@@ -65,11 +65,7 @@ pub struct RestoredDirectory {
 
 impl RestoredDirectory {
     /// Reads and checks everything below `member/`, and writes nothing. `rng` must differ between two calls.
-    pub async fn read(
-        disk: &dyn Disk,
-        limits: &Limits,
-        mut rng: Rng,
-    ) -> Result<RestoredDirectory, RestoredError> {
+    pub async fn read(disk: &dyn Disk, mut rng: Rng) -> Result<RestoredDirectory, RestoredError> {
         let names = disk.list(LOG_DIR).await?;
         if names
             .iter()
@@ -84,7 +80,7 @@ impl RestoredDirectory {
         let own = log.members.iter().take_while(|member| member.id != log.own);
         let file = disk.open(DATABASE).await?;
         let database = EtcdDatabase::open(file.clone(), file.length().await?).await?;
-        let survey = database.survey(Some(limits)).await?;
+        let survey = database.survey().await?;
         let cluster = match members.len() {
             1 => rng.between(1, u64::MAX),
             _ => log.cluster,

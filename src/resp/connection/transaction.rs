@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::{ConnectionCommand, RespConnection};
 use crate::{
     RedisDatabase,
+    database::may_be_stored,
     env::Pace,
     executor::UnitReplies,
     frame::{Fallible, OK, RespFrame, coded, error},
@@ -279,7 +280,7 @@ impl RespConnection {
         let gateway = &self.server.gateway;
         let keys = names.iter().map(|it| self.database.stored(it).into_owned());
         // No other key can ever change.
-        let keys = keys.filter(|key| (1..=gateway.limits().key_bytes_max).contains(&key.len()));
+        let keys = keys.filter(|key| may_be_stored(key));
         let wanted = Vec::from_iter(keys.map(|key| (key, false)));
         let found = (gateway.read_keys(&wanted, Consistency::Linearizable, context)).await?;
         let watched = wanted.into_iter().zip(found.kvs).map(|((key, _), kv)| {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::UnitReplies;
 use crate::{
     RespServer,
+    database::may_be_stored,
     frame::{RespFrame, coded},
     gateway::{Consistency, RequestContext},
     machine::{Refusal, SEQUENCE_WRITES_MAX, Txn},
@@ -225,10 +226,9 @@ impl<'a> UnitEvaluator<'a> {
     /// Returns the keys that the units name and those that earlier runs have lacked, ascending.
     fn wanted_keys(&self) -> Vec<(Bytes, bool)> {
         let mut keys = self.keys.clone();
-        let lengths = 1..=self.server.gateway.limits().key_bytes_max;
         for unit in self.units {
             unit.visit_keys(|key, key_use| {
-                if key_use != KeyUse::Blind && lengths.contains(&key.len()) {
+                if key_use != KeyUse::Blind && may_be_stored(key) {
                     *keys.entry(key.clone()).or_default() |= key_use == KeyUse::Value;
                 }
             });

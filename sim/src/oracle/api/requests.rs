@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use sisyphus::{
-    config::{Auth, Limits},
+    config::{Auth, KEY_BYTES_MAX, Limits},
     gateway::LEASE_TTL_MAX,
     machine::{
         Access, AuthChange, AuthError, Compare, KeyRange, Op, Permission, Query, RangeEnd,
@@ -140,7 +140,7 @@ impl<'a> Translation<'a> {
     fn keys(&mut self, key: &Bytes, end: &Bytes) -> KeyRange {
         self.require(!key.is_empty(), "key is not provided");
         self.require(
-            key.len().max(end.len()) <= self.limits.key_bytes_max,
+            key.len().max(end.len()) <= KEY_BYTES_MAX,
             "limits.key_bytes_max",
         );
         key_range(key, end)
@@ -190,6 +190,10 @@ impl<'a> Translation<'a> {
             "value is provided",
         );
         self.require(!put.ignore_lease || put.lease == 0, "lease is provided");
+        self.require(
+            put.key.len() <= self.limits.key_bytes_max,
+            "limits.key_bytes_max",
+        );
         Op::PutLeased {
             key: self.keys(&put.key, &Bytes::new()).start,
             value: Some(self.value(&put.value)).filter(|_| !put.ignore_value),
@@ -282,7 +286,7 @@ impl<'a> Translation<'a> {
             0 => Target::Version(counter),
             1 => Target::CreateRevision(counter),
             2 => Target::ModRevision(counter),
-            3 => Target::Value(self.value(&value)),
+            3 => Target::Value(value),
             _ => Target::Lease(number),
         };
         let KeyRange { start: key, end } = self.keys(&compare.key, &compare.range_end);

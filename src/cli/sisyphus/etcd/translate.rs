@@ -11,7 +11,7 @@ use super::{
     table::Treatment,
     value::milliseconds,
 };
-use crate::config::{BCRYPT_COSTS, ConfigError};
+use crate::config::{BCRYPT_COSTS, ConfigError, VALUE_BYTES_MAX};
 
 /// etcd's default of `--heartbeat-interval`.
 pub(super) const HEARTBEAT_MS: i64 = 100;
@@ -36,9 +36,6 @@ const REVISION_COMPACTION_MS: i64 = 300_000;
 
 /// The values of `--bcrypt-cost` that etcd uses. It replaces any other by the default.
 const ETCD_BCRYPT_COSTS: RangeInclusive<i64> = 4..=31;
-
-/// The highest value of `limits.value_bytes_max`.
-const VALUE_BYTES_MAX: i64 = 32 << 20;
 
 /// Returns the fields that the settings stand for. Errors: a setting is refused.
 pub(super) fn paths(settings: &GivenSettings, notices: &mut Notices) -> Result<Paths, ConfigError> {
@@ -189,13 +186,14 @@ fn bcrypt_cost(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
 fn value_bytes(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
     let given = settings.get("max-request-bytes")?;
     let bytes = given.value.as_integer().filter(|bytes| *bytes > 0)?;
-    if bytes > VALUE_BYTES_MAX {
+    let most = VALUE_BYTES_MAX as i64;
+    if bytes > most {
         notices.warnings.push(format!(
-            "{} is lowered to {VALUE_BYTES_MAX}, the size of the largest value",
+            "{} is lowered to {most}, the size of the largest value",
             given.source
         ));
     }
-    Some(bytes.min(VALUE_BYTES_MAX))
+    Some(bytes.min(most))
 }
 
 fn log_filter(settings: &GivenSettings) -> Option<&str> {

@@ -193,15 +193,11 @@ impl World {
 /// Runs `sicli backup restore` or `sisyphus import`. Returns the last revision of the data.
 async fn run_tool(
     data: RestoreData,
-    mut node: NodeConfig,
+    node: NodeConfig,
     disk: Arc<dyn Disk>,
     bump: Option<u64>,
     shards: u32,
 ) -> Result<Revision, RestoreFailure> {
-    // A node may have run with higher limits than the plan's. An import refuses what exceeds its own, so the operator raises them.
-    let usual = Limits::default();
-    (node.limits.key_bytes_max, node.limits.value_bytes_max) =
-        (usual.key_bytes_max, usual.value_bytes_max);
     let mut options = RestoreOptions {
         until: None,
         revisions_ahead: bump.unwrap_or(0),
