@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Invariants:
-//! * No field is silently ignored: a request for an unsupported feature is rejected with an error that names it.
+//! * A result differs from etcd's only as `docs/clients.md` lists it. A request for an unsupported feature is rejected with an error that names it.
 //! * A negative number is rejected where the protocol's signed type stands for an unsigned value, unless
 //!   etcd defines its meaning (a revision or limit of 0 or less is "latest" or "all"; a condition may compare with one).
 //! * A reply has one result per operation, of the operation's kind. A mismatch means that a client has

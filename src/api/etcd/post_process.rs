@@ -12,6 +12,9 @@ use crate::{
     types::Revision,
 };
 
+/// etcd's message for an unknown order or target.
+const INVALID_SORT: &str = "invalid sort option";
+
 /// Sorting, filtering and limiting of a page before it is returned. The default changes nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PostProcessing {
@@ -26,7 +29,7 @@ impl PostProcessing {
     /// Parses the post-processing of a request.
     pub fn of(request: &RangeRequest) -> Result<PostProcessing, InvalidRequest> {
         let order = SortOrder::try_from(request.sort_order)
-            .map_err(|_| InvalidRequest::InvalidField("invalid sort_order"))?;
+            .map_err(|_| InvalidRequest::InvalidField(INVALID_SORT))?;
         let selection = Selection {
             sort_by: sort_by(request.sort_target)?,
             // The default order is ascending, as in etcd.
@@ -92,15 +95,16 @@ fn sort_by(target: i32) -> Result<SortBy, InvalidRequest> {
         Ok(SortTarget::Create) => Ok(SortBy::CreateRevision),
         Ok(SortTarget::Mod) => Ok(SortBy::ModRevision),
         Ok(SortTarget::Value) => Ok(SortBy::Value),
-        Err(_) => Err(InvalidRequest::InvalidField("invalid sort_target")),
+        Err(_) => Err(InvalidRequest::InvalidField(INVALID_SORT)),
     }
 }
 
-/// The revisions from `least` to `most`. A bound of 0 or less is absent.
+/// The revisions from `least` to `most`. A bound of 0 is absent, and every revision is above a negative one.
 fn bounds(least: i64, most: i64) -> RangeInclusive<Revision> {
-    let most = match or_zero(most) {
+    let most = match most {
         0 => Revision::MAX,
-        most => most,
+        // No key has the revision 0.
+        most => or_zero(most),
     };
     or_zero(least)..=most
 }

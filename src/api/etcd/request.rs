@@ -20,6 +20,9 @@ const OPERATIONS_MAX: usize = 128;
 /// The [weight](txn_weight) of a condition or an operation beside its keys.
 const ELEMENT_WEIGHT: usize = 64;
 
+/// etcd's message for an operation that is neither a read, a write nor a transaction.
+const EMPTY_OPERATION: &str = "key not found";
+
 /// A parsed read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeRead {
@@ -82,7 +85,10 @@ fn delegate_selections(txn: &mut Txn, steps: &mut BranchSteps) {
 
 /// Parses a read.
 pub fn range(request: pb::RangeRequest) -> Result<RangeRead, InvalidRequest> {
-    let post = PostProcessing::of(&request)?;
+    // etcd names an empty key before any other fault.
+    let post = PostProcessing::of(&request);
+    let keys = key_range(request.key, request.range_end)?;
+    let post = post?;
     let stale = request.serializable;
     let query = Query {
         limit: if post.needs_all() { 0 } else { post.limit },
@@ -91,7 +97,7 @@ pub fn range(request: pb::RangeRequest) -> Result<RangeRead, InvalidRequest> {
         count_only: request.count_only,
         skip_count: false,
         revision: or_zero(request.revision),
-        keys: key_range(request.key, request.range_end)?,
+        keys,
     };
     Ok(RangeRead { query, stale, post })
 }
@@ -211,9 +217,7 @@ fn operation(request: pb::RequestOp, depth: usize) -> Result<(Op, ResultStep), I
                 "transactions are nested too deeply",
             )),
         },
-        None => Err(InvalidRequest::InvalidField(
-            "a transaction contains an empty operation",
-        )),
+        None => Err(InvalidRequest::InvalidField(EMPTY_OPERATION)),
     }
 }
 
@@ -263,7 +267,7 @@ fn compare(request: pb::Compare) -> Result<Compare, InvalidRequest> {
     let kind = CompareTarget::try_from(request.target)
         .map_err(|_| InvalidRequest::InvalidField("a condition has an invalid target"))?;
     let KeyRange { start, end } = key_range(request.key, request.range_end)?;
-    let (relation, target) = condition(relation, kind, request.target_union)?;
+    let (relation, target) = condition(relation, kind, request.target_union);
     Ok(Compare {
         key: start,
         end,
@@ -275,32 +279,24 @@ fn compare(request: pb::Compare) -> Result<Compare, InvalidRequest> {
 fn condition(
     relation: Relation,
     kind: CompareTarget,
-    union: Option<TargetUnion>,
-) -> Result<(Relation, Target), InvalidRequest> {
-    // An absent operand is zero or empty, as in every protobuf message.
-    Ok(match (kind, union) {
-        (CompareTarget::Version, None) => (relation, Target::Version(0)),
-        (CompareTarget::Version, Some(TargetUnion::Version(number))) => {
-            counter(relation, Target::Version, number)
-        }
-        (CompareTarget::Create, None) => (relation, Target::CreateRevision(0)),
-        (CompareTarget::Create, Some(TargetUnion::CreateRevision(number))) => {
-            counter(relation, Target::CreateRevision, number)
-        }
-        (CompareTarget::Mod, None) => (relation, Target::ModRevision(0)),
-        (CompareTarget::Mod, Some(TargetUnion::ModRevision(number))) => {
-            counter(relation, Target::ModRevision, number)
-        }
-        (CompareTarget::Value, None) => (relation, Target::Value(Bytes::new())),
+    operand: Option<TargetUnion>,
+) -> (Relation, Target) {
+    // As in etcd, an operand that is absent or belongs to another target is zero or empty.
+    let number = match (kind, &operand) {
+        (CompareTarget::Version, Some(TargetUnion::Version(number)))
+        | (CompareTarget::Create, Some(TargetUnion::CreateRevision(number)))
+        | (CompareTarget::Mod, Some(TargetUnion::ModRevision(number)))
+        | (CompareTarget::Lease, Some(TargetUnion::Lease(number))) => *number,
+        _ => 0,
+    };
+    match (kind, operand) {
+        (CompareTarget::Version, _) => counter(relation, Target::Version, number),
+        (CompareTarget::Create, _) => counter(relation, Target::CreateRevision, number),
+        (CompareTarget::Mod, _) => counter(relation, Target::ModRevision, number),
+        (CompareTarget::Lease, _) => (relation, Target::Lease(number)),
         (CompareTarget::Value, Some(TargetUnion::Value(value))) => (relation, Target::Value(value)),
-        (CompareTarget::Lease, None) => (relation, Target::Lease(0)),
-        (CompareTarget::Lease, Some(TargetUnion::Lease(id))) => (relation, Target::Lease(id)),
-        (_, Some(_)) => {
-            return Err(InvalidRequest::InvalidField(
-                "a condition's target and operand differ in type",
-            ));
-        }
-    })
+        (CompareTarget::Value, _) => (relation, Target::Value(Bytes::new())),
+    }
 }
 
 /// Converts the comparison of a version or revision. Every such counter exceeds a negative operand, so that condition

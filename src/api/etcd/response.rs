@@ -27,11 +27,13 @@ pub struct HeaderFields {
 }
 
 impl HeaderFields {
-    /// Returns the header before the last change of the store.
-    fn before(self) -> HeaderFields {
+    /// Returns the header of an operation in a transaction. As in etcd, it has nothing but a revision.
+    fn of_operation(revision: Revision) -> HeaderFields {
         HeaderFields {
-            revision: self.revision.saturating_sub(1),
-            ..self
+            cluster: 0,
+            node: NodeId(0),
+            revision,
+            term: 0,
         }
     }
 
@@ -83,11 +85,12 @@ pub fn txn_response(
     reply: Reply,
 ) -> Result<TxnResponse, InvalidRequest> {
     // As in etcd, each operation reports the revision that the store had after it.
-    let mut at = match writes(&reply.results) {
-        true => header.before(),
-        false => header,
-    };
-    let mut response = txn_result(&mut at, header, steps, reply.succeeded, reply.results)?;
+    let last = HeaderFields::of_operation(header.revision);
+    let before = header
+        .revision
+        .saturating_sub(writes(&reply.results).into());
+    let mut at = HeaderFields::of_operation(before);
+    let mut response = txn_result(&mut at, last, steps, reply.succeeded, reply.results)?;
     response.header = header.encode();
     Ok(response)
 }
@@ -126,7 +129,8 @@ fn txn_result(
     });
     let responses = responses.collect::<Result<_, _>>()?;
     Ok(TxnResponse {
-        header: at.encode(),
+        // That of a nested transaction is empty in etcd.
+        header: Some(ResponseHeader::default()),
         succeeded,
         responses,
     })

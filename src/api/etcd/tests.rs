@@ -398,7 +398,7 @@ proptest! {
         };
         let mut expected = page().kvs;
         let is_included = |number: u64, least: i64, most: i64| {
-            (least <= 0 || number as i64 >= least) && (most <= 0 || number as i64 <= most)
+            (least <= 0 || number as i64 >= least) && (most == 0 || number as i64 <= most)
         };
         expected.retain(|kv| is_included(kv.mod_revision, numbers[0], numbers[1]));
         expected.retain(|kv| is_included(kv.create_revision, numbers[2], numbers[3]));

@@ -155,7 +155,13 @@ impl HeaderBase {
 
     /// Encodes a reply to a transaction, before which the store was at revision `before`.
     pub fn txn(self, before: Revision, reply: &Reply) -> pb::TxnResponse {
-        self.branch(&mut (before, before), reply.succeeded, &reply.results)
+        let bare = HeaderBase(pb::ResponseHeader::default());
+        let mut revisions = (before, before);
+        let response = bare.branch(&mut revisions, reply.succeeded, &reply.results);
+        pb::TxnResponse {
+            header: self.at(revisions.1),
+            ..response
+        }
     }
 
     /// Each operation has the revision of the store after it. `revisions` are those before the transaction, and now.
@@ -196,7 +202,7 @@ impl HeaderBase {
         });
         let responses = responses.collect();
         pb::TxnResponse {
-            header: self.at(revisions.1),
+            header: self.at(0),
             succeeded,
             responses,
         }
@@ -218,8 +224,8 @@ impl HeaderBase {
                     $((ApiRequest::$method(_), _) => ApiResponse::$method(pb::$response { header }),)*
                     (ApiRequest::Txn(_), _) => ApiResponse::Txn(txn),
                     (ApiRequest::Put(_) | ApiRequest::DeleteRange(_), _) => match txn.responses.pop()?.response? {
-                        Response::ResponsePut(put) => ApiResponse::Put(put),
-                        Response::ResponseDeleteRange(delete) => ApiResponse::DeleteRange(delete),
+                        Response::ResponsePut(put) => ApiResponse::Put(pb::PutResponse { header, ..put }),
+                        Response::ResponseDeleteRange(delete) => ApiResponse::DeleteRange(pb::DeleteRangeResponse { header, ..delete }),
                         _ => return None,
                     },
                     (ApiRequest::LeaseGrant(_), Request::LeaseGrant { id, ttl_s }) => {

@@ -164,10 +164,10 @@ impl<'a> Translation<'a> {
             SortBy::Value,
         ];
         let sort_by = sorts.get(range.sort_target as usize).copied();
-        self.require(sort_by.is_some(), "sort_target");
-        self.require(range.sort_order <= 2, "sort_order");
+        self.require(sort_by.is_some(), "invalid sort option");
+        self.require(range.sort_order <= 2, "invalid sort option");
         let between =
-            |least, most: i64| natural(least)..=if most > 0 { natural(most) } else { u64::MAX };
+            |least, most: i64| natural(least)..=if most == 0 { u64::MAX } else { natural(most) };
         let query = Query {
             revision: natural(range.revision),
             limit: natural(range.limit),
@@ -245,7 +245,7 @@ impl<'a> Translation<'a> {
     }
 
     fn op(&mut self, op: &pb::RequestOp, depth: usize) -> Option<Op> {
-        self.require(op.request.is_some(), "empty operation");
+        self.require(op.request.is_some(), "key not found");
         Some(match op.request.as_ref()? {
             request_op::Request::RequestRange(range) => {
                 let (query, selection) = self.range(range);
@@ -275,7 +275,12 @@ impl<'a> Translation<'a> {
             Some(TargetUnion::Value(value)) => (3, 0, value),
             Some(TargetUnion::Lease(id)) => (4, id, Bytes::new()),
         };
-        self.require(kind == compare.target, "differ in type");
+        let (number, value) = if kind == compare.target {
+            (number, value)
+        } else {
+            (0, Bytes::new())
+        };
+        let kind = compare.target;
         // Every counter is greater than a negative number.
         let (relation, counter) = match relation.unwrap_or(Relation::Equal) {
             relation if number >= 0 || kind > 2 => (relation, natural(number)),
