@@ -257,7 +257,7 @@ impl Members {
             put_varint(&mut out, member.id.0);
             put_bytes(&mut out, member.name.as_bytes());
             for endpoint in [&member.peer, &member.client] {
-                let url = endpoint.as_ref().map(Endpoint::to_string);
+                let url = endpoint.as_ref().map(Endpoint::http_url);
                 put_bytes(&mut out, url.unwrap_or_default().as_bytes());
             }
             out.push(u8::from(member.started));
@@ -322,7 +322,7 @@ fn endpoint(input: &mut Decoder, what: &'static str) -> Result<Option<Endpoint>,
         return Ok(None);
     }
     match text.parse::<Endpoint>() {
-        Ok(endpoint) if endpoint.to_string() == text => Ok(Some(endpoint)),
+        Ok(endpoint) if endpoint.http_url() == text => Ok(Some(endpoint)),
         _ => Err(input.error("a text that is not a URL")),
     }
 }

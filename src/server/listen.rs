@@ -1,17 +1,19 @@
 //! Listening sockets of a node.
 
-use std::{collections::BTreeSet, fmt, io, net::SocketAddr};
+mod listener;
 
-use tokio::net::{TcpListener, TcpSocket, lookup_host};
+use std::{collections::BTreeSet, fmt, net::SocketAddr};
 
-use super::options::Settings;
+use tokio::net::TcpListener;
+
+pub(crate) use self::listener::PortListener;
+use self::listener::{NO_ADDRESS, bind_tcp, listen_on};
+use super::options::{ListenAddress, Settings};
 use crate::{
     config::{Config, ConfigError},
     lifecycle::StartError,
+    types::Endpoint,
 };
-
-/// Maximum number of connections that wait to be accepted. The system may allow fewer.
-const BACKLOG: u32 = 4_096;
 
 /// The listening sockets of a node. They are bound before the data directory is opened, so that a port in
 /// use is reported before any data is written.
@@ -25,7 +27,7 @@ pub struct Listeners {
     pub metrics: Option<TcpListener>,
 }
 
-/// The addresses that a node listens on.
+/// The addresses that a node listens on. `0.0.0.0:0` stands for a Unix socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
     /// For peers.
@@ -39,22 +41,13 @@ pub struct Addresses {
 impl Listeners {
     /// Binds the configured addresses. Port 0 selects any free port.
     pub async fn bind(config: &Config) -> Result<Listeners, StartError> {
-        Listeners::bind_naming(config, "").await
-    }
-
-    /// Does the same. A remedy names the flags with this suffix.
-    pub(super) async fn bind_naming(
-        config: &Config,
-        suffix: &str,
-    ) -> Result<Listeners, StartError> {
-        let flag = |purpose| format!("--listen-{purpose}{suffix}");
-        let metrics = match &config.listen.metrics {
-            Some(address) => Some(bind("metrics", address.clone(), &flag("metrics")).await?),
+        let metrics = match config.listen.metrics.clone() {
+            Some(address) => Some(bind_tcp("metrics", address, "--listen-metrics").await?),
             None => None,
         };
         Ok(Listeners {
-            peer: bind("peers", config.listen_peer(), &flag("peer")).await?,
-            client: bind("clients", config.listen_client(), &flag("client")).await?,
+            peer: bind_tcp("peers", config.listen_peer(), "--listen-peer").await?,
+            client: bind_tcp("clients", config.listen_client(), "--listen-client").await?,
             metrics,
         })
     }
@@ -74,177 +67,169 @@ impl Listeners {
     }
 }
 
-/// The sockets that serve the same as one of [`Listeners`], and those for HTTP alone and for Redis clients.
+/// All listening sockets of a node. Each list has the order of its listen URLs.
 #[derive(Debug, Default)]
-pub(super) struct FurtherListeners {
-    /// For clients.
-    pub clients: Vec<TcpListener>,
+pub(super) struct NodeSockets {
+    /// For clients; at least one.
+    pub clients: Vec<PortListener>,
     /// For probes, metrics and etcd's JSON API alone.
-    pub http: Vec<TcpListener>,
-    /// For peers.
-    pub peers: Vec<TcpListener>,
+    pub http: Vec<PortListener>,
+    /// For peers; at least one.
+    pub peers: Vec<PortListener>,
     /// For probes and metrics.
-    pub metrics: Vec<TcpListener>,
+    pub metrics: Vec<PortListener>,
     /// For Redis clients.
-    pub resp: Option<TcpListener>,
+    pub resp: Option<PortListener>,
 }
 
-/// An address that one of the lists of [`FurtherListeners`] must have.
-struct FurtherSocket {
+/// The addresses that one flag sets, and the list of [`NodeSockets`] that gets their sockets.
+struct SocketList {
     purpose: &'static str,
-    flag: &'static str,
-    address: String,
-    listeners: ListenersOf,
+    flag: String,
+    addresses: Vec<String>,
+    listeners: fn(&mut NodeSockets) -> &mut Vec<PortListener>,
 }
 
-/// Selects one of the lists.
-type ListenersOf = fn(&mut FurtherListeners) -> &mut Vec<TcpListener>;
-
-/// Returns all listen URLs but the first of each list, in their order, and the address for HTTP that release 0.1 had.
-fn further_sockets(config: &Config, settings: &Settings) -> Vec<FurtherSocket> {
-    let mut sockets = Vec::new();
-    let mut add = |purpose, flag, addresses: Vec<String>, listeners: ListenersOf| {
-        sockets.extend(addresses.into_iter().map(|address| FurtherSocket {
-            purpose,
-            flag,
-            address,
-            listeners,
-        }));
-    };
-    let [clients, peers, metrics] = (settings.startup.addresses())
-        .map(|urls| urls.into_iter().skip(1).map(|url| url.address).collect());
-    add("clients", "--listen-client-urls", clients, |it| {
-        &mut it.clients
-    });
-    add("peers", "--listen-peer-urls", peers, |it| &mut it.peers);
-    add("metrics", "--listen-metrics-urls", metrics, |it| {
-        &mut it.metrics
-    });
-    let http = settings.startup.http_addresses().into_iter();
-    let http = http.map(|url| url.address).collect();
-    add("HTTP clients", "--listen-client-http-urls", http, |it| {
-        &mut it.http
-    });
-    if config.listen_http() != config.listen_client() {
-        let former = vec![config.listen_http()];
-        add("HTTP clients", "--listen-http", former, |it| {
+/// Returns the addresses that the settings name, apart from that for Redis clients.
+fn socket_lists(settings: &Settings) -> [SocketList; 5] {
+    let config = settings.starting_config();
+    let [clients, peers, metrics] = settings.startup.addresses();
+    let list =
+        |purpose, flag: &str, urls: Vec<ListenAddress>, single: Option<String>, listeners| {
+            let (suffix, addresses) = match urls.is_empty() {
+                true => ("", Vec::from_iter(single)),
+                false => (
+                    "-urls",
+                    Vec::from_iter(urls.into_iter().map(|url| url.address)),
+                ),
+            };
+            SocketList {
+                purpose,
+                flag: format!("--listen-{flag}{suffix}"),
+                addresses,
+                listeners,
+            }
+        };
+    let http = settings.startup.http_addresses();
+    // Release 0.1 had a port of its own for HTTP.
+    let former = Some(config.listen_http()).filter(|it| *it != config.listen_client());
+    [
+        list(
+            "metrics",
+            "metrics",
+            metrics,
+            config.listen.metrics.clone(),
+            |it| &mut it.metrics,
+        ),
+        list("peers", "peer", peers, Some(config.listen_peer()), |it| {
+            &mut it.peers
+        }),
+        list(
+            "clients",
+            "client",
+            clients,
+            Some(config.listen_client()),
+            |it| &mut it.clients,
+        ),
+        list("HTTP clients", "client-http", http, None, |it| &mut it.http),
+        list("HTTP clients", "http", Vec::new(), former, |it| {
             &mut it.clients
-        });
-    }
-    sockets
+        }),
+    ]
 }
 
-impl FurtherListeners {
-    /// Binds the sockets that the settings name. For clients it adds those of `optional` that are free.
+impl NodeSockets {
+    /// Binds the sockets that the settings name. `bound` are the first ones of their lists. For clients it adds those of `optional`
+    /// that are free.
     pub(super) async fn bind(
-        config: &Config,
         settings: &Settings,
+        bound: Option<Listeners>,
         optional: Vec<SocketAddr>,
-    ) -> Result<FurtherListeners, StartError> {
-        let mut further = FurtherListeners::default();
-        for socket in further_sockets(config, settings) {
-            let listener = bind(socket.purpose, socket.address, socket.flag).await?;
-            (socket.listeners)(&mut further).push(listener);
+    ) -> Result<NodeSockets, StartError> {
+        let mut sockets = NodeSockets::default();
+        let mut firsts = Vec::new().into_iter();
+        if let Some(bound) = bound {
+            firsts = vec![bound.metrics, Some(bound.peer), Some(bound.client)].into_iter();
         }
-        further
-            .clients
-            .extend(optional.into_iter().flat_map(listen_on));
+        for list in socket_lists(settings) {
+            let listeners = (list.listeners)(&mut sockets);
+            let first = firsts.next();
+            let skipped = usize::from(first.is_some());
+            listeners.extend(first.flatten().map(PortListener::Tcp));
+            for address in list.addresses.into_iter().skip(skipped) {
+                listeners.push(PortListener::bind(list.purpose, address, &list.flag).await?);
+            }
+        }
+        let free = optional.into_iter().flat_map(listen_on);
+        sockets.clients.extend(free.map(PortListener::Tcp));
         if let Some(address) = settings.resp.listen.clone() {
-            let bind = |address| bind("Redis clients", address, "--listen-resp");
-            further.resp = Some(match bind(address).await {
+            let bind = |address| PortListener::bind("Redis clients", address, "--listen-resp");
+            sockets.resp = Some(match bind(address).await {
                 Err(_) if settings.resp.has_fallback => bind("127.0.0.1:0".to_owned()).await?,
                 bound => bound?,
             });
         }
-        Ok(further)
+        Ok(sockets)
     }
 
-    /// The addresses of the sockets.
-    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        let all = self
-            .clients
-            .iter()
-            .chain(&self.http)
-            .chain(&self.peers)
-            .chain(&self.metrics);
-        all.flat_map(TcpListener::local_addr).collect()
+    /// Returns the first address of each list.
+    pub(super) fn addresses(&self) -> Addresses {
+        let address = |listener: &PortListener| listener.address().unwrap_or(NO_ADDRESS);
+        Addresses {
+            peer: address(&self.peers[0]),
+            client: address(&self.clients[0]),
+            metrics: self.metrics.first().map(address),
+        }
+    }
+
+    /// Returns the sockets that [`NodeSockets::addresses`] leaves out, apart from that for Redis clients.
+    pub(super) fn further(&self) -> impl Iterator<Item = &PortListener> {
+        let lists = [
+            (&self.clients, 1),
+            (&self.http, 0),
+            (&self.peers, 1),
+            (&self.metrics, 1),
+        ];
+        lists
+            .into_iter()
+            .flat_map(|(list, first)| list.iter().skip(first))
+    }
+}
+
+impl fmt::Display for NodeSockets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "clients {} peers {}", self.clients[0], self.peers[0])?;
+        if let Some(metrics) = self.metrics.first() {
+            write!(f, " metrics {metrics}")?;
+        }
+        self.further().try_for_each(|it| write!(f, " also {it}"))
     }
 }
 
 /// Checks that no two sockets of a node have the same address.
 pub(super) fn check_addresses(settings: &Settings) -> Result<(), ConfigError> {
-    let config = settings.starting_config();
-    let mut addresses = vec![config.listen_peer(), config.listen_client()];
-    let further = further_sockets(&config, settings).into_iter();
-    addresses.extend(further.map(|socket| socket.address));
-    addresses.extend(config.listen.metrics);
-    addresses.extend((settings.resp.listen.clone()).filter(|_| !settings.resp.has_fallback));
+    let listed = socket_lists(settings)
+        .into_iter()
+        .flat_map(|it| it.addresses);
+    let resp = (settings.resp.listen.clone()).filter(|_| !settings.resp.has_fallback);
     let mut taken = BTreeSet::new();
-    for address in addresses.iter().filter(|address| !address.ends_with(":0")) {
-        if !taken.insert(address) {
+    for address in listed.chain(resp).filter(|it| !it.ends_with(":0")) {
+        if !taken.insert(address.clone()) {
+            let path = address
+                .parse()
+                .ok()
+                .and_then(|it: Endpoint| it.socket_path());
             let problem = "is the address of two listeners";
             let remedy = "give peers, clients, metrics and Redis clients a port each";
-            return Err(ConfigError::new("listen", address, problem, remedy));
+            return Err(ConfigError::new(
+                "listen",
+                path.unwrap_or(address),
+                problem,
+                remedy,
+            ));
         }
     }
     Ok(())
-}
-
-async fn bind(
-    purpose: &'static str,
-    address: String,
-    flag: &str,
-) -> Result<TcpListener, StartError> {
-    listen(&address).await.map_err(|reason| {
-        let remedy = match reason.kind() {
-            io::ErrorKind::AddrInUse => {
-                format!("stop the program that uses this address, or set another one with {flag}")
-            }
-            _ => format!("set an address of this machine with {flag}"),
-        };
-        StartError::Listen {
-            purpose,
-            address,
-            reason,
-            remedy,
-        }
-    })
-}
-
-/// Listens on the first usable address of a host.
-async fn listen(address: &str) -> io::Result<TcpListener> {
-    let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
-    for candidate in lookup_host(address).await? {
-        result = listen_on(candidate);
-        if result.is_ok() {
-            break;
-        }
-    }
-    result
-}
-
-/// Listens on an address. `[::]` accepts IPv4 as well; on a host without IPv6 it stands for `0.0.0.0`.
-fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
-    let listener = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4(),
-        SocketAddr::V6(_) => TcpSocket::new_v6(),
-    }
-    .and_then(|socket| {
-        // A restarted server takes over the port of connections that are still closing.
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.listen(BACKLOG)
-    });
-    match listener {
-        Err(error)
-            if address.is_ipv6()
-                && address.ip().is_unspecified()
-                && error.kind() != io::ErrorKind::AddrInUse =>
-        {
-            listen_on(([0, 0, 0, 0], address.port()).into())
-        }
-        result => result,
-    }
 }
 
 impl fmt::Display for Addresses {

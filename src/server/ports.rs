@@ -4,7 +4,7 @@ mod client_filter;
 mod http_only;
 mod member_list;
 
-use std::{iter::once, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use sisyphus_resp::RespServer;
 
@@ -19,7 +19,7 @@ use super::{
     },
     dispatch::{ClientHandler, ServiceHandler},
     http::App,
-    listen::{FurtherListeners, Listeners},
+    listen::NodeSockets,
     metrics::Metrics,
     options::Settings,
     process_health::ProcessHealth,
@@ -71,12 +71,7 @@ pub(super) struct Ports<'a> {
 
 impl Ports<'_> {
     /// Starts to serve. Returns the listeners for clients and those for peers.
-    pub fn serve(
-        self,
-        listeners: Listeners,
-        further: FurtherListeners,
-        tasks: &mut Tasks,
-    ) -> (ListenerGroup, ListenerGroup) {
+    pub fn serve(self, sockets: NodeSockets, tasks: &mut Tasks) -> (ListenerGroup, ListenerGroup) {
         let (close_clients, stopping) = watch::channel(false);
         let (close_peers, parting) = watch::channel(false);
         let app = self.app();
@@ -85,7 +80,7 @@ impl Ports<'_> {
         // Clones of a port share its limits and certificates.
         let client = self.client_port(app.clone(), files, tasks, stopping.clone());
         let mut clients = Vec::new();
-        for (at, listener) in once(listeners.client).chain(further.clients).enumerate() {
+        for (at, listener) in sockets.clients.into_iter().enumerate() {
             let mut port = client.clone();
             if let Some(url) = client_urls.get(at) {
                 port.tls = port.tls.filter(|_| url.is_encrypted);
@@ -102,7 +97,7 @@ impl Ports<'_> {
                 client_tls: client.tls.clone().filter(|_| needs_tls),
             },
         };
-        for (listener, url) in further
+        for (listener, url) in sockets
             .http
             .into_iter()
             .zip(self.settings.startup.http_addresses())
@@ -112,18 +107,13 @@ impl Ports<'_> {
             port.allow_plain = url.is_plain;
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
-        if let Some(listener) = further.resp {
+        if let Some(listener) = sockets.resp {
             let port = client.speaking("Redis", self.resp_port(&app, client.limits.clone()));
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
         let peer = self.peer_port(&app, files.peers, parting.clone());
         let metrics = self.small_port("metrics", files.metrics, ServiceHandler(app.probes()));
-        for (at, listener) in listeners
-            .metrics
-            .into_iter()
-            .chain(further.metrics)
-            .enumerate()
-        {
+        for (at, listener) in sockets.metrics.into_iter().enumerate() {
             let mut port = metrics.clone();
             if let Some(url) = metrics_urls.get(at) {
                 port.tls = client.tls.clone().filter(|_| url.is_encrypted);
@@ -131,7 +121,7 @@ impl Ports<'_> {
             }
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
-        let peers = once(listeners.peer).chain(further.peers);
+        let peers = sockets.peers.into_iter();
         let peers = peers.map(|listener| spawn(peer.clone().serve(listener, parting.clone())));
         (
             ListenerGroup {

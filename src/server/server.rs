@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use super::{
     certificates::Certificates,
-    listen::{Addresses, FurtherListeners, Listeners, check_addresses},
+    listen::{Addresses, Listeners, NodeSockets, PortListener, check_addresses},
     metrics::Metrics,
     options::{SecurityOptions, Settings},
     ports::{OtherPeers, Ports, ask_peer},
@@ -45,6 +45,8 @@ pub struct Server {
     further_addresses: Vec<SocketAddr>,
     /// The address for Redis clients.
     resp_address: Option<SocketAddr>,
+    /// All addresses in words.
+    description: String,
     running: AssembledNode,
     /// Listeners for clients.
     clients: ListenerGroup,
@@ -110,12 +112,7 @@ impl Server {
     #[doc(hidden)]
     pub async fn start_with(settings: Settings) -> Result<Server, StartError> {
         check_addresses(&settings)?;
-        let suffix = match settings.startup.listen_client_urls.is_empty() {
-            true => "",
-            false => "-urls",
-        };
-        let listeners = Listeners::bind_naming(&settings.starting_config(), suffix).await?;
-        sisyphus_env::task::boxed(Server::assemble(settings, listeners, Vec::new())).await
+        sisyphus_env::task::boxed(Server::assemble(settings, None, Vec::new())).await
     }
 
     /// Recovers the data directory and starts serving on `listeners`.
@@ -133,16 +130,16 @@ impl Server {
         listeners: Listeners,
         optional: Vec<SocketAddr>,
     ) -> impl Future<Output = Result<Server, StartError>> + Send {
-        sisyphus_env::task::boxed(Server::assemble(settings, listeners, optional))
+        sisyphus_env::task::boxed(Server::assemble(settings, Some(listeners), optional))
     }
 
     async fn assemble(
         settings: Settings,
-        listeners: Listeners,
+        listeners: Option<Listeners>,
         optional: Vec<SocketAddr>,
     ) -> Result<Server, StartError> {
         let mut config = settings.starting_config();
-        let further = FurtherListeners::bind(&config, &settings, optional).await?;
+        let sockets = NodeSockets::bind(&settings, listeners, optional).await?;
         let clock = Clock::system();
         let NamedFiles {
             backups,
@@ -223,8 +220,10 @@ impl Server {
             disk: own_disk.clone(),
             clock: clock.clone(),
         }));
-        let (addresses, further_addresses) = (listeners.addresses(), further.addresses());
-        let resp_address = further.resp.as_ref().and_then(|it| it.local_addr().ok());
+        let addresses = sockets.addresses();
+        let further_addresses = Vec::from_iter(sockets.further().flat_map(PortListener::address));
+        let resp_address = sockets.resp.as_ref().and_then(PortListener::address);
+        let description = sockets.to_string();
         let ports = Ports {
             config: &config,
             settings: &settings,
@@ -240,14 +239,15 @@ impl Server {
             timeline,
             clock: clock.clone(),
         };
-        let (clients, peers) = ports.serve(listeners, further, &mut running.tasks);
+        let (clients, peers) = ports.serve(sockets, &mut running.tasks);
         running.await_first_election().await;
-        tracing::info!(node = node.0, cluster = config.cluster, %addresses, "serving");
+        tracing::info!(node = node.0, cluster = config.cluster, addresses = %description, "serving");
         Ok(Server {
             node,
             addresses,
             further_addresses,
             resp_address,
+            description,
             running,
             clients,
             peers,
@@ -274,9 +274,7 @@ impl Server {
     /// Describes all addresses that the node listens on.
     #[doc(hidden)]
     pub fn describe_addresses(&self) -> String {
-        let further = self.further_addresses.iter();
-        let further: String = further.map(|address| format!(" also {address}")).collect();
-        format!("{}{further}", self.addresses)
+        self.description.clone()
     }
 
     /// The address for Redis clients; `None` if they are not served.

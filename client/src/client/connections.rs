@@ -44,7 +44,7 @@ pub struct Connections {
 #[derive(Debug)]
 struct ClientEndpoint {
     endpoint: Endpoint,
-    /// `host:port`, for messages.
+    /// `host:port`, or the URL of a Unix socket, for messages.
     address: String,
     connection: Mutex<Connection>,
 }
@@ -91,7 +91,10 @@ impl Connections {
             });
             match endpoint.filter(|endpoint| endpoint.port > 0) {
                 Some(endpoint) if is_url(&endpoint) => Ok(ClientEndpoint {
-                    address: endpoint.authority(),
+                    address: match endpoint.socket_path() {
+                        Some(_) => endpoint.to_string(),
+                        None => endpoint.authority(),
+                    },
                     endpoint,
                     connection: Mutex::default(),
                 }),

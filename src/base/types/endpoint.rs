@@ -1,8 +1,20 @@
 //! The address of a server.
+//!
+//! A Unix socket is written as in etcd, `unix://PATH` or `unixs://PATH`. Its authority is a host below the reserved domain `.invalid`
+//! that spells the path in hexadecimal digits. So settings, stored members and HTTP treat it like any other address.
 
 use std::{fmt, str::FromStr};
 
 use serde::{Serialize, Serializer};
+
+/// The end of the host that stands for a Unix socket.
+const SOCKET_DOMAIN: &str = ".unix.invalid";
+
+/// The port of a Unix socket. 0 would stand for an unknown address.
+const SOCKET_PORT: u16 = 1;
+
+/// The length of the longest path of a Unix socket that all systems accept, in bytes.
+const SOCKET_PATH_BYTES_MAX: usize = 103;
 
 /// The URL of a server without a path: scheme, host and port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -45,13 +57,52 @@ impl Endpoint {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Returns true if the host is a loopback address.
+    /// Returns true if the host is a loopback address, or stands for a Unix socket.
     pub fn is_loopback(&self) -> bool {
-        self.host == "localhost" || self.host == "[::1]" || self.host.starts_with("127.")
+        let host = &self.host;
+        host == "localhost"
+            || host == "[::1]"
+            || host.starts_with("127.")
+            || host.ends_with(SOCKET_DOMAIN)
+    }
+
+    /// Returns the path of a Unix socket; `None` for an address of TCP.
+    #[doc(hidden)]
+    pub fn socket_path(&self) -> Option<String> {
+        let digits = self.host.strip_suffix(SOCKET_DOMAIN)?;
+        let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+        let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
+        String::from_utf8(bytes?).ok()
+    }
+
+    /// Returns the URL with the authority, which every release parses.
+    #[doc(hidden)]
+    pub fn http_url(&self) -> String {
+        format!("{}://{}", self.scheme, self.authority())
+    }
+
+    /// Returns the one of a member's URLs that the cluster uses. It is the same in any order, and a local one only if all are.
+    #[doc(hidden)]
+    pub fn preferred(urls: &[Endpoint]) -> Option<&Endpoint> {
+        urls.iter()
+            .min_by_key(|url| (url.is_loopback(), url.socket_path(), *url))
+    }
+
+    fn of_socket(scheme: Scheme, path: &str) -> Result<Endpoint, InvalidEndpoint> {
+        if path.is_empty() || path.len() > SOCKET_PATH_BYTES_MAX || path.contains(char::is_control)
+        {
+            return Err(InvalidEndpoint);
+        }
+        let digits = path.bytes().map(|byte| format!("{byte:02x}"));
+        Ok(Endpoint {
+            scheme,
+            host: String::from_iter(digits) + SOCKET_DOMAIN,
+            port: SOCKET_PORT,
+        })
     }
 }
 
-/// Parses `host:port`, optionally with a scheme and a trailing slash.
+/// Parses `host:port`, optionally with a scheme and a trailing slash, or the URL of a Unix socket.
 impl FromStr for Endpoint {
     type Err = InvalidEndpoint;
 
@@ -60,6 +111,8 @@ impl FromStr for Endpoint {
             None => (Scheme::Http, text),
             Some(("http", rest)) => (Scheme::Http, rest),
             Some(("https", rest)) => (Scheme::Https, rest),
+            Some(("unix", path)) => return Endpoint::of_socket(Scheme::Http, path),
+            Some(("unixs", path)) => return Endpoint::of_socket(Scheme::Https, path),
             Some(_) => return Err(InvalidEndpoint),
         };
         let authority = rest.strip_suffix('/').unwrap_or(rest);
@@ -86,7 +139,11 @@ impl FromStr for Endpoint {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}:{}", self.scheme, self.host, self.port)
+        match (self.socket_path(), self.scheme) {
+            (Some(path), Scheme::Http) => write!(f, "unix://{path}"),
+            (Some(path), Scheme::Https) => write!(f, "unixs://{path}"),
+            (None, _) => f.write_str(&self.http_url()),
+        }
     }
 }
 
@@ -117,9 +174,12 @@ mod tests {
             ("http://a:5000/", "http://a:5000"),
             ("https://a:0", "https://a:0"),
             ("[::1]:9001", "http://[::1]:9001"),
+            ("unix://localhost:2379", "unix://localhost:2379"),
+            ("unixs:///run/é.sock", "unixs:///run/é.sock"),
         ] {
             let endpoint: Endpoint = text.parse().unwrap();
             assert_eq!(endpoint.to_string(), url);
+            assert_eq!(endpoint.http_url().parse().as_ref(), Ok(&endpoint));
             assert_eq!(url.parse(), Ok(endpoint));
         }
         let endpoint: Endpoint = "http://127.0.0.1:5".parse().unwrap();
@@ -141,6 +201,7 @@ mod tests {
             "[a]:1",
             "ftp://a:1",
             "http://",
+            "unix://",
             "a:1/b",
             "u@a:1",
         ] {

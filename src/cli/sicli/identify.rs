@@ -6,10 +6,7 @@
 
 use std::{io::ErrorKind, time::Duration};
 
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{CommandError, NO, endpoints::ask_all};
 use crate::{
@@ -76,7 +73,7 @@ pub(super) async fn identify(connections: &Connections, at: usize) -> Option<Str
             Some("this port requires TLS: name the file of its CA with --cacert".to_owned())
         }
         (tls, false) => {
-            let answer = timeout(WITHIN, ask(address)).await.ok()??;
+            let answer = timeout(WITHIN, ask(&endpoint)).await.ok()??;
             if tls.is_none() {
                 return describe(&answer);
             }
@@ -99,8 +96,8 @@ async fn refusal(endpoint: &Endpoint, tls: &TlsContext) -> Option<String> {
 }
 
 /// Returns the answer to the question; `None` if the endpoint cannot be reached.
-async fn ask(address: &str) -> Option<Vec<u8>> {
-    let mut stream = TcpStream::connect(address).await.ok()?;
+async fn ask(endpoint: &Endpoint) -> Option<Vec<u8>> {
+    let mut stream = tls::connect_socket(endpoint).await.ok()?;
     let mut answer = Vec::new();
     // A server that resets the connection has given no answer.
     if stream.write_all(QUESTION).await.is_ok() {

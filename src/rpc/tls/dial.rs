@@ -12,8 +12,9 @@ use tonic::{
     codegen::{BoxFuture, Service, http::Uri},
     transport::{self, Channel},
 };
+use tower::service_fn;
 
-use super::{TlsContext, explain::CA_SETTING};
+use super::{TlsContext, connect_socket, explain::CA_SETTING};
 use crate::types::{Endpoint, Scheme};
 
 /// The flow-control window of a connection in bytes. A stream has 2 MiB of it.
@@ -47,6 +48,14 @@ pub async fn connect(
         .http2_max_local_error_reset_streams(STREAM_ERRORS_MAX);
     let settings = configure(settings);
     let channel = match (endpoint.scheme, tls) {
+        (Scheme::Http, _) if endpoint.socket_path().is_some() => {
+            let endpoint = endpoint.clone();
+            let dialer = service_fn(move |_| {
+                let endpoint = endpoint.clone();
+                async move { connect_socket(&endpoint).await.map(TokioIo::new) }
+            });
+            settings.connect_with_connector(dialer).await
+        }
         (Scheme::Http, _) => settings.connect().await,
         (Scheme::Https, Some(tls)) => {
             let dialer = TlsDialer {
@@ -92,7 +101,10 @@ pub async fn connect_stream(
     endpoint: &Endpoint,
     tls: &TlsContext,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let stream = TcpStream::connect(endpoint.authority()).await?;
-    stream.set_nodelay(true)?;
-    tls.secure(endpoint.host(), stream).await
+    let stream = connect_socket(endpoint).await?;
+    let host = match endpoint.socket_path() {
+        Some(_) => "localhost",
+        None => endpoint.host(),
+    };
+    tls.secure(host, stream).await
 }

@@ -41,6 +41,7 @@ mod members;
 mod policy;
 mod protocols;
 mod revocation;
+mod socket;
 mod support;
 #[cfg(test)]
 mod tests;
@@ -51,7 +52,7 @@ use sisyphus_base::types;
 use sisyphus_config as config;
 use sisyphus_env as env;
 
-use std::{io, path::PathBuf, sync::Arc, time::Duration};
+use std::{io, net::Ipv4Addr, path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::{net::TcpStream, time::timeout};
@@ -67,6 +68,7 @@ pub use explain::{explain, explain_with};
 pub use fetch::fetch;
 pub use policy::{AllowedNames, PeerPolicy, PortPolicy};
 pub use protocols::Protocols;
+pub use socket::{as_stream, connect_socket};
 pub use support::{Examined, examine_file, examine_server};
 
 use self::{
@@ -174,7 +176,9 @@ impl TlsContext {
         let leaf =
             leaf.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "no certificate"))?;
         let hosts = self.shared.member_hosts.lock().clone();
-        let check = members::check_names(&leaf, &hosts, socket.peer_addr()?.ip());
+        // The other side of a Unix socket has no address, and is on this machine.
+        let remote = (socket.peer_addr()).map_or(Ipv4Addr::LOCALHOST.into(), |it| it.ip());
+        let check = members::check_names(&leaf, &hosts, remote);
         let checked = timeout(HANDSHAKE_TIMEOUT, check).await;
         checked.unwrap_or_else(|_| Err(members::unknown_host(&leaf)))
     }

@@ -54,7 +54,7 @@ use hyper_util::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     task::JoinSet,
 };
 use tonic::{body::Body, codegen::http::header};
@@ -89,6 +89,7 @@ pub(super) use self::{
 use crate::{
     api::auth::{CommonName, common_name},
     env::task::{select, sleep, timeout, watch},
+    listen::PortListener,
     tls::{HANDSHAKE_TIMEOUT, Security, TlsContext, explain},
 };
 
@@ -220,7 +221,7 @@ impl<H: PortProtocol> ServerPort<H> {
 
     /// Accepts connections until `stopping` is true, then waits until all of them have ended. Dropping the future
     /// aborts them.
-    pub async fn serve(self, listener: TcpListener, mut stopping: watch::Receiver<bool>) {
+    pub async fn serve(self, listener: PortListener, mut stopping: watch::Receiver<bool>) {
         let port = Arc::new(self);
         let mut connections = JoinSet::new();
         let mut is_failing = false;

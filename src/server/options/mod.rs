@@ -29,7 +29,7 @@ pub use self::{
     fields::{FIELDS, SettingField, SettingFlag},
     resp::RespOptions,
     security::SecurityOptions,
-    startup::StartupOptions,
+    startup::{ListenAddress, StartupOptions},
     typed::ValueForm,
 };
 use crate::config::{Config, ConfigError};

@@ -163,8 +163,9 @@ impl StartupOptions {
             };
             let is_url = |url: &String| url.contains("://") && url.parse::<Endpoint>().is_ok();
             if urls.len() > URLS_MAX || !urls.iter().all(is_url) {
-                let remedy =
-                    format!("use up to {URLS_MAX} of http://HOST:PORT or https://HOST:PORT");
+                let remedy = format!(
+                    "use up to {URLS_MAX} of http://HOST:PORT, https://HOST:PORT or unix://PATH"
+                );
                 return invalid("is not a list of URLs", &remedy);
             }
             if !urls.is_empty() && single.is_some() {
@@ -289,7 +290,7 @@ impl ListenAddress {
     /// other machines can connect.
     pub fn of_urls(urls: &[String]) -> Vec<ListenAddress> {
         let mut urls: Vec<Endpoint> = urls.iter().flat_map(|url| url.parse()).collect();
-        urls.sort_by_key(Endpoint::is_loopback);
+        urls.sort_by_key(|url| (url.is_loopback(), url.socket_path().is_some()));
         let mut addresses: Vec<ListenAddress> = Vec::new();
         for url in &urls {
             let address = socket_address(url);
@@ -325,5 +326,6 @@ fn deserialize_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Endpoin
 }
 
 fn is_encrypted(url: &str) -> bool {
-    url.starts_with("https://")
+    url.parse()
+        .is_ok_and(|url: Endpoint| url.scheme == Scheme::Https)
 }

@@ -12,7 +12,7 @@ use crate::{
     CommandError,
     common::Common,
     connect::load_tls,
-    tls::{TlsContext, connect_stream, explain_connection},
+    tls::{TlsContext, connect_socket, connect_stream, explain_connection},
     types::{Endpoint, Scheme},
 };
 
@@ -69,11 +69,7 @@ impl ProxyLinks {
         let connected = async {
             Ok::<ProxyStream, io::Error>(match &self.to_server {
                 Some(tls) => Box::new(connect_stream(&self.server, tls).await?),
-                None => {
-                    let stream = TcpStream::connect(self.server.authority()).await?;
-                    stream.set_nodelay(true)?;
-                    Box::new(stream)
-                }
+                None => Box::new(connect_socket(&self.server).await?),
             })
         };
         (connected.await).map_err(|error| explain_connection(&error, self.to_server.as_ref()))

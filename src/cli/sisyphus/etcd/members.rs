@@ -288,8 +288,9 @@ fn client_url(
         return Err(listen.error("needs an advertised URL, as in etcd", remedy));
     }
     let urls = advertised(settings, NAME, table, "client", CLIENT_URL);
-    let (first, others) = urls.split_first().expect("there is a default");
-    if !others.is_empty() {
+    let over_tcp = urls.iter().find(|url| url.socket_path().is_none());
+    let first = over_tcp.or(urls.first()).expect("there is a default");
+    if urls.len() > 1 {
         notices.harmless.push(format!(
             "a member has one URL for clients: {NAME} publishes {first}"
         ));
@@ -393,6 +394,9 @@ fn may_be_same(first: &Endpoint, second: &Endpoint) -> bool {
         (Ok(first), Ok(second)) => first.iter().any(|address| second.contains(address)),
         _ => true,
     };
+    if first.socket_path().is_some() || second.socket_path().is_some() {
+        return first == second;
+    }
     first == second || (first.scheme, first.port) == (second.scheme, second.port) && overlap()
 }
 

@@ -87,7 +87,7 @@ impl ValueKind {
             ValueKind::Number => "use an integer from 0".to_owned(),
             ValueKind::Integer => "use an integer".to_owned(),
             ValueKind::Duration => "use a duration such as 500ms, 5s or 1h30m".to_owned(),
-            ValueKind::Urls => "use http://HOST:PORT or https://HOST:PORT, separated by commas; Unix sockets are not supported".to_owned(),
+            ValueKind::Urls => "use http://HOST:PORT, https://HOST:PORT, or unix:// or unixs:// with a path of up to 103 bytes, separated by commas".to_owned(),
             ValueKind::Gates => format!("use NAME=true or NAME=false, with one of {}", GATES.join(", ")),
         }
     }
