@@ -97,20 +97,17 @@ impl ClusterService {
     }
 }
 
-/// Parses a list with exactly one URL, encrypted or not.
+/// Parses the URLs of a member. Returns the one that a node with these URLs in `--initial-cluster` would publish.
 fn endpoint(urls: &[String]) -> Result<Endpoint, Status> {
-    let [url] = urls else {
-        return Err(bad_urls(urls));
-    };
-    match url.parse::<Endpoint>() {
-        Ok(endpoint) if endpoint.port > 0 => Ok(endpoint),
-        _ => Err(bad_urls(urls)),
-    }
+    let parse = |url: &String| url.trim().parse().ok().filter(|it: &Endpoint| it.port > 0);
+    let all: Option<Vec<Endpoint>> = urls.iter().map(parse).collect();
+    let preferred = all.and_then(|all| all.into_iter().min_by_key(Endpoint::preference));
+    preferred.ok_or_else(|| bad_urls(urls))
 }
 
 fn bad_urls(urls: &[String]) -> Status {
     errors::invalid(&format!(
-        "given member URLs are invalid: {urls:?}; use a single http://host:port"
+        "given member URLs are invalid: {urls:?}; use http://host:port"
     ))
 }
 
@@ -235,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exactly_one_url_is_accepted() {
+    fn one_of_several_valid_urls_is_chosen() {
         let parse = |urls: &[&str]| {
             let urls: Vec<String> = urls.iter().map(|url| (*url).to_owned()).collect();
             let endpoint = endpoint(&urls).map_err(|status| status.message().to_owned());
@@ -244,9 +241,11 @@ mod tests {
         assert_eq!(parse(&["http://a:5000/"]), Ok("http://a:5000".into()));
         assert_eq!(parse(&["[::1]:5000"]), Ok("http://[::1]:5000".into()));
         assert_eq!(parse(&["https://a:1"]), Ok("https://a:1".into()));
+        let several = ["http://localhost:1", "http://b:1", "http://a:1"];
+        assert_eq!(parse(&several), Ok("http://a:1".into()));
         for wrong in [
             &[][..],
-            &["a:1", "b:1"],
+            &["a:1", "b"],
             &["a"],
             &[":1"],
             &["a:0"],

@@ -81,11 +81,14 @@ impl Endpoint {
         format!("{}://{}", self.scheme, self.authority())
     }
 
-    /// Returns the one of a member's URLs that the cluster uses. It is the same in any order, and a local one only if all are.
+    /// Returns the key by which a member's URLs are sorted. The cluster uses the first one, which is a local one only if all are.
     #[doc(hidden)]
-    pub fn preferred(urls: &[Endpoint]) -> Option<&Endpoint> {
-        urls.iter()
-            .min_by_key(|url| (url.is_loopback(), url.socket_path(), *url))
+    pub fn preference(&self) -> impl Ord + use<> {
+        (
+            self.is_loopback(),
+            self.socket_path().is_some(),
+            self.clone(),
+        )
     }
 
     fn of_socket(scheme: Scheme, path: &str) -> Result<Endpoint, InvalidEndpoint> {

@@ -106,15 +106,15 @@ impl RestoredDirectory {
     }
 }
 
-/// Returns the name and the first peer URL of each member.
+/// Returns the name and the preferred peer URL of each member.
 fn members(log: &RestoredLog) -> Result<Vec<(String, Endpoint)>, String> {
     if log.members.len() > MEMBERS_MAX {
         return Err(format!("it has more than {MEMBERS_MAX} members"));
     }
     let members = log.members.iter().map(|member| {
         let (name, urls) = (&member.name, &member.peer_urls);
-        let url = urls.first().filter(|url| url.len() <= ADDRESS_BYTES_MAX);
-        match url.and_then(|url| url.parse().ok()) {
+        let short = urls.iter().filter(|url| url.len() <= ADDRESS_BYTES_MAX);
+        match short.flat_map(|url| url.parse()).min_by_key(Endpoint::preference) {
             Some(url) if name.len() <= NAME_BYTES_MAX => Ok((name.clone(), url)),
             _ => Err(format!(
                 "its member {name:?} at {urls:?} needs a name of at most {NAME_BYTES_MAX} bytes and a URL http(s)://HOST:PORT"

@@ -352,8 +352,8 @@ impl<'a> Translation<'a> {
     }
 
     fn urls(&mut self, urls: &[String]) {
-        let is_valid =
-            matches!(urls, [url] if url.ends_with(":1") && url.matches("//").count() == 1);
+        let is_url = |url: &String| url.ends_with(":1") && url.matches("//").count() == 1;
+        let is_valid = !urls.is_empty() && urls.iter().all(is_url);
         self.require(is_valid, "given member URLs are invalid");
     }
 

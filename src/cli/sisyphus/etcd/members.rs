@@ -378,7 +378,7 @@ fn parse_founders(text: &str) -> Option<Founders> {
         }
         let urls = founders.entry(name.to_owned()).or_default();
         urls.push(peer);
-        urls.sort_by_key(|url| (url.is_loopback(), url.clone()));
+        urls.sort_by_key(Endpoint::preference);
     }
     (founders.len() <= FOUNDERS_MAX).then_some(founders)
 }

@@ -69,7 +69,7 @@ impl OperationDraws<'_> {
         }
     }
 
-    /// Returns the URLs of a member. Only the first choice is valid.
+    /// Returns the URLs of a member. The first choice and the last one are valid.
     fn urls(&mut self) -> Vec<String> {
         let valid = "http://stranger:1";
         let urls: &[&str] = match self.rng.below(10) {
