@@ -2,7 +2,8 @@
 //!
 //! | data directory | state | the others report | result |
 //! |---|---|---|---|
-//! | has an owner | any | | the node is that member of that cluster, whatever the configuration says |
+//! | has an owner | any | | the node is that member of that cluster, under the configured name |
+//! | belongs to another member in `--initial-cluster` | any | | it is refused |
 //! | empty | `new` | nothing, or that it has not started | it founds the cluster |
 //! | empty | `new` | that it has started, or is no member | it is refused |
 //! | empty | `new` | a nameless place that `member add` has prepared for it, and a cluster id that its flags do not yield | it is refused |
@@ -63,8 +64,7 @@ impl LocalMember {
             if node::must_return(disk).await? {
                 return Err(unusable(node::StartError::Removed(owner.node.0)));
             }
-            adopt_cluster(config, owner.cluster);
-            return resume(config, &owner).map_err(unusable);
+            return resume(config, disk, owner).await.map_err(unusable);
         }
         if !is_existing && founds(config, &ask).await? {
             return Ok(founding_member(config, &dialer.rng));
@@ -87,10 +87,28 @@ fn adopt_cluster(config: &mut Config, cluster: u64) {
     }
 }
 
-/// Returns the member that owns the data directory. Errors: it has another name.
-fn resume(config: &Config, owner: &Identity) -> Result<LocalMember, node::StartError> {
-    check_owner(config, &config.member(), owner)?;
-    Ok(restarted(config, owner, super::founders(config)))
+/// Returns the member that owns the data directory, and gives it the configured name. Errors: the configuration lists the
+/// owner as another member, so the directory is the wrong one.
+async fn resume(
+    config: &mut Config,
+    disk: &Arc<dyn Disk>,
+    mut owner: Identity,
+) -> Result<LocalMember, node::StartError> {
+    let is_listed = config.members.iter().any(|it| it.name == owner.name);
+    adopt_cluster(config, owner.cluster);
+    let own = config.member();
+    if owner.name != own.name && !is_listed {
+        tracing::warn!(
+            "member {:x} is renamed from {:?} to {:?}, unless another member has that name",
+            owner.node.0,
+            owner.name,
+            own.name
+        );
+        owner.name.clone_from(&own.name);
+        node::write_identity(disk.as_ref(), &owner).await?;
+    }
+    check_owner(config, &own, &owner)?;
+    Ok(restarted(config, &owner, super::founders(config)))
 }
 
 /// Returns the peer addresses of the other initial members.

@@ -122,7 +122,7 @@ impl World {
         self.try_wrong_start(start, rng).await;
     }
 
-    /// Starts a member that is down under another name, or on an empty disk.
+    /// Starts a member that is down with the flags of another one, or on an empty disk.
     pub(super) async fn start_member_wrongly(self: &Arc<Self>, node: NodeId) {
         if !self.is_known_everywhere(node) {
             return;
@@ -131,11 +131,11 @@ impl World {
         let mut flags = self.first_flags(node);
         let start = match rng.below(4) {
             0 if self.is_sound(node) => {
-                flags =
-                    MemberFlags::alone("renamed", flags.peers[&flags.name].clone(), flags.client);
+                flags.name = "other".to_owned();
+                flags.peers.insert(flags.name.clone(), "other:1".to_owned());
                 WrongStart {
                     drive: self.drive(node).image(0),
-                    ..WrongStart::new(flags, "its data has another name", rng)
+                    ..WrongStart::new(flags, "its data is that of a listed member", rng)
                 }
             }
             1 => {
