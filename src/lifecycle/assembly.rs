@@ -21,6 +21,7 @@ use crate::{
         task::{Tasks, timeout},
     },
     gateway::{Gateway, SHARD},
+    machine::since,
     node::{self, Environment, Node, NodeConfig, NodeOptions},
     types::Endpoint,
 };
@@ -30,6 +31,9 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest wait for the first election of a sole initial member.
 const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The longest wait at shutdown for the marker that keeps etcd out.
+const MARKER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The parts of a node that knows which member it is.
 pub struct NodeAssembly {
@@ -193,6 +197,13 @@ impl AssembledNode {
         let (host, gateway) = (&self.host, &self.gateway);
         if let Some(orchestrator) = &self.orchestrator {
             orchestrator.await_turn(host, gateway).await;
+        }
+        // A new cluster of one may be stopped before its version has risen. etcd would then serve an empty store there.
+        if host.supported_version() >= since::MEMBER_MARKER
+            && is_alone(host)
+            && gateway.has_leader()
+        {
+            let _ = timeout(MARKER_TIMEOUT, host.marked()).await;
         }
         let clock = Clock::system();
         let least = Duration::from_millis(50);

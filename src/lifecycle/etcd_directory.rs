@@ -12,9 +12,11 @@
 //! | 5. remove the mark, then `member.adopted/` | the same |
 //!
 //! No node runs while the mark exists. So the node's files are worthless if `member/` and the mark exist. Without the mark, both
-//! may be the only copy of some data, and the operator must choose.
+//! may be the only copy of some data, and the operator must choose, unless the restored `member/` has replaced our marker. Then a
+//! `reset` precedes step 2.
 
 mod own_files;
+mod reset;
 
 use std::sync::Arc;
 
@@ -27,15 +29,12 @@ use crate::{
     config::{Config, ConfigError},
     env::{Disk, DiskResult},
     migration::{RestoredDirectory, RestoredError},
-    node::{self, NodeConfig, SCRATCH_FILE},
+    node::{self, MEMBER_DIR, MemberContents, NodeConfig, SCRATCH_FILE},
     rng::Rng,
     types::NodeId,
 };
 
-/// The directory with all files of an etcd.
-const MEMBER: &str = "member";
-
-/// Its name after the import.
+/// The name of `member/` after the import.
 const ADOPTED: &str = "member.adopted";
 
 /// The file that marks an unfinished adoption.
@@ -82,6 +81,7 @@ impl DirectoryOpening<'_> {
             // An earlier process may have ended between a step and its sync. The next step must not outlast that one.
             disk.sync_dir("").await?;
         }
+        Box::pin(self.reset_if_due(&disk)).await?;
         if let Some(restored) = restored {
             Box::pin(self.import(&disk, restored)).await?;
         }
@@ -95,15 +95,18 @@ impl DirectoryOpening<'_> {
         })
     }
 
-    /// Checks `member/`; `None` if it does not exist.
+    /// Checks `member/`; `None` if it has no files of etcd.
     async fn read_restored(&self) -> Result<Option<RestoredDirectory>, StartError> {
         let (config, disk) = (self.config, self.access.unlocked());
         // Opening the directory creates it, or reports why it cannot be read.
         let names = disk.list("").await.unwrap_or_default();
-        if !contains(&names, MEMBER) {
+        if !contains(&names, MEMBER_DIR)
+            || MemberContents::of(disk.as_ref()).await? != MemberContents::EtcdFiles
+        {
             return Ok(None);
         }
-        if names.iter().any(|name| node::is_own_name(name)) && !contains(&names, MARK) {
+        let may_replace = contains(&names, MARK) || reset::is_possible(&names);
+        if names.iter().any(|name| node::is_own_name(name)) && !may_replace {
             return Err(refusal(
                 config,
                 "has both the data of this node and etcd's directory `member`",
@@ -125,10 +128,7 @@ impl DirectoryOpening<'_> {
         let config = self.config;
         let own: Arc<dyn Disk> = Arc::new(OwnFiles(disk.clone()));
         if contains(&disk.list("").await?, MARK) {
-            for name in own.list("").await? {
-                self.remove(disk.as_ref(), name.trim_end_matches('/'))
-                    .await?;
-            }
+            self.remove_own_files(disk).await?;
         } else {
             disk.create(MARK).await?;
             disk.sync_dir("").await?;
@@ -148,7 +148,7 @@ impl DirectoryOpening<'_> {
         };
         let imported = restored.import(node, own).await;
         let summary = imported.map_err(|error| explain(config, &error.into()))?;
-        disk.rename(MEMBER, ADOPTED).await?;
+        disk.rename(MEMBER_DIR, ADOPTED).await?;
         disk.sync_dir("").await?;
 
         let members: Vec<&str> = local
@@ -163,6 +163,15 @@ impl DirectoryOpening<'_> {
             ?members,
             "restored; these members replace the configured ones"
         );
+        Ok(())
+    }
+
+    /// Removes all that a node has created, durably.
+    async fn remove_own_files(&self, disk: &Arc<dyn Disk>) -> DiskResult<()> {
+        for name in OwnFiles(disk.clone()).list("").await? {
+            self.remove(disk.as_ref(), name.trim_end_matches('/'))
+                .await?;
+        }
         Ok(())
     }
 

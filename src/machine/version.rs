@@ -74,6 +74,8 @@ pub mod since {
     pub const EPOCHS: u32 = 5;
     /// A data directory has a file with events. Earlier releases refuse a directory with that name in it.
     pub const EVENTS_FILE: u32 = 5;
+    /// A data directory has a marker that keeps etcd out. Earlier releases refuse its folder.
+    pub const MEMBER_MARKER: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

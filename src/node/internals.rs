@@ -110,6 +110,13 @@ impl Node {
         reported.fold(self.supported_version(), u32::min)
     }
 
+    /// Waits until the data directory has the marker that keeps etcd out, or the node has stopped.
+    pub async fn marked(&self) {
+        if let Ok(mut is_marked) = self.resources().map(|it| it.is_marked.subscribe()) {
+            let _ = is_marked.wait_for(|is_marked| *is_marked).await;
+        }
+    }
+
     /// Waits until a comparison shows that replicas differ, and that no majority agrees, or that a shard disagrees
     /// with the system group. One waiter at a time.
     pub async fn replicas_disagree(&self) {

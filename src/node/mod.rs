@@ -132,10 +132,11 @@ pub use claims::Contender;
 pub use data_dir::force_new_cluster::former_data_dirs;
 #[doc(hidden)]
 pub use data_dir::{
-    EVENTS_FILES, SCRATCH_FILE,
+    CERTIFICATES_DIR, EVENTS_FILES, RESET_DIR_PREFIX, SCRATCH_FILE,
     force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
     identity::write_identity,
     is_own_name,
+    marker::{MARKER_RECORD, MEMBER_DIR, MemberContents},
     salvage::salvage,
     survivor::{SurvivingState, SurvivorsError, read_survivor, read_survivors},
 };

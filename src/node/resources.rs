@@ -53,6 +53,8 @@ pub(super) struct NodeResources {
     pub starts: AtomicU64,
     /// The replica of the system group, once it is assembled.
     pub system: OnceLock<SystemLink>,
+    /// True once the data directory has the marker that keeps etcd out.
+    pub is_marked: watch::Sender<bool>,
     /// The node itself.
     pub link: NodeLink,
 }
@@ -106,6 +108,7 @@ impl NodeResources {
             answers: SentAnswers::default(),
             starts: AtomicU64::new(0),
             system: OnceLock::new(),
+            is_marked: watch::Sender::new(false),
             link: NodeLink::default(),
         }
     }

@@ -28,7 +28,11 @@ use std::io::ErrorKind;
 use bytes::Bytes;
 use thiserror::Error;
 
-use super::removal;
+use super::{
+    is_bystander,
+    marker::{MEMBER_DIR, MemberContents},
+    removal,
+};
 use crate::{
     codec::{self, DecodeError, Decoder, put_bytes},
     env::{Disk, DiskError, read_past_bad_sectors},
@@ -41,8 +45,6 @@ pub(super) const FILE: &str = "IDENTITY";
 pub(super) const PREPARED: &str = "IDENTITY.new";
 /// The name of the file until its content is durable. It is never read.
 pub(super) const DRAFT: &str = "IDENTITY.tmp";
-/// A directory that ext4 creates in the root of every volume.
-pub(super) const LOST_AND_FOUND: &str = "lost+found/";
 const MAGIC: &[u8; 8] = b"SISYPHUS";
 const VERSION: u32 = 2;
 /// The version whose checksum was CRC-32C. It is recognised without its checksum.
@@ -150,7 +152,12 @@ pub async fn look(disk: &dyn Disk, ours: &[String]) -> Result<Option<Identity>, 
 /// Returns the names in the data directory. Errors: one of them is not in `ours`.
 async fn names(disk: &dyn Disk, ours: &[String]) -> Result<Vec<String>, IdentityError> {
     let mut names = disk.list("").await?;
-    names.retain(|name| name != LOST_AND_FOUND && name != DRAFT);
+    names.retain(|name| !is_bystander(name) && name != DRAFT);
+    if let Some(at) = (names.iter()).position(|name| name.strip_suffix('/') == Some(MEMBER_DIR))
+        && MemberContents::of(disk).await? != MemberContents::EtcdFiles
+    {
+        names.remove(at);
+    }
     let known = |name: &String| name == FILE || name == PREPARED || ours.contains(name);
     if let Some(name) = names.iter().find(|name| !known(name)) {
         return Err(IdentityError::Foreign(name.clone()));

@@ -1,6 +1,7 @@
 //! The data directory of a node: its owner, its contents, and the exceptional ways to start on it.
 //!
 //! * [`identity`]: the cluster and the node that own the directory.
+//! * [`marker`]: etcd does not take it for an empty one.
 //! * [`replicas`]: the data shards that a node has, and those that it has left.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
 //! * [`force_new_cluster`]: the last resort of an operator if the majority is permanently lost.
@@ -13,6 +14,7 @@ pub(super) mod files;
 pub(super) mod force_new_cluster;
 pub(super) mod identity;
 pub(super) mod import;
+pub(super) mod marker;
 mod new_state;
 pub(super) mod removal;
 pub(super) mod replicas;
@@ -43,6 +45,15 @@ pub const SCRATCH_FILE: &str = "SCRATCH";
 
 /// The names of the file with the node's list of events, and of its next version. They exist from cluster version 5 on.
 pub const EVENTS_FILES: [&str; 2] = ["EVENTS", "EVENTS.new"];
+
+/// The beginning of the name of a directory with the data from before a reset. A number follows.
+pub const RESET_DIR_PREFIX: &str = "reset-";
+
+/// The directory with generated certificates. It has the same name in etcd.
+pub const CERTIFICATES_DIR: &str = "fixtures";
+
+/// A directory that ext4 creates in the root of every volume.
+const LOST_AND_FOUND: &str = "lost+found";
 
 /// Returns the directory of a shard's state machine.
 pub(super) fn shard_dir(shard: ShardId) -> String {
@@ -161,6 +172,12 @@ pub fn is_own_name(name: &str) -> bool {
     is_owner || marks.contains(&name) || names().iter().any(|own| own == name)
 }
 
+/// Returns true if a name in a listing of the data directory is that of a directory which a node neither refuses nor deletes.
+fn is_bystander(name: &str) -> bool {
+    let is_known = |dir: &str| [LOST_AND_FOUND, CERTIFICATES_DIR].contains(&dir);
+    (name.strip_suffix('/')).is_some_and(|dir| is_known(dir) || dir.starts_with(RESET_DIR_PREFIX))
+}
+
 /// The names of all files and directories that a node creates in its data directory.
 fn names() -> Vec<String> {
     let shards = [SYSTEM].into_iter().chain(data_shards());
@@ -170,6 +187,7 @@ fn names() -> Vec<String> {
         .chain([LOG_DIR, marks::EVIDENCE, marks::OLD_FILES].map(|dir| format!("{dir}/")))
         .chain(
             [
+                marker::MARKER_RECORD,
                 marks::FENCED,
                 removal::MARK,
                 removal::REPLACED,

@@ -20,7 +20,8 @@ use std::sync::Arc;
 
 use super::{
     files::{create_mark, read_mark, remove_files, remove_mark},
-    identity,
+    is_bystander,
+    marker::MEMBER_DIR,
 };
 use crate::{
     env::{Disk, DiskResult},
@@ -94,7 +95,8 @@ pub async fn discard(disk: &Arc<dyn Disk>) -> DiskResult<()> {
         for name in disk.list(&dir).await? {
             if let Some(name) = name.strip_suffix('/') {
                 dirs.push(match dir.as_str() {
-                    "" if format!("{name}/") == identity::LOST_AND_FOUND => continue,
+                    // A marker that is missing beside its record would ask for a reset.
+                    "" if name == MEMBER_DIR || is_bystander(&format!("{name}/")) => continue,
                     "" => name.to_owned(),
                     _ => format!("{dir}/{name}"),
                 });
@@ -122,7 +124,10 @@ mod tests {
     use super::*;
     use crate::{
         env::{MemDisk, task::block_on},
-        node::{Identity, data_dir::look},
+        node::{
+            Identity,
+            data_dir::{identity, look},
+        },
         types::NodeId,
     };
 

@@ -10,6 +10,7 @@ use sisyphus_env::task::boxed;
 use super::{
     force_new_cluster::{ForceOptions, ForcedCluster, force, force_with},
     identity,
+    marker::MARKER_RECORD,
 };
 use crate::{
     config::Limits,
@@ -46,7 +47,8 @@ pub async fn salvage(
 async fn copy_directory(source: &dyn Disk, target: &dyn Disk) -> DiskResult<()> {
     let own = super::names();
     let mut paths = source.list("").await?;
-    paths.retain(|name| own.contains(name));
+    // The copy has no marker yet.
+    paths.retain(|name| own.contains(name) && name != MARKER_RECORD);
     let mut dirs = vec![String::new()];
     while let Some(path) = paths.pop() {
         match path.strip_suffix('/') {

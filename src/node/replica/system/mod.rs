@@ -33,6 +33,7 @@ use crate::{
     env::task::{Tasks, watch},
     machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, SlotMap, since},
     node::{
+        data_dir::marker::mark_directory,
         expiry::expire_keys,
         relay::Relay,
         remote::{Calls, RemoteWrites, answer_queries},
@@ -63,6 +64,8 @@ pub(super) struct SystemDuties {
     split: Option<Tasks>,
     /// The task that deletes overdue keys; `None` until keys can have deadlines.
     expiry: Option<Tasks>,
+    /// The task that marks the data directory; `None` until the cluster version permits that.
+    marker: Option<Tasks>,
 }
 
 impl SystemDuties {
@@ -88,6 +91,7 @@ impl SystemDuties {
             remote_writes: node.remote_writes.clone(),
             split: None,
             expiry: None,
+            marker: None,
         }
     }
 
@@ -109,6 +113,15 @@ impl SystemDuties {
         if self.expiry.is_none() && self.reader.has_deadlines() && self.node.upgrade().is_some() {
             let tasks = self.expiry.insert(Tasks::default());
             tasks.spawn(expire_keys(self.node.clone()));
+        }
+        if self.marker.is_none()
+            && self.reader.cluster_version() >= since::MEMBER_MARKER
+            && let Some(node) = self.node.upgrade()
+            && let Ok(resources) = node.resources()
+        {
+            let disk = resources.environment.disk.clone();
+            let tasks = self.marker.insert(Tasks::default());
+            tasks.spawn(mark_directory(disk, resources.is_marked.clone()));
         }
         self.admin.departures.tick(group, proposer);
         if self.is_sharded() {
