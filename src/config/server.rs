@@ -134,6 +134,10 @@ pub struct Listen {
 }
 
 impl Config {
+    /// The default of `data_dir`.
+    #[doc(hidden)]
+    pub const DATA_DIR: &str = "data";
+
     /// Parses `text` (TOML), overrides it with `settings`, and validates the result. A setting is a path,
     /// such as `limits.tick_ms`, and a value.
     pub fn load(text: &str, settings: Vec<(String, Value)>) -> Result<Config, ConfigError> {
@@ -309,7 +313,7 @@ fn default_cluster() -> String {
 }
 
 fn default_data_dir() -> PathBuf {
-    PathBuf::from("data")
+    PathBuf::from(Config::DATA_DIR)
 }
 
 fn default_log() -> String {

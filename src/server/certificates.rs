@@ -8,7 +8,7 @@ use crate::{
     config::{Config, ConfigError, TlsFiles},
     env::{Clock, read_file},
     peers::{ClusterSecret, PeerSecurity},
-    tls::{TlsContext, load_port, set_member_hosts},
+    tls::{TlsContext, load_port, set_member_hosts, verifies_members},
     types::Endpoint,
 };
 
@@ -73,7 +73,8 @@ impl Certificates {
         for warning in options.warnings(config) {
             tracing::warn!("{warning}");
         }
-        if tls.is_some() && secret.is_some() {
+        let is_verified = tls.as_ref().is_some_and(verifies_members);
+        if is_verified && secret.is_some() {
             tracing::info!(
                 "peers with TLS are authenticated by their certificates; the cluster secret applies to the others"
             );
@@ -82,7 +83,7 @@ impl Certificates {
                 "peers without the cluster secret are accepted: remove --accept-peers-without-secret when all members \
                  send it"
             );
-        } else if tls.is_none() && secret.is_none() && !config.is_on_loopback() {
+        } else if !is_verified && secret.is_none() && !config.is_on_loopback() {
             tracing::warn!(
                 "peers are not authenticated: anyone who reaches {} can act as a member, and change or delete all \
                  data; use --peer-cert-file, or at least --cluster-secret-file",

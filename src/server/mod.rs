@@ -40,6 +40,7 @@ mod pod_account;
 mod ports;
 mod process_health;
 mod repair;
+mod self_signed;
 mod server;
 mod shards;
 pub mod timeline;

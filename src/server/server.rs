@@ -9,12 +9,13 @@ use super::{
     options::{SecurityOptions, Settings},
     ports::{OtherPeers, Ports, ask_peer},
     process_health::ProcessHealth,
+    self_signed,
     timeline::{NodeTimeline, ObservedNode},
 };
 use crate::{
     api::auth::Tokens,
     backup::BackupStore,
-    config::{BackupSchedule, Config, ConfigError},
+    config::{BackupSchedule, Config, ConfigError, TlsFiles},
     data_directory,
     env::{
         Clock, Disk, machine_rng,
@@ -103,7 +104,14 @@ impl Server {
     #[doc(hidden)]
     pub async fn check(settings: &Settings) -> Result<(), ConfigError> {
         check_addresses(settings)?;
-        let config = settings.starting_config();
+        let mut config = settings.starting_config();
+        // A start generates these.
+        if settings.security.auto_tls {
+            config.tls.client = TlsFiles::default();
+        }
+        if settings.security.peer_auto_tls {
+            config.tls.peer = TlsFiles::default();
+        }
         let loaded = NamedFiles::load(&config, &settings.security, &Clock::system()).await;
         loaded.map(drop)
     }
@@ -141,6 +149,7 @@ impl Server {
         let mut config = settings.starting_config();
         let sockets = NodeSockets::bind(&settings, listeners, optional).await?;
         let clock = Clock::system();
+        self_signed::generate(&settings, &clock).await?;
         let NamedFiles {
             backups,
             certificates,

@@ -33,6 +33,7 @@ const LINES: [&str; 3] = [
 /// A file with the fields that have no flag.
 const FILE: &str = "node = 1
     members = [{ id = 1, peer = 'a:1', client = 'a:2' }]
+    security = { auto_tls = true, peer_auto_tls = true, self_signed_cert_validity = 2 }
     [startup]
     listen_client_urls = ['http://a:3']
     listen_client_http_urls = ['http://a:4']

@@ -111,9 +111,13 @@ impl PeerService {
         let hello = hello::decode(&received)
             .map_err(|error| Status::invalid_argument(format!("peer URL: {error}")))?;
         // Before anything else, so that a stranger leaves no traces in the directory.
-        let signer = match security {
-            Security::Plain => self.authenticate(&hello, &received.mac)?,
-            Security::Tls => Signer::default(),
+        if security == Security::Plain {
+            self.check_plain(&hello)?;
+        }
+        let signer = if self.security.has_verified(security) {
+            Signer::default()
+        } else {
+            self.authenticate(&hello, &received.mac)?
         };
         match self.directory.accept_from(hello.clone(), ids) {
             Ok(accepted) => Ok((hello, signer, accepted)),
@@ -121,10 +125,9 @@ impl PeerService {
         }
     }
 
-    /// Verifies the sender of a stream without TLS.
+    /// Verifies the sender of a stream by the cluster secret.
     fn authenticate(&self, hello: &Hello, mac: &[u8]) -> Result<Signer<'_>, Status> {
         let from = hello.from;
-        self.check_plain(hello)?;
         if let Some(signer) = self.security.verify(&hello_text(hello), mac) {
             return Ok(signer);
         }

@@ -71,8 +71,16 @@ use crate::{env::Lane, tls::TlsContext};
 pub struct PeerSecurity {
     /// The certificates, for encrypted streams.
     pub tls: Option<TlsContext>,
-    /// The cluster secret, for streams that are not encrypted.
+    /// The cluster secret, for streams without verified certificates.
     pub secret: Option<ClusterSecret>,
+}
+
+impl PeerSecurity {
+    /// Returns true if the handshake of a connection has authenticated the other side. Otherwise the cluster secret has to.
+    #[doc(hidden)]
+    pub fn has_verified(&self, connection: tls::Security) -> bool {
+        connection == tls::Security::Tls && self.tls.as_ref().is_none_or(tls::verifies_members)
+    }
 }
 
 /// Maximum size of a queue.

@@ -323,7 +323,7 @@ impl LaneTask {
         let reason = printable(&rejection.reason);
         let text = rejection_text(hello, &rejection.reason);
         let is_authentic = self.dialer.security.verify(&text, &rejection.mac).is_some();
-        if security == Security::Plain && !is_authentic {
+        if !self.dialer.security.has_verified(security) && !is_authentic {
             return format!("{REMEDY}; the peer reports: {reason}");
         }
         self.dialer.directory.rejected_by(self.to, &reason);

@@ -241,6 +241,9 @@ fn clients_verifier(
     contents: &FileContents,
     outgoing: Option<&CertifiedKey>,
 ) -> Result<Verifier, FileProblem> {
+    if policy.is_unverified {
+        return Ok(Verifier::default());
+    }
     let trusted = LoadedFile(
         "trusted_ca_file",
         &files.trusted_ca_file,
@@ -269,6 +272,7 @@ fn clients_verifier(
         revoked: Arc::new(revoked),
         allowed: policy.allowed.clone(),
         member,
+        accepts_any_server: false,
     })
 }
 
@@ -280,6 +284,7 @@ fn servers_verifier(
 ) -> Verifier {
     let mut verifier = Verifier {
         authorities: of_clients.authorities.clone(),
+        accepts_any_server: policy.is_unverified,
         ..Verifier::default()
     };
     let more = parse(&contents.more_authorities).unwrap_or_default();

@@ -18,8 +18,8 @@
 //! | naming what is not supported | `support` |
 //!
 //! Invariants:
-//! * The certificate of the other side is always verified: its issuer, its dates, its usage, and the host name that was
-//!   dialled.
+//! * The certificate of the other side is verified: its issuer, its dates, its usage, and the host name that was dialled. The
+//!   one exception is a port with etcd's automatic TLS ([`PortPolicy::is_unverified`]).
 //! * Private keys are never logged.
 //!
 //! Left out:
@@ -281,6 +281,11 @@ pub fn with_ca_name(tls: TlsContext, name: &str) -> TlsContext {
         ca_name: name.into(),
         ..tls
     }
+}
+
+/// Returns true if a port verifies the certificates of other members.
+pub fn verifies_members(port: &TlsContext) -> bool {
+    !port.shared.policy.is_unverified
 }
 
 /// Sets the hosts of all members, by which the port for peers recognises their certificates.

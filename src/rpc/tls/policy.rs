@@ -19,6 +19,8 @@ pub struct PortPolicy {
     pub outgoing_cert_file: Option<PathBuf>,
     /// Its private key.
     pub outgoing_key_file: Option<PathBuf>,
+    /// Verifies no certificate of the other side, in either direction. The port then only encrypts.
+    pub is_unverified: bool,
     /// Set on the port for peers. Revocations and allowed names then apply to outgoing connections too.
     pub peers: Option<PeerPolicy>,
 }
@@ -47,7 +49,7 @@ pub enum AllowedNames {
 impl PortPolicy {
     /// Returns true if certificates of members have to be told from those of clients by their properties.
     pub(super) fn recognises_members(&self) -> bool {
-        self.peers.is_some() && self.allowed == AllowedNames::Any
+        self.peers.is_some() && !self.is_unverified && self.allowed == AllowedNames::Any
     }
 
     /// Returns the settings that name the revocation lists, the outgoing certificate, and its key.

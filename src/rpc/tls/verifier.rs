@@ -33,6 +33,8 @@ pub(super) struct Verifier {
     pub allowed: AllowedNames,
     /// The properties that tell a member from a client, on the port for peers.
     pub member: Option<MemberProfile>,
+    /// Accepts the certificate of any server.
+    pub accepts_any_server: bool,
 }
 
 impl Verifier {
@@ -128,6 +130,9 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if self.accepts_any_server {
+            return Ok(ServerCertVerified::assertion());
+        }
         let certificate = self.verify(leaf, intermediates, CertificateUse::Server, now)?;
         if certificate.is_valid_for(&name.to_str()) {
             return Ok(ServerCertVerified::assertion());

@@ -1,6 +1,6 @@
 //! The section `[security]`.
 
-use std::path::PathBuf;
+use std::{num::NonZero, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +43,12 @@ pub struct SecurityOptions {
     pub peer_client_cert_file: Option<PathBuf>,
     /// Its private key.
     pub peer_client_key_file: Option<PathBuf>,
+    /// The certificate for clients is generated into its file, and those of other members are not verified.
+    pub auto_tls: bool,
+    /// The same for peers.
+    pub peer_auto_tls: bool,
+    /// The years for which a generated certificate is valid, if not one.
+    pub self_signed_cert_validity: Option<NonZero<u16>>,
 }
 
 impl SecurityOptions {
@@ -64,6 +70,7 @@ impl SecurityOptions {
             allowed: hosts.map(AllowedNames::Hosts).unwrap_or_default(),
             outgoing_cert_file: self.client_cert_file.clone(),
             outgoing_key_file: self.client_key_file.clone(),
+            is_unverified: self.auto_tls,
             peers: None,
         })
     }
@@ -93,6 +100,7 @@ impl SecurityOptions {
             allowed,
             outgoing_cert_file: self.peer_client_cert_file.clone(),
             outgoing_key_file: self.peer_client_key_file.clone(),
+            is_unverified: self.peer_auto_tls,
             peers: Some(PeerPolicy {
                 skips_names: self.peer_skip_client_san_verification,
                 clients_ca_file: client

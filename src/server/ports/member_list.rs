@@ -1,7 +1,7 @@
 //! The member list on the port for peers, for nodes that know no other address of the members.
 //!
 //! `GET /sisyphus/members`, optionally with the query `linearizable`, returns etcd's `MemberListResponse` in protobuf.
-//! It is guarded like a stream of a peer. A node with certificates answers over TLS only. Without them, both directions
+//! It is guarded like a stream of a peer. A node with certificates answers over TLS only. Without verified ones, both directions
 //! carry a code of the cluster secret, which covers a random challenge of the caller and the list.
 
 use std::future::poll_fn;
@@ -73,9 +73,10 @@ impl<H> PeerHandler<H> {
     ) -> Result<([(&'static str, String); 1], Vec<u8>), (StatusCode, String)> {
         let refuse = |reason: &str| (StatusCode::FORBIDDEN, reason.to_owned());
         let challenge = decode(request.headers(), CHALLENGE);
-        let signer = match request.extensions().get() {
-            Some(Security::Tls) => self.security.signer(),
-            _ if self.security.tls.is_some() => {
+        let connection = request.extensions().get().copied();
+        let signer = match connection.unwrap_or(Security::Plain) {
+            connection if self.security.has_verified(connection) => self.security.signer(),
+            Security::Plain if self.security.tls.is_some() => {
                 return Err(refuse(
                     "this member uses TLS between peers: use --peer-cert-file",
                 ));
@@ -133,7 +134,8 @@ pub(crate) async fn ask_peer(
             .verify(&response_text(&challenge, &list), &code)
             .is_some()
     };
-    if url.scheme == Scheme::Http && !is_authentic() {
+    let is_verified = security.tls.as_ref().is_some_and(tls::verifies_members);
+    if !is_verified && !is_authentic() {
         return Err(wrong_secret());
     }
     MemberListResponse::decode(list).map_err(|error| explain(&error))

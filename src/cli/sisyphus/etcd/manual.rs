@@ -63,14 +63,13 @@ pub(crate) fn manual() -> String {
     lines.join("\n")
 }
 
-fn verdict(setting: &EtcdSetting) -> String {
+fn verdict(setting: &EtcdSetting) -> &'static str {
     match setting.treatment {
-        Treatment::To(_) | Treatment::Translated => "honoured".to_owned(),
-        Treatment::Ignored => "ignored".to_owned(),
-        Treatment::Warned => "ignored with a warning".to_owned(),
-        Treatment::Refused => "refused".to_owned(),
-        Treatment::RefusedAsFlag => "refused as a flag, else ignored with a warning".to_owned(),
-        Treatment::RefusedAtFirstStart => "refused with an empty data directory".to_owned(),
-        Treatment::RefusedWithout(other) => format!("refused without `--{other}`"),
+        Treatment::To(_) | Treatment::Translated => "honoured",
+        Treatment::Ignored => "ignored",
+        Treatment::Warned => "ignored with a warning",
+        Treatment::Refused => "refused",
+        Treatment::RefusedAsFlag => "refused as a flag, else ignored with a warning",
+        Treatment::RefusedAtFirstStart => "refused with an empty data directory",
     }
 }

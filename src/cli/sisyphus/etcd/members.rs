@@ -45,7 +45,8 @@ const MEMBER_SETTINGS: [&str; 8] = [
 ];
 
 /// The fields that have no effect without TLS for clients, with their flags.
-const CLIENT_TLS: [(&str, &str); 8] = [
+pub(super) const CLIENT_TLS: [(&str, &str); 9] = [
+    ("security.auto_tls", "auto-tls"),
     ("tls.client.cert_file", "cert-file"),
     ("tls.client.key_file", "key-file"),
     ("tls.client.trusted_ca_file", "trusted-ca-file"),
@@ -60,7 +61,8 @@ const CLIENT_TLS: [(&str, &str); 8] = [
 ];
 
 /// The same for peers.
-const PEER_TLS: [(&str, &str); 9] = [
+pub(super) const PEER_TLS: [(&str, &str); 10] = [
+    ("security.peer_auto_tls", "peer-auto-tls"),
     ("tls.peer.cert_file", "peer-cert-file"),
     ("tls.peer.key_file", "peer-key-file"),
     ("tls.peer.trusted_ca_file", "peer-trusted-ca-file"),
@@ -175,7 +177,8 @@ fn listen_by_default(table: &mut Table) -> Result<(), ConfigError> {
         {
             continue;
         }
-        if purpose == "client" && scheme(table, purpose) == Scheme::Https {
+        let is_generated = get(table, "security.auto_tls").is_some();
+        if purpose == "client" && scheme(table, purpose) == Scheme::Https && !is_generated {
             let problem = format!("defaults to {CLIENT_URL}, which would not use cert-file");
             let remedy =
                 "set --listen-client-urls and --advertise-client-urls to URLs with https://";

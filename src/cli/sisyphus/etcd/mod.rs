@@ -5,7 +5,8 @@
 //!
 //! 1. `arguments` takes the flags from the command line: in Go's syntax under the name `etcd`, else beside our own.
 //! 2. `sources` selects among flags, variables and the file (`file`) by etcd's precedence, and `value` parses the values.
-//! 3. `translate` converts them to paths of our configuration file, and `members` derives the members and addresses.
+//! 3. `translate` converts them to paths of our configuration file, `auto_tls` adds generated certificates, and `members` derives the
+//!    members and addresses.
 //!
 //! Invariants:
 //! * No setting is dropped without a line in the log. Those that could matter are warnings, which no log filter hides.
@@ -15,6 +16,7 @@
 //! Left out: etcd's subcommands `gateway` and `grpc-proxy`, which are other programs.
 
 mod arguments;
+mod auto_tls;
 mod file;
 mod manual;
 mod members;
@@ -85,6 +87,7 @@ pub(super) fn load(
     if is_etcd {
         set_defaults(&mut table);
     }
+    auto_tls::derive(&settings, &mut table, notices);
     let initial_fault = match member_field {
         Some(field) => members::refuse_beside(&settings, field).map(|()| None)?,
         None => members::derive(&settings, &mut table, is_etcd, notices)?,

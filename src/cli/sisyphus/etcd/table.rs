@@ -35,8 +35,6 @@ pub(super) enum Treatment {
     RefusedAsFlag,
     /// Refused if the data directory is empty. Later, etcd ignores it as well.
     RefusedAtFirstStart,
-    /// Refused unless this other setting is given. Beside that, etcd ignores it as well.
-    RefusedWithout(&'static str),
 }
 
 /// The prefix of the former names of settings.
@@ -65,7 +63,7 @@ pub(super) const OBSOLETE_FLAGS: [&str; 15] = [
 #[rustfmt::skip]
 pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
     ("Member", &[
-        setting("name", Text, To("name"), "name of this member; it cannot change once the data directory exists"),
+        setting("name", Text, To("name"), "name of this member"),
         setting("data-dir", Text, To("data_dir"), "directory of all persistent data"),
         setting("wal-dir", Text, Warned, "the log is kept in the data directory"),
         setting("config-file", Text, Translated, "YAML file that replaces all other flags and variables of etcd"),
@@ -76,7 +74,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("force-new-cluster", Switch, Translated, "removes all other members at the start, as `sisyphus force-new-cluster` does"),
     ]),
     ("Addresses", &[
-        setting("listen-client-urls", Urls, To("startup.listen_client_urls"), "addresses for clients, each encrypted as its scheme says; no Unix sockets"),
+        setting("listen-client-urls", Urls, To("startup.listen_client_urls"), "addresses for clients, each encrypted as its scheme says"),
         setting("listen-client-http-urls", Urls, To("startup.listen_client_http_urls"), "addresses for probes, metrics and the JSON API under `/v3/` alone"),
         setting("listen-peer-urls", Urls, To("startup.listen_peer_urls"), "addresses for peers, all with the same scheme"),
         setting("listen-metrics-urls", Urls, To("startup.listen_metrics_urls"), "addresses for probes and metrics; `https` has the certificates of clients"),
@@ -120,7 +118,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("client-cert-allowed-hostname", List, To("security.client_cert_allowed_hostname"), "a client's certificate must be valid for one of these hosts"),
         setting("client-cert-file", Text, To("security.client_cert_file"), "certificate for requests to the client ports of other members"),
         setting("client-key-file", Text, To("security.client_key_file"), "its private key"),
-        setting("auto-tls", Switch, RefusedWithout("cert-file"), "no certificate is generated; `sicli cert` creates files for `--cert-file`"),
+        setting("auto-tls", Switch, Translated, "without `--cert-file`, generates a self-signed certificate in `fixtures/client` of the data directory"),
         setting("peer-cert-file", Text, To("tls.peer.cert_file"), "certificate for peers; needs `--peer-trusted-ca-file`"),
         setting("peer-key-file", Text, To("tls.peer.key_file"), "its private key"),
         setting("peer-trusted-ca-file", Text, To("tls.peer.trusted_ca_file"), "CA certificates of the peers"),
@@ -131,8 +129,8 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         graduated("peer-skip-client-san-verification", Switch, To("security.peer_skip_client_san_verification"), "a peer's certificate need not name its address"),
         setting("peer-client-cert-file", Text, To("security.peer_client_cert_file"), "certificate for connections that this node opens to peers"),
         setting("peer-client-key-file", Text, To("security.peer_client_key_file"), "its private key"),
-        setting("peer-auto-tls", Switch, RefusedWithout("peer-cert-file"), "peers are always verified; `sicli cert` creates files for `--peer-cert-file`"),
-        setting("self-signed-cert-validity", Number, Ignored, "no certificate is generated"),
+        setting("peer-auto-tls", Switch, Translated, "the same for peers, which are then encrypted but not verified"),
+        setting("self-signed-cert-validity", Number, To("security.self_signed_cert_validity"), "years for which a generated certificate is valid"),
         setting("tls-min-version", Choice(&["TLS1.2", "TLS1.3"]), To("security.tls_min_version"), "oldest version of TLS"),
         setting("tls-max-version", Choice(&["TLS1.2", "TLS1.3"]), To("security.tls_max_version"), "newest version of TLS"),
         setting("cipher-suites", List, To("security.cipher_suites"), "cipher suites of TLS 1.2"),

@@ -41,7 +41,7 @@ const ETCD_BCRYPT_COSTS: RangeInclusive<i64> = 4..=31;
 pub(super) fn paths(settings: &GivenSettings, notices: &mut Notices) -> Result<Paths, ConfigError> {
     let mut paths = Vec::new();
     for given in settings.iter() {
-        paths.extend(apply(given, settings, notices)?);
+        paths.extend(apply(given, notices)?);
     }
     // The URLs for HTTP alone take the place of no other listener.
     if !settings.urls("listen-client-http-urls").is_empty()
@@ -71,7 +71,6 @@ pub(super) fn paths(settings: &GivenSettings, notices: &mut Notices) -> Result<P
 /// Treats a setting as the table says. Returns its field, if it simply has one.
 fn apply(
     given: &GivenSetting,
-    settings: &GivenSettings,
     notices: &mut Notices,
 ) -> Result<Option<(&'static str, Value)>, ConfigError> {
     let is_refused = match given.setting.treatment {
@@ -82,7 +81,6 @@ fn apply(
         Treatment::Ignored | Treatment::Warned | Treatment::RefusedAtFirstStart => false,
         Treatment::Refused => true,
         Treatment::RefusedAsFlag => matches!(given.source, SettingSource::Flag(_)),
-        Treatment::RefusedWithout(other) => !settings.has(other),
     };
     if is_refused && given.is_active() {
         return Err(refusal(given));
