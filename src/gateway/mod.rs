@@ -82,6 +82,7 @@ pub use self::{
     placement::PlacementCommand,
     prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
     recovery::ShardRecovery,
+    validate::exceeds_value_limit,
 };
 pub use self::{
     context::RequestContext,

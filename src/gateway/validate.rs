@@ -58,12 +58,12 @@ pub(super) fn query(query: &Query) -> Result<(), RequestError> {
 /// Validates the size of an encoded command.
 pub(super) fn command(command: &Bytes, limits: &Limits) -> Result<(), RequestError> {
     let most = limits.value_bytes_max + COMMAND_OVERHEAD;
-    at_most(
-        "bytes in the transaction",
-        command.len(),
-        most,
-        "`limits.value_bytes_max`",
-    )
+    at_most("bytes in the transaction", command.len(), most, VALUE_LIMIT)
+}
+
+/// Returns true if the reason why a request is invalid is the size of a value or of a whole write.
+pub fn exceeds_value_limit(reason: &str) -> bool {
+    (reason.strip_suffix(')')).is_some_and(|rest| rest.ends_with(VALUE_LIMIT))
 }
 
 fn operation(op: &Op, limits: &Limits) -> Result<(), RequestError> {
@@ -113,6 +113,7 @@ fn bounds(start: &Bytes, end: &RangeEnd) -> Result<(), RequestError> {
 }
 
 const KEY_LIMIT: &str = "`limits.key_bytes_max`";
+const VALUE_LIMIT: &str = "`limits.value_bytes_max`";
 
 fn key(key: &Bytes, most: usize) -> Result<(), RequestError> {
     if key.is_empty() {
@@ -123,12 +124,7 @@ fn key(key: &Bytes, most: usize) -> Result<(), RequestError> {
 
 fn value(value: &Bytes, limits: &Limits) -> Result<(), RequestError> {
     let most = limits.value_bytes_max;
-    at_most(
-        "bytes in the value",
-        value.len(),
-        most,
-        "`limits.value_bytes_max`",
-    )
+    at_most("bytes in the value", value.len(), most, VALUE_LIMIT)
 }
 
 fn at_most(what: &str, found: usize, most: usize, set_by: &str) -> Result<(), RequestError> {

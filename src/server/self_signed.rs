@@ -29,24 +29,55 @@ const CLOCK_TOLERANCE_S: u64 = 3_600;
 
 /// Generates the certificates that the settings ask for, unless their files exist and have not expired.
 pub(super) async fn generate(settings: &Settings, clock: &Clock) -> Result<(), ConfigError> {
-    let Settings { config, security, startup, .. } = settings;
+    let Settings {
+        config,
+        security,
+        startup,
+        ..
+    } = settings;
     let own = config.member();
-    let clients = [&startup.listen_client_urls[..], &startup.listen_client_http_urls, &[own.client]].concat();
+    let clients = [
+        &startup.listen_client_urls[..],
+        &startup.listen_client_http_urls,
+        &[own.client],
+    ]
+    .concat();
     let peers = [&startup.listen_peer_urls[..], &[own.peer]].concat();
     let years = (security.self_signed_cert_validity).map_or(1, |years| years.get().into());
     let now_s = clock.wall_ms() / 1_000;
     for (field, is_wanted, files, urls) in [
-        ("security.auto_tls", security.auto_tls, &config.tls.client, clients),
-        ("security.peer_auto_tls", security.peer_auto_tls, &config.tls.peer, peers),
+        (
+            "security.auto_tls",
+            security.auto_tls,
+            &config.tls.client,
+            clients,
+        ),
+        (
+            "security.peer_auto_tls",
+            security.peer_auto_tls,
+            &config.tls.peer,
+            peers,
+        ),
     ] {
-        let TlsFiles { cert_file: Some(cert), key_file: Some(key), .. } = files else {
+        let TlsFiles {
+            cert_file: Some(cert),
+            key_file: Some(key),
+            ..
+        } = files
+        else {
             continue;
         };
         if !is_wanted || is_valid(cert, key, now_s).await {
             continue;
         }
         let until_s = now_s + years.min(YEARS_MAX) * YEAR_S;
-        create(cert, key, hosts_of(&urls), [now_s.saturating_sub(CLOCK_TOLERANCE_S), until_s]).map_err(|error| {
+        create(
+            cert,
+            key,
+            hosts_of(&urls),
+            [now_s.saturating_sub(CLOCK_TOLERANCE_S), until_s],
+        )
+        .map_err(|error| {
             let problem = format!("cannot be generated: {error}");
             let remedy = "use a data directory that this user can write";
             ConfigError::new(field, cert.display(), &problem, remedy)
@@ -56,7 +87,10 @@ pub(super) async fn generate(settings: &Settings, clock: &Clock) -> Result<(), C
 }
 
 async fn is_valid(cert: &Path, key: &Path, now_s: u64) -> bool {
-    let expiry = read_file(cert).await.ok().and_then(|pem| expiry_of_file(&pem));
+    let expiry = read_file(cert)
+        .await
+        .ok()
+        .and_then(|pem| expiry_of_file(&pem));
     expiry.is_some_and(|expiry_s| now_s < expiry_s) && read_file(key).await.is_ok()
 }
 
@@ -78,7 +112,10 @@ fn create(cert: &Path, key: &Path, hosts: Vec<String>, validity_s: [u64; 2]) -> 
     // A common name would be that of a user.
     fields.distinguished_name = DistinguishedName::new();
     (fields.distinguished_name).push(DnType::OrganizationName, "SisyphusDB");
-    fields.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    fields.extended_key_usages = vec![
+        ExtendedKeyUsagePurpose::ServerAuth,
+        ExtendedKeyUsagePurpose::ClientAuth,
+    ];
     [fields.not_before, fields.not_after] =
         validity_s.map(|seconds| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds));
     let pair = KeyPair::generate().map_err(io::Error::other)?;

@@ -14,6 +14,7 @@ use crate::{
         request::expired_session_help,
     },
     cluster::{AdminError, AdminErrorKind},
+    gateway::exceeds_value_limit,
     machine::{AuthError, Refusal},
     node::RequestError,
 };
@@ -21,6 +22,9 @@ use crate::{
 /// Converts an error of the gateway.
 pub fn of_request(error: RequestError) -> Status {
     match error {
+        RequestError::Invalid(reason) if exceeds_value_limit(&reason) => {
+            with_reason(invalid("request is too large"), &reason)
+        }
         RequestError::Invalid(reason) => invalid(&reason),
         RequestError::Refused(refusal) => of_refusal(&refusal),
         RequestError::Admin(error) => not_done(of_admin(&error)),

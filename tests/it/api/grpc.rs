@@ -220,7 +220,7 @@ async fn errors_have_etcds_codes_and_messages() {
         (
             kv.put(large).await.map(drop),
             Code::InvalidArgument,
-            "limits.value_bytes_max",
+            "etcdserver: request is too large",
         ),
         (
             kv.compact(CompactionRequest::default()).await.map(drop),

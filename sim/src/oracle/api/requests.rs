@@ -149,7 +149,7 @@ impl<'a> Translation<'a> {
     fn value(&mut self, value: &Bytes) -> Bytes {
         self.require(
             value.len() <= self.limits.value_bytes_max,
-            "limits.value_bytes_max",
+            "request is too large",
         );
         value.clone()
     }
