@@ -65,7 +65,7 @@ pub(crate) fn manual() -> String {
 
 fn verdict(setting: &EtcdSetting) -> &'static str {
     match setting.treatment {
-        Treatment::To(_) | Treatment::Translated => "honoured",
+        Treatment::To(_) | Treatment::Capped(..) | Treatment::Translated => "honoured",
         Treatment::Ignored => "ignored",
         Treatment::Warned => "ignored with a warning",
         Treatment::Refused => "refused",

@@ -129,6 +129,8 @@ fn set_defaults(table: &mut Table) {
         "limits.election_ticks",
         translate::ELECTION_MS / translate::HEARTBEAT_MS,
     );
+    let request_ms = translate::request_timeout_ms(translate::ELECTION_MS);
+    set_default(table, "limits.request_timeout_ms", request_ms);
     set_default(
         table,
         "api.watch_progress_interval_ms",

@@ -2,6 +2,7 @@
 
 use self::Treatment::*;
 use super::value::ValueKind::{self, *};
+use crate::config::VALUE_BYTES_MAX;
 
 /// A setting of etcd.
 #[derive(Debug)]
@@ -23,11 +24,13 @@ pub(super) struct EtcdSetting {
 pub(super) enum Treatment {
     /// Honoured: it is the field of our configuration at this path. A duration becomes milliseconds; 0 is the default.
     To(&'static str),
+    /// The same for a number, which is lowered to this maximum with a warning.
+    Capped(&'static str, i64),
     /// Honoured, by a rule of its own.
     Translated,
     /// Harmless, and ignored with a line in the log.
     Ignored,
-    /// Ignored with a warning, because it concerns security or the place of data.
+    /// Ignored with a warning, because it concerns security, the place of data, or a guard that the operator may rely on.
     Warned,
     /// Refused.
     Refused,
@@ -68,7 +71,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("wal-dir", Text, Warned, "the log is kept in the data directory"),
         setting("config-file", Text, Translated, "YAML file that replaces all other flags and variables of etcd"),
         setting("heartbeat-interval", Number, Translated, "milliseconds between two heartbeats"),
-        setting("election-timeout", Number, Translated, "milliseconds without a leader before an election; at least five heartbeats, at most 50000"),
+        setting("election-timeout", Number, Translated, "milliseconds without a leader before an election; at least five heartbeats, at most 50000; a request may take 5 s and two of these"),
         setting("initial-election-tick-advance", Switch, Ignored, "a node that starts waits for one election timeout"),
         setting("pre-vote", Switch, Ignored, "every election has a pre-vote"),
         setting("force-new-cluster", Switch, Translated, "removes all other members at the start, as `sisyphus force-new-cluster` does"),
@@ -113,10 +116,10 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("cert-file", Text, To("tls.client.cert_file"), "certificate for clients"),
         setting("key-file", Text, To("tls.client.key_file"), "its private key"),
         setting("trusted-ca-file", Text, To("tls.client.trusted_ca_file"), "CA certificates by which those of clients must be signed"),
-        setting("client-cert-auth", Switch, To("tls.client.client_cert_auth"), "the common name of a client's certificate is its user"),
+        setting("client-cert-auth", Switch, To("tls.client.client_cert_auth"), "the common name of a client's certificate is its user; needs `--trusted-ca-file`"),
         setting("client-crl-file", Text, To("security.client_crl_file"), "revoked certificates of clients"),
         setting("client-cert-allowed-hostname", List, To("security.client_cert_allowed_hostname"), "a client's certificate must be valid for one of these hosts"),
-        setting("client-cert-file", Text, To("security.client_cert_file"), "certificate for requests to the client ports of other members"),
+        setting("client-cert-file", Text, To("security.client_cert_file"), "certificate for requests to the client ports of members, and of the JSON API on a plain port"),
         setting("client-key-file", Text, To("security.client_key_file"), "its private key"),
         setting("auto-tls", Switch, Translated, "without `--cert-file`, generates a self-signed certificate in `fixtures/client` of the data directory"),
         setting("peer-cert-file", Text, To("tls.peer.cert_file"), "certificate for peers; needs `--peer-trusted-ca-file`"),
@@ -133,16 +136,16 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("self-signed-cert-validity", Number, To("security.self_signed_cert_validity"), "years for which a generated certificate is valid"),
         setting("tls-min-version", Choice(&["TLS1.2", "TLS1.3"]), To("security.tls_min_version"), "oldest version of TLS"),
         setting("tls-max-version", Choice(&["TLS1.2", "TLS1.3"]), To("security.tls_max_version"), "newest version of TLS"),
-        setting("cipher-suites", List, To("security.cipher_suites"), "cipher suites of TLS 1.2"),
+        setting("cipher-suites", List, To("security.cipher_suites"), "cipher suites of TLS 1.2; those with CBC or without ECDHE are left out with a warning"),
     ]),
     ("Clients", &[
         setting("auth-token", Text, To("auth.token"), "`simple`, or `jwt` with its options"),
-        setting("auth-token-ttl", Number, To("auth.token_ttl_s"), "seconds after which an unused simple token expires"),
+        setting("auth-token-ttl", Number, Capped("auth.token_ttl_s", 31_536_000), "seconds after which an unused simple token expires; at most a year"),
         setting("bcrypt-cost", Number, Translated, "effort to hash a password, from 4 to 31; above 20 it counts as 20"),
         setting("host-whitelist", List, To("startup.host_whitelist"), "host names that HTTP requests without TLS may have"),
         setting("cors", List, Warned, "pages of other origins are always refused"),
         setting("enable-grpc-gateway", Switch, To("startup.json_api"), "false turns the JSON API under `/v3/` off"),
-        setting("max-request-bytes", Number, Translated, "maximum size of a value, at most 32 MiB; a transaction may have 1 MiB more"),
+        setting("max-request-bytes", Number, Capped("limits.value_bytes_max", VALUE_BYTES_MAX as i64), "maximum size of a value, at most 32 MiB; a whole write may have 1 MiB more"),
         setting("max-txn-ops", Number, To("startup.max_txn_ops"), "maximum number of conditions, and of operations in each branch, of a transaction"),
         setting("max-concurrent-streams", Number, Ignored, "a connection has up to 4096 streams"),
         graduated("watch-progress-notify-interval", Duration, To("api.watch_progress_interval_ms"), "time between two progress notifications of a watch"),
@@ -153,10 +156,10 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("raft-write-timeout", Duration, Ignored, "pings detect a broken connection to a peer within 4 s"),
     ]),
     ("Storage", &[
-        setting("auto-compaction-mode", Choice(&["periodic", "revision"]), Translated, "unit of the retention; `revision` compacts every five minutes"),
+        setting("auto-compaction-mode", Choice(&["periodic", "revision"]), Translated, "`periodic` compacts once in each retention, and at least hourly; `revision` every five minutes"),
         setting("auto-compaction-retention", Text, Translated, "old revisions to keep: hours, a duration, or a number of revisions; 0 keeps all"),
-        graduated("snapshot-catchup-entries", Number, To("limits.log_entries_kept"), "entries that the log keeps for a slow follower"),
-        setting("quota-backend-bytes", Integer, Ignored, "there is no quota; puts are refused when the disk is nearly full"),
+        graduated("snapshot-catchup-entries", Number, Capped("limits.log_entries_kept", 1 << 32), "entries that the log keeps for a slow follower, within `limits.log_bytes_kept`"),
+        setting("quota-backend-bytes", Integer, Warned, "there is no quota; puts are refused when the disk is nearly full, and `etcd_server_quota_backend_bytes` follows the disk"),
         setting("snapshot-count", Number, Ignored, "the log is shortened whenever the storage engine has written its tables"),
         setting("max-snapshots", Number, Ignored, "there are no snapshot files"),
         setting("max-wals", Number, Ignored, "segments of the log are released as soon as nobody needs them"),
@@ -171,16 +174,16 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         graduated("compaction-batch-limit", Integer, Ignored, "the storage engine drops old revisions in the background"),
         graduated("compaction-sleep-interval", Duration, Ignored, "the storage engine drops old revisions in the background"),
         setting("experimental-initial-corrupt-check", Switch, Ignored, "the replicas always compare their state"),
-        graduated("corrupt-check-time", Duration, Ignored, "the replicas always compare their state"),
+        graduated("corrupt-check-time", Duration, Ignored, "the replicas compare their writes every second, and their stored data every hour"),
         setting("experimental-compact-hash-check-enabled", Switch, Ignored, "the replicas always compare their state"),
-        graduated("compact-hash-check-time", Duration, Ignored, "the replicas always compare their state"),
-        setting("experimental-enable-lease-checkpoint", Switch, Ignored, "a new leader may prolong a lease by its duration"),
-        setting("experimental-enable-lease-checkpoint-persist", Switch, Ignored, "a new leader may prolong a lease by its duration"),
-        setting("feature-gates", Gates, Ignored, "each gate stands for an ignored flag or for etcd's internals; an unknown one is an error"),
+        graduated("compact-hash-check-time", Duration, Ignored, "the replicas compare their stored data every hour"),
+        setting("experimental-enable-lease-checkpoint", Switch, Translated, "always on: the remaining times of leases are recorded every five minutes, and a new leader continues with them"),
+        setting("experimental-enable-lease-checkpoint-persist", Switch, Translated, "always on: those times outlast a restart"),
+        setting("feature-gates", Gates, Ignored, "checkpoints of leases and checks for corruption are always on, and the system chooses the source address for peers; an unknown gate is an error"),
     ]),
     ("Log and metrics", &[
         setting("log-level", Choice(&["debug", "info", "warn", "error", "dpanic", "panic", "fatal"]), Translated, "lowest level in the log; those above `error` count as `error`"),
-        graduated("warning-unary-request-duration", Duration, To("limits.slow_request_ms"), "duration from which on a request is reported in the log"),
+        graduated("warning-unary-request-duration", Duration, Capped("limits.slow_request_ms", 600_000), "duration from which on a request is reported in the log; at most ten minutes"),
         graduated("warning-apply-duration", Duration, Ignored, "the report of a slow request has the time of each stage"),
         setting("logger", Text, Ignored, "the log is text on standard error"),
         setting("log-format", Text, Ignored, "the log is text on standard error"),

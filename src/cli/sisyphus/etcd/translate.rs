@@ -11,7 +11,7 @@ use super::{
     table::Treatment,
     value::milliseconds,
 };
-use crate::config::{BCRYPT_COSTS, ConfigError, VALUE_BYTES_MAX};
+use crate::config::{BCRYPT_COSTS, ConfigError};
 
 /// etcd's default of `--heartbeat-interval`.
 pub(super) const HEARTBEAT_MS: i64 = 100;
@@ -34,6 +34,9 @@ const ELECTION_HEARTBEATS_MIN: i64 = 5;
 /// The time between two of etcd's compactions by revision.
 const REVISION_COMPACTION_MS: i64 = 300_000;
 
+/// An hour in milliseconds: the longest time between two of etcd's periodic compactions.
+const HOUR_MS: i64 = 3_600_000;
+
 /// The values of `--bcrypt-cost` that etcd uses. It replaces any other by the default.
 const ETCD_BCRYPT_COSTS: RangeInclusive<i64> = 4..=31;
 
@@ -50,17 +53,8 @@ pub(super) fn paths(settings: &GivenSettings, notices: &mut Notices) -> Result<P
         paths.push(("startup.listen_client_urls", vec![CLIENT_URL].into()));
     }
     paths.extend(timing(settings)?);
-    paths.extend(history(settings)?.map(|history| ("history", history.into())));
-    if counts_revisions(settings) {
-        paths.push((
-            "startup.compaction_interval_ms",
-            REVISION_COMPACTION_MS.into(),
-        ));
-    }
+    paths.extend(history(settings)?);
     paths.extend(bcrypt_cost(settings, notices).map(|cost| ("auth.bcrypt_cost", cost.into())));
-    paths.extend(
-        value_bytes(settings, notices).map(|bytes| ("limits.value_bytes_max", bytes.into())),
-    );
     paths.extend(log_filter(settings).map(|filter| ("log", filter.into())));
     Ok(paths
         .into_iter()
@@ -74,8 +68,17 @@ fn apply(
     notices: &mut Notices,
 ) -> Result<Option<(&'static str, Value)>, ConfigError> {
     let is_refused = match given.setting.treatment {
-        Treatment::To(_) if given.value == Value::Integer(0) => return Ok(None),
-        Treatment::To(path) => return Ok(Some((path, given.value.clone()))),
+        Treatment::To(_) | Treatment::Capped(..) if given.value == Value::Integer(0) => {
+            return Ok(None);
+        }
+        Treatment::Capped(path, most) if given.value.as_integer() > Some(most) => {
+            let warning = format!("{} is lowered: `{path}` is at most {most}", given.source);
+            notices.warnings.push(warning);
+            return Ok(Some((path, most.into())));
+        }
+        Treatment::To(path) | Treatment::Capped(path, _) => {
+            return Ok(Some((path, given.value.clone())));
+        }
         Treatment::Translated => return Ok(None),
         // The data directory decides about the last one.
         Treatment::Ignored | Treatment::Warned | Treatment::RefusedAtFirstStart => false,
@@ -134,32 +137,45 @@ fn timing(settings: &GivenSettings) -> Result<Vec<(&'static str, Value)>, Config
         ("limits.tick_ms", heartbeat_ms.into()),
         ("limits.heartbeat_ticks", 1.into()),
         ("limits.election_ticks", ticks.into()),
+        (
+            "limits.request_timeout_ms",
+            request_timeout_ms(ticks * heartbeat_ms).into(),
+        ),
     ])
 }
 
-fn counts_revisions(settings: &GivenSettings) -> bool {
-    settings.text("auto-compaction-mode") == Some("revision")
+/// Returns the time that etcd gives a request. It covers an election.
+pub(super) fn request_timeout_ms(election_ms: i64) -> i64 {
+    5_000 + 2 * election_ms
 }
 
-/// Returns the value of `history`, if a retention is given.
-fn history(settings: &GivenSettings) -> Result<Option<String>, ConfigError> {
+/// Returns the retention of old revisions and the time between two compactions, if a retention is given.
+fn history(settings: &GivenSettings) -> Result<Vec<(&'static str, Value)>, ConfigError> {
     let Some(given) = settings.get("auto-compaction-retention") else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
     let text = given.value.as_str().unwrap_or_default();
-    let counts_revisions = counts_revisions(settings);
-    Ok(Some(match (text.parse::<u32>(), milliseconds(text)) {
-        (Ok(0), _) | (_, Some(0)) => "forever".to_owned(),
-        (Ok(revisions), _) if counts_revisions => revisions.to_string(),
-        (Ok(hours), _) => format!("{hours}h"),
+    let counts_revisions = settings.text("auto-compaction-mode") == Some("revision");
+    let number = text.parse::<i64>().ok().filter(|number| *number >= 0);
+    let (history, interval_ms) = match (number, milliseconds(text)) {
+        (Some(0), _) | (_, Some(0)) => return Ok(vec![("history", "forever".into())]),
+        (Some(revisions), _) if counts_revisions => (revisions.to_string(), REVISION_COMPACTION_MS),
+        (Some(hours), _) => (format!("{hours}h"), HOUR_MS),
         // etcd takes the nanoseconds for a number of revisions.
-        (_, Some(ms)) if counts_revisions => ms.saturating_mul(1_000_000).to_string(),
-        (_, Some(ms)) => format!("{ms}ms"),
+        (_, Some(ms)) if counts_revisions => (
+            ms.saturating_mul(1_000_000).to_string(),
+            REVISION_COMPACTION_MS,
+        ),
+        (_, Some(ms)) => (format!("{ms}ms"), ms.min(HOUR_MS)),
         (_, None) => {
             let remedy = "use a number of hours or revisions, a duration such as 30m, or 0";
             return Err(given.error("is invalid", remedy));
         }
-    }))
+    };
+    Ok(vec![
+        ("history", history.into()),
+        ("startup.compaction_interval_ms", interval_ms.into()),
+    ])
 }
 
 fn bcrypt_cost(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
@@ -179,19 +195,6 @@ fn bcrypt_cost(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
         ));
     }
     Some(cost.min(most))
-}
-
-fn value_bytes(settings: &GivenSettings, notices: &mut Notices) -> Option<i64> {
-    let given = settings.get("max-request-bytes")?;
-    let bytes = given.value.as_integer().filter(|bytes| *bytes > 0)?;
-    let most = VALUE_BYTES_MAX as i64;
-    if bytes > most {
-        notices.warnings.push(format!(
-            "{} is lowered to {most}, the size of the largest value",
-            given.source
-        ));
-    }
-    Some(bytes.min(most))
 }
 
 fn log_filter(settings: &GivenSettings) -> Option<&str> {

@@ -63,7 +63,11 @@ impl ValueKind {
             }
             ValueKind::Number => integer(text).filter(|number| *number >= 0).map(Value::from),
             ValueKind::Integer => integer(text).map(Value::from),
-            ValueKind::Duration => milliseconds(text).map(Value::from),
+            // In etcd a negative one has the effect of 0.
+            ValueKind::Duration => match text.strip_prefix('-') {
+                Some(length) => milliseconds(length).map(|_| 0.into()),
+                None => milliseconds(text).map(Value::from),
+            },
             ValueKind::List => list(|_| true),
             ValueKind::Urls => list(|item| url(item).is_some()),
             ValueKind::Gates => list(is_gate),
