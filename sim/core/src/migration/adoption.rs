@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use sisyphus::{rng::Rng, types::NodeId};
+use sisyphus::{node::MARKER_RECORD, rng::Rng, types::NodeId};
 
 use super::{
     attempt::ConversionAttempt,
@@ -14,6 +14,7 @@ use super::{
     write_files,
 };
 use crate::{
+    disk::Drive,
     draw::log_uniform,
     server::{CommandLine, LocalPeers, MemberFlags, PeerList, expect_refusal},
     stored_state::files_of,
@@ -27,6 +28,9 @@ const PATHS: [&str; 2] = [
     "member/wal/0000000000000000-0000000000000000.wal",
 ];
 
+/// The file that keeps etcd out.
+const MARKER: &str = "member/snap";
+
 /// A file that the node must leave alone.
 const OTHER_FILE: &str = "backup.db";
 
@@ -38,8 +42,14 @@ pub(super) struct AdoptionPlan {
     members: usize,
     /// The number of revisions with changes.
     revisions: u64,
-    /// True if the first directory is at first that of an etcd that has run, and at last gets a second restore.
+    /// True if the first directory is at first that of an etcd that has run, and at last gets a restore beside unmarked data.
     has_mistakes: bool,
+    /// True if the members get other names at their restart.
+    #[serde(default)]
+    renames: bool,
+    /// True if `member/` of the first directory is at last replaced by a second restore, which resets it.
+    #[serde(default)]
+    resets: bool,
     /// The starts that have faults.
     pub attempts: Vec<ConversionAttempt>,
 }
@@ -61,6 +71,8 @@ impl AdoptionPlan {
             revisions: log_uniform(rng, 1, 100),
             has_mistakes: rng.chance(0.3),
             attempts: ConversionAttempt::draw_all(rng, 100),
+            renames: rng.chance(0.3),
+            resets: rng.chance(0.5),
         }
     }
 
@@ -78,24 +90,35 @@ impl AdoptionPlan {
         for place in 0..self.members {
             let member = RestoredMember::new(place, &peers, &database, 1, rng, trace);
             let attempts = ConversionAttempt::of(&self.attempts, place, self.members);
+            write_files(&member.bench.drive, [(OTHER_FILE, &"a snapshot".into())]).await;
             member.adopt(&attempts, &known, rng).await?;
             members.push(member);
         }
         let servers = members
             .iter()
             .map(|it| (it.line.clone(), it.bench.drive.clone()));
-        serve_through_power_loss(servers.collect(), known, rng).await?;
+        let rename = |line: &mut CommandLine| {
+            if self.renames {
+                let own = line.config.member();
+                *line = command_line(&format!("new-{}", own.name), own.peer, own.client);
+            }
+        };
+        serve_through_power_loss(servers.collect(), rename, known.clone(), rng).await?;
         for member in &members {
             member.check_leftovers().await?;
         }
-        match members.first().filter(|_| self.has_mistakes) {
-            Some(first) => {
-                first
-                    .expect_refusal("it has data of its own beside a restore", rng)
-                    .await
-            }
-            None => Ok(()),
+        let first = &members[0];
+        let drive = &first.bench.drive;
+        if self.resets {
+            let attempts = ConversionAttempt::of(&self.attempts, 0, 1);
+            return first.reset(&attempts, &known, rng).await;
         }
+        if self.has_mistakes {
+            remove_marker(drive, &[MARKER_RECORD]).await;
+            let mistake = "it has data of its own beside a restore";
+            first.expect_refusal(mistake, rng).await?;
+        }
+        Ok(())
     }
 }
 
@@ -111,10 +134,8 @@ impl RestoredMember {
     ) -> Self {
         let name = format!("m{place}");
         let client = format!("10.0.0.{}:2379", place + 1);
-        let mut line = MemberFlags::alone(&name, peers[&name].clone(), client).command_line();
-        line.config.limits = limits();
         RestoredMember {
-            line,
+            line: command_line(&name, peers[&name].clone(), client),
             bench: Workbench::traced(NodeId(place as u64 + 1), rng, trace.clone()),
             files: [database.clone(), log(peers, &name, term)],
             name,
@@ -130,9 +151,7 @@ impl RestoredMember {
     ) -> Result<(), String> {
         let name = &self.name;
         let drive = &self.bench.drive;
-        let other = Bytes::from("a snapshot");
-        let files = PATHS.into_iter().zip(&self.files);
-        write_files(drive, files.chain([(OTHER_FILE, &other)])).await;
+        write_files(drive, PATHS.into_iter().zip(&self.files)).await;
         for attempt in attempts {
             let line = self.line.clone();
             let bench = self.bench.clone();
@@ -158,11 +177,43 @@ impl RestoredMember {
         Ok(())
     }
 
+    /// Replaces `member/` by a restore, as etcd's runbooks do. The node must adopt that, and keep its former files unchanged.
+    async fn reset(
+        &self,
+        attempts: &[ConversionAttempt],
+        known: &[KnownChange],
+        rng: &mut Rng,
+    ) -> Result<(), String> {
+        let drive = &self.bench.drive;
+        drive.lose_power();
+        remove_marker(drive, &[]).await;
+        let mut former = files_of(drive).await;
+        former.retain(|path, _| path != OTHER_FILE && path != MARKER_RECORD);
+        self.adopt(attempts, known, rng).await?;
+        drive.lose_power();
+        let files = files_of(drive).await;
+        let aside = files.iter().filter(|(path, _)| path.starts_with("reset"));
+        let former = former
+            .iter()
+            .map(|(path, content)| (format!("reset-1/{path}"), content));
+        let name = &self.name;
+        if !aside
+            .map(|(path, content)| (path.clone(), content))
+            .eq(former)
+        {
+            return Err(format!(
+                "the reset of {name} has not set exactly its files aside"
+            ));
+        }
+        self.check_leftovers().await
+    }
+
     /// Checks that the adoption has removed its own files and those of the restore, and no others.
     async fn check_leftovers(&self) -> Result<(), String> {
         let name = &self.name;
         let files = files_of(&self.bench.drive).await;
-        let is_leftover = |path: &&String| path.starts_with("member") || *path == "ADOPTING";
+        let is_leftover =
+            |path: &&String| (path.starts_with("member") && *path != MARKER) || *path == "ADOPTING";
         match files.keys().find(is_leftover) {
             Some(path) => Err(format!("after the adoption, {name} still has {path}")),
             None if files.contains_key(OTHER_FILE) => Ok(()),
@@ -175,5 +226,23 @@ impl RestoredMember {
         let drive = &self.bench.drive;
         write_files(drive, PATHS.into_iter().zip(&self.files)).await;
         expect_refusal(self.line.clone(), drive.clone(), rng.fork(mistake), mistake).await
+    }
+}
+
+/// Returns the command line of a member that lists only itself.
+fn command_line(name: &str, peer: String, client: String) -> CommandLine {
+    let mut line = MemberFlags::alone(name, peer, client).command_line();
+    line.config.limits = limits();
+    line
+}
+
+/// Removes the marker and these further files from a drive without faults and without a process, durably.
+async fn remove_marker(drive: &Drive, further: &[&str]) {
+    let disk = drive.boot();
+    for path in [MARKER].iter().chain(further) {
+        disk.remove(path).await.expect("the node has written it");
+    }
+    for dir in ["member", ""] {
+        disk.sync_dir(dir).await.expect("the drive works");
     }
 }

@@ -11,7 +11,7 @@ use sisyphus::{
     rng::Rng,
     types::Revision,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{
     disk::Drive,
@@ -25,6 +25,9 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The most attempts of a request, and the pause between two.
 const ATTEMPTS_MAX: u32 = 30;
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// The time in which a cluster without faults reaches its version, and lists its members as they are configured.
+const SETTLING_TIME: Duration = Duration::from_secs(60);
 
 /// The change of a key: its revision, the key, and the value unless it was deleted.
 pub(super) type KnownChange = (Revision, Bytes, Option<Bytes>);
@@ -60,9 +63,10 @@ pub(super) async fn check_history(host: &Node, known: &[KnownChange]) -> Result<
 }
 
 /// Runs these servers as a cluster that takes a write on each node and loses power. Each node must then have all these writes,
-/// and the known history.
+/// and the known history. The servers restart with the names of their command lines, after `edit` was applied to those.
 pub(super) async fn serve_through_power_loss(
-    members: Vec<(CommandLine, Drive)>,
+    mut members: Vec<(CommandLine, Drive)>,
+    edit: impl Fn(&mut CommandLine),
     known: Vec<KnownChange>,
     rng: &Rng,
 ) -> Result<(), String> {
@@ -74,7 +78,10 @@ pub(super) async fn serve_through_power_loss(
         rng.fork("before"),
     ))
     .await?;
-    members.iter().for_each(|(_, drive)| drive.lose_power());
+    for (line, drive) in &mut members {
+        drive.lose_power();
+        edit(line);
+    }
     as_process(read_keys(members, keys, known, rng.fork("after"))).await
 }
 
@@ -103,7 +110,8 @@ async fn read_keys(
     rng: Rng,
 ) -> Result<(), String> {
     let peers = LocalPeers::isolated();
-    for node in &start_all(&peers, members, &rng).await? {
+    let names = Vec::from_iter(members.iter().map(|(line, _)| line.config.member().name));
+    for (node, name) in start_all(&peers, members, &rng).await?.iter().zip(names) {
         for key in &keys {
             let read = |gateway: Gateway, context| {
                 let query = Query::of(KeyRange::single(key.clone()));
@@ -120,8 +128,21 @@ async fn read_keys(
             }
         }
         check_history(&node.host, &known).await?;
+        timeout(SETTLING_TIME, settled(node, &name))
+            .await
+            .map_err(|_| {
+                format!("{name} is not listed under that name, or does not mark its directory")
+            })?;
     }
     Ok(())
+}
+
+/// Waits until a node has the marker that keeps etcd out, and is listed with this name.
+async fn settled(node: &AssembledNode, name: &str) {
+    node.host.marked().await;
+    while node.gateway.members().named(name).is_none() {
+        sleep(PAUSE).await;
+    }
 }
 
 async fn start_all(

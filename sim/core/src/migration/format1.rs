@@ -79,7 +79,7 @@ impl Format1Plan {
             check_log(&bench.drive, &line.config.limits, known).await?;
             members.push((line, bench.drive.clone()));
         }
-        serve_through_power_loss(members, known_changes(), rng).await
+        serve_through_power_loss(members, |_| (), known_changes(), rng).await
     }
 
     /// Repeats the migration of a sample's directory until the target opens. Returns the machine of the target.
