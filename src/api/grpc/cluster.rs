@@ -82,8 +82,10 @@ impl ClusterService {
         let roster = self.frontend.gateway.roster(consistency, context).await;
         let mut roster = roster.map_err(errors::of_request)?;
         // Without a leader, the list may be empty or have the old URLs of members that restarted. If all have moved, they
-        // find each other only through these answers.
-        if !is_linearizable {
+        // find each other only through these answers. With a leader, a member's stream may predate its `member update`.
+        let gateway = &self.frontend.gateway;
+        let is_current = is_linearizable || (gateway.has_leader() && gateway.has_caught_up());
+        if !is_current {
             roster.members = self.directory.latest(&roster.members);
         }
         Ok(MemberListResponse {
