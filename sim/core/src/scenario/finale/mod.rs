@@ -56,9 +56,14 @@ impl World {
         }
     }
 
-    /// Checks that no pod leads after a majority has lost its volumes.
+    /// Checks that no pod leads after a majority has lost its volumes, both of the pods and of the voters of the system group.
     async fn check_lost_volumes(&self, nodes: &[NodeId]) -> OracleResult {
-        (0..=nodes.len() / 2).for_each(|ordinal| self.lose_volume(ordinal));
+        let membership = self.group(SHARD, |group| group.membership.clone());
+        let mut lost = Vec::new();
+        while lost.len() <= nodes.len() / 2 || membership.has_quorum(|id| !lost.contains(&id)) {
+            lost.push(self.pod_node(lost.len()));
+        }
+        (0..lost.len()).for_each(|ordinal| self.lose_volume(ordinal));
         self.restart(nodes);
         let end_us = self.now_us() + FOUNDING_US;
         while self.now_us() < end_us {
