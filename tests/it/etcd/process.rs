@@ -67,11 +67,15 @@ impl Etcd {
 
     /// Returns true if the installed release has bugs that etcd has fixed since, as Debian's 3.4.23 does.
     pub fn is_outdated() -> bool {
+        matches!(Etcd::version(), [3, 4, ..31] | [3, 5, ..13])
+    }
+
+    /// Returns the numbers of the installed release.
+    pub fn version() -> [u32; 3] {
         let output = Command::new("etcd").arg("--version").output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         let numbers = text.split([' ', '.', '\n']).flat_map(str::parse);
-        let version: Vec<u32> = numbers.take(3).collect();
-        matches!(version[..], [3, 4, ..31] | [3, 5, ..13])
+        Vec::from_iter(numbers.take(3)).try_into().unwrap()
     }
 }
 

@@ -5,12 +5,18 @@
 use sisyphus::rng::Rng;
 
 use crate::{
-    etcd::{generate::request, process::Etcd, store::Store},
+    etcd::{
+        differences::{has_unknown_sort, is_listed},
+        generate::request,
+        odd::make_odd,
+        process::Etcd,
+        store::Store,
+    },
     support::Cluster,
 };
 
 /// The number of requests in the default run.
-const STEPS: u64 = 1_000;
+const STEPS: u64 = 1_200;
 
 /// The number of differences that are reported.
 const DIFFERENCES_MAX: usize = 10;
@@ -31,12 +37,22 @@ async fn random_requests_are_answered_as_by_etcd() {
     let mut ours = Store::connect(cluster.address(0)).await;
     let seed = setting("SEED", 1);
     let mut rng = Rng::new(seed);
+    let is_current = Etcd::version() >= [3, 6, 0];
     let mut differences = Vec::new();
     for step in 0..setting("STEPS", STEPS) {
-        let request = request(&mut rng, theirs.revision);
+        let mut request = request(&mut rng, theirs.revision);
+        if rng.chance(0.5) {
+            make_odd(&mut rng, &mut request);
+        }
+        if is_listed(&request) || (has_unknown_sort(&request) && !is_current) {
+            continue;
+        }
         let expected = theirs.answer(&request).await;
         let answer = ours.answer(&request).await;
-        if answer != expected {
+        // Earlier releases check all puts of a transaction before its reads.
+        let is_other_fault =
+            expected.ends_with(" not found") && answer.contains("required revision");
+        if answer != expected && (is_current || !is_other_fault) {
             differences.push(format!(
                 "seed {seed}, step {step}: {request:?}\netcd: {expected}\nthis server: {answer}\n"
             ));

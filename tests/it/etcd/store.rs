@@ -5,9 +5,9 @@ use std::{fmt::Debug, time::Duration};
 use sisyphus::{
     env::task::{channel, timeout},
     rpc::proto::etcdserverpb::{
-        LeaseLeasesRequest, RangeRequest, ResponseHeader, TxnResponse, WatchProgressRequest,
-        WatchRequest, WatchResponse, kv_client::KvClient, lease_client::LeaseClient,
-        response_op::Response, watch_client::WatchClient, watch_request::RequestUnion,
+        LeaseLeasesRequest, RangeRequest, ResponseHeader, WatchProgressRequest, WatchRequest,
+        WatchResponse, kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient,
+        watch_request::RequestUnion,
     },
     rpc::proto::mvccpb::KeyValue,
 };
@@ -94,7 +94,7 @@ impl Store {
             }
             AnyRequest::Txn(txn) => {
                 let mut response = kv.txn(txn).await?.into_inner();
-                self.normalise_txn(&mut response);
+                self.normalise(&mut response.header);
                 Ok(text(&response))
             }
             AnyRequest::Compact(compact) => {
@@ -170,26 +170,6 @@ impl Store {
         if let Some(header) = header {
             self.revision = self.revision.max(header.revision);
             (header.cluster_id, header.member_id, header.raft_term) = (0, 0, 0);
-        }
-    }
-
-    fn normalise_txn(&mut self, txn: &mut TxnResponse) {
-        self.normalise(&mut txn.header);
-        for response in txn
-            .responses
-            .iter_mut()
-            .filter_map(|one| one.response.as_mut())
-        {
-            match response {
-                Response::ResponseRange(range) => self.normalise(&mut range.header),
-                Response::ResponsePut(put) => self.normalise(&mut put.header),
-                Response::ResponseDeleteRange(delete) => self.normalise(&mut delete.header),
-                Response::ResponseTxn(txn) => {
-                    self.normalise_txn(txn);
-                    // etcd leaves it out.
-                    txn.header = None;
-                }
-            }
         }
     }
 }
