@@ -22,7 +22,7 @@ const TOKIO: [&str; 8] = [
     "src/rpc/peers/",
     "src/rpc/tls/",
     "src/server/connections/",
-    "src/server/listen.rs",
+    "src/server/listen",
     "src/server/server.rs",
     "src/cli/",
 ];

@@ -9,7 +9,7 @@ mod kinds;
 mod members;
 pub mod openssl;
 mod secret;
-mod settings;
+pub mod settings;
 
 use std::time::{Duration, Instant};
 

@@ -9,7 +9,7 @@ use super::{
 };
 
 /// Creates the lists `none.crl` (PEM) and `some.crl` (DER), which revokes `gone` and the authority of `below`.
-const REVOKED: &str = r#"
+pub const REVOKED: &str = r#"
 issue gone ca $HOST; issue middle ca $AUTHORITY; issue below middle $HOST; cat middle.crt >>below.crt
 printf '[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=1\n' >ca.cnf; : >index
 ca() { openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key "$@"; }

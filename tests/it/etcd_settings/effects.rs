@@ -1,6 +1,6 @@
 //! A server with etcd's settings, as etcd's own client sees it.
 
-use super::{Place, Site, wait_for};
+use super::{Place, Site, members::initial_cluster, wait_for};
 use crate::support::needs;
 
 #[test]
@@ -61,4 +61,61 @@ fn a_snapshot_of_a_member_that_starts_alone_ends_with_the_remedy() {
     let _alone = start(&a);
     let error = site.etcdctl(&a.client, "snapshot save db").unwrap_err();
     assert!(error.contains("--survivor"), "{error}");
+}
+
+#[test]
+fn the_cluster_secret_authenticates_peers_with_generated_certificates() {
+    if needs::tool(&needs::ETCDCTL).is_none() {
+        return;
+    }
+    let site = Site::new("auto-tls-secret");
+    site.write("right", &"r".repeat(32));
+    site.write("wrong", &"w".repeat(32));
+    let [a, b] = ["a", "b"].map(Place::new);
+    let members = initial_cluster("https", &[&a, &b]);
+    let start = |place: &Place, secret| {
+        let flags = place
+            .flags("http")
+            .replace("peer-urls=http", "peer-urls=https");
+        site.start(&format!(
+            "etcd {flags} {members} --peer-auto-tls --cluster-secret-file={secret}"
+        ))
+    };
+    let first = start(&a, "right");
+    first.logged(
+        "--peer-auto-tls encrypts with a self-signed certificate, but authenticates nobody",
+    );
+    let stranger = start(&b, "wrong");
+    first.logged("does not know the secret");
+    drop(stranger);
+    let _second = start(&b, "right");
+    site.insist(&a.client, "put key value");
+}
+
+#[test]
+fn a_socket_replaces_no_other_file_and_is_removed_at_the_end() {
+    let site = Site::new("socket-file");
+    let line = |name: &'static str, path| {
+        let urls =
+            format!("--listen-client-urls=unix://{path} --advertise-client-urls=unix://{path}");
+        format!("etcd {} {urls}", Place::new(name).flags("http"))
+    };
+    site.write("notes", "mine");
+    let (_, log) = site.start(&line("a", "notes")).end();
+    assert!(log.contains("is no socket"), "{log}");
+    // A killed process leaves its socket behind.
+    site.start(&line("a", "socket")).logged("serving");
+    let first = site.start(&line("a", "socket"));
+    first.logged("clients unix://socket peers");
+    let (_, log) = site.start(&line("b", "socket")).end();
+    assert!(
+        log.contains("stop the program that uses this address"),
+        "{log}"
+    );
+    let sicli = || std::process::Command::new(env!("CARGO_BIN_EXE_sicli"));
+    wait_for("a put", || {
+        site.run(sicli(), "--endpoints unix://socket put key value")
+    });
+    first.stop();
+    assert!(site.0.join("notes").exists() && !site.0.join("socket").exists());
 }

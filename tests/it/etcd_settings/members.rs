@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{CLIENT_TLS, PEER_TLS, Place, Site, http, wait_for, wait_for_page};
 use crate::support::{free_addresses, needs};
 
-fn initial_cluster(scheme: &str, places: &[&Place]) -> String {
+pub(super) fn initial_cluster(scheme: &str, places: &[&Place]) -> String {
     let entries = places
         .iter()
         .map(|place| format!("{}={scheme}://{}", place.name, place.peer));
@@ -33,7 +33,7 @@ fn kubeadm(place: &Place, members: &[&Place]) -> String {
 }
 
 /// Adds a member, and returns its id.
-fn add(site: &Site, url: &str, peer_url: &str, more: &str) -> String {
+pub(super) fn add(site: &Site, url: &str, peer_url: &str, more: &str) -> String {
     let added = site.insist(
         url,
         &format!("member add x --peer-urls={peer_url} {more} -w json"),
@@ -43,7 +43,7 @@ fn add(site: &Site, url: &str, peer_url: &str, more: &str) -> String {
 }
 
 /// Waits until the member list has `expected`, and returns it.
-fn listed(site: &Site, url: &str, expected: &str) -> String {
+pub(super) fn listed(site: &Site, url: &str, expected: &str) -> String {
     wait_for(expected, || {
         let list = site.etcdctl(url, "member list")?;
         if list.contains(expected) {

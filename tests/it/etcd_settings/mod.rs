@@ -7,7 +7,10 @@
 )]
 
 mod addresses;
+mod compared;
+mod data_directory;
 mod effects;
+mod limits;
 mod members;
 mod shown;
 mod sources;
@@ -25,15 +28,15 @@ use std::{
 
 use serde_json::Value;
 
-use crate::support::{Cluster, PATIENCE, free_addresses};
+use crate::support::{Cluster, PATIENCE, free_addresses, needs, signal};
 
 /// The flags for the certificates that [`Site::with_certificates`] creates.
 const CLIENT_TLS: &str =
     "--cert-file=pki/server.pem --key-file=pki/server-key.pem --trusted-ca-file=pki/ca.pem";
 const PEER_TLS: &str = "--peer-cert-file=pki/server.pem --peer-key-file=pki/server-key.pem --peer-trusted-ca-file=pki/ca.pem";
 
-/// The directory of a test, in which its processes run.
-struct Site(PathBuf);
+/// The directory of a test, in which its processes run, and the program that they run.
+struct Site(PathBuf, PathBuf);
 
 /// The name and the addresses of a member.
 #[derive(Clone)]
@@ -55,7 +58,19 @@ impl Site {
             Cluster::reserve(&format!("etcd-settings-{name}"), 0)
                 .dir()
                 .to_owned(),
+            env!("CARGO_BIN_EXE_sisyphus").into(),
         )
+    }
+
+    /// Returns the same directory with the installed etcd as its program. `None` if the test is skipped for lack of that.
+    fn with_real_etcd(&self) -> Option<Site> {
+        let name = needs::tool(&needs::ETCD)?;
+        let path = std::env::var_os("PATH").unwrap();
+        let mut programs = std::env::split_paths(&path).map(|dir| dir.join(name));
+        Some(Site(
+            self.0.clone(),
+            programs.find(|it| it.exists()).unwrap(),
+        ))
     }
 
     fn with_certificates(name: &str) -> Site {
@@ -75,7 +90,7 @@ impl Site {
     /// Starts a line as a shell would: variables, `etcd` or `sisyphus`, and arguments.
     fn start(&self, line: &str) -> Process {
         let mut words = line.split_whitespace().peekable();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sisyphus"));
+        let mut command = Command::new(&self.1);
         command.env_clear();
         while let Some(variable) = words.next_if(|word| word.contains('=')) {
             let (name, value) = variable.split_once('=').unwrap();
@@ -109,18 +124,23 @@ impl Site {
     /// Runs etcdctl with the certificates, if the site has any. Returns its output, or its error.
     fn etcdctl(&self, url: &str, arguments: &str) -> Result<String, String> {
         let mut command = Command::new("etcdctl");
-        command
-            .env("ETCDCTL_API", "3")
-            .current_dir(&self.0)
-            .args(["--endpoints", url]);
-        if url.starts_with("https") {
+        command.env("ETCDCTL_API", "3").args(["--endpoints", url]);
+        if url.starts_with("https") && self.0.join("pki").exists() {
             command.args([
                 "--cacert=pki/ca.pem",
                 "--cert=pki/server.pem",
                 "--key=pki/server-key.pem",
             ]);
         }
-        let output = command.args(arguments.split_whitespace()).output().unwrap();
+        self.run(command, arguments)
+    }
+
+    /// Runs a program in the directory. Returns its output, or its error.
+    fn run(&self, mut command: Command, arguments: &str) -> Result<String, String> {
+        command
+            .current_dir(&self.0)
+            .args(arguments.split_whitespace());
+        let output = command.output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
         match output.status.success() {
             true => Ok(text(output.stdout)),
@@ -168,6 +188,12 @@ impl Process {
             let line = log.lines().find(|line| line.contains(expected));
             line.map(str::to_owned).ok_or(log)
         })
+    }
+
+    /// Asks it to stop, and waits for that.
+    fn stop(self) {
+        signal(self.child.id(), "-TERM");
+        self.end();
     }
 
     /// Waits for its end. Returns the exit code and the output.

@@ -98,6 +98,26 @@ fn flags_have_the_syntax_of_go_and_the_meanings_of_etcd() {
             "/history",
             json!(8),
         ),
+        (
+            "--auto-compaction-retention=5m",
+            "/startup/compaction_interval_ms",
+            json!(300_000),
+        ),
+        (
+            "--auto-compaction-retention=8",
+            "/startup/compaction_interval_ms",
+            json!(3_600_000),
+        ),
+        (
+            "--election-timeout=600 --grpc-keepalive-interval=-1s",
+            "/limits/request_timeout_ms",
+            json!(6_200),
+        ),
+        (
+            "--auth-token-ttl=99999999",
+            "/auth/token_ttl_s",
+            json!(31_536_000),
+        ),
         ("--bcrypt-cost=31", "/auth/bcrypt_cost", json!(20)),
         ("--bcrypt-cost=32", "/auth/bcrypt_cost", json!(10)),
         (
@@ -161,13 +181,11 @@ fn invalid_and_unsupported_settings_are_refused() {
         ("--data-dir", "flag needs an argument"),
         ("--snapshot-count=many", "use an integer"),
         ("--pre-vote=", "use true or false"),
-        ("--listen-client-urls=unix://socket:1", "Unix sockets"),
+        ("--listen-client-urls=unix://", "a path of up to"),
         ("--feature-gates=Nonsense=true", "InitialCorruptCheck"),
         ("--heartbeat-interval=0", "from 1 ms"),
         ("--election-timeout=400", "5 intervals"),
         ("--auto-compaction-retention=-1", "number of hours"),
-        ("--auto-tls", "--auto-tls"),
-        ("--peer-auto-tls", "--peer-auto-tls"),
         ("--enable-v2", "version 2"),
         ("--proxy=on", "no proxy"),
         (
@@ -228,11 +246,7 @@ fn a_file_replaces_flags_and_variables_and_everything_ignored_is_logged() {
     ] {
         assert!(process.logged(warned).contains("WARN"));
     }
-    assert!(
-        process
-            .logged("quota-backend-bytes is ignored")
-            .contains("INFO")
-    );
+    assert!(process.logged("pre-vote is ignored").contains("INFO"));
     assert!(!process.log().contains("hunter2"));
 }
 

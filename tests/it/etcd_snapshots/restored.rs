@@ -176,6 +176,9 @@ async fn a_restore_beside_the_data_of_a_node_or_an_incomplete_one_is_refused() {
     cluster.kill(0);
     let other = cluster.dir().join("other");
     run(&mut restore(&file, &other));
+    // A node has neither before its cluster version has risen.
+    let _ = fs::remove_file(dir.join("MARKED"));
+    let _ = fs::remove_dir_all(dir.join("member"));
     fs::rename(other.join("member"), dir.join("member")).unwrap();
     assert_refused(&mut cluster, &["has both", "move `member` away"]).await;
 
