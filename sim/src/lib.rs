@@ -50,6 +50,9 @@
 //! simulation alone would test nothing else. Tiny limits cause them instead: a follower that misses a few
 //! entries needs a snapshot, and a few writes fill a memtable. The limits also change during a run
 //! (`reconfigure`), and faults that wait for an event strike at every stage of both.
+//!
+//! Coverage does not guide the search, and the search does not branch at rare events. Neither found planted bugs
+//! sooner than random seeds.
 
 #[cfg(madsim)]
 pub mod campaign;

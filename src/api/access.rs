@@ -1,6 +1,9 @@
 //! The permission that each gRPC method and each HTTP route needs once clients must authenticate.
 //!
 //! A request gets its caller only by naming its row here. Whatever has no row is refused.
+//!
+//! A node that has just started may not know the current users. So it authorises no request from its own state until it has caught
+//! up. The leader checks the caller of every change of members or leadership again.
 
 use super::auth::{Authenticator, Credentials};
 use crate::{

@@ -14,6 +14,18 @@
 //! ```
 //! Every workload of every engine runs in its own process, so that memory is measured separately. The
 //! engines take turns, so that a disturbance of the machine affects all of them.
+//!
+//! # Reasons for ratios below 1
+//! * Write amplification: each record of the log has a header of 40 bytes, which tells a torn tail from
+//!   corruption. A group of writers shares one header, and a single writer does not.
+//! * Bytes on disk: RocksDB erases version numbers in its last level. Here they are the revisions that
+//!   clients see.
+//! * Peak memory: it consists of a full cache and the memtables, which keep a node of a skip list beside each
+//!   key and value.
+//! * Absent keys and scans: they consult every table of level 0. A lower `level0_tables_max` trades that for
+//!   more writes.
+//! * Opening: it writes and syncs the unsynced part of the log again, so that recovered records cannot be lost
+//!   later.
 
 #![allow(
     clippy::disallowed_methods,

@@ -2,6 +2,9 @@
 //!
 //! The result depends on the seed of the thread, the name of the place, and the number of calls there (see
 //! [`begin`]). One run uses one thread.
+//!
+//! Half of the plans have `small_bounds`. Capacities and intervals that a run would never reach are then drawn near their
+//! least values. The server names each with `rare::bound` or `rare::interval`.
 
 use std::{
     cell::{Cell, RefCell},

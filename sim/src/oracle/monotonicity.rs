@@ -9,6 +9,8 @@
 //! state that it finds on its disk at the next start. A vote that was sent binds the node, whatever the disk
 //! contains. So does an acknowledged append: after it the node must reject leaders of older terms. Other
 //! messages promise nothing, so a node that crashes may forget their term.
+//!
+//! A received message of an older term must change nothing. The world checks that (`world/observer`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,7 @@
 //! The wait of a pod for its turn: the questions to the other members and to Kubernetes.
+//!
+//! Several pods of a rollout may wait with closed ports for clients, because the API fails. Once it answers, the one with the lowest
+//! ordinal stops first.
 
 use std::time::Duration;
 

@@ -2,6 +2,10 @@
 //!
 //! `writes` sends commands to their leaders. `calls` sends the queries of readers (`machine/sharding/remote`), and `queries` answers
 //! those of other nodes.
+//!
+//! The replicas count the keys of a range for this node. It fetches only the events of the ranges that its clients watch
+//! (`machine/sharding/feed`). If the link between two nodes is broken, their frames also pass through the leader of the system group
+//! (`node/relay`).
 
 mod calls;
 mod queries;

@@ -4,6 +4,9 @@
 //! schema permits, invalid requests included, and the oracles compute the right response from the reference store. Their
 //! keys begin with `~`, after all others.
 //!
+//! A caller has a token, a forged one, a certificate or nothing. Calls time out, are cancelled, and go to nodes that have just
+//! restarted. Half of the clients are beside a node, and are cut off with it (`world/client_link`).
+//!
 //! * [`schema`]: requests and responses; `generate`: the next operation of a client. A test compares what is generated
 //!   with the `.proto` files.
 //! * `attribution`: the call that a command in the log belongs to.

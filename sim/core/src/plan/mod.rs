@@ -21,6 +21,12 @@
 //!
 //! Rates are in millionths (`ppm`) and times in whole micro- or milliseconds, because JSON preserves integers
 //! exactly.
+//!
+//! # The fault budget
+//! `damage` and `wipe` leave a quorum of intact copies of every acknowledged write. `needed-damage` and `rollback`
+//! may leave a single one, so all other faults pause for two seconds when they strike, and that copy is reachable.
+//! They also pause after the `wipe` of a sole founder. A plan with `beyond` exceeds the budget, but empties no
+//! whole disk: that loss is a disaster (`backups`).
 
 mod api;
 mod backups;

@@ -1,4 +1,7 @@
 //! Outages: one link, one node or the majority of one shard stays away from a healed cluster. Whatever does not need it must work.
+//!
+//! `PartialOutage` lists the demands, and `scarce_space` has the outage of disk space. Each node's health report must name the dead
+//! node or the lost shard (`health`).
 
 use std::{
     collections::BTreeSet,

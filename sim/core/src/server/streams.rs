@@ -1,5 +1,8 @@
 //! Streams between peers. In production each one is a connection; here a frame belongs to the stream of its sender's process,
 //! whose introduction accompanies it.
+//!
+//! In most runs with `buggify`, the streams of an ended process stay open, as after a loss of power. Its successor must wait, and
+//! not exit.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -4,6 +4,9 @@
 //! few of the other possible ones beside the run, as far as the promises of the node go: term, vote and
 //! acknowledged entries are present, the log and the state machine fit together, and everything opens (PROM;
 //! Raft figure 2). An image costs a few milliseconds, another seed fifty.
+//!
+//! Some images are also damaged. A log with a damaged last sector must have its term and vote, or refuse to open. A
+//! closed log that lacks its last record must count as incomplete, or refuse to open.
 
 use std::sync::Arc;
 
