@@ -98,7 +98,7 @@ async fn a_restore_without_flags_is_a_cluster_of_one_beside_the_survivors() {
         }
         cluster.kill(1);
     }
-    assert!(!cluster.data_dir(1).join("member").exists());
+    assert!(!cluster.data_dir(1).join("member/wal").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -120,6 +120,12 @@ async fn three_members_that_are_restored_one_by_one_form_a_cluster() {
         .put("state".into(), "restored".into())
         .await
         .unwrap();
+}
+
+/// Leaves a directory as it is before its cluster version has risen.
+fn unmark(dir: &Path) {
+    let _ = fs::remove_file(dir.join("MARKED"));
+    let _ = fs::remove_dir_all(dir.join("member"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,6 +150,7 @@ async fn an_adoption_continues_after_a_crash_at_each_step() {
         ("member.adopted", &["SCRATCH"], &[]),
     ] {
         fs::create_dir_all(&dir).unwrap();
+        unmark(&dir);
         run(&mut restore(&file, &other));
         fs::rename(other.join("member"), dir.join(etcd_dir)).unwrap();
         fs::remove_dir(&other).unwrap();
@@ -158,7 +165,7 @@ async fn an_adoption_continues_after_a_crash_at_each_step() {
         cluster.restart(0);
         assert_eq!(state(&cluster, 0).await, "saved");
         cluster.kill(0);
-        let mut leftovers = created.iter().chain([&etcd_dir]);
+        let mut leftovers = created.iter().chain(&["member/wal", "member.adopted"]);
         assert!(
             leftovers.all(|name| !dir.join(name).exists()),
             "{created:?}"
@@ -176,9 +183,7 @@ async fn a_restore_beside_the_data_of_a_node_or_an_incomplete_one_is_refused() {
     cluster.kill(0);
     let other = cluster.dir().join("other");
     run(&mut restore(&file, &other));
-    // A node has neither before its cluster version has risen.
-    let _ = fs::remove_file(dir.join("MARKED"));
-    let _ = fs::remove_dir_all(dir.join("member"));
+    unmark(&dir);
     fs::rename(other.join("member"), dir.join("member")).unwrap();
     assert_refused(&mut cluster, &["has both", "move `member` away"]).await;
 
