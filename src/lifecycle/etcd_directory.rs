@@ -23,13 +23,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use self::own_files::OwnFiles;
+pub use self::reset::check_no_reset_is_due;
 use super::{LocalMember, StartError, bootstrap::new_data_dir_id, node_config};
 use crate::{
     cluster::{Member, Members},
     config::{Config, ConfigError},
     env::{Disk, DiskResult},
     migration::{RestoredDirectory, RestoredError},
-    node::{self, MEMBER_DIR, MemberContents, NodeConfig, SCRATCH_FILE},
+    node::{self, MARKER_RECORD, MEMBER_DIR, MemberContents, NodeConfig, SCRATCH_FILE},
     rng::Rng,
     types::NodeId,
 };
@@ -100,10 +101,22 @@ impl DirectoryOpening<'_> {
         let (config, disk) = (self.config, self.access.unlocked());
         // Opening the directory creates it, or reports why it cannot be read.
         let names = disk.list("").await.unwrap_or_default();
-        if !contains(&names, MEMBER_DIR)
-            || MemberContents::of(disk.as_ref()).await? != MemberContents::EtcdFiles
-        {
+        if !contains(&names, MEMBER_DIR) {
             return Ok(None);
+        }
+        // The names of directories end with a slash.
+        let is_link = names.iter().any(|name| name == MEMBER_DIR);
+        match MemberContents::of(disk.as_ref()).await? {
+            MemberContents::EtcdFiles => {}
+            // A volume that is not mounted must not reset the member.
+            MemberContents::Nothing if is_link && contains(&names, MARKER_RECORD) => {
+                return Err(refusal(
+                    config,
+                    "has a link `member` that leads to no files",
+                    "mount its target; or remove the link, which resets this member",
+                ));
+            }
+            MemberContents::Nothing | MemberContents::Marker => return Ok(None),
         }
         let may_replace = contains(&names, MARK) || reset::is_possible(&names);
         if names.iter().any(|name| node::is_own_name(name)) && !may_replace {

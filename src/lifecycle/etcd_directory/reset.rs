@@ -13,8 +13,9 @@
 
 use std::sync::Arc;
 
-use super::{DirectoryOpening, contains};
+use super::{DirectoryOpening, StartError, contains, refusal};
 use crate::{
+    config::Config,
     env::{Disk, DiskResult},
     node::{MARKER_RECORD, MemberContents, RESET_DIR_PREFIX, is_own_name},
 };
@@ -28,6 +29,19 @@ const COMPLETE: &str = "reset.complete";
 /// Returns true if a data directory with these names is reset unless it has the marker.
 pub(super) fn is_possible(names: &[String]) -> bool {
     contains(names, MARKER_RECORD) || contains(names, COMPLETE)
+}
+
+/// Checks that the next start keeps the node's files, before a command changes them for that start.
+pub async fn check_no_reset_is_due(config: &Config, disk: &dyn Disk) -> Result<(), StartError> {
+    let is_recorded = contains(&disk.list("").await?, MARKER_RECORD);
+    if is_recorded && MemberContents::of(disk).await? != MemberContents::Marker {
+        return Err(refusal(
+            config,
+            "has lost its folder `member`, so the next start moves its data aside",
+            "to keep the data, delete the file MARKED in it, and repeat this command",
+        ));
+    }
+    Ok(())
 }
 
 impl DirectoryOpening<'_> {

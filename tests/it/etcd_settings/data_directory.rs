@@ -98,6 +98,30 @@ fn a_member_without_its_folder_is_replaced_as_in_etcd() {
 }
 
 #[test]
+fn a_missing_folder_that_may_be_a_mistake_is_refused() {
+    if needs::tool(&needs::ETCDCTL).is_none() {
+        return;
+    }
+    let site = Site::new("missing-folder");
+    let a = Place::new("a");
+    let dir = site.0.join("a.etcd");
+    let process = site.start(&alone(&a));
+    site.insist(&a.client, "put key value");
+    process.stop();
+    fs::remove_dir_all(dir.join("member")).unwrap();
+    std::os::unix::fs::symlink("../unmounted", dir.join("member")).unwrap();
+    site.assert_refused(&alone(&a), "a link `member` that leads to no files");
+
+    fs::remove_file(dir.join("member")).unwrap();
+    let force = "sisyphus force-new-cluster --data-dir=a.etcd --discard-other-members";
+    site.assert_refused(force, "delete the file MARKED");
+    fs::remove_file(dir.join("MARKED")).unwrap();
+    assert_eq!(site.start(force).end().0, Some(0));
+    let _process = site.start(&alone(&a));
+    assert_eq!(site.insist(&a.client, "get key"), "key\nvalue\n");
+}
+
+#[test]
 fn the_directory_of_another_listed_member_is_refused() {
     let site = Site::new("wrong-volume");
     let [a, b] = ["a", "b"].map(Place::new);
