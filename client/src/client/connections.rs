@@ -228,7 +228,7 @@ async fn dial(endpoint: &Endpoint, security: &ClientSecurity) -> Result<Channel,
 }
 
 fn is_url(endpoint: &Endpoint) -> bool {
-    transport::Endpoint::from_shared(endpoint.to_string()).is_ok()
+    transport::Endpoint::from_shared(endpoint.http_url()).is_ok()
 }
 
 fn configure(endpoint: transport::Endpoint) -> transport::Endpoint {

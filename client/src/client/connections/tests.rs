@@ -19,3 +19,10 @@ fn a_connection_attempt_that_ended_with_its_runtime_is_repeated() {
     let (number, _) = connected.expect("the listener accepts connections");
     assert_eq!(number, 1);
 }
+
+#[test]
+fn every_form_of_a_socket_is_an_endpoint() {
+    for url in ["unix://a", "unix:///run/a", "unixs://a", "unixs:///run/a"] {
+        assert!(super::is_url(&url.parse().unwrap()), "{url}");
+    }
+}
