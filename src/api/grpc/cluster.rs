@@ -4,6 +4,7 @@ use tonic::{Request, Response, Status};
 
 use super::{Frontend, errors};
 use crate::{
+    api::etcd::with_reason,
     cluster::{AdminCommand, Directory, Member, Roster},
     gateway::{Consistency, RequestContext},
     proto::{
@@ -108,9 +109,8 @@ fn endpoint(urls: &[String]) -> Result<Endpoint, Status> {
 }
 
 fn bad_urls(urls: &[String]) -> Status {
-    errors::invalid(&format!(
-        "given member URLs are invalid: {urls:?}; use http://host:port"
-    ))
+    let reason = format!("{urls:?}; use http://host:port");
+    with_reason(errors::invalid("given member URLs are invalid"), &reason)
 }
 
 /// Parses the request to add or replace a member.

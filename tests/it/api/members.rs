@@ -131,10 +131,7 @@ async fn invalid_changes_are_rejected_with_etcds_messages() {
 
     let bad = cluster.member_add(add("ftp:/nowhere")).await.unwrap_err();
     assert_eq!(bad.code(), Code::InvalidArgument);
-    assert!(
-        bad.message().contains("given member URLs are invalid"),
-        "{bad}"
-    );
+    assert_eq!(bad.message(), "etcdserver: given member URLs are invalid");
 }
 
 #[tokio::test]
