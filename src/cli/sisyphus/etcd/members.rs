@@ -139,7 +139,7 @@ pub(super) fn derive(
         Err(fault) => (alone, Some(fault)),
     };
     for (name, urls) in founders.iter().filter(|(_, urls)| urls.len() > 1) {
-        notices.harmless.push(format!(
+        notices.warnings.push(format!(
             "a member has one peer URL: that of {name} is {}",
             urls[0]
         ));
