@@ -35,7 +35,7 @@ pub(super) struct RestoreArgs {
     #[arg(long, value_name = "TIMESTAMP", value_parser = restore_point)]
     until: Option<TypedPoint>,
     /// Number of revisions to skip, so that no lost revision is used again. With 0, old revisions stay readable
-    /// [default: the revision becomes the time of the first start, in microseconds]
+    /// [default: the revision becomes the time of the first start, as 100,000 for each second since 2020]
     #[arg(long, value_name = "NUMBER")]
     bump_revision: Option<u64>,
     /// Do nothing if the data directory has data, or if this member belongs to a running cluster, which has its data
