@@ -145,9 +145,10 @@ fn conditions_are_parsed() {
         compare(Value, Some(TargetUnion::Value(bytes("v")))),
         Ok(Target::Value(bytes("v")))
     );
-    assert!(
-        compare(Version, created).is_err(),
-        "target and operand differ"
+    assert_eq!(
+        compare(Version, created),
+        Ok(Target::Version(0)),
+        "as in etcd, the operand of another target counts as absent"
     );
     assert_eq!(
         compare(Version, Some(TargetUnion::Version(-1))),
