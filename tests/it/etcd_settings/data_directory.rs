@@ -113,7 +113,10 @@ fn a_missing_folder_that_may_be_a_mistake_is_refused() {
     site.assert_refused(&alone(&a), "a link `member` that leads to no files");
 
     fs::remove_file(dir.join("member")).unwrap();
-    let force = "sisyphus force-new-cluster --data-dir=a.etcd --discard-other-members";
+    let force = &format!(
+        "sisyphus force-new-cluster --node=1 --member=1={},{} --data-dir=a.etcd --discard-other-members",
+        a.peer, a.client
+    );
     site.assert_refused(force, "delete the file MARKED");
     fs::remove_file(dir.join("MARKED")).unwrap();
     assert_eq!(site.start(force).end().0, Some(0));

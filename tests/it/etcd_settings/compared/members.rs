@@ -114,7 +114,7 @@ pub fn a_member_with_several_urls_joins_and_moves(site: &Site) {
     site.insist(&a.client, &format!("member promote {id}"));
     site.insist(
         &a.client,
-        &format!("member update {id} --peer-urls={third},{second}"),
+        &format!("member update {id} --peer-urls={second},{third}"),
     );
     listed(site, &a.client, &format!("{id}, started, b, {second}"));
     assert_eq!(site.insist(&b.client, "get key"), "key\nvalue\n");
