@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 # Compares three sisyphus processes with three etcd processes on this machine, workload by workload, at one size and at
-# ten times that size. Prints a table with the ratios. Further arguments go to the program (see --help).
+# ten times that size. Prints a table with the medians of three rounds, and their ratios. The Kubernetes mix is also
+# compared with its floor, which only sends its messages and makes its syncs. Further arguments go to the program (see --help).
 #
-#   benches/workloads.sh                          builds what it needs, then takes about 90 minutes
+#   benches/workloads.sh                          builds what it needs, then takes several hours
+#   benches/workloads.sh --only kubernetes --scale 1 --seconds 15    the short form
 #   benches/workloads.sh --only watch --scale 1
 #   ETCD=/opt/etcd/etcd BIN=target/dist benches/workloads.sh    without building
 set -euo pipefail

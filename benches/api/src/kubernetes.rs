@@ -34,8 +34,17 @@ const OBJECTS: usize = 10_000;
 /// The number of clients that update objects. Each has objects of its own.
 const WRITERS: usize = 50;
 
-/// The time between two updates of all clients together.
-const UPDATE_INTERVAL: Duration = Duration::from_millis(1);
+/// The number of updates per second of all clients together.
+pub const UPDATES_PER_S: f64 = 1_000.0;
+
+/// The p99 until the event that a rate within the capacity must keep, in milliseconds.
+const CAPACITY_P99_MS: f64 = 250.0;
+
+/// The number of trials that narrow the capacity down, after one rate has been too high.
+const BISECTIONS: usize = 3;
+
+/// The lowest rate that is tried.
+const RATE_MIN: f64 = 100.0;
 
 /// The number of lists between two compactions.
 const LISTS_PER_COMPACTION: usize = 10;
@@ -49,6 +58,16 @@ struct Mix<'a> {
     due: RefCell<HashMap<Vec<u8>, Instant>>,
     updates: RefCell<Vec<Duration>>,
     events: RefCell<Vec<Duration>>,
+    /// The lease of the events of Kubernetes.
+    lease: i64,
+}
+
+/// The times of some updates.
+#[derive(Clone, Copy)]
+struct UpdateSchedule {
+    began: Instant,
+    interval: Duration,
+    count: usize,
 }
 
 fn resource(number: usize) -> String {
@@ -65,40 +84,95 @@ fn key(object: usize) -> String {
 
 /// Measures the mix. Latencies count from the time at which a request was due.
 pub async fn mix(store: &Store, size: Size) -> Result<Vec<Figure>> {
-    let mix = Mix {
-        store,
-        revisions: vec![Cell::new(0); OBJECTS * size.scale],
-        due: RefCell::default(),
-        updates: RefCell::default(),
-        events: RefCell::default(),
-    };
-    each(mix.revisions.len(), async |it| mix.update(it, it).await).await?;
-    store.settle().await?;
-    let mut streams = Vec::new();
-    for number in 0..API_SERVERS * RESOURCES {
-        let watch = WatchCreateRequest {
-            prev_kv: true,
-            ..watch_of(&resource(number / API_SERVERS))
-        };
-        streams.push(Stream::open(store, number, vec![watch]).await?);
-    }
-    let lease = leases::grant(store, 0, 3_660).await?;
-    let (began, cpu) = (Instant::now(), store.cpu_s());
-    let count = size.load.div_duration_f64(UPDATE_INTERVAL) as usize;
-    tokio::select! {
-        done = try_join_all((0..WRITERS).map(|it| mix.write(it, began, count, lease))) => drop(done?),
-        failed = try_join_all(streams.into_iter().map(|it| mix.watch(it))) => drop(failed?),
-        failed = mix.list(began) => failed?,
-    }
-    let cores = (store.cpu_s() - cpu) / began.elapsed().as_secs_f64();
-    Ok(vec![
-        figure("CPU", "% of a core", cores * 100.0),
+    let mix = Mix::prepare(store, size).await?;
+    let mut figures = mix.run(UPDATES_PER_S, size.load).await?;
+    figures.extend([
         figure("p99 of updates", "ms", p99_ms(mix.updates.take())),
         figure("p99 until the event", "ms", p99_ms(mix.events.take())),
-    ])
+    ]);
+    Ok(figures)
 }
 
-impl Mix<'_> {
+/// Measures the highest rate of updates whose events arrive in time. It doubles the rate until they are late, and then bisects.
+pub async fn capacity(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    let mix = Mix::prepare(store, size).await?;
+    let keeps_up = async |rate: f64| -> Result<bool> {
+        mix.compact_all().await?;
+        mix.run(rate, size.load / 3).await?;
+        // The events of the last updates may be missing, if those are late.
+        let p99 = p99_ms(mix.events.take()).max(p99_ms(mix.updates.take()));
+        Ok(p99 < CAPACITY_P99_MS)
+    };
+    let mut kept = 0.0;
+    let mut missed = UPDATES_PER_S;
+    while keeps_up(missed).await? {
+        kept = missed;
+        missed *= 2.0;
+    }
+    for _ in 0..BISECTIONS {
+        let rate = f64::midpoint(kept, missed).max(RATE_MIN);
+        if keeps_up(rate).await? {
+            kept = rate;
+        } else {
+            missed = rate;
+        }
+    }
+    Ok(vec![figure("rate", "updates/s", kept)])
+}
+
+impl<'a> Mix<'a> {
+    /// Creates the objects.
+    async fn prepare(store: &'a Store, size: Size) -> Result<Mix<'a>> {
+        let mix = Mix {
+            store,
+            revisions: vec![Cell::new(0); OBJECTS * size.scale],
+            due: RefCell::default(),
+            updates: RefCell::default(),
+            events: RefCell::default(),
+            lease: leases::grant(store, 0, 3_660).await?,
+        };
+        each(mix.revisions.len(), async |it| mix.update(it, it).await).await?;
+        Ok(mix)
+    }
+
+    /// Runs the mix at a rate of updates per second, and records its latencies. Returns the figures of the servers' resources.
+    async fn run(&self, rate: f64, time: Duration) -> Result<Vec<Figure>> {
+        self.store.settle().await?;
+        let mut streams = Vec::new();
+        for number in 0..API_SERVERS * RESOURCES {
+            let watch = WatchCreateRequest {
+                prev_kv: true,
+                ..watch_of(&resource(number / API_SERVERS))
+            };
+            streams.push(Stream::open(self.store, number, vec![watch]).await?);
+        }
+        let before = self.store.totals();
+        let schedule = UpdateSchedule {
+            began: Instant::now(),
+            interval: Duration::from_secs_f64(1.0 / rate),
+            count: (rate * time.as_secs_f64()) as usize,
+        };
+        tokio::select! {
+            done = try_join_all((0..WRITERS).map(|it| self.write(it, schedule))) => drop(done?),
+            failed = try_join_all(streams.into_iter().map(|it| self.watch(it))) => drop(failed?),
+            failed = self.list(schedule.began) => failed?,
+        }
+        let seconds = schedule.began.elapsed().as_secs_f64();
+        Ok((self.store.totals() - before).figures(schedule.count, seconds))
+    }
+
+    /// Discards the history, so that a trial does not pay for the earlier ones.
+    async fn compact_all(&self) -> Result<()> {
+        let revision = self.store.put(0, "trial".to_owned(), value(0, 1)).await?;
+        let physical = true;
+        (self
+            .store
+            .kv(0)
+            .compact(CompactionRequest { revision, physical }))
+        .await?;
+        Ok(())
+    }
+
     /// Writes an object unless it has changed, as kube-apiserver does.
     async fn update(&self, object: usize, number: usize) -> Result<()> {
         let op = |request| RequestOp {
@@ -128,10 +202,10 @@ impl Mix<'_> {
         Ok(())
     }
 
-    /// Makes one writer's share of `count` updates.
-    async fn write(&self, writer: usize, began: Instant, count: usize, lease: i64) -> Result<()> {
-        for number in (writer..count).step_by(WRITERS) {
-            let due = began + UPDATE_INTERVAL * number as u32;
+    /// Makes one writer's share of the updates.
+    async fn write(&self, writer: usize, schedule: UpdateSchedule) -> Result<()> {
+        for number in (writer..schedule.count).step_by(WRITERS) {
+            let due = schedule.began + schedule.interval * number as u32;
             sleep_until(due.into()).await;
             let object =
                 scatter(number) as usize % (self.revisions.len() / WRITERS) * WRITERS + writer;
@@ -154,7 +228,7 @@ impl Mix<'_> {
                 let event = PutRequest {
                     key: format!("/registry/events/default/{number}").into(),
                     value: value(number, 700),
-                    lease,
+                    lease: self.lease,
                     ..PutRequest::default()
                 };
                 self.store.kv(number).put(event).await?;

@@ -8,12 +8,15 @@
 )]
 
 mod cluster;
+mod floor;
 mod kubernetes;
 mod leases;
 mod lists;
 mod load;
 mod probes;
 mod store;
+mod table;
+mod usage;
 mod watches;
 mod writes;
 
@@ -29,6 +32,8 @@ use self::{
     cluster::{Cluster, Program},
     probes::Probes,
     store::Store,
+    table::RoundFigures,
+    usage::peak_memory_mib,
 };
 
 /// Any error ends a workload.
@@ -53,6 +58,9 @@ struct Options {
     /// Duration of a load, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
+    /// Runs of each workload on each store; a row has their median
+    #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::new().range(1..=99))]
+    rounds: usize,
     /// Measures the CPU time by which a node delays liveness probes; needs SISYPHUS_THREADS=1
     #[arg(long)]
     probes: bool,
@@ -92,6 +100,7 @@ macro_rules! workloads {
 
 const WORKLOADS: &[(&str, Workload)] = workloads! {
     "kubernetes mix" => kubernetes::mix[],
+    "kubernetes capacity" => kubernetes::capacity[],
     "put 100 B, 16 clients" => writes::puts[16, 100, 10_000],
     "put 100 B, 1000 clients" => writes::puts[1_000, 100, 10_000],
     "get 100 B, 16 clients" => lists::gets[16],
@@ -116,9 +125,21 @@ const WORKLOADS: &[(&str, Workload)] = workloads! {
     "leases expire" => leases::expiry[],
 };
 
+/// The workload that is also compared with its floor.
+const WITH_FLOOR: &str = WORKLOADS[0].0;
+
+fn main() -> Result<()> {
+    let arguments = Vec::from_iter(std::env::args_os().skip(1));
+    match &arguments[..] {
+        [flag, role, dir] if flag == floor::NODE_ARGUMENT => {
+            Ok(floor::serve(role == "leader", dir.as_ref())?)
+        }
+        _ => compare(Options::parse()),
+    }
+}
+
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<()> {
-    let options = Options::parse();
+async fn compare(options: Options) -> Result<()> {
     let names: Vec<&str> = WORKLOADS.iter().map(|(name, _)| *name).collect();
     let is_unknown = |text: &&String| !names.iter().any(|name| name.contains(*text));
     if let Some(text) = options.only.iter().find(is_unknown) {
@@ -133,24 +154,30 @@ async fn main() -> Result<()> {
     for program in &programs {
         println!("{}", program.version()?);
     }
-    print_row("workload", "size", "metric", ["sisyphus", "etcd", "ratio"]);
+    table::print_heading();
     let is_chosen = |name: &str| options.only.iter().any(|text| name.contains(text));
     let (load, mut failures) = (Duration::from_secs(options.seconds), 0);
     for (name, workload) in WORKLOADS.iter().filter(|(name, _)| is_chosen(name)) {
         for &scale in &options.scale {
-            let mut results = Vec::new();
-            for program in &programs {
-                let running = run(program, &options, *workload, Size { scale, load });
-                let Some(result) = unless_signalled(running, &mut signals).await else {
-                    std::process::exit(130)
-                };
-                results.push(result.unwrap_or_else(|error| {
-                    eprintln!("{name}: {program:?} failed: {error}");
-                    failures += 1;
-                    Vec::new()
-                }));
+            let mut stores = [RoundFigures::default(), RoundFigures::default()];
+            let mut floors = RoundFigures::default();
+            for _ in 0..options.rounds {
+                for (program, rounds) in programs.iter().zip(&mut stores) {
+                    let running = run(program, &options, *workload, Size { scale, load });
+                    match unless_signalled(running, &mut signals).await {
+                        None => std::process::exit(130),
+                        Some(Ok(figures)) => rounds.add(figures),
+                        Some(Err(error)) => {
+                            eprintln!("{name}: {program:?} failed: {error}");
+                            failures += 1;
+                        }
+                    }
+                }
+                if *name == WITH_FLOOR {
+                    floors.add(floor::measure(&options.dir, load)?);
+                }
             }
-            print_results(name, scale, &results);
+            table::print_rows(name, scale, &stores, &floors);
         }
     }
     match failures {
@@ -185,42 +212,14 @@ async fn run(
     let is_probed = options.probes && matches!(program, Program::Sisyphus(_));
     let probes = is_probed.then(|| Probes::start(&cluster));
     let mut figures = workload(&store, size).await?;
-    figures.push(figure("peak memory", "MiB", store.memory_mib()));
+    figures.push(figure(
+        "peak memory",
+        "MiB",
+        peak_memory_mib(&cluster.pids()),
+    ));
     figures.push(figure("elections", "", (store.term().await? - term) as f64));
     if let Some(probes) = probes {
         figures.extend(probes.finish()?);
     }
     Ok(figures)
-}
-
-fn print_results(name: &str, scale: usize, results: &[Vec<Figure>]) {
-    let longest = results.iter().max_by_key(|figures| figures.len());
-    for (
-        row,
-        Figure {
-            name: what, unit, ..
-        },
-    ) in longest.into_iter().flatten().enumerate()
-    {
-        let [ours, etcd] = [0, 1].map(|store| Some(results.get(store)?.get(row)?.value));
-        if *what == "elections" && ours.unwrap_or(0.0) + etcd.unwrap_or(0.0) == 0.0 {
-            continue;
-        }
-        let ratio = ours.zip(etcd).map(|(ours, etcd)| ours / etcd);
-        let texts = [ours, etcd, ratio].map(|value| match value.filter(|it| it.is_finite()) {
-            Some(value) if value >= 100.0 => format!("{value:.0}"),
-            Some(value) => format!("{value:.2}"),
-            None => "-".to_owned(),
-        });
-        let figure = format!("{what} {unit}");
-        let (name, size) = match row {
-            0 => (name, format!("{scale}x")),
-            _ => ("", String::new()),
-        };
-        print_row(name, &size, &figure, texts.each_ref().map(String::as_str));
-    }
-}
-
-fn print_row(workload: &str, size: &str, figure: &str, [ours, etcd, ratio]: [&str; 3]) {
-    println!("{workload:<25} {size:>4}  {figure:<24} {ours:>9} {etcd:>9} {ratio:>6}");
 }

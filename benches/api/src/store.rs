@@ -11,16 +11,13 @@ use sisyphus_proto::generated::etcdserverpb::{
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::{Result, cluster::Cluster, load};
+use crate::{Result, cluster::Cluster, load, usage::ProcessTotals};
 
 /// The number of connections to each endpoint. An HTTP/2 connection has a limited number of streams.
 const CONNECTIONS: usize = 8;
 
 /// The maximum size of a response in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
-
-/// Clock ticks of CPU time per second, on all common systems.
-const TICKS_PER_S: f64 = 100.0;
 
 /// The longest time until a new cluster serves.
 const START_TIME: Duration = Duration::from_secs(30);
@@ -92,30 +89,14 @@ impl Store {
         KvClient::new(self.channel(number)).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
-    /// Returns the CPU time that the processes have used so far, in seconds.
-    pub fn cpu_s(&self) -> f64 {
-        let ticks = self.pids.iter().map(|pid| {
-            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            // After the name, which may contain spaces, user and system time are fields 12 and 13.
-            let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
-            let times = fields
-                .skip(11)
-                .take(2)
-                .map(|field| field.parse().unwrap_or(0));
-            times.sum::<u64>()
-        });
-        ticks.sum::<u64>() as f64 / TICKS_PER_S
+    /// Returns the resources that the processes have used so far.
+    pub fn totals(&self) -> ProcessTotals {
+        ProcessTotals::of(&self.pids)
     }
 
-    /// Returns the largest memory that a process has used so far, in MiB.
-    pub fn memory_mib(&self) -> f64 {
-        let peaks = self.pids.iter().map(|pid| {
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-            let line = status.lines().find(|line| line.starts_with("VmHWM:"));
-            let kib = line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
-            kib.unwrap_or(0.0) / 1024.0
-        });
-        peaks.fold(0.0, f64::max)
+    /// Returns their CPU time alone, in seconds.
+    pub fn cpu_s(&self) -> f64 {
+        self.totals().cpu_s
     }
 
     /// Returns the term of the leader.

@@ -1,0 +1,81 @@
+//! The resources that processes have used, as Linux counts them.
+
+use std::{fs, ops::Sub};
+
+use crate::{Figure, figure};
+
+/// Clock ticks of CPU time per second, on all common systems.
+const TICKS_PER_S: f64 = 100.0;
+
+/// The totals of some processes since their start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ProcessTotals {
+    /// The CPU time in seconds.
+    pub cpu_s: f64,
+    /// The context switches of the threads that still exist.
+    switches: f64,
+    /// The page faults that needed no disk. Most of them map fresh memory.
+    faults: f64,
+}
+
+impl ProcessTotals {
+    /// Reads the totals of these processes.
+    pub fn of(pids: &[u32]) -> ProcessTotals {
+        let mut totals = ProcessTotals::default();
+        for pid in pids {
+            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+            // The name may contain spaces.
+            let fields = Vec::from_iter(stat.rsplit(") ").next().unwrap_or_default().split(' '));
+            let field = |at: usize| fields.get(at).and_then(|it| it.parse().ok()).unwrap_or(0.0);
+            totals.faults += field(7);
+            totals.cpu_s += (field(11) + field(12)) / TICKS_PER_S;
+            for thread in fs::read_dir(format!("/proc/{pid}/task"))
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
+                let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+                totals.switches += number_in(&status, "voluntary_ctxt_switches:");
+                totals.switches += number_in(&status, "nonvoluntary_ctxt_switches:");
+            }
+        }
+        totals
+    }
+
+    /// Returns the figures of a load with so many updates in so many seconds.
+    pub fn figures(self, updates: usize, seconds: f64) -> Vec<Figure> {
+        vec![
+            figure("CPU", "% of a core", 100.0 * self.cpu_s / seconds),
+            figure("switches", "per update", self.switches / updates as f64),
+            figure("page faults", "per update", self.faults / updates as f64),
+        ]
+    }
+}
+
+impl Sub for ProcessTotals {
+    type Output = ProcessTotals;
+
+    fn sub(self, earlier: ProcessTotals) -> ProcessTotals {
+        ProcessTotals {
+            cpu_s: self.cpu_s - earlier.cpu_s,
+            switches: self.switches - earlier.switches,
+            faults: self.faults - earlier.faults,
+        }
+    }
+}
+
+/// Returns the largest memory that one of these processes has used so far, in MiB.
+pub fn peak_memory_mib(pids: &[u32]) -> f64 {
+    let status = |pid| fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let peaks = pids
+        .iter()
+        .map(|pid| number_in(&status(pid), "VmHWM:") / 1024.0);
+    peaks.fold(0.0, f64::max)
+}
+
+/// Returns the number after a label in a file `status`; 0 if there is none.
+fn number_in(status: &str, label: &str) -> f64 {
+    let rest = status.lines().find_map(|line| line.strip_prefix(label));
+    let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
+    number.unwrap_or(0.0)
+}
