@@ -1,5 +1,5 @@
 //! SHRD, the replicas of a shard: it loses none before it has the next, no node gives up a replica in which it votes,
-//! and no member leaves the cluster while it votes in a shard.
+//! and no member leaves the cluster while it votes in a shard. Beside a standby, the system group has enough voters to lose one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +31,7 @@ impl ShardMembers {
         let departed = Vec::from_iter(known.electors().filter(|node| !electors.contains(node)));
         known.clone_from(&membership);
         if shard == SHARD {
+            check_system_voters(&execution.membership)?;
             return departed
                 .into_iter()
                 .try_for_each(|node| self.check_departure(node));
@@ -74,4 +75,13 @@ impl ShardMembers {
             false => Ok(()),
         }
     }
+}
+
+/// Checks that no member stands by while the system group depends on each of its voters.
+fn check_system_voters(membership: &Membership) -> OracleResult {
+    if membership.voters.len() < REPLICAS_MIN && !membership.standbys().is_empty() {
+        let what = format!("{SHARD} shrinks to {membership}, although it has standbys");
+        return Err(Violation::new("SHRD", what));
+    }
+    Ok(())
 }

@@ -131,16 +131,17 @@ impl Admin {
             membership: group.raft.membership().clone(),
             ..self.roster.borrow().clone()
         };
-        let planned = plan(
-            command,
-            &leader_view(&status, &roster, proposer.cluster_version()),
-        );
+        let view = leader_view(&status, &roster, proposer.cluster_version());
+        let planned = plan(command, &view);
         let changes = planned.iter().flat_map(|plan| &plan.changes);
         let removed = changes.filter_map(|change| match change {
             MembershipChange::Remove(id) => Some(*id),
             _ => None,
         });
-        if let Some(reason) = self.departures.delays(group, proposer, removed.collect()) {
+        let delay = self
+            .departures
+            .delays(group, proposer, removed.collect(), &view.active);
+        if let Some(reason) = delay {
             return RequestStep::Busy(reason);
         }
         let taken = match planned {

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::voters::awaits_standby;
 use crate::{
     machine::{PlacementChange, Reader, ShardCommand, ShardOrder},
     node::replica::{
@@ -44,11 +45,13 @@ impl Departures {
     }
 
     /// Returns the reason why these members cannot be removed yet, and has them leave the shards. `None` if they can.
+    /// The `active` members have lately answered this leader.
     pub fn delays(
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,
         removed: BTreeSet<NodeId>,
+        active: &BTreeSet<NodeId>,
     ) -> Option<&'static str> {
         if removed.is_empty() {
             return None;
@@ -58,15 +61,10 @@ impl Departures {
         }
         // First: the order is at least as new as what Raft knows to be applied.
         let is_applied = self.is_applied(group);
-        let (are_leaving, have_left, is_free) = self.reader.with_order(|order| {
-            let placement = order.placement();
-            let have_left = removed.iter().all(|id| placement.is_without(*id));
-            (
-                *placement.leaving() == removed,
-                have_left,
-                placement.leaving().is_empty(),
-            )
-        })?;
+        let placement = self.reader.with_order(|order| order.placement().clone())?;
+        let are_leaving = *placement.leaving() == removed;
+        let have_left = removed.iter().all(|id| placement.is_without(*id));
+        let is_free = placement.leaving().is_empty();
         let idle_ticks = self.unasked_ticks.max(self.still_ticks);
         if !are_leaving && !is_free && idle_ticks < TURN_TIMEOUTS * group.limits.election_ticks {
             return Some(
@@ -77,8 +75,14 @@ impl Departures {
         if is_applied && !are_leaving {
             self.propose(group, proposer, removed);
         }
-        let is_ready = is_applied && are_leaving && have_left;
-        (!is_ready).then_some("the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, and repeat the request")
+        if !(is_applied && are_leaving && have_left) {
+            return Some(
+                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, and repeat the request",
+            );
+        }
+        awaits_standby(group.raft.membership(), &placement, active).then_some(
+            "a standby has to take over the member's vote in shard 0: start or remove the standbys that are down or lag, and repeat the request",
+        )
     }
 
     /// Holds back the learners that shards wait for, and ends a departure that nobody asks for any more.

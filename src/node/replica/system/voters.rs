@@ -1,7 +1,8 @@
 //! The voters of the system group. Its other full members are standbys (`raft/standby`).
 //!
 //! A new member votes at first, and the surplus voter that is needed least becomes a standby. A standby takes the place of a voter
-//! that is down, leaves, lacks space, or shares its zone needlessly: it votes before the other one stops.
+//! that is down, leaves, lacks space, or shares its zone needlessly: it votes before the other one stops, and the
+//! removal of a voter waits for that.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +11,9 @@ use crate::{
     raft::Membership,
     types::NodeId,
 };
+
+/// The least number of voters that survive a failure.
+const VOTERS_MIN: usize = 3;
 
 /// A change of the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,10 +39,9 @@ impl VoterChoice<'_> {
     /// Returns the next change; `None` if none is due.
     pub fn next_change(&self) -> Option<VoterChange> {
         let voters = &self.membership.voters;
-        let wanted = self
-            .placement
-            .system_voters()
-            .map_or(usize::MAX, usize::from);
+        // A leader that leaves cannot become a standby, so its substitute votes beside it.
+        let substitutes = self.needed.intersection(self.placement.leaving()).count();
+        let wanted = wanted_voters(self.placement).saturating_add(substitutes);
         let silence = |id: NodeId| !self.answering.contains(&id);
         let dispensable = voters.difference(&self.needed).copied();
         let worst = dispensable.max_by_key(|id| (silence(*id), self.cost(*id, voters)));
@@ -63,11 +66,37 @@ impl VoterChoice<'_> {
     }
 
     /// Returns the reasons against a member as a voter beside others, the gravest first.
-    fn cost(&self, id: NodeId, others: &BTreeSet<NodeId>) -> (bool, bool, usize) {
-        let is_unfit = self.placement.leaving().contains(&id) || self.health.full.contains(&id);
-        let neighbours = self.placement.neighbours(others, id);
-        (!self.health.active.contains(&id), is_unfit, neighbours)
+    fn cost(&self, id: NodeId, others: &BTreeSet<NodeId>) -> (bool, bool, bool, usize) {
+        let is_down = !self.health.active.contains(&id);
+        let leaves = self.placement.leaving().contains(&id);
+        let is_full = self.health.full.contains(&id);
+        (
+            is_down,
+            leaves,
+            is_full,
+            self.placement.neighbours(others, id),
+        )
     }
+}
+
+/// Returns true if a standby has to vote before the leaving members are removed. Standbys that are not `active` are awaited only
+/// if the remaining voters would survive no failure.
+pub(super) fn awaits_standby(
+    membership: &Membership,
+    placement: &ShardPlacement,
+    active: &BTreeSet<NodeId>,
+) -> bool {
+    let leaving = placement.leaving();
+    let standbys = &membership.standbys() - leaving;
+    if standbys.is_empty() || membership.voters.is_disjoint(leaving) {
+        return false;
+    }
+    let remaining = membership.voters.difference(leaving).count();
+    remaining < VOTERS_MIN || remaining < wanted_voters(placement) && !standbys.is_disjoint(active)
+}
+
+fn wanted_voters(placement: &ShardPlacement) -> usize {
+    placement.system_voters().map_or(usize::MAX, usize::from)
 }
 
 #[cfg(test)]

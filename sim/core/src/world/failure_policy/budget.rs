@@ -105,17 +105,12 @@ impl World {
         self.ask_oracles(|oracles| oracles.is_durable_on(shard, committed, nodes, count))
     }
 
-    /// Returns whether every shard has a majority beside these nodes: a data shard with all its entries, wherever its replicas move.
+    /// Returns whether every data shard has a majority with all its entries beside these nodes, wherever its replicas move.
     pub(crate) fn shards_can_do_without(&self, nodes: &BTreeSet<NodeId>) -> bool {
         let is_tolerated = |shard| self.is_committed_beside(shard, nodes, |voters| voters / 2 + 1);
-        // After a removal, few members may vote in the system group until a standby has been called.
-        let has_quorum = self.group(SHARD, |group| {
-            let membership = &group.membership;
-            membership.standbys().is_empty() || membership.has_quorum(|id| !nodes.contains(&id))
-        });
         // Any two nodes may come to be two of the three of a shard.
         self.plan.shards == 1
-            || nodes.len() <= 1 && has_quorum && self.data_shards().into_iter().all(is_tolerated)
+            || nodes.len() <= 1 && self.data_shards().into_iter().all(is_tolerated)
     }
 
     /// Takes `node` out of the cluster for good, or its data. Returns false, and does nothing, if the cluster
