@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 119] = [
+pub const PROBES: [&str; 120] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -138,6 +138,7 @@ pub const PROBES: [&str; 119] = [
     "the end of a lease cancelled its held grant",
     "a watch of one key passed a stalled shard",
     "a cluster served while a shard had no majority",
+    "a shard kept its leader while shard 0 had none",
     "the replicas of a dead node were rebuilt",
     "the events of a shard on another node had left its memory",
 ];

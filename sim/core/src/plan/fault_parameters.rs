@@ -109,6 +109,8 @@ pub enum PartialOutage {
     Node,
     /// The space of the majority of a data shard. It must refuse puts, and those nodes must get no replica.
     Space,
+    /// The majority of the system group. The data shards must come to keep their leaders.
+    SystemGroup,
 }
 
 /// The shape of a partition.

@@ -30,6 +30,9 @@ const LOST_SHARD: f64 = 0.15;
 /// The share of the remaining runs with four nodes and shards in which one shard lacks space.
 const SCARCE_SPACE: f64 = 0.4;
 
+/// The share of the sharded runs without another outage in which the system group has no majority.
+const LOST_SYSTEM_GROUP: f64 = 0.1;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
 
@@ -44,8 +47,11 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
         _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE) => {
             Some(PartialOutage::Node)
         }
-        _ => (plan.nodes >= 4 && plan.shards > 1 && rng.chance(SCARCE_SPACE))
-            .then_some(PartialOutage::Space),
+        _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(SCARCE_SPACE) => {
+            Some(PartialOutage::Space)
+        }
+        _ => (plan.nodes >= 2 && plan.shards > 1 && rng.chance(LOST_SYSTEM_GROUP))
+            .then_some(PartialOutage::SystemGroup),
     };
     plan.outage = outage.filter(|_| Feature::Outages.is_enabled());
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {
