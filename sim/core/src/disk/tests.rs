@@ -207,6 +207,29 @@ fn a_lost_directory_loses_its_contents() {
 }
 
 #[test]
+fn the_rename_of_a_directory_syncs_none_of_its_names() {
+    run(async {
+        let mut lost = 0;
+        for seed in 0..100 {
+            let drive = drive(seed);
+            let disk = drive.boot();
+            disk.create_dir("old").await.unwrap();
+            disk.create("old/synced").await.unwrap();
+            disk.sync_dir("old").await.unwrap();
+            disk.create("old/unsynced").await.unwrap();
+            disk.rename("old", "new").await.unwrap();
+            disk.sync_dir("").await.unwrap();
+            assert_eq!(disk.list("new").await.unwrap(), ["synced", "unsynced"]);
+            drive.lose_power();
+            let names = drive.boot().list("new").await.unwrap();
+            assert_eq!(names[0], "synced");
+            lost += 2 - names.len();
+        }
+        assert!((10..90).contains(&lost), "lost {lost}");
+    });
+}
+
+#[test]
 fn a_sync_covers_only_writes_before_its_start() {
     run(async {
         let model = DiskModel {

@@ -125,19 +125,31 @@ impl Tree {
         Ok(())
     }
 
-    /// Gives a directory, whose contents must be durable, an unused name beside its present one.
+    /// Gives a directory an unused name beside its present one. The unsynced changes inside it stay unsynced.
     fn rename_dir(&mut self, from: &str, to: &str) -> NameResult<()> {
         if parent(from) != parent(to) || self.get(to).is_ok() {
             return Err(ErrorKind::IsADirectory);
         }
+        let moved = |path: &str| format!("{to}{}", &path[from.len()..]);
+        let is_inside = |change: &mut DirChange| is_within(&change.dir, from);
+        let unsynced = Vec::from_iter(self.journal.extract_if(.., is_inside));
         let inside = self.live.iter().filter(|(path, _)| is_within(path, from));
-        let moved = |(path, entry): (&String, &DirEntry)| {
-            let new = format!("{to}{}", &path[from.len()..]);
-            [(path.clone(), None), (new, Some(*entry))]
-        };
-        let sets: Vec<_> = inside.flat_map(moved).collect();
-        let sets = sets.iter().map(|(path, entry)| (path.as_str(), *entry));
-        self.change(parent(to), sets.collect());
+        let mut synced = BTreeMap::from_iter(inside.map(|(path, entry)| (path, Some(*entry))));
+        for (path, _) in unsynced.iter().flat_map(|change| &change.sets) {
+            synced.insert(path, self.durable.get(path).copied());
+        }
+        let sets = synced
+            .into_iter()
+            .flat_map(|(path, entry)| [(path.clone(), None), (moved(path), entry)]);
+        let sets = Vec::from_iter(sets);
+        self.change(parent(to), sets);
+        for change in unsynced {
+            let sets = change
+                .sets
+                .iter()
+                .map(|(path, entry)| (moved(path), *entry));
+            self.change(&moved(&change.dir), sets.collect());
+        }
         Ok(())
     }
 
@@ -181,12 +193,12 @@ impl Tree {
         }
     }
 
-    fn change(&mut self, dir: &str, sets: Vec<(&str, Option<DirEntry>)>) {
+    fn change(&mut self, dir: &str, sets: Vec<(impl Into<String>, Option<DirEntry>)>) {
         self.serial += 1;
         let change = DirChange {
             serial: self.serial,
             dir: dir.to_owned(),
-            sets: sets.into_iter().map(|(p, e)| (p.to_owned(), e)).collect(),
+            sets: sets.into_iter().map(|(p, e)| (p.into(), e)).collect(),
         };
         apply(&mut self.live, &change);
         self.journal.push(change);
