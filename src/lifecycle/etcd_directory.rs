@@ -23,7 +23,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use self::own_files::OwnFiles;
-pub use self::reset::check_no_reset_is_due;
 use super::{LocalMember, StartError, bootstrap::new_data_dir_id, node_config};
 use crate::{
     cluster::{Member, Members},

@@ -37,7 +37,7 @@ pub use self::{
         known_members, others,
     },
     entry::{InitialCluster, enter},
-    etcd_directory::{DirectoryAccess, DirectoryOpening, check_no_reset_is_due},
+    etcd_directory::{DirectoryAccess, DirectoryOpening},
     join::REQUEST_TIMEOUT,
     membership_sync::{MembershipSync, cluster_view, is_stranded, load_members, node_config},
     start_error::StartError,

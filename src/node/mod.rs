@@ -136,7 +136,7 @@ pub use data_dir::{
     force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
     identity::write_identity,
     is_own_name,
-    marker::{MARKER_RECORD, MEMBER_DIR, MemberContents},
+    marker::{MARKER_RECORD, MEMBER_DIR, MemberContents, has_lost_marker},
     salvage::salvage,
     survivor::{SurvivingState, SurvivorsError, read_survivor, read_survivors},
 };

@@ -7,7 +7,7 @@ use clap::Args;
 use super::{ProgramError, run::say, serve::ConfigSource};
 use crate::{
     env::{Clock, OsDisk},
-    lifecycle::{StartError, check_no_reset_is_due},
+    lifecycle::StartError,
     node::{ForceOptions, Recovery, force_with},
     types::Index,
 };
@@ -38,7 +38,6 @@ impl ForceNewCluster {
         };
         let opened = OsDisk::open(&config.data_dir);
         let disk = Arc::new(opened.map_err(|error| failed(error.into()))?);
-        check_no_reset_is_due(&config, disk.as_ref()).await?;
         let options = ForceOptions {
             is_confirmed: confirmed,
             skips_damage: self.skip_damaged_entries,

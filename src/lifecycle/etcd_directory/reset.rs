@@ -13,11 +13,10 @@
 
 use std::sync::Arc;
 
-use super::{DirectoryOpening, StartError, contains, refusal};
+use super::{DirectoryOpening, contains};
 use crate::{
-    config::Config,
     env::{Disk, DiskResult},
-    node::{MARKER_RECORD, MemberContents, RESET_DIR_PREFIX, is_own_name},
+    node::{MARKER_RECORD, RESET_DIR_PREFIX, has_lost_marker, is_own_name},
 };
 
 /// The directory while it gets the files.
@@ -31,19 +30,6 @@ pub(super) fn is_possible(names: &[String]) -> bool {
     contains(names, MARKER_RECORD) || contains(names, COMPLETE)
 }
 
-/// Checks that the next start keeps the node's files, before a command changes them for that start.
-pub async fn check_no_reset_is_due(config: &Config, disk: &dyn Disk) -> Result<(), StartError> {
-    let is_recorded = contains(&disk.list("").await?, MARKER_RECORD);
-    if is_recorded && MemberContents::of(disk).await? != MemberContents::Marker {
-        return Err(refusal(
-            config,
-            "has lost its folder `member`, so the next start moves its data aside",
-            "to keep the data, delete the file MARKED in it, and repeat this command",
-        ));
-    }
-    Ok(())
-}
-
 impl DirectoryOpening<'_> {
     /// Moves the node's files aside if a recorded marker is missing, and completes an earlier reset.
     pub(super) async fn reset_if_due(&self, disk: &Arc<dyn Disk>) -> DiskResult<()> {
@@ -53,7 +39,7 @@ impl DirectoryOpening<'_> {
         }
         if !contains(&names, COMPLETE) {
             self.remove(disk.as_ref(), PARTIAL).await?;
-            if MemberContents::of(disk.as_ref()).await? == MemberContents::Marker {
+            if !has_lost_marker(disk).await? {
                 return Ok(());
             }
             link_own_files(disk.as_ref(), &names).await?;

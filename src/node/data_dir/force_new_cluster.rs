@@ -28,7 +28,7 @@ use crate::{
     node::{
         LogStore, StartError,
         data_dir::{
-            LOG_DIR, files::remove_mark, identity::write_identity, look, removal, shard_dir,
+            LOG_DIR, files::remove_mark, identity::write_identity, look, marker, removal, shard_dir,
         },
         log_store::remnant::Continuation,
         repair::{damaged_log, marks},
@@ -86,7 +86,7 @@ pub struct ForcedCluster {
 /// Makes the node that owns the data directory the only voter of its shards. Unless `confirmed`, only returns
 /// the effect and writes nothing: necessary repairs are made in memory. The node must not be running.
 ///
-/// Errors: the node does not vote, has lost log entries, was removed, awaits a repair, or has data shards.
+/// Errors: the node does not vote, has lost log entries, was removed, awaits a repair or a reset, or has data shards.
 pub async fn force_new_cluster(
     disk: Arc<dyn Disk>,
     limits: &Limits,
@@ -108,6 +108,7 @@ pub async fn force_with(
     clock: &Clock,
     options: ForceOptions,
 ) -> Result<ForcedCluster, StartError> {
+    marker::check_no_reset_is_due(&disk).await?;
     // Opening a corrupt log changes it. So every refusal happens on a copy in memory.
     let copy = Arc::new(Overlay::new(disk.clone()));
     let planned = boxed(force(copy, limits, clock, options.skips_damage)).await?;

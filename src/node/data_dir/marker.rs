@@ -6,11 +6,11 @@
 //! etcd's runbooks reset a member by removing `member/`. The file [`MARKER_RECORD`] tells such a removal from a marker that was never
 //! written. So it is created only when the marker is durable, and the marker is never written again while it exists.
 
-use std::{sync::Arc, time::Duration};
+use std::{io::ErrorKind, sync::Arc, time::Duration};
 
 use super::files::{create_mark, has_mark, is_absent};
 use crate::env::{
-    Disk, DiskResult,
+    Disk, DiskError, DiskResult,
     task::{sleep, watch},
 };
 
@@ -53,6 +53,27 @@ impl MemberContents {
             _ => MemberContents::Nothing,
         })
     }
+}
+
+/// Returns true if a recorded marker is missing, so that the next start resets the member.
+pub async fn has_lost_marker(disk: &Arc<dyn Disk>) -> DiskResult<bool> {
+    Ok(has_mark(disk, MARKER_RECORD).await?
+        && MemberContents::of(disk.as_ref()).await? != MemberContents::Marker)
+}
+
+/// Checks that the next start keeps the node's files, before they are changed for that start.
+pub(super) async fn check_no_reset_is_due(disk: &Arc<dyn Disk>) -> DiskResult<()> {
+    if has_lost_marker(disk).await? {
+        let reason = "the folder was removed or replaced, so the next start moves the data aside; to keep the data, delete the \
+                      file MARKED in the data directory, and repeat this command";
+        return Err(DiskError::because(
+            "check",
+            MEMBER_DIR,
+            ErrorKind::NotFound,
+            reason,
+        ));
+    }
+    Ok(())
 }
 
 /// Writes the marker and its record until that succeeds, and then sets `is_marked`.
