@@ -7,12 +7,11 @@ use std::{collections::BTreeSet, fmt, net::SocketAddr};
 use tokio::net::TcpListener;
 
 pub(crate) use self::listener::PortListener;
-use self::listener::{NO_ADDRESS, bind_tcp, listen_on};
+use self::listener::{NO_ADDRESS, bind_tcp, listen_on, socket_path};
 use super::options::{ListenAddress, Settings};
 use crate::{
     config::{Config, ConfigError},
     lifecycle::StartError,
-    types::Endpoint,
 };
 
 /// The listening sockets of a node. They are bound before the data directory is opened, so that a port in
@@ -215,15 +214,11 @@ pub(super) fn check_addresses(settings: &Settings) -> Result<(), ConfigError> {
     let mut taken = BTreeSet::new();
     for address in listed.chain(resp).filter(|it| !it.ends_with(":0")) {
         if !taken.insert(address.clone()) {
-            let path = address
-                .parse()
-                .ok()
-                .and_then(|it: Endpoint| it.socket_path());
             let problem = "is the address of two listeners";
             let remedy = "give peers, clients, metrics and Redis clients a port each";
             return Err(ConfigError::new(
                 "listen",
-                path.unwrap_or(address),
+                socket_path(&address).unwrap_or(address),
                 problem,
                 remedy,
             ));

@@ -94,12 +94,9 @@ async fn is_valid(cert: &Path, key: &Path, now_s: u64) -> bool {
     expiry.is_some_and(|expiry_s| now_s < expiry_s) && read_file(key).await.is_ok()
 }
 
-/// Returns the distinct hosts of URLs. That of a Unix socket is `localhost`.
+/// Returns the distinct hosts that a certificate for these URLs names.
 fn hosts_of(urls: &[String]) -> Vec<String> {
-    let host = |url: Endpoint| match url.socket_path() {
-        Some(_) => "localhost".to_owned(),
-        None => url.host().trim_matches(['[', ']']).to_owned(),
-    };
+    let host = |url: Endpoint| url.certified_host().trim_matches(['[', ']']).to_owned();
     let mut hosts = Vec::from_iter(urls.iter().flat_map(|url| url.parse()).map(host));
     hosts.sort();
     hosts.dedup();

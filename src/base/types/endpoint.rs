@@ -75,6 +75,15 @@ impl Endpoint {
         String::from_utf8(bytes?).ok()
     }
 
+    /// Returns the host that the server's certificate names. That of a Unix socket is `localhost`.
+    #[doc(hidden)]
+    pub fn certified_host(&self) -> &str {
+        match self.socket_path() {
+            Some(_) => "localhost",
+            None => self.host(),
+        }
+    }
+
     /// Returns the URL with the authority, which every release parses.
     #[doc(hidden)]
     pub fn http_url(&self) -> String {

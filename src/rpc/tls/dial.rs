@@ -102,9 +102,5 @@ pub async fn connect_stream(
     tls: &TlsContext,
 ) -> io::Result<TlsStream<TcpStream>> {
     let stream = connect_socket(endpoint).await?;
-    let host = match endpoint.socket_path() {
-        Some(_) => "localhost",
-        None => endpoint.host(),
-    };
-    tls.secure(host, stream).await
+    tls.secure(endpoint.certified_host(), stream).await
 }

@@ -16,6 +16,11 @@ const BACKLOG: u32 = 4_096;
 /// The address that stands for either side of a Unix socket.
 pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
+/// Returns the path of the Unix socket that a listening address stands for; `None` for an address of TCP.
+pub(super) fn socket_path(address: &str) -> Option<String> {
+    address.parse::<Endpoint>().ok()?.socket_path()
+}
+
 /// A listening socket.
 #[derive(Debug)]
 pub(crate) enum PortListener {
@@ -31,11 +36,7 @@ impl PortListener {
         address: String,
         flag: &str,
     ) -> Result<PortListener, StartError> {
-        let Some(path) = address
-            .parse()
-            .ok()
-            .and_then(|it: Endpoint| it.socket_path())
-        else {
+        let Some(path) = socket_path(&address) else {
             return bind_tcp(purpose, address, flag)
                 .await
                 .map(PortListener::Tcp);
