@@ -11,7 +11,12 @@ use sisyphus_proto::generated::etcdserverpb::{
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::{Result, cluster::Cluster, load, usage::ProcessTotals};
+use crate::{
+    Result,
+    cluster::Cluster,
+    load,
+    usage::{ProcessTotals, cpu_s},
+};
 
 /// The number of connections to each endpoint. An HTTP/2 connection has a limited number of streams.
 const CONNECTIONS: usize = 8;
@@ -96,7 +101,7 @@ impl Store {
 
     /// Returns their CPU time alone, in seconds.
     pub fn cpu_s(&self) -> f64 {
-        self.totals().cpu_s
+        cpu_s(&self.pids)
     }
 
     /// Returns the term of the leader.

@@ -1,11 +1,18 @@
 //! The resources that processes have used, as Linux counts them.
 
-use std::{fs, ops::Sub};
+use std::{
+    fs,
+    ops::{Range, Sub},
+};
 
 use crate::{Figure, figure};
 
 /// Clock ticks of CPU time per second, on all common systems.
 const TICKS_PER_S: f64 = 100.0;
+
+/// Fields of the file `stat`, counted from the one after the name.
+const MINOR_FAULTS: Range<usize> = 7..8;
+const CPU_TICKS: Range<usize> = 11..13;
 
 /// The totals of some processes since their start.
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,25 +28,11 @@ pub struct ProcessTotals {
 impl ProcessTotals {
     /// Reads the totals of these processes.
     pub fn of(pids: &[u32]) -> ProcessTotals {
-        let mut totals = ProcessTotals::default();
-        for pid in pids {
-            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            // The name may contain spaces.
-            let fields = Vec::from_iter(stat.rsplit(") ").next().unwrap_or_default().split(' '));
-            let field = |at: usize| fields.get(at).and_then(|it| it.parse().ok()).unwrap_or(0.0);
-            totals.faults += field(7);
-            totals.cpu_s += (field(11) + field(12)) / TICKS_PER_S;
-            for thread in fs::read_dir(format!("/proc/{pid}/task"))
-                .into_iter()
-                .flatten()
-                .flatten()
-            {
-                let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
-                totals.switches += number_in(&status, "voluntary_ctxt_switches:");
-                totals.switches += number_in(&status, "nonvoluntary_ctxt_switches:");
-            }
+        ProcessTotals {
+            cpu_s: cpu_s(pids),
+            switches: pids.iter().copied().map(switches).sum(),
+            faults: sum_of_stat(pids, MINOR_FAULTS),
         }
-        totals
     }
 
     /// Returns the figures of a load with so many updates in so many seconds.
@@ -62,6 +55,34 @@ impl Sub for ProcessTotals {
             faults: self.faults - earlier.faults,
         }
     }
+}
+
+/// Returns the CPU time of these processes, in seconds.
+pub fn cpu_s(pids: &[u32]) -> f64 {
+    sum_of_stat(pids, CPU_TICKS) / TICKS_PER_S
+}
+
+/// Returns the sum of some fields in the files `stat` of these processes.
+fn sum_of_stat(pids: &[u32], fields: Range<usize>) -> f64 {
+    let of_process = |pid| -> f64 {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        // The name may contain spaces.
+        let all = stat.rsplit(") ").next().unwrap_or_default().split(' ');
+        let wanted = all.take(fields.end).skip(fields.start);
+        wanted.flat_map(str::parse::<f64>).sum()
+    };
+    pids.iter().map(of_process).sum()
+}
+
+/// Returns the context switches of the present threads of a process.
+fn switches(pid: u32) -> f64 {
+    let of_thread = |thread: fs::DirEntry| {
+        let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+        number_in(&status, "voluntary_ctxt_switches:")
+            + number_in(&status, "nonvoluntary_ctxt_switches:")
+    };
+    let threads = fs::read_dir(format!("/proc/{pid}/task"));
+    threads.into_iter().flatten().flatten().map(of_thread).sum()
 }
 
 /// Returns the largest memory that one of these processes has used so far, in MiB.
