@@ -124,9 +124,12 @@ impl SystemDuties {
             tasks.spawn(mark_directory(disk, resources.is_marked.clone()));
         }
         self.admin.departures.tick(group, proposer);
-        if self.is_sharded() {
+        // Also during the first split, so that it knows the members that are down when the shards begin.
+        if self.reader.phase().may_have_shards() {
             self.placer
                 .tick(group, proposer, self.admin.successor(group.now_us()));
+        }
+        if self.is_sharded() {
             self.calls.tick(group.limits.election_ticks);
             self.remote_writes.tick(group.now_us());
             self.reader.tick_watches(group.limits.election_ticks);
