@@ -60,8 +60,8 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "Raft, section 5.2; Raft thesis, sections 3.10 and 9.6",
         ),
         "CONF" => (
-            "Membership in use",
-            "A node uses the last membership in its log, whether it is committed or not.",
+            "Membership",
+            "A node uses the last membership in its log, whether it is committed or not. A leader changes it only after a commit in its term, and only to voters of which a majority follows it.",
             "Raft thesis, section 4.1",
         ),
         "KEEP" => (

@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use self::sequencer::Sequencer;
 use super::{
-    group::RaftGroup,
+    group::{RaftGroup, confirmed_followers},
     inputs::LocalRequest,
     proposer::{Proposer, RequestStep},
 };
@@ -194,7 +194,8 @@ impl DataDuties {
             let _ = group.raft.transfer_leadership(Some(to));
             return;
         }
-        let is_up = |id| id == own || status.progress.get(&id).is_some_and(|it| it.active);
+        let followers = confirmed_followers(&status);
+        let is_up = |id| id == own || followers.contains(&id);
         if let Some(change) = members::next_change(group.raft.membership(), &place.nodes, is_up) {
             // Refused while another change is in progress.
             let _ = group.raft.propose_membership(&[change], Bytes::new());

@@ -6,7 +6,7 @@ use crate::{
     env::task::watch,
     machine::{Caller, Command, Reader, Request},
     node::replica::{
-        group::RaftGroup,
+        group::{RaftGroup, confirmed_followers},
         proposer::{Proposer, RequestStep},
     },
     raft::{MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
@@ -132,7 +132,12 @@ impl Admin {
             ..self.roster.borrow().clone()
         };
         let view = leader_view(&status, &roster, proposer.cluster_version());
-        let planned = plan(command, &view);
+        let planned = plan(command.clone(), &view);
+        if planned.is_ok() && relies_on_unconfirmed(command, &status, &view) {
+            return RequestStep::Busy(
+                "too few of the remaining voters have caught up with the leader",
+            );
+        }
         let changes = planned.iter().flat_map(|plan| &plan.changes);
         let removed = changes.filter_map(|change| match change {
             MembershipChange::Remove(id) => Some(*id),
@@ -226,4 +231,20 @@ fn leader_view<'a>(
             .collect(),
         cluster_version,
     }
+}
+
+/// Returns true if a command would be rejected without the followers that have acknowledged nothing to this leader.
+fn relies_on_unconfirmed(
+    command: AdminCommand,
+    status: &ReplicaStatus,
+    view: &LeaderView<'_>,
+) -> bool {
+    let mut active = confirmed_followers(status);
+    active.insert(status.id);
+    let confirmed = LeaderView {
+        active,
+        lag: view.lag.clone(),
+        ..*view
+    };
+    plan(command, &confirmed).is_err()
 }

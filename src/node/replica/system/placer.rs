@@ -9,7 +9,7 @@ use crate::{
     env::{rare, task::watch},
     machine::{MemberHealth, PlacementChange, Reader, ShardCommand},
     node::replica::{
-        group::RaftGroup,
+        group::{RaftGroup, confirmed_followers},
         proposer::{Proposer, RequestStep},
     },
     raft::{Aim, MembershipChange, ReplicaStatus},
@@ -109,16 +109,14 @@ impl Placer {
         let own = group.outbox.node;
         self.passed_over
             .retain(|id| group.raft.membership().is_standby(*id));
-        let answering = status
-            .progress
-            .iter()
-            .filter(|(id, peer)| peer.active && peer.matched > 0 && !self.passed_over.contains(id));
+        let mut answering = &confirmed_followers(status) - &self.passed_over;
+        answering.insert(own);
         let change = self.reader.with_order(|order| {
             let choice = VoterChoice {
                 membership: group.raft.membership(),
                 placement: order.placement(),
                 health,
-                answering: answering.map(|(id, _)| *id).chain([own]).collect(),
+                answering,
                 needed: successor.into_iter().chain([own]).collect(),
             };
             choice.next_change()

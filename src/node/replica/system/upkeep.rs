@@ -9,7 +9,11 @@ use crate::{
     env::{rare, task::watch},
     machine::{Command, Reader, Request, permitted_version},
     node::{
-        replica::{applier::ApplierJob, group::RaftGroup, proposer::Proposer},
+        replica::{
+            applier::ApplierJob,
+            group::{RaftGroup, confirmed_followers},
+            proposer::Proposer,
+        },
         resources::NodeResources,
     },
     types::Revision,
@@ -116,8 +120,8 @@ impl Upkeep {
     fn awaits_announcement(&self, group: &RaftGroup) -> bool {
         let roster = self.roster.borrow();
         let version_of = |id| roster.members.get(id).map(|it| it.supported_version);
-        let mut peers = group.raft.status().progress.into_iter();
-        peers.any(|(id, peer)| peer.active && peer.matched > 0 && version_of(id) == Some(0))
+        let followers = confirmed_followers(&group.raft.status());
+        followers.into_iter().any(|id| version_of(id) == Some(0))
     }
 
     /// Lets the applier look for history to compact, when it is time to.
