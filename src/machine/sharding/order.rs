@@ -298,6 +298,11 @@ impl ShardOrder {
         self.push(all, DirectiveContent::Reconcile(common));
     }
 
+    /// Shows each shard the directives that were held back from it.
+    pub(super) fn end_holds(&mut self) {
+        self.queue.end_holds();
+    }
+
     /// Has a shard continue from one replica, with the reconciliation at the present revision.
     pub(super) fn begin_epoch(&mut self, shard: ShardId, survivor: NodeId) {
         self.placement.begin_epoch(shard, survivor, self.revision);

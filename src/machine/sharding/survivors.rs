@@ -24,11 +24,7 @@ impl Machine {
         &mut self,
         shards: &mut BTreeMap<ShardId, Machine>,
     ) -> Result<Option<Snapshot>, MachineError> {
-        let abort = ShardCommand::Reserve {
-            written: Vec::new(),
-            leases: Vec::new(),
-        };
-        self.apply_unlogged(abort).await?;
+        self.release_directives().await?;
         self.pass_directives(shards).await?;
         let is_reconciled = self.begin_reconciliation().is_ok();
         self.pass_directives(shards).await?;
@@ -46,10 +42,11 @@ impl Machine {
     /// Turns a further machine of the parent of a new shard into that shard. `None` if the parent does not have its keys.
     #[doc(hidden)]
     pub async fn stand_in(
-        &self,
+        &mut self,
         shard: ShardId,
         mut parent: Machine,
     ) -> Result<Option<Machine>, MachineError> {
+        self.release_directives().await?;
         let order = self.order();
         let map = order.map();
         let mut proposed = parent.revision();
@@ -78,6 +75,17 @@ impl Machine {
         parent.become_installed(state);
         parent.db().show_only(key_filter(map.slots(shard)));
         Ok(Some(parent))
+    }
+
+    /// Lets the shards get to all their directives: aborts the reservations, and ends the holds of full backlogs.
+    async fn release_directives(&mut self) -> Result<(), MachineError> {
+        let abort = ShardCommand::Reserve {
+            written: Vec::new(),
+            leases: Vec::new(),
+        };
+        self.apply_unlogged(abort).await?;
+        self.change_directives(ShardOrder::end_holds);
+        Ok(())
     }
 
     /// Has the machine of a shard apply its first directive after a revision. Returns the revision of that; `None` if there is none.
