@@ -1,13 +1,15 @@
 //! The Raft group as one replica takes part in it. Every other component of the replica reads it, and acts through it.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use super::{applier_queue::ApplierQueue, outbox::Outbox, waiter::Waiter};
+use super::{
+    applier_queue::ApplierQueue, outbox::Outbox, removal_polls::RemovalPolls, waiter::Waiter,
+};
 use crate::{
     config::Limits,
     env::Clock,
     node::{Failure, repair::findings::Findings, shard::SYSTEM},
-    raft::{Raft, ReplicaStatus},
+    raft::Raft,
     rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Term},
 };
@@ -30,6 +32,8 @@ pub(crate) struct RaftGroup {
     pub failure: Failure,
     /// The findings of the node's replicas about their states.
     pub findings: Arc<Findings>,
+    /// The answers of followers since a voter was to be removed.
+    pub removal_polls: RemovalPolls,
 }
 
 impl RaftGroup {
@@ -130,12 +134,4 @@ impl RaftGroup {
         self.outbox
             .answer(waiter, LeaderResult::Unknown(why.into()));
     }
-}
-
-/// Returns the followers that are active and have acknowledged an entry of this leader. A change of voters must count on no
-/// others, because a new leader takes all its followers for active at first.
-pub(super) fn confirmed_followers(status: &ReplicaStatus) -> BTreeSet<NodeId> {
-    let peers = status.progress.iter();
-    let confirmed = peers.filter(|(_, peer)| peer.active && peer.matched > 0);
-    confirmed.map(|(id, _)| *id).collect()
 }

@@ -74,6 +74,7 @@ mod progress;
 mod proposer;
 mod reads;
 pub(super) mod recovery;
+mod removal_polls;
 pub(super) mod sent_answers;
 mod slow_disk;
 mod slow_writes;
@@ -184,6 +185,7 @@ impl Replica {
             self.dispatch().release_callers();
         }
         let group = &mut self.group;
+        group.removal_polls.tick(group.limits.election_ticks);
         self.budget.tick(group);
         self.step_down.tick(group);
         self.disk.watch(group);
@@ -301,6 +303,7 @@ impl Replica {
         }
         log_loss::report_if_implausible(group, &message);
         followers::measure_round_trip(group, board, from, &message);
+        group.removal_polls.record(from);
         // A pre-vote only asks about its term.
         let is_outdated =
             message.term < group.raft.term() && !matches!(message.body, Body::PreVote { .. });

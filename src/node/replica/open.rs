@@ -214,6 +214,7 @@ fn assemble(
     *applier.applied.lock() = recalled.commit.unwrap_or_default();
     let group = RaftGroup {
         raft,
+        removal_polls: Default::default(),
         outbox,
         applier: ApplierQueue::new(jobs, replaces.is_some()),
         clock: clock.clone(),

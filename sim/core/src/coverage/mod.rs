@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 120] = [
+pub const PROBES: [&str; 121] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -139,6 +139,7 @@ pub const PROBES: [&str; 120] = [
     "a watch of one key passed a stalled shard",
     "a cluster served while a shard had no majority",
     "a shard kept its leader while shard 0 had none",
+    "a removal was refused just after the death of a voter",
     "the replicas of a dead node were rebuilt",
     "the events of a shard on another node had left its memory",
 ];

@@ -111,6 +111,8 @@ pub enum PartialOutage {
     Space,
     /// The majority of the system group. The data shards must come to keep their leaders.
     SystemGroup,
+    /// One of three nodes, just before an operator asks to remove another one. The two owe all services.
+    BeforeRemoval,
 }
 
 /// The shape of a partition.

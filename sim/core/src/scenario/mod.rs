@@ -21,6 +21,7 @@ mod liveness;
 mod outages;
 mod partial_heal;
 mod placement;
+mod quorum_outages;
 mod scarce_space;
 mod skew;
 mod waiting;

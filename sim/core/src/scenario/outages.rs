@@ -1,7 +1,7 @@
 //! Outages: one link, one node or the majority of one shard stays away from a healed cluster. Whatever does not need it must work.
 //!
-//! `PartialOutage` lists the demands, and `scarce_space` has the outage of disk space. Each node's health report must name the dead
-//! node or the lost shard (`health`).
+//! `PartialOutage` lists the demands. `scarce_space` has the outage of disk space, and `quorum_outages` those that threaten the system
+//! group. Each node's health report must name the dead node or the lost shard (`health`).
 
 use std::{
     collections::BTreeSet,
@@ -54,10 +54,6 @@ const FIRST_LEASE: i64 = 7_000_000;
 /// The number of election timeouts after which the cluster takes a silent node for down.
 const DOWN_TIMEOUTS: u64 = 20;
 
-/// The number of election timeouts for which a data shard must keep a leader without the system group, and within which it must do so.
-const TENURE_TIMEOUTS: u64 = 7;
-const UNREST_TIMEOUTS: u64 = 400;
-
 impl World {
     /// Checks the services during the outage of the plan, if all members are intact.
     pub(super) async fn check_outage(self: &Arc<Self>) -> OracleResult {
@@ -80,6 +76,9 @@ impl World {
             }
             PartialOutage::SystemGroup if !self.data_shards().is_empty() => {
                 self.check_lost_system_group(&nodes, rng).await
+            }
+            PartialOutage::BeforeRemoval if nodes.len() == 3 => {
+                self.check_hasty_removal(nodes, rng).await
             }
             _ => Ok(()),
         }
@@ -127,7 +126,11 @@ impl World {
         Ok(())
     }
 
-    async fn check_all_keys(self: &Arc<Self>, node: NodeId, outage: &str) -> OracleResult {
+    pub(super) async fn check_all_keys(
+        self: &Arc<Self>,
+        node: NodeId,
+        outage: &str,
+    ) -> OracleResult {
         for shard in self.final_map().all().iter() {
             self.owe_write(node, &[shard], outage).await?;
         }
@@ -251,44 +254,6 @@ impl World {
         Ok(())
     }
 
-    /// Checks that a data shard stops changing its leader while the system group has none, and that all nodes serve afterwards.
-    async fn check_lost_system_group(
-        self: &Arc<Self>,
-        nodes: &[NodeId],
-        rng: &mut Rng,
-    ) -> OracleResult {
-        let shard = *rng.pick(&self.data_shards());
-        self.cut_shard(NO_FAULT, SHARD, nodes);
-        let outage = format!("{SHARD} has no majority");
-        self.begin_outage(&outage).await;
-        if !self.comes_to_keep_leader(shard).await {
-            let what = format!("while {outage}, {shard} keeps changing its leader");
-            return Err(Violation::new("LIVE", what));
-        }
-        self.saw("a shard kept its leader while shard 0 had none");
-        self.mend_shard(NO_FAULT);
-        for node in nodes {
-            self.check_all_keys(*node, "shard 0 has a majority again")
-                .await?;
-        }
-        Ok(())
-    }
-
-    /// Returns true as soon as one node has led a shard for [`TENURE_TIMEOUTS`].
-    async fn comes_to_keep_leader(&self, shard: ShardId) -> bool {
-        let leader = || self.group(shard, |group| group.leader());
-        let mut tenure = 0;
-        for _ in 0..UNREST_TIMEOUTS {
-            let before = leader();
-            sleep(Duration::from_millis(self.plan.election_ms())).await;
-            tenure = if leader() == before { tenure + 1 } else { 0 };
-            if tenure == TENURE_TIMEOUTS {
-                return true;
-            }
-        }
-        false
-    }
-
     /// Checks that a watch at `node` of a key in a shard receives a later write.
     async fn owe_event(
         self: &Arc<Self>,
@@ -379,7 +344,7 @@ impl World {
     }
 
     /// Waits until the cluster has noticed an outage.
-    async fn begin_outage(&self, outage: &str) {
+    pub(super) async fn begin_outage(&self, outage: &str) {
         self.tell("outage", || outage.to_owned());
         sleep(Duration::from_millis(
             SETTLING_TIMEOUTS * self.plan.election_ms(),

@@ -266,7 +266,7 @@ impl World {
     }
 
     /// Sends an admin command to `node`. The rosters show the effect, whatever the reply.
-    async fn send_command(
+    pub(crate) async fn send_command(
         &self,
         node: NodeId,
         order: &AdminCommand,

@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use self::sequencer::Sequencer;
 use super::{
-    group::{RaftGroup, confirmed_followers},
+    group::RaftGroup,
     inputs::LocalRequest,
     proposer::{Proposer, RequestStep},
 };
@@ -26,7 +26,7 @@ use crate::{
     },
     machine::{Reader, ShardCommand, ShardOrder, ShardPlace, ShardReport},
     node::{relay::Relay, status::StatusCell},
-    raft::{Membership, PeerState, ReplicaStatus},
+    raft::{Membership, MembershipChange, PeerState, ReplicaStatus},
     rpc::{LeaderRequest, LeaderResult},
     types::{NodeId, Term},
 };
@@ -194,11 +194,12 @@ impl DataDuties {
             let _ = group.raft.transfer_leadership(Some(to));
             return;
         }
-        let followers = confirmed_followers(&status);
-        let is_up = |id| id == own || followers.contains(&id);
-        if let Some(change) = members::next_change(group.raft.membership(), &place.nodes, is_up) {
+        let is_up = |id| id == own || status.progress.get(&id).is_some_and(|it| it.active);
+        match members::next_change(group.raft.membership(), &place.nodes, is_up) {
+            Some(MembershipChange::Remove(id)) if !group.can_do_without(id) => {}
             // Refused while another change is in progress.
-            let _ = group.raft.propose_membership(&[change], Bytes::new());
+            Some(change) => _ = group.raft.propose_membership(&[change], Bytes::new()),
+            None => {}
         }
     }
 

@@ -1,12 +1,14 @@
 //! Administrative commands on the leader: changes of members and leadership.
 
+use std::collections::BTreeSet;
+
 use super::departures::Departures;
 use crate::{
     cluster::{AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Roster, plan},
     env::task::watch,
     machine::{Caller, Command, Reader, Request},
     node::replica::{
-        group::{RaftGroup, confirmed_followers},
+        group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
     raft::{MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
@@ -132,21 +134,22 @@ impl Admin {
             ..self.roster.borrow().clone()
         };
         let view = leader_view(&status, &roster, proposer.cluster_version());
-        let planned = plan(command.clone(), &view);
-        if planned.is_ok() && relies_on_unconfirmed(command, &status, &view) {
-            return RequestStep::Busy(
-                "too few of the remaining voters have caught up with the leader",
-            );
-        }
+        let planned = plan(command, &view);
         let changes = planned.iter().flat_map(|plan| &plan.changes);
         let removed = changes.filter_map(|change| match change {
             MembershipChange::Remove(id) => Some(*id),
             _ => None,
         });
-        let delay = self
+        let removed = BTreeSet::from_iter(removed);
+        if !removed.iter().all(|id| group.can_do_without(*id)) {
+            return RequestStep::Busy(
+                "too few of the remaining voters have answered the leader: see `sicli cluster status`",
+            );
+        }
+        if let Some(reason) = self
             .departures
-            .delays(group, proposer, removed.collect(), &view.active);
-        if let Some(reason) = delay {
+            .delays(group, proposer, removed, &view.active)
+        {
             return RequestStep::Busy(reason);
         }
         let taken = match planned {
@@ -231,20 +234,4 @@ fn leader_view<'a>(
             .collect(),
         cluster_version,
     }
-}
-
-/// Returns true if a command would be rejected without the followers that have acknowledged nothing to this leader.
-fn relies_on_unconfirmed(
-    command: AdminCommand,
-    status: &ReplicaStatus,
-    view: &LeaderView<'_>,
-) -> bool {
-    let mut active = confirmed_followers(status);
-    active.insert(status.id);
-    let confirmed = LeaderView {
-        active,
-        lag: view.lag.clone(),
-        ..*view
-    };
-    plan(command, &confirmed).is_err()
 }

@@ -77,11 +77,11 @@ impl Departures {
         }
         if !(is_applied && are_leaving && have_left) {
             return Some(
-                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, and repeat the request",
+                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, start or remove the members that are down, and repeat the request",
             );
         }
         awaits_standby(group.raft.membership(), &placement, active).then_some(
-            "a standby has to take over the member's vote in shard 0: start or remove the standbys that are down or lag, and repeat the request",
+            "a standby has to take over the vote of the member in shard 0: see `sicli shard list`, start or remove the standbys that are down or lag, and repeat the request",
         )
     }
 

@@ -9,8 +9,9 @@ use crate::{
     env::{rare, task::watch},
     machine::{MemberHealth, PlacementChange, Reader, ShardCommand},
     node::replica::{
-        group::{RaftGroup, confirmed_followers},
+        group::RaftGroup,
         proposer::{Proposer, RequestStep},
+        removal_polls::confirmed_followers,
     },
     raft::{Aim, MembershipChange, ReplicaStatus},
     types::{Index, NodeId},
@@ -124,7 +125,7 @@ impl Placer {
         let mut called = None;
         match change.flatten() {
             Some(VoterChange::Call(id)) => called = Some(id),
-            Some(VoterChange::Dismiss(id)) => {
+            Some(VoterChange::Dismiss(id)) if group.can_do_without(id) => {
                 let change = MembershipChange::AddLearner(id, Aim::STANDBY);
                 // Refused while another change is in progress.
                 if group
@@ -136,7 +137,7 @@ impl Placer {
                     tracing::info!("{id} stops voting in shard 0");
                 }
             }
-            None => {}
+            Some(VoterChange::Dismiss(_)) | None => {}
         }
         group.raft.call_standby(called);
         let before = self.called.filter(|(id, _)| Some(*id) == called);

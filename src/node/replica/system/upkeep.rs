@@ -10,9 +10,8 @@ use crate::{
     machine::{Command, Reader, Request, permitted_version},
     node::{
         replica::{
-            applier::ApplierJob,
-            group::{RaftGroup, confirmed_followers},
-            proposer::Proposer,
+            applier::ApplierJob, group::RaftGroup, proposer::Proposer,
+            removal_polls::confirmed_followers,
         },
         resources::NodeResources,
     },

@@ -46,10 +46,7 @@ impl VoterChoice<'_> {
         let dispensable = voters.difference(&self.needed).copied();
         let worst = dispensable.max_by_key(|id| (silence(*id), self.cost(*id, voters)));
         if voters.len() > wanted {
-            let rest =
-                Membership::of_voters(voters.iter().copied().filter(|id| Some(*id) != worst));
-            let has_quorum = rest.has_quorum(|id| !silence(id));
-            return worst.filter(|_| has_quorum).map(VoterChange::Dismiss);
+            return worst.map(VoterChange::Dismiss);
         }
         let standbys = &self.membership.standbys() & &self.answering;
         if let Some(needed) = standbys.intersection(&self.needed).next() {

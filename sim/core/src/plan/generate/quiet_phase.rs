@@ -33,6 +33,9 @@ const SCARCE_SPACE: f64 = 0.4;
 /// The share of the sharded runs without another outage in which the system group has no majority.
 const LOST_SYSTEM_GROUP: f64 = 0.1;
 
+/// The share of the remaining runs with three nodes in which one dies just before the removal of another one.
+const HASTY_REMOVAL: f64 = 0.06;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
 
@@ -50,8 +53,10 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
         _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(SCARCE_SPACE) => {
             Some(PartialOutage::Space)
         }
-        _ => (plan.nodes >= 2 && plan.shards > 1 && rng.chance(LOST_SYSTEM_GROUP))
-            .then_some(PartialOutage::SystemGroup),
+        _ if plan.nodes >= 2 && plan.shards > 1 && rng.chance(LOST_SYSTEM_GROUP) => {
+            Some(PartialOutage::SystemGroup)
+        }
+        _ => (plan.nodes == 3 && rng.chance(HASTY_REMOVAL)).then_some(PartialOutage::BeforeRemoval),
     };
     plan.outage = outage.filter(|_| Feature::Outages.is_enabled());
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {

@@ -1,0 +1,81 @@
+//! Outages in which the system group has no majority, or would lose it by an operator's request.
+
+use std::{sync::Arc, time::Duration};
+
+use sisyphus::{
+    cluster::AdminCommand,
+    gateway::SHARD,
+    rng::Rng,
+    types::{NodeId, ShardId},
+};
+use tokio::time::sleep;
+
+use crate::{
+    oracle::{OracleResult, Violation},
+    world::{NO_FAULT, World},
+};
+
+/// The number of election timeouts for which a data shard must keep a leader without the system group, and within which it must do so.
+const TENURE_TIMEOUTS: u64 = 7;
+const UNREST_TIMEOUTS: u64 = 400;
+
+impl World {
+    /// Checks that a data shard stops changing its leader while the system group has none, and that all nodes serve afterwards.
+    pub(super) async fn check_lost_system_group(
+        self: &Arc<Self>,
+        nodes: &[NodeId],
+        rng: &mut Rng,
+    ) -> OracleResult {
+        let shard = *rng.pick(&self.data_shards());
+        self.cut_shard(NO_FAULT, SHARD, nodes);
+        let outage = format!("{SHARD} has no majority");
+        self.begin_outage(&outage).await;
+        if !self.comes_to_keep_leader(shard).await {
+            let what = format!("while {outage}, {shard} keeps changing its leader");
+            return Err(Violation::new("LIVE", what));
+        }
+        self.saw("a shard kept its leader while shard 0 had none");
+        self.mend_shard(NO_FAULT);
+        for node in nodes {
+            self.check_all_keys(*node, "shard 0 has a majority again")
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns true as soon as one node has led a shard for [`TENURE_TIMEOUTS`].
+    async fn comes_to_keep_leader(&self, shard: ShardId) -> bool {
+        let leader = || self.group(shard, |group| group.leader());
+        let mut tenure = 0;
+        for _ in 0..UNREST_TIMEOUTS {
+            let before = leader();
+            sleep(Duration::from_millis(self.plan.election_ms())).await;
+            tenure = if leader() == before { tenure + 1 } else { 0 };
+            if tenure == TENURE_TIMEOUTS {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Checks that two of three nodes keep serving, although the removal of one is requested just after the third has died.
+    pub(super) async fn check_hasty_removal(
+        self: &Arc<Self>,
+        mut nodes: Vec<NodeId>,
+        rng: &mut Rng,
+    ) -> OracleResult {
+        let [dead, removed, asked] =
+            [(); 3].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
+        self.hold_down(dead);
+        // Its last frames arrive meanwhile.
+        sleep(Duration::from_millis(self.plan.election_ms() / 2)).await;
+        self.send_command(asked, &AdminCommand::Remove(removed))
+            .await;
+        let outage = format!("{dead} has died just before the request to remove {removed}");
+        self.begin_outage(&outage).await;
+        self.check_all_keys(asked, &outage).await?;
+        self.saw("a removal was refused just after the death of a voter");
+        self.release(dead);
+        self.check_all_keys(dead, "all nodes run again").await
+    }
+}
