@@ -9,7 +9,7 @@ use crate::{
     config::Limits,
     env::Clock,
     node::{Failure, repair::findings::Findings, shard::SYSTEM},
-    raft::Raft,
+    raft::{Body, Message, Raft},
     rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Term},
 };
@@ -108,6 +108,21 @@ impl RaftGroup {
         let is_current = self.applier.cannot_apply() || self.applied() == self.raft.brief().commit;
         let is_leader = term == self.raft.term() && self.raft.leader() == Some(from);
         is_current && is_leader && at.term <= term
+    }
+
+    /// Passes the message of a peer to Raft.
+    pub fn step(&mut self, message: Message) {
+        self.removal_polls.record(message.from);
+        // A pre-vote only asks about its term.
+        let is_outdated =
+            message.term < self.raft.term() && !matches!(message.body, Body::PreVote { .. });
+        let observer = self.outbox.observer.as_ref().filter(|_| is_outdated);
+        let observed = observer.map(|observer| (observer, self.raft.describe()));
+        // The time is read here, not at the start of the loop: lease promises begin now.
+        self.raft.step(message, self.clock.now_us());
+        if let Some((observer, before)) = observed {
+            observer.outdated(self.outbox.shard, &before, &self.raft.describe());
+        }
     }
 
     /// Returns the other members.

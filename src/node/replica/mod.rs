@@ -303,17 +303,7 @@ impl Replica {
         }
         log_loss::report_if_implausible(group, &message);
         followers::measure_round_trip(group, board, from, &message);
-        group.removal_polls.record(from);
-        // A pre-vote only asks about its term.
-        let is_outdated =
-            message.term < group.raft.term() && !matches!(message.body, Body::PreVote { .. });
-        let observer = group.outbox.observer.as_ref().filter(|_| is_outdated);
-        let observed = observer.map(|observer| (observer, group.raft.describe()));
-        // The time is read here, not at the start of the loop: lease promises begin now.
-        group.raft.step(message, group.clock.now_us());
-        if let Some((observer, before)) = observed {
-            observer.outdated(group.outbox.shard, &before, &group.raft.describe());
-        }
+        group.step(message);
         self.proposer.write_times.record_commit(group, from);
         if group.raft.leader() == Some(from) {
             board.heard(group.now_us());
